@@ -90,14 +90,13 @@ static bool hash_is_enough(void *owner, struct replica_op *op)
  * this owner would then vote without it. A repair has been merged from the other owners. A hint has
  * no vote, and a damage marker changes no record. Only anti-entropy replaces a damaged register,
  * because it takes the partition's vote first. */
-static bool replaces_damaged(const struct peer_op *apply, int outcome)
+static bool replaces_damaged(const struct replica_op *op, const struct replica_copy *copy,
+                             int outcome)
 {
-    const struct replica_op *op = &apply->op;
-
     /* A record that the disk refuses to read (STORE_E_REFUSED) is not damaged. */
     return outcome == STORE_E_UNREADABLE && !store_key_is_register(&op->key) &&
-           ((apply->flags & MESSAGE_REPAIR) || op->key.space == STORE_HINT ||
-            replica_is_marker(apply->object));
+           ((copy->flags & MESSAGE_REPAIR) || op->key.space == STORE_HINT ||
+            replica_is_marker(copy->object));
 }
 
 /* The new record may lack writes that the damaged one had taken. So this node can no longer vouch
@@ -108,17 +107,16 @@ static void forget_damaged(struct replica *replica, const struct store_key *key)
     horizon_forget(replica);
 }
 
-/* Merges the peer's object into the record. `outcome` is that of reading the record. */
-static int apply_object(struct replica *replica, const struct peer_op *apply, int outcome,
-                        const struct store_record *record)
+int replica_apply(struct replica *replica, const struct replica_op *op,
+                  const struct replica_copy *copy, int outcome, const struct store_record *record)
 {
     const bool was_read = outcome == 0 || outcome == STORE_E_ABSENT;
-    const bool replace = replaces_damaged(apply, outcome);
-    struct replica_merge merge = {.key = &apply->op.key,
-                                  .object = apply->object,
-                                  .target = apply->target,
+    const bool replace = replaces_damaged(op, copy, outcome);
+    struct replica_merge merge = {.key = &op->key,
+                                  .object = copy->object,
+                                  .target = copy->target,
                                   .replaces = outcome == REPLICA_UNREAD,
-                                  .is_handoff = apply->flags & MESSAGE_HANDOFF};
+                                  .is_handoff = copy->flags & MESSAGE_HANDOFF};
     int r;
 
     /* Even a record that needs no change may not have reached the disk. */
@@ -142,7 +140,8 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
 {
     struct replica *replica = owner;
     struct peer_op *apply = CONTAINER_OF(op, struct peer_op, op);
-    const int r = apply_object(replica, apply, outcome, record);
+    const struct replica_copy copy = {apply->object, apply->target, apply->flags};
+    const int r = replica_apply(replica, op, &copy, outcome, record);
     struct message reply = {.kind = MESSAGE_APPLIED,
                             .id = apply->id,
                             .store_id = replica->env->store_id,

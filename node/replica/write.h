@@ -9,6 +9,7 @@
 #include "repair/repair.h"
 
 struct replica;
+struct replica_op;
 
 /* The only way in which a record changes. A hint without targets is removed. */
 MUST_CHECK int replica_write(struct replica *replica, const struct store_record *record);
@@ -45,6 +46,18 @@ struct replica_merge {
  * for replica_merge. */
 bool replica_may_fetch(const struct replica *replica, const struct replica_merge *merge,
                        const struct store_record *found);
+/* An object that was made elsewhere. The members are those of a MESSAGE_APPLY. */
+struct replica_copy {
+    struct bytes object;
+    uint64_t target;
+    uint32_t flags;
+};
+
+/* For the `run` of an exclusive operation, with its `outcome` and `record`: merges the copy into
+ * the record. Returns 0, or an outcome of the store or the replica. */
+MUST_CHECK int replica_apply(struct replica *replica, const struct replica_op *op,
+                             const struct replica_copy *copy, int outcome,
+                             const struct store_record *record);
 /* Whether a successor of an own record may replace it unread. Decodes it into replica->incoming. */
 bool replica_may_replace(struct replica *replica, struct bytes successor);
 /* Joins the object with what was `found` (NULL: nothing readable). Fills replica->news. For a

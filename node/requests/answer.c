@@ -111,7 +111,8 @@ static struct after disk_wait_of(const struct requests *requests, const struct r
 
     if (requests_disk_is_sick(requests) &&
         (request->stage == REQUEST_FORWARDED ||
-         (request->stage == REQUEST_READING && !request_reads_own_copy(request))))
+         ((request->stage == REQUEST_READING || request->stage == REQUEST_WRITING_BACK) &&
+          !request_reads_own_copy(request))))
         after.write = 0;
     after.due_ms = (uint32_t)request->deadline_ms;
     return after;

@@ -38,6 +38,7 @@ requests_lib = static_library('requests',
   'types/limits.c',
   'types/typed_write.c',
   'write_answers.c',
+  'write_back.c',
   'write_quorum.c',
   'writing.c',
   dependencies: [replica_dep, clients_dep])

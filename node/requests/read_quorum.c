@@ -608,6 +608,21 @@ static bool is_same(struct bytes a, struct bytes b)
     return a.size == b.size && (a.data == b.data || bytes_equal(a, b));
 }
 
+uint32_t read_quorum_holders(const struct read_quorum *read, struct bytes merged_bytes)
+{
+    uint32_t holders = 0;
+
+    for (unsigned i = 0; i < read->owner_count; i++) {
+        const struct read_target *target = &read->targets[i];
+        const bool same = target->reply.data ? is_same(target->reply, merged_bytes)
+                                             : target->digest.low == read->digest.low &&
+                                                   target->digest.high == read->digest.high;
+
+        holders |= (uint32_t)(target->state == READ_MERGED && same) << i;
+    }
+    return holders;
+}
+
 unsigned read_quorum_behind(const struct read_quorum *read, struct bytes merged_bytes,
                             unsigned ret_targets[static PREFLIST_MAX])
 {
@@ -616,16 +631,15 @@ unsigned read_quorum_behind(const struct read_quorum *read, struct bytes merged_
      * a copy, the object from a hint is better than none. */
     unsigned enough = read->owner_count - read->owner_count / 2;
     unsigned count = 0;
+    uint32_t holders;
 
-    assert(read->finished);
+    assert(read->answered);
     if (!read->has_merged)
         return 0;
+    holders = read_quorum_holders(read, merged_bytes);
     for (unsigned i = 0; i < read->owner_count; i++) {
         const struct read_target *target = &read->targets[i];
-        bool same = target->reply.data ? is_same(target->reply, merged_bytes)
-                                       : target->digest.low == read->digest.low &&
-                                             target->digest.high == read->digest.high;
-        bool behind = target->state == READ_ABSENT || (target->state == READ_MERGED && !same);
+        bool behind = is_answer(target) && !(holders >> i & 1);
         bool damaged = target->state == READ_REFUSED && target->outcome == MESSAGE_UNREADABLE;
 
         if (behind || (damaged && (read_quorum_owners(read) >= enough || read_quorum_lost(read))))

@@ -5,7 +5,8 @@
  * one of them has each acknowledged write.
  *
  * This state machine asks the owners that should answer soonest. One sends its object, and the
- * others only a digest; an owner whose digest differs is asked for its object too. The read
+ * others only a digest. An owner whose digest differs is asked for its object too, unless it has
+ * sent that at once because it was told the hash of the coordinator's own copy. The read
  * succeeds when `r` nodes have answered, of which `pr` must be owners that are caught up. With a
  * sloppy quorum, a fallback answers from its hints in place of an owner that is down. After the
  * answer, the machine waits for the remaining replies, and names the owners that need read repair
@@ -237,8 +238,9 @@ bool read_quorum_searched(const struct read_quorum *read);
 /* Returns true if some owner has received every write that the context covers. */
 bool read_quorum_had_context(const struct read_quorum *read);
 /* Merges the object from another region, which may arrive after the answer. Returns false if it is
- * malformed. */
-MUST_CHECK bool read_quorum_add(struct read_quorum *read, struct bytes object, uint64_t date);
+ * malformed. `ret_kept` gets its copy in `replies`. */
+MUST_CHECK bool read_quorum_add(struct read_quorum *read, struct bytes object, uint64_t date,
+                                struct bytes *ret_kept);
 /* Decides `outcome` again, after objects from other regions have been added. */
 void read_quorum_reconsider(struct read_quorum *read);
 /* Returns true if the read has ended with READ_E_DAMAGED, but has seen enough for a delete to go
@@ -249,9 +251,10 @@ bool read_quorum_may_delete(const struct read_quorum *read);
  * true. */
 struct bytes read_quorum_bytes(const struct read_quorum *read, struct buffer *buffer);
 
+/* Returns the owners whose reply equals `merged_bytes`, the encoded form of `merged`, by bit. */
+uint32_t read_quorum_holders(const struct read_quorum *read, struct bytes merged_bytes);
 /* Lists the owners that need read repair, because they have answered with less than `merged` or
- * cannot read their record. Returns their number. The read must have finished, and `merged_bytes`
- * is the encoded form of `merged`. */
+ * cannot read their record. Returns their number. The read must have its outcome. */
 unsigned read_quorum_behind(const struct read_quorum *read, struct bytes merged_bytes,
                             unsigned ret_targets[static PREFLIST_MAX]);
 /* Ends the read, but keeps some of its memory for the next one. */

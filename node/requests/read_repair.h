@@ -7,7 +7,8 @@
  *
  * It costs the client no time, but it reaches only the keys that are read, and only the owners that
  * were asked. Nobody waits for a repair or repeats one that is lost, because anti-entropy
- * (repair/repair.h) finds whatever remains.
+ * (repair/repair.h) finds whatever remains. Only a get at a majority level must wait until enough
+ * owners have its result, and write_back.h then takes the place of this repair.
  *
  * Source: section 5 of the Dynamo paper. */
 #pragma once

@@ -107,7 +107,8 @@ void read_replies_merge(struct read_quorum *read, struct read_target *target,
         read->first_hash = event->item_hash;
 }
 
-bool read_quorum_add(struct read_quorum *read, struct bytes object, uint64_t date)
+bool read_quorum_add(struct read_quorum *read, struct bytes object, uint64_t date,
+                     struct bytes *ret_kept)
 {
     struct read_target region = {0};
 
@@ -115,6 +116,7 @@ bool read_quorum_add(struct read_quorum *read, struct bytes object, uint64_t dat
         read_quorum_keep(read);
     if (!read->too_large)
         merge(read, &region, object);
+    *ret_kept = region.reply;
     read->date = MAX(read->date, date);
     if (read->too_large && read->answered)
         read->outcome = READ_E_TOO_LARGE;

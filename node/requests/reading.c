@@ -6,6 +6,7 @@
 #include "node/requests/read_repair.h"
 #include "node/requests/regions/regions.h"
 #include "node/requests/staleness.h"
+#include "node/requests/write_back.h"
 
 #include <inttypes.h>
 
@@ -171,6 +172,8 @@ static enum request_next take_outcome(struct requests *requests, struct request 
             "context, and again until all can be read");
     } else if ((!request->regions.relays || !wide_read_fails(requests, request)) &&
                !request->writes) {
+        if (write_back_is_needed(request))
+            return REQUEST_WRITES_BACK;
         request->operation->answer_read(requests, request);
     }
     regions_end(requests, request);
@@ -179,12 +182,15 @@ static enum request_next take_outcome(struct requests *requests, struct request 
 
 enum request_next reading_go_on(struct requests *requests, struct request *request, bool answer)
 {
+    enum request_next next;
+
     if (request->preflist.epoch->from->region_count > 1)
         answer = wide_read_decides(requests, request);
     if (answer && waits_for_delivery(requests, request))
         return REQUEST_WAITS;
-    if (answer && take_outcome(requests, request) == REQUEST_HAS_READ)
-        return REQUEST_HAS_READ;
+    next = answer ? take_outcome(requests, request) : REQUEST_WAITS;
+    if (next != REQUEST_WAITS)
+        return next;
     if (!request->read_quorum.finished || !request->answered)
         return REQUEST_WAITS;
     if (request->reading.measured)
@@ -283,7 +289,7 @@ enum request_next reading_step(struct requests *requests, struct request *reques
 
     assert(request->reading.started && !request->done);
     if (request->stage != REQUEST_READING)
-        return REQUEST_WAITS; /* a late answer to the read before a write */
+        return REQUEST_WAITS; /* a late answer to the read before a write or a write-back */
     next = read_step(requests, request, event, &failed);
     return report_failed(requests, request, next, failed);
 }
@@ -439,6 +445,17 @@ static void prefer_first_owners(const struct request *request, uint32_t costs[st
     }
 }
 
+/* While the partition moves, a monotonic read needs its result among the old and the new owners
+ * (write_back.h). It saves the write-back if it asks owners that are in both sets. */
+static void prefer_staying_owners(const struct request *request,
+                                  uint32_t costs[static PREFLIST_MAX])
+{
+    for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
+        if (!(request->preflist.other_owners >> i & 1))
+            costs[i] = MAX(costs[i], (uint32_t)UNFIT_COST - 1);
+    }
+}
+
 /* How long a reply of this node is expected to take. `peer` NULL: of the own store. */
 static uint32_t cost_of(const struct requests *requests, const struct peer *peer,
                         unsigned partition)
@@ -490,6 +507,10 @@ enum request_next reading_start(struct requests *requests, struct request *reque
     }
     if (request->n < request->preflist.list.owner_count)
         prefer_first_owners(request, costs);
+    if (request->preflist.other_owners && write_back_applies(request)) {
+        prefer_staying_owners(request, costs);
+        options.may_step_short = false; /* Equal replies may still need the write-back. */
+    }
     read_quorum_init(&request->read_quorum, &options, &request->preflist.list, down, costs);
     request->stage = REQUEST_READING;
     request->reading.started = true;

@@ -11,12 +11,13 @@ enum { RETRY_SOON_MS = 100, RETRY_LATER_MS = 1000 };
 
 /* Each has a row in requests.c. */
 enum request_stage {
-    REQUEST_QUEUED,    /* it has entered no other stage yet */
-    REQUEST_FORWARDED, /* an owner coordinates: its answer is handed back */
-    REQUEST_READING,   /* a get; or the read before an overwrite, a delete or a retry */
-    REQUEST_WRITING,   /* the own copy is written, then the others */
-    REQUEST_PROPOSING, /* it waits for a register's proposer on this node */
-    REQUEST_RIDING,    /* an increment that another request writes */
+    REQUEST_QUEUED,       /* it has entered no other stage yet */
+    REQUEST_FORWARDED,    /* an owner coordinates: its answer is handed back */
+    REQUEST_READING,      /* a get; or the read before an overwrite, a delete or a retry */
+    REQUEST_WRITING,      /* the own copy is written, then the others */
+    REQUEST_WRITING_BACK, /* a get brings its result to a majority before it answers */
+    REQUEST_PROPOSING,    /* it waits for a register's proposer on this node */
+    REQUEST_RIDING,       /* an increment that another request writes */
 };
 
 struct request_admission {
@@ -90,6 +91,18 @@ struct request_writing {
     bool reads_for_owner;  /* this node only reads; then it forwards the write */
 };
 
+/* The sets have a bit for each owner, by its index in the preference list. */
+struct request_write_back {
+    uint32_t holders;  /* they are known to have the get's result */
+    uint32_t behind;   /* they have replied to the read with less */
+    uint32_t asked;    /* they were sent the result, or could not be */
+    uint32_t awaited;  /* their answer is expected */
+    uint32_t roomless; /* they have refused it for lack of disk space or memory */
+    bool overloaded;   /* one has refused it because of its load */
+    unsigned last;     /* for the log: the owner that has answered last, or else was asked last */
+    uint64_t begun_us;
+};
+
 struct request_proposing {
     struct proposer *proposer; /* in the stage REQUEST_PROPOSING; NULL: it has left */
     TAILQ_ENTRY(request) in_queue;
@@ -158,6 +171,7 @@ struct request {
     struct write_quorum write_quorum;
     struct call *read_calls[PREFLIST_MAX], *write_calls[PREFLIST_MAX]; /* by target */
     uint64_t forwarded_us[PREFLIST_MAX]; /* for forwarding.tried; 0: nothing was sent */
+    struct request_write_back write_back;
     struct request_proposing proposing;
     struct request_increments increments;
 };

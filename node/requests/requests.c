@@ -6,6 +6,7 @@
 #include "node/requests/regions/regions.h"
 #include "node/requests/registers/proposer.h"
 #include "node/requests/types/types.h"
+#include "node/requests/write_back.h"
 
 #include <inttypes.h>
 
@@ -30,6 +31,7 @@ static const struct stage {
     [REQUEST_FORWARDED] = {.wake_ms = forwarding_wake_ms, .wake = forwarding_wake},
     [REQUEST_READING] = {.wake_ms = reading_wake_ms, .wake = reading_wake},
     [REQUEST_WRITING] = {.wake = writing_wake, .leave = request_stop_waiting},
+    [REQUEST_WRITING_BACK] = {.wake = write_back_wake, .leave = request_stop_waiting},
     [REQUEST_PROPOSING] = {.fail_late = proposing_fail_late, .leave = proposing_leave},
     [REQUEST_RIDING] = {.fail_late = increments_fail_late, .leave = increments_leave},
 };
@@ -67,6 +69,9 @@ void request_advance(struct requests *requests, struct request *request, enum re
         case REQUEST_WRITES:
             next = writing_start(requests, request);
             break;
+        case REQUEST_WRITES_BACK:
+            next = write_back_start(requests, request);
+            break;
         case REQUEST_PROPOSES:
             next = proposing_start(requests, request);
             break;
@@ -83,6 +88,14 @@ void request_advance(struct requests *requests, struct request *request, enum re
             return;
         }
     }
+}
+
+/* News of a copy that a write or a write-back has sent, or has stored here. */
+static enum request_next take_copy_event(struct requests *requests, struct request *request,
+                                         struct write_event *event)
+{
+    return request->stage == REQUEST_WRITING_BACK ? write_back_step(requests, request, event)
+                                                  : writing_step(requests, request, event);
 }
 
 /* --- the own store --- */
@@ -126,7 +139,7 @@ static void wake_waiting(struct requests *requests, struct request_queue *queue,
                                     .outcome = MESSAGE_DISK_FAILED};
 
         request_stop_waiting(requests, request);
-        request_advance(requests, request, writing_step(requests, request, &event));
+        request_advance(requests, request, take_copy_event(requests, request, &event));
     }
 }
 
@@ -292,7 +305,7 @@ void requests_reply(struct requests *requests, const struct call_for *call,
                                     .outcome = message->outcome};
 
         request->write_calls[call->target] = NULL;
-        next = writing_step(requests, request, &event);
+        next = take_copy_event(requests, request, &event);
     }
     request_advance(requests, request, next);
 }
@@ -322,8 +335,8 @@ void requests_down(struct requests *requests, const struct call_for *call)
         next = reading_step(requests, request,
                             &(struct read_event){.kind = READ_DOWN, .target = call->target});
     } else if (call->kind == CALL_PUT) {
-        next = writing_step(requests, request,
-                            &(struct write_event){.kind = WRITE_DOWN, .target = call->target});
+        next = take_copy_event(requests, request,
+                               &(struct write_event){.kind = WRITE_DOWN, .target = call->target});
     } else if (request_repeatable(request)) {
         call_abandon(TAKE(request->forwarding.call));
         next = forwarding_lost(requests, request);

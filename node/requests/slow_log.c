@@ -10,9 +10,10 @@ enum { ASKED_SIZE_MAX = 1024 };
 static const char *stage_text(const struct request *request)
 {
     static const char *const names[] = {
-        [REQUEST_QUEUED] = "queued",       [REQUEST_FORWARDED] = "forwarded",
-        [REQUEST_READING] = "reading",     [REQUEST_WRITING] = "local-write",
-        [REQUEST_PROPOSING] = "proposing", [REQUEST_RIDING] = "local-write"};
+        [REQUEST_QUEUED] = "queued",          [REQUEST_FORWARDED] = "forwarded",
+        [REQUEST_READING] = "reading",        [REQUEST_WRITING] = "local-write",
+        [REQUEST_PROPOSING] = "proposing",    [REQUEST_RIDING] = "local-write",
+        [REQUEST_WRITING_BACK] = "write-back"};
 
     return request->writing.started ? "writing"
                                     : names[request->paused ? REQUEST_QUEUED : request->stage];
@@ -88,6 +89,8 @@ static struct held_up find_held_up(const struct requests *requests, const struct
             consider(&longest, name, put->asked_us,
                      put->answered_us ? put->answered_us : requests->env->now_us);
         }
+        if (request->stage == REQUEST_WRITING_BACK && request->write_back.last == i)
+            consider(&longest, name, request->write_back.begun_us, requests->env->now_us);
         if (request->forwarding.tried & (1U << i)) {
             consider(&longest, name, request->forwarded_us[i],
                      next_forward_us(requests, request, request->forwarded_us[i]));

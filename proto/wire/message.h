@@ -154,7 +154,8 @@ enum message_flag {
     MESSAGE_CAUGHT_UP = 1 << 2,  /* READ_REPLY: counts towards r and pr; JOINED: it votes */
     MESSAGE_OWNER = 1 << 3,      /* READ_REPLY, APPLIED: from an owner (else from hints) */
     MESSAGE_HANDOFF = 1 << 4,    /* APPLY: delivers a hint to its owner */
-    MESSAGE_REPAIR = 1 << 5,     /* APPLY: read repair, may be shed; PING: compare everything */
+    MESSAGE_REPAIR = 1 << 5,     /* APPLY: read repair, may be shed; PING: compare everything;
+                                    RELAY: the write-back of a get */
     MESSAGE_REQUEST_ID = 1 << 6, /* READ: request_id is asked for too; READ_REPLY: it was applied */
     MESSAGE_HOP = 1 << 7, /* FORWARD, within a node: as if the client had asked the receiver */
     MESSAGE_FORGOTTEN = 1 << 8, /* READ_REPLY: request_id is too old to be looked up */

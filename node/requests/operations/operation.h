@@ -24,14 +24,15 @@
 
 /* What a request does next. Stages do not start each other: they return this to requests.c. */
 enum request_next {
-    REQUEST_WAITS,    /* for a peer, the disk or its timer */
-    REQUEST_READS,    /* reading.c */
-    REQUEST_HAS_READ, /* writing.c: the read before a write is done */
-    REQUEST_WRITES,   /* writing.c: this node coordinates the write */
-    REQUEST_PROPOSES, /* registers/proposer.c: this node carries out a register's request */
-    REQUEST_FORWARDS, /* forwarding.c: to the next best coordinator */
-    REQUEST_DECLINES, /* forwarding.c: this node cannot coordinate; `refusal` says why */
-    REQUEST_ENDS,     /* it is answered, and nothing is left to do */
+    REQUEST_WAITS,       /* for a peer, the disk or its timer */
+    REQUEST_READS,       /* reading.c */
+    REQUEST_HAS_READ,    /* writing.c: the read before a write is done */
+    REQUEST_WRITES,      /* writing.c: this node coordinates the write */
+    REQUEST_WRITES_BACK, /* write_back.c: too few owners have what a get has read */
+    REQUEST_PROPOSES,    /* registers/proposer.c: this node carries out a register's request */
+    REQUEST_FORWARDS,    /* forwarding.c: to the next best coordinator */
+    REQUEST_DECLINES,    /* forwarding.c: this node cannot coordinate; `refusal` says why */
+    REQUEST_ENDS,        /* it is answered, and nothing is left to do */
 };
 
 /* The coordinator's copy of a key, while a write changes it. */

@@ -3,6 +3,7 @@
  * Carries out a write or a read for a coordinator in another region. It is a request like any
  * other, but it never leaves this region, and its answer is a struct relay_result. */
 #include "node/requests/regions/regions.h"
+#include "node/requests/write_back.h"
 #include "proto/msgpack/read.h"
 
 enum { HEAD_SIZE = 4 };
@@ -95,20 +96,13 @@ static enum request_next merge_and_spread(struct requests *requests, struct requ
                                           int outcome, const struct store_record *record)
 {
     struct replica *replica = requests->replica;
-    struct replica_merge merge = {.key = &request->writing.op.key,
-                                  .object = buffer_bytes(&request->object),
-                                  .replaces = outcome == REPLICA_UNREAD};
+    const struct replica_copy copy = {.object = buffer_bytes(&request->object)};
+    const int r = replica_apply(replica, &request->writing.op, &copy, outcome, record);
 
-    if (replica->disk_failed || replica->disk_stalled)
-        outcome = replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
-    else if (outcome == 0 || outcome == STORE_E_ABSENT || outcome == REPLICA_UNREAD)
-        outcome = replica_merge(replica, &merge, record);
-    if (outcome == STORE_E_UNREADABLE)
-        replica_report_damaged(replica, merge.key, 0);
-    if (outcome != 0)
-        return request_refuse(requests, request, replica_outcome(replica, outcome));
-    if (merge.changed)
-        replica_remember_news(replica, merge.key, 0);
+    if (r == STORE_E_UNREADABLE)
+        replica_report_damaged(replica, &request->writing.op.key, 0);
+    if (r != 0)
+        return request_refuse(requests, request, replica_outcome(replica, r));
     request->writing.written = replica->appended;
     writing_plan(requests, request);
     return writing_spread(requests, request);
@@ -126,14 +120,24 @@ static void own_merge_run(void *owner, struct replica_op *op, int outcome,
                                   : merge_and_spread(owner, request, outcome, record));
 }
 
-static enum request_next relayed_write_start(struct requests *requests, struct request *request)
+/* False: it has refused the request. */
+static bool begins_to_store(struct requests *requests, struct request *request)
 {
-    if (!preflist_is_own(&request->preflist))
-        return request_refuse(requests, request, MESSAGE_STALE);
+    if (!preflist_is_own(&request->preflist)) {
+        (void)request_refuse(requests, request, MESSAGE_STALE);
+        return false;
+    }
     if (request->preflist.epoch != requests->cluster->epoch) { /* handover and purging must wait */
         request->regions.late_in = epoch_ref(requests->cluster->epoch);
         replica_begin_late_op(requests->replica);
     }
+    return true;
+}
+
+static enum request_next relayed_write_start(struct requests *requests, struct request *request)
+{
+    if (!begins_to_store(requests, request))
+        return REQUEST_ENDS;
     request->writing.op.run = own_merge_run;
     request->writing.op.skips_read = request->writing.predecessor ? replaces_unread : NULL;
     request_arm(requests, request);
@@ -146,6 +150,26 @@ static const struct operation relayed_write_operation = {
     .epoch = relayed_epoch,
     .start = relayed_write_start,
     .answer_write = relayed_answer_write,
+};
+
+/* The coordinator reports the counts of its read, so it needs none of these. */
+static void relayed_answer_write_back(struct requests *requests, struct request *request)
+{
+    relayed_answer(requests, request, &(struct relay_result){.flags = RELAY_MET});
+}
+
+static enum request_next relayed_write_back_start(struct requests *requests,
+                                                  struct request *request)
+{
+    return begins_to_store(requests, request) ? REQUEST_WRITES_BACK : REQUEST_ENDS;
+}
+
+static const struct operation relayed_write_back_operation = {
+    .counter = offsetof(struct counters, relays_served),
+    .preflist = cluster_preflist,
+    .epoch = relayed_epoch,
+    .start = relayed_write_back_start,
+    .answer_read = relayed_answer_write_back,
 };
 
 /* --- reads --- */
@@ -184,6 +208,8 @@ static void relayed_answer_read(struct requests *requests, struct request *reque
                    (read_quorum_had_context(read) ? RELAY_HAD_CONTEXT : 0);
     if (read->has_merged)
         result.object = read_quorum_bytes(read, &encoded);
+    if (read->has_merged && !write_back_is_settled(request, result.object))
+        result.flags |= RELAY_UNSETTLED;
     relayed_answer(requests, request, &result);
 }
 
@@ -206,6 +232,8 @@ void relayed_init(struct requests *requests, struct request *request,
     request->relayed = true;
     request->regions.stamp = message->epoch;
     request->operation = request->writes ? &relayed_write_operation : &relayed_read_operation;
+    if (request->writes && message->flags & MESSAGE_REPAIR)
+        request->operation = &relayed_write_back_operation;
     request->options = *options;
     request->options.context = context;
     request->options.set = 0;

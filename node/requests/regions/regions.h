@@ -24,6 +24,9 @@ enum relay_flag {
     RELAY_MET = 1 << 0,         /* the quorum of that region holds */
     RELAY_SEARCHED = 1 << 1,    /* no node of that region has more */
     RELAY_HAD_CONTEXT = 1 << 2, /* an owner there has received all that the context covers */
+    /* Too few owners there have the object for a monotonic read. A node before 0.8 never says so.
+     */
+    RELAY_UNSETTLED = 1 << 3,
 };
 
 /* One other region. */
@@ -31,7 +34,7 @@ struct relay {
     struct call *calls[LAYOUT_OWNERS_MAX]; /* by owner */
     unsigned asked;                        /* so many owners were asked or passed over */
     uint64_t silent_ms;                    /* then the next owner is asked, too; 0: never */
-    struct relay_result result;            /* without the object */
+    struct relay_result result;            /* its object points into read_quorum.replies */
     char refusal[RPC_MESSAGE_SIZE_MAX];    /* of the last owner; "": none has answered */
 };
 
@@ -47,6 +50,7 @@ struct relays {
     bool writes;
     struct region_quorum quorum;
     unsigned open, met, searched, late;
+    struct relays *of_read; /* in a write-back: those of its read, which the answer reports */
     struct relay at[REGIONS_MAX];
 };
 
@@ -58,6 +62,10 @@ bool relays_refuse_write(struct requests *requests, struct request *request);
 enum request_next relays_spread(struct requests *requests, struct request *request,
                                 struct write_event *start);
 void relays_ask(struct requests *requests, struct request *request, bool writes, int32_t quorum);
+/* Whether the results of the read show that enough regions have `merged` (write_back.h). */
+bool relays_hold(const struct request *request, struct bytes merged);
+/* Ends the read. Unless enough regions have `merged`, it sends request->object to the others. */
+void relays_write_back(struct requests *requests, struct request *request, struct bytes merged);
 bool relays_agree(const struct request *request); /* the quorum holds */
 bool relays_may_agree(const struct request *request);
 uint64_t relays_wake_ms(const struct request *request);
@@ -75,9 +83,9 @@ void relays_end(struct requests *requests, struct request *request);
 
 /* wide_read.c */
 void wide_read_start(struct requests *requests, struct request *request);
-/* False: the object is malformed. */
+/* Merges the result's object, and replaces it with the read's copy. False: it is malformed. */
 MUST_CHECK bool wide_read_take(struct requests *requests, struct request *request, unsigned region,
-                               const struct relay_result *result);
+                               struct relay_result *result);
 /* True once: when this region's read quorum and the relays have together decided. */
 bool wide_read_decides(struct requests *requests, struct request *request);
 /* True: it has answered with an error that names a region. */
@@ -114,6 +122,11 @@ static inline enum request_next regions_spread(struct requests *requests, struct
 static inline bool regions_agree(const struct request *request)
 {
     return !request->regions.relays || relays_agree(request);
+}
+
+static inline bool regions_hold(const struct request *request, struct bytes merged)
+{
+    return !request->regions.relays || relays_hold(request, merged);
 }
 
 /* Whether the answer to a write must wait for other regions. */

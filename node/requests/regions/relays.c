@@ -3,6 +3,7 @@
  * Sends a write or a read to one owner of each other region, and counts the regions that answer. */
 #include "node/requests/reading.h"
 #include "node/requests/regions/regions.h"
+#include "node/requests/write_back.h"
 #include "proto/base/memory.h"
 
 #include <stdio.h>
@@ -199,6 +200,11 @@ static struct message message_for(struct requests *requests, const struct reques
     onward.options.set = !relays ? 0 : writes ? WRITE_OPTIONS : READ_OPTIONS;
     if (relays && request->options.n != 0)
         onward.options.set |= RPC_OPTION_N;
+    if (relays && relays->of_read) { /* A relay before 0.8 takes it for a write with this `pw`. */
+        onward.options.set = RPC_OPTION_PW;
+        onward.options.pw = RPC_QUORUM_MAJORITY;
+        message.flags = MESSAGE_REPAIR;
+    }
     if (writes) {
         message.object = buffer_bytes(&request->object);
         message.predecessor = request->writing.predecessor;
@@ -295,6 +301,16 @@ static void ask_next_owner(struct requests *requests, struct request *request, u
         lag_drop(requests->replica, preflist_member(&preflist, 0)->id, requests->env->now_ms);
 }
 
+static void begin_asking(struct requests *requests, struct request *request, struct relays *relays)
+{
+    relays->open = relays->quorum.others & ~relays->met;
+    request->regions.relays = relays;
+    request_charge(requests, request, sizeof(*relays));
+    for (unsigned left = relays->open; left; left &= left - 1)
+        ask_next_owner(requests, request, (unsigned)__builtin_ctz(left));
+    request_arm(requests, request);
+}
+
 void relays_ask(struct requests *requests, struct request *request, bool writes, int32_t quorum)
 {
     struct relays *relays = mem_alloc(sizeof(*relays));
@@ -302,13 +318,45 @@ void relays_ask(struct requests *requests, struct request *request, bool writes,
     assert(!request->regions.relays);
     relays->writes = writes;
     relays->quorum = quorum_of(request, writes, quorum);
-    relays->open = relays->quorum.others;
-    request->regions.relays = relays;
-    request_charge(requests, request, sizeof(*relays));
     requests->overload.far_away++;
-    for (unsigned left = relays->quorum.others; left; left &= left - 1)
-        ask_next_owner(requests, request, (unsigned)__builtin_ctz(left));
-    request_arm(requests, request);
+    begin_asking(requests, request, relays);
+}
+
+/* The regions whose relays have found `merged` on a majority of the owners. */
+static unsigned holders_of(const struct relays *read, struct bytes merged)
+{
+    unsigned holders = 0;
+
+    for (unsigned left = read->met; left; left &= left - 1) {
+        const struct relay_result *result = &read->at[__builtin_ctz(left)].result;
+
+        if (!(result->flags & RELAY_UNSETTLED) && bytes_equal(result->object, merged))
+            holders |= left & -left;
+    }
+    return holders;
+}
+
+bool relays_hold(const struct request *request, struct bytes merged)
+{
+    const struct relays *read = request->regions.relays;
+    const struct region_quorum quorum = quorum_of(request, true, read->quorum.word);
+
+    return are_enough(request, &quorum, holders_of(read, merged));
+}
+
+void relays_write_back(struct requests *requests, struct request *request, struct bytes merged)
+{
+    struct relays *read = request->regions.relays, *relays;
+
+    relays_expire(request);
+    if (relays_hold(request, merged))
+        return;
+    relays = mem_alloc(sizeof(*relays));
+    relays->writes = true;
+    relays->quorum = quorum_of(request, true, read->quorum.word);
+    relays->met = holders_of(read, merged);
+    relays->of_read = read;
+    begin_asking(requests, request, relays);
 }
 
 static void write_alone(struct requests *requests, struct request *request)
@@ -380,6 +428,8 @@ static bool result_of(const struct message *reply, struct relay_result *ret_resu
 static enum request_next go_on(struct requests *requests, struct request *request)
 {
     request_arm(requests, request);
+    if (request->stage == REQUEST_WRITING_BACK)
+        return write_back_go_on(requests, request);
     return request->regions.relays->writes ? writing_go_on(requests, request)
                                            : reading_go_on(requests, request, false);
 }
@@ -394,7 +444,7 @@ static bool may_ask_next(const struct requests *requests, const struct arrival *
 
 /* `result` NULL: this owner has failed. */
 static void take_answer(struct requests *requests, struct request *request,
-                        const struct arrival *end, const struct relay_result *result)
+                        const struct arrival *end, struct relay_result *result)
 {
     const unsigned region = end->call.target / LAYOUT_OWNERS_MAX;
     struct relays *relays = request->regions.relays;
@@ -412,7 +462,8 @@ static void take_answer(struct requests *requests, struct request *request,
         return;
     }
     relay->result = *result;
-    relay->result.object = bytes_of(NULL, 0);
+    if (relays->writes)
+        relay->result.object = bytes_of(NULL, 0);
     if (result->flags & RELAY_MET)
         relays->met |= 1U << region;
     else
@@ -479,6 +530,7 @@ void relays_end(struct requests *requests, struct request *request)
 {
     relays_expire(request);
     requests->overload.far_away--;
+    mem_free(request->regions.relays->of_read);
     mem_free(TAKE(request->regions.relays));
 }
 
@@ -525,12 +577,12 @@ void relays_fail_quorum(struct requests *requests, struct request *request,
 {
     const struct relays *relays = leader->regions.relays;
     const int region = relays_failed(leader, relays->quorum.voters[0] | relays->quorum.voters[1]);
-    const struct quorum_origin origin =
-        options_origin(requests, request, relays->writes ? RPC_OPTION_W : RPC_OPTION_R);
+    const enum rpc_option option = relays->writes && !relays->of_read ? RPC_OPTION_W : RPC_OPTION_R;
+    const struct quorum_origin origin = options_origin(requests, request, option);
     char what[RPC_MESSAGE_SIZE_MAX];
 
     assert(region >= 0);
-    (void)snprintf(what, sizeof(what), "%s=%s cannot be met", relays->writes ? "w" : "r",
+    (void)snprintf(what, sizeof(what), "%s=%s cannot be met", option == RPC_OPTION_W ? "w" : "r",
                    rpc_quorum_word(relays->quorum.word));
     fail_for_region(requests, request, leader, (unsigned)region,
                     (struct relay_failure){RPC_UNAVAILABLE, what, origin.text});
@@ -538,7 +590,8 @@ void relays_fail_quorum(struct requests *requests, struct request *request,
 
 void relays_pack(const struct request *request, struct map_writer *map)
 {
-    const struct relays *relays = request->regions.relays;
+    const struct relays *last = request->regions.relays;
+    const struct relays *relays = last && last->of_read ? last->of_read : last;
     const unsigned met = relays ? relays->met : 0; /* a write that stores nothing has no relays */
     struct buffer *answer = pack_key(map, "regions");
 

@@ -50,12 +50,13 @@ void wide_read_start(struct requests *requests, struct request *request)
 }
 
 bool wide_read_take(struct requests *requests, struct request *request, unsigned region,
-                    const struct relay_result *result)
+                    struct relay_result *result)
 {
     struct read_quorum *read = &request->read_quorum;
 
     request_charge(requests, request, result->object.size);
-    if (result->object.size > 0 && !read_quorum_add(read, result->object, result->date))
+    if (result->object.size > 0 &&
+        !read_quorum_add(read, result->object, result->date, &result->object))
         return false;
     read->had_context |= (result->flags & RELAY_HAD_CONTEXT) != 0;
     request->regions.relays->searched |= result->flags & RELAY_SEARCHED ? 1U << region : 0;

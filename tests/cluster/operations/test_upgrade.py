@@ -23,7 +23,7 @@ from harness.c_programs import CC, FLAGS, run_program
 from harness.changes import command, filled, repeating
 from harness.cluster import SHOALD, Skipped, refused, shoal as tool, wait_until, wait_voting, wait_whole
 from harness.gateway import uuid7
-from harness.last_release import LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6
+from harness.last_release import LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7
 from harness.node_client import NodeClient
 from harness.python_client import shoal
 from harness.regions import found, lag_ms
@@ -242,6 +242,19 @@ def test_each_version_repairs_itself_from_the_other(cluster, release):
         away.start()
         wait_settled([old, new])
         check_reads(away, reads)
+
+
+def test_a_get_writes_back_through_nodes_before_0_8(cluster):
+    """Each get follows a write at `one` at once, so that it often finds copies that differ."""
+    eu, us = start_regions(cluster, 'eu', 'us', new=['eu1'], old=V0_7)
+    wait_settled(cluster.nodes)
+    for number, (writer, level) in enumerate(itertools.product(eu + us, ('quorum', 'all') * 4)):
+        key, value = f'k{number}', bytes(3000)
+        writer.call('put', 'b', key, value, {'consistency': 'one'})
+        shown = eu[0].call('get', 'b', key, {'consistency': level})['values']
+        assert shown == [value] or (level == 'quorum' and not shown), (key, shown)
+        for node in (eu[1], us[0]) if shown else ():
+            assert node.call('get', 'b', key, {'consistency': 'local_quorum'})['values'] == [value], key
 
 
 @pytest.mark.old_releases

@@ -304,7 +304,7 @@ static void check_read(struct checker *checker, struct op *op)
         checker_not_purged(checker, op->key, op->shown[i], NULL);
     if (op->has_context && !checker_context_met(checker, op))
         checker_broken(checker, 8, (int)op->key, "a read does not cover the context it was given");
-    if (ledger_class(op->key) != KEY_LWW && op->level != CONSISTENCY_NONE)
+    if (op->level != CONSISTENCY_NONE)
         levels_check_read(checker, op);
     if (ledger_class(op->key) != KEY_LWW)
         check_overlap(checker, op);

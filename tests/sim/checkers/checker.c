@@ -144,6 +144,8 @@ static void lose_writes(struct checker *checker, const struct loss *loss)
             continue;
         if (loss->wiped)
             op->wiped |= (uint16_t)(bit & checker_ever_owners(checker, op->key));
+        if (op->kind == OP_GET) /* Its result may not have been synced, or not have spread yet. */
+            op->lost_silently |= recent || (loss->wiped && op->state == OP_OPEN);
         if (unseen && (loss->wiped || recent))
             op->lost |= bit;
         if (silent_since_us == 0 || !((op->lost | value->lost) & bit) || op->lost_silently)

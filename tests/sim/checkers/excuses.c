@@ -51,6 +51,12 @@ static const struct {
         "Of two concurrent writes with `lww`, one is lost (3)."},
     [EXCUSE_NOTFOUND_OK] = {"notfound_ok", "results", GUARANTEES,
         "`notfound_ok` lets a fallback node's \"not found\" count (6)."},
+    [EXCUSE_READ_WITHOUT_ROOM] = {"read_without_room", "results", GUARANTEES,
+        "If a get cannot bring its result to a majority only because owners have no room for it, "
+        "it answers all the same, and a later get may show an older state (18)."},
+    [EXCUSE_READ_COPIES_LOST] = {"read_copies_lost", "results", GUARANTEES,
+        "The exceptions for lost power, lost disks and old data apply at every level, also to the "
+        "result of a get."},
     [EXCUSE_FORGOTTEN_ATTEMPT] = {"forgotten_attempt", "results", GUARANTEES,
         "Replacing or deleting one of them later removes both, as long as the key or an owner "
         "still remembers the request id."},

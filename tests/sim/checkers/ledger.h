@@ -71,8 +71,10 @@ struct op {
     unsigned *shown; /* values, by number; of a get, or a put with return_body */
     bool told;       /* the answer has a context: */
     struct context covers;
-    char code[LEDGER_CODE_SIZE];    /* when it failed */
-    struct due *due;                /* gets, while open: the key's when it began */
+    char code[LEDGER_CODE_SIZE]; /* when it failed */
+    bool checked_level; /* a get whose answer levels.c has checked, so later ones must follow it */
+    bool met_no_room;   /* some node has refused a copy for lack of room while that get ran */
+    struct due *due;    /* gets, while open: the key's when it began */
     struct version_vector on_disks; /* with regions, while a get with a context is open: the
                                        versions that owners had when it began */
     uint16_t receivers;             /* machines to which its client may have sent it, by bit */

@@ -89,19 +89,23 @@ static bool spans(enum consistency first, enum consistency second)
     return first == CONSISTENCY_QUORUM && second == CONSISTENCY_QUORUM;
 }
 
-/* Whether the read of `later` must know the write, by their levels. */
-static bool must_know(const struct checker *checker, const struct op *write, const struct op *later)
+static bool levels_overlap(const struct checker *checker, enum consistency a, enum consistency b)
 {
     const unsigned copies = checker->n_max;
 
+    if (checker->sites.count > 0)
+        return spans(a, b) || spans(b, a);
+    return levels_owners(a, copies) + levels_owners(b, copies) > copies;
+}
+
+/* Whether the read of `later` must know the write, by their levels. */
+static bool must_know(const struct checker *checker, const struct op *write, const struct op *later)
+{
     if (write->level == CONSISTENCY_NONE || write->key != later->key || write->kind == OP_GET ||
         write->state != OP_DONE || write->end_us >= later->begin_us || write->lost_silently)
         return false;
-    if (checker->sites.count > 0)
-        return !write->wiped &&
-               (spans(write->level, later->level) || spans(later->level, write->level));
-    return (!write->wiped || ledger_still_due(write)) &&
-           levels_owners(write->level, copies) + levels_owners(later->level, copies) > copies;
+    return (!write->wiped || (checker->sites.count == 0 && ledger_still_due(write))) &&
+           levels_overlap(checker, write->level, later->level);
 }
 
 /* The read knows `write`, which has replaced what its own read found. */
@@ -122,16 +126,92 @@ static void check_replaced(struct checker *checker, const struct op *read, const
     }
 }
 
-void levels_check_read(struct checker *checker, const struct op *read)
+/* The level of a write that would be as certain to be seen as the result of this get is.
+ * CONSISTENCY_NONE: the get's level is no majority. */
+static enum consistency level_of_result(const struct checker *checker, const struct op *get)
+{
+    if (get->level == CONSISTENCY_ALL)
+        return CONSISTENCY_EACH_QUORUM;
+    if (get->level == CONSISTENCY_TWO || get->level == CONSISTENCY_THREE) {
+        return checker->sites.count == 0 && 2 * levels_owners(get->level, 0) > checker->n_max
+                   ? CONSISTENCY_LOCAL_QUORUM
+                   : CONSISTENCY_NONE;
+    }
+    return is_majority(get->level) ? get->level : CONSISTENCY_NONE;
+}
+
+static bool must_follow(const struct checker *checker, const struct op *first,
+                        const struct op *later)
+{
+    enum consistency level;
+
+    if (first->kind != OP_GET || first->key != later->key || !first->checked_level ||
+        first->end_us >= later->begin_us)
+        return false;
+    level = level_of_result(checker, first);
+    if (level == CONSISTENCY_NONE)
+        return false;
+    return levels_overlap(checker, level, later->level) ||
+           (checker->sites.count > 0 && is_majority(later->level) &&
+            first->reach.site == later->reach.site);
+}
+
+/* A value that `later` shows, and that `first` had found replaced or deleted; 0: there is none. */
+static unsigned find_revived(const struct ledger *ledger, const struct op *first,
+                             const struct op *later)
+{
+    for (unsigned i = 0; i < later->shown_count && !first->head && !first->lww; i++) {
+        const unsigned number = later->shown[i];
+        const struct value *value = &ledger->values[number];
+
+        if (value->mint_count == 1 && !ledger->ops[value->op].expires &&
+            !ledger_shows(first, number) &&
+            ledger_dots_covered(ledger, &first->covers.clock, number) > 0 &&
+            ledger_dots_covered(ledger, &ledger->key[first->key].purged, number) == 0)
+            return number;
+    }
+    return 0;
+}
+
+static bool may_go_backwards(const struct checker *checker, const struct op *first,
+                             const struct op *later)
+{
+    const unsigned bearable = checker->sites.count > 0 ? 0 : checker->n_max / 2;
+
+    return excused(EXCUSE_READ_WITHOUT_ROOM, first->met_no_room) ||
+           excused(EXCUSE_OLD_DATA, (first->outsiders | later->outsiders) != 0) ||
+           excused(EXCUSE_READ_COPIES_LOST,
+                   first->lost_silently || (unsigned)__builtin_popcount(first->wiped) > bearable);
+}
+
+static void check_monotonic(struct checker *checker, const struct op *first, const struct op *later)
+{
+    const unsigned revived = find_revived(&checker->ledger, first, later);
+
+    if ((!revived && version_vector_descends(&later->covers.clock, &first->covers.clock)) ||
+        may_go_backwards(checker, first, later))
+        return;
+    checker_broken(checker, 25, (int)later->key,
+                   "a read with `%s` by client %u %s the read of client %u at %.6f with `%s`",
+                   consistency_name(later->level), later->client,
+                   revived ? "shows a value that was gone for" : "lacks a write that was known to",
+                   first->client, (double)first->begin_us / 1e6, consistency_name(first->level));
+}
+
+void levels_check_read(struct checker *checker, struct op *read)
 {
     const struct ledger *ledger = &checker->ledger;
 
     assert(read->level != CONSISTENCY_NONE && read->state == OP_DONE);
+    read->checked_level = true;
+    read->met_no_room = checker->no_room_us >= read->begin_us;
     for (unsigned i = ledger->op_count - MIN(ledger->op_count, (unsigned)OPS_CHECKED);
          i < ledger->op_count && !checker->failed; i++) {
         const struct op *write = &ledger->ops[i];
 
-        if (!must_know(checker, write, read))
+        if (must_follow(checker, write, read))
+            check_monotonic(checker, write, read);
+        if (ledger_class(read->key) == KEY_LWW || !must_know(checker, write, read))
             continue;
         checker->levels_checked++;
         if (!checker_covers_write(checker, &read->covers.clock, write)) {

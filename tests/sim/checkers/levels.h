@@ -6,10 +6,14 @@
  *   - the read shows the write, or what has replaced it;
  *   - the read inside an overwrite or a delete without a context finds the write, and removes it.
  *
+ * Reads are monotonic, too. What a get at a majority level has shown counts as a write at that
+ * level, so a later get must know all its values, and must not show one that it had seen removed.
+ *
  * This checker goes by the names of the levels alone, and ignores whom an answer says it has
  * counted. It excuses a write only if a node has lost it unawares, as in a power loss, or if all
  * owners that took it have lost their stores. With regions, one lost store leaves the write to
- * answers.c, which knows in which regions it is still due. */
+ * answers.c, which knows in which regions it is still due. The same excuses hold for an earlier
+ * get, which also promises nothing if a node has refused a copy for lack of room while it ran. */
 #pragma once
 
 #include "tests/sim/checkers/checker.h"
@@ -34,4 +38,4 @@ void levels_draw(struct level_draws *draws, const struct checker *checker,
                  struct level_limits limits, struct rpc_options *options);
 
 /* A get with a level has succeeded. */
-void levels_check_read(struct checker *checker, const struct op *read);
+void levels_check_read(struct checker *checker, struct op *read);

@@ -299,6 +299,19 @@ int watched_erase_items(struct store *store, const struct merkle_item *items, un
     return real_erase_items(store, items, count, ret_write);
 }
 
+uint32_t real_outcome(const struct replica *replica, int outcome) __asm__("__real_replica_outcome");
+uint32_t watched_outcome(const struct replica *replica,
+                         int outcome) __asm__("__wrap_replica_outcome");
+
+uint32_t watched_outcome(const struct replica *replica, int outcome)
+{
+    const uint32_t told = real_outcome(replica, outcome);
+
+    if (stepping.hooks && (told == MESSAGE_DISK_FULL || told == MESSAGE_MEMORY_FULL))
+        stepping.hooks->no_room(stepping.hooks->context);
+    return told;
+}
+
 void real_purge_answer(const struct purge *purge, struct bytes question,
                        struct purge_answer *answer) __asm__("__real_purge_answer");
 void watched_purge_answer(const struct purge *purge, struct bytes question,

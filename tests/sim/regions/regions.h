@@ -59,7 +59,8 @@ struct sim_regions {
     } fetched[DRIVER_NODES];
     uint64_t answer_bytes; /* of the largest answer of repair */
     unsigned dots_known;
-    unsigned relayed[LEDGER_KEYS][SITES_MAX]; /* writes, to that site */
+    unsigned relayed[LEDGER_KEYS][SITES_MAX];      /* writes, to that site */
+    unsigned written_back[LEDGER_KEYS][SITES_MAX]; /* the same for the results of gets */
     /* what the run was worth */
     unsigned cuts, changes, lags_checked;
 };

@@ -63,7 +63,9 @@ static void count_relay(struct sim_cluster *cluster, unsigned to, const struct m
     if (!message->object.data || rpc_request_decode(message->payload, &request, &refusal) != 0)
         return;
     key = ledger_key_find(request.bucket, request.key);
-    if (key >= 0)
+    if (key >= 0 && message->flags & MESSAGE_REPAIR)
+        cluster->regions.written_back[key][site_of(cluster, to)]++;
+    else if (key >= 0)
         cluster->regions.relayed[key][site_of(cluster, to)]++;
 }
 
@@ -86,14 +88,18 @@ void regions_on_frame(struct sim_cluster *cluster, unsigned from, unsigned to, s
     }
 }
 
-/* Every acknowledged put must have crossed, and no attempt twice. */
+/* Every acknowledged put must have crossed, and no attempt twice. A get at a wide level may send
+ * its result across once. */
 static void check_crossings(struct sim_cluster *cluster, unsigned key, unsigned site)
 {
     const struct ledger *ledger = &cluster->checker.ledger;
     const unsigned relayed = cluster->regions.relayed[key][site];
-    unsigned least = 0, most = 0;
+    unsigned least = 0, most = 0, wide_gets = 0;
 
     for (const struct op *op = ledger->ops; op < ledger->ops + ledger->op_count; op++) {
+        if (op->key == key && op->kind == OP_GET && op->level != CONSISTENCY_NONE &&
+            rpc_quorum_is_wide(op->reach.quorum))
+            wide_gets += op->attempts;
         if (op->key != key || op->kind == OP_GET || op->state == OP_REFUSED)
             continue;
         least += op->kind == OP_PUT && op->state == OP_DONE && op->attempts == 1 &&
@@ -104,6 +110,11 @@ static void check_crossings(struct sim_cluster *cluster, unsigned key, unsigned 
         checker_broken(&cluster->checker, PROMISE, (int)key,
                        "%u to %u writes have crossed to site %u in %u messages", least, most, site,
                        relayed);
+    }
+    if (cluster->regions.written_back[key][site] > wide_gets) {
+        checker_broken(&cluster->checker, PROMISE, (int)key,
+                       "%u wide gets have written back to site %u in %u messages", wide_gets, site,
+                       cluster->regions.written_back[key][site]);
     }
 }
 

@@ -102,6 +102,10 @@ const struct scenario scenarios_members[] = {
     {"members_reader_lags", .nodes = 4, .loops = 1,
      .script = "A put; A drain C; B switching; B lag; wait 100; AD cut BC; A try_put; B get; B "
                "resume; heal;"},
+    /* The put reaches a majority of the old owners, and only one of the new. */
+    {"members_monotonic_reads", .nodes = 4, .loops = 1,
+     .script = "A put 3; A drain C; C switching; C lag; wait 100; AC cut BD; C try_put; "
+               "C try_quorum_get; B try_quorum_get; C resume; heal; members ABD; B quorum_get;"},
     {"members_writer_lags", .nodes = 4, .loops = 1,
      .script = "A drain C; C copying; C lag; wait 1500; AC cut BD; C put; C resume; wait 1500;"
                "BD try_get; heal;"},

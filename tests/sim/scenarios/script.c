@@ -131,6 +131,7 @@ enum {
     BEGIN = 1 << 13,
     NO_ID = 1 << 14,
     IF_ABSENT = 1 << 15,
+    AT_QUORUM = 1 << 16,
     METHOD = LOST - 1
 };
 
@@ -184,6 +185,11 @@ static bool request(const struct step *step)
     options->sloppy = step->variant & SLOPPY;
     options->pw = 0;
     options->set |= RPC_OPTION_SLOPPY | (reads ? RPC_OPTION_R : RPC_OPTION_W | RPC_OPTION_PW);
+    if (step->variant & AT_QUORUM) {
+        options->set = (options->set & ~RPC_OPTIONS_OF_LEVEL) | RPC_OPTION_CONSISTENCY;
+        options->consistency = CONSISTENCY_QUORUM;
+        options->r = options->pr = RPC_QUORUM_MAJORITY; /* They are for the checkers. */
+    }
     order.context = (!reads || step->variant & CONTEXT) && context->size > 0 ? context : NULL;
     /* The checker orders requests by their times. */
     if (!cluster_run(step->cluster, MAX(heap_next_us(heap), heap->now_us + 1)))
@@ -455,6 +461,8 @@ static const struct verb verbs[] = {
     {"get", request, RPC_GET},
     {"get_with_context", request, RPC_GET | CONTEXT},
     {"try_get_with_context", request, RPC_GET | CONTEXT | MAY_FAIL},
+    {"quorum_get", request, RPC_GET | AT_QUORUM}, /* with the level, and not only with `r` */
+    {"try_quorum_get", request, RPC_GET | AT_QUORUM | MAY_FAIL},
     {"cannot_put", request, RPC_PUT | REFUSED},
     {"cannot_get", request, RPC_GET | REFUSED},
     {"try_get", request, RPC_GET | MAY_FAIL},

@@ -96,6 +96,13 @@ static void on_doubted(void *context, unsigned machine, unsigned loop)
     checker_doubted(&((struct sim_cluster *)context)->checker, machine, loop);
 }
 
+static void on_no_room(void *context)
+{
+    struct sim_cluster *cluster = context;
+
+    cluster->checker.no_room_us = cluster->heap.now_us;
+}
+
 static void on_lost(void *context, unsigned node, bool wiped, uint64_t silent_since_us)
 {
     struct sim_cluster *cluster = context;
@@ -329,6 +336,7 @@ static void hook_up(struct sim_cluster *cluster)
                                                   .frame = on_frame,
                                                   .stored = on_stored,
                                                   .purge = cluster_on_purge,
+                                                  .no_room = on_no_room,
                                                   .stepped = on_step,
                                                   .appended = cluster_on_appended,
                                                   .erasing = membership_on_erasing,
