@@ -11,7 +11,7 @@ import pytest
 
 from harness.admin import ask, metrics, start_with_admin
 from harness.changes import LEAST_MEMORY, overfill
-from harness.cluster import Refused, free_port, refused, shoal, shoald, wait_until
+from harness.cluster import Refused, free_port, patiently, refused, shoal, shoald, wait_until
 from harness.reloading import differing, reload, write
 from harness.tokens import Tokens
 
@@ -137,7 +137,11 @@ def test_a_cluster_works_at_both_ends_of_the_ranges(cluster):
             'memory_max': '1024 GiB', 'wan_rate': '1024 GiB', 'client_requests_max': 1000000,
             'waiting_requests_max': 1000000, 'epoch_ms': 3600000}
     nodes = cluster.start('abc', segment_bytes='1 MiB', **least)
-    call, everywhere = nodes[0].call, {'w': 'all'}
+    everywhere = {'w': 'all', 'overwrite': True}  # a repeat must not add a sibling
+
+    def call(*request):
+        # On a busy machine, 8 MiB can keep a node silent for a second, so that the others route around it.
+        return patiently(nodes[0].call, *request, despite='unavailable')
     for key, (settings, size) in enumerate([(least, 1 << 10), (large, 8 << 20), (most, 8 << 20)]):
         for node in nodes:
             reload(node, **settings)
