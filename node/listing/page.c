@@ -75,7 +75,8 @@ static void pack_result(const struct listing *listing, const struct page *page,
     pack_uint(pack_key(&map, "layout"), listing->cluster->layout->digest);
     if (page->request.method == RPC_DROP) {
         pack_uint(pack_key(&map, "dropped"), page->keys);
-        pack_bool(pack_key(&map, "uncounted"), page->deleted && page->failure.error != RPC_OK);
+        pack_bool(pack_key(&map, "uncounted"),
+                  page->may_apply > 0 && page->failure.error != RPC_OK);
     } else {
         pack_array(pack_key(&map, "entries"), page->keys);
         pack_raw(answer, buffer_bytes(&page->entries));
@@ -90,7 +91,7 @@ static void pack_failure(struct listing *listing, const struct page *page, struc
         error == RPC_BAD_REQUEST || error == RPC_TOO_LARGE || error == RPC_MEMORY_FULL;
     struct rpc_details details =
         RPC_RETRY_AFTER(lasting ? RPC_UNSAID : RETRY_MS,
-                        page->request.method == RPC_DROP ? page->deleted : RPC_UNSAID);
+                        page->request.method == RPC_DROP ? page->may_apply > 0 : RPC_UNSAID);
 
     assert(error != RPC_OK);
     details.reason = page->failure.reason;
@@ -342,29 +343,30 @@ static void begin_delete(struct listing *listing, struct page *page, const struc
     page->deletes[index].live = entry->shown_count > 0;
     page->deletes[index].version = entry->state.version;
     page->deletes_waiting += page->deletes[index].call != NULL;
-    page->deleted = true;
+    page->may_apply++;
 }
 
-static uint64_t version_in(struct bytes details)
+/* A number or a flag among the details of an error, or `absent` if they lack it. */
+static uint64_t detail_in(struct bytes details, const char *wanted, uint64_t absent)
 {
     struct reader reader = {.rest = details};
     struct packed map, value;
     struct bytes name;
 
     if (!packed_next(&reader, &map))
-        return 0;
+        return absent;
     while (packed_bytes(&reader, &name) && packed_next(&reader, &value)) {
-        if (bytes_equal(name, bytes_of_string("version")))
+        if (bytes_equal(name, bytes_of_string(wanted)))
             return value.number;
     }
-    return 0;
+    return absent;
 }
 
 /* A register that was deleted or written meanwhile stays as it is. But a lower version means that
  * the slice showed a write which never reached a majority, in place of the value to delete. */
 static void take_conflict(struct page *page, uint64_t listed_version, struct bytes details)
 {
-    const uint64_t version = version_in(details);
+    const uint64_t version = detail_in(details, "version", 0);
 
     if (version > 0 && version < listed_version) {
         (void)rpc_refuse(&page->failure, RPC_UNAVAILABLE,
@@ -386,6 +388,7 @@ void page_take_delete(struct listing *listing, const struct call_for *call, stru
     } else if (response.failed) {
         const enum rpc_error error = rpc_error_of(response.code);
 
+        page->may_apply -= !detail_in(response.result, "may_apply", true);
         page->missed_quorum |= error == RPC_UNAVAILABLE || error == RPC_TIMEOUT;
         (void)rpc_refuse(&page->failure, error ? error : RPC_UNKNOWN, "%.*s",
                          (int)response.message.size, (const char *)response.message.data);

@@ -25,7 +25,7 @@ struct page {
 
     /* drop: the deletes for the present slice */
     unsigned delete_count, deletes_waiting;
-    bool deleted;             /* some delete was begun */
+    unsigned may_apply;       /* deletes that were begun, and not refused before they were stored */
     bool missed_quorum;       /* some delete has failed for want of nodes */
     bool confirms_tombstones; /* keys that are deleted already are deleted again */
     struct page_delete {

@@ -379,12 +379,17 @@ static struct fixture *form_three_with_key(void **state, const struct node_bucke
 static void test_a_drop_that_misses_its_quorum_fails_each_time(void **state)
 {
     struct fixture *f = form_three_with_key(state, NULL);
+    uint32_t request;
 
+    /* The last owner fails while the deletes are under way, so the others have tombstones. */
+    f->rig.machines[2].writes_stall = true;
+    request = node_rig_ask(&f->rig, 0, RPC_DROP, with(f, RPC_OPTION_W, 3));
+    node_rig_run(&f->rig, 100);
     kill_node(f, 2);
-    for (unsigned attempt = 0; attempt < 2; attempt++) {
-        assert_string_equal(try_page(f, RPC_DROP, with(f, RPC_OPTION_W, 3)), "unavailable");
-        assert_int_equal(last_number(f, "may_apply", NULL), 1);
-    }
+    assert_string_equal(await(f, request), "unavailable");
+    assert_int_equal(last_number(f, "may_apply", NULL), 1);
+    assert_string_equal(try_page(f, RPC_DROP, with(f, RPC_OPTION_W, 3)), "unavailable");
+    assert_int_equal(last_number(f, "may_apply", NULL), 0);
     assert_string_equal(try_page(f, RPC_DROP, with(f, RPC_OPTION_DW, 3)), "unavailable");
     assert_string_equal(try_page(f, RPC_DROP, NULL), "");
 }
