@@ -49,7 +49,8 @@ def test_a_member_that_was_cut_off_returns_with_its_own_writes_and_nothing_delet
     victim.call('change', 'b', key['counter'], 'counter', {'add': 5}, ALONE)
     victim.call('change', 'b', key['set'], 'set', {'add': [b'new']}, ALONE)
     victim.call('change', 'b', key['map'], 'map', {'set': {b'field': b'new'}}, ALONE)
-    assert not refused('unavailable', '', victim.call, 'put', 'b', 'refused', b'v').details['may_apply']
+    error = refused('unavailable', 'reaches no other member', victim.call, 'put', 'b', 'refused', b'v')
+    assert not error.details['may_apply']
 
     wait_advice(first, 'd does not answer, and will be given up in 60 min')
     assert 'will be given up in 60 min' in shoal('status', '--node', first.address).stdout
