@@ -7,7 +7,7 @@
 struct heard {
     uint64_t id;
     struct announcement said;
-    uint64_t joined; /* these changes of the peer are part of `wanted` */
+    uint64_t joined; /* the digest of the peer's changes that `wanted` has adopted */
 };
 
 /* --- what peers have announced --------------------------------------------------------------- */
@@ -55,7 +55,7 @@ bool agreement_stays(const struct agreement *agreement, uint64_t id)
     return epoch_has_member(agreement->epoch, id) && !changes_remove(&agreement->wanted, id);
 }
 
-/* A member that stays, and is in this node's epoch. */
+/* Whether the peer stays, and is in this node's epoch. */
 static bool is_partner(const struct agreement *agreement, const struct heard *peer)
 {
     return agreement->epoch && peer->said.digest == agreement->epoch->digest &&
@@ -65,13 +65,14 @@ static bool is_partner(const struct agreement *agreement, const struct heard *pe
 /* Counts of the other members. */
 struct member_counts {
     unsigned members, announced;
-    unsigned current; /* heard from in this run, and in no other later epoch */
-    unsigned established, established_here; /* they joined earlier; those now in this epoch */
-    unsigned staying, heard;                /* all below count only members that stay */
-    unsigned wanting;                       /* exactly this node's changes */
-    unsigned agreed, ready;                 /* to this node's changes */
+    unsigned current; /* heard from since the start, in this or an earlier epoch */
+    unsigned established, established_here; /* joined before this epoch; of those, now in it */
+    unsigned staying, heard;                /* from here on, only members that stay count */
+    unsigned wanting;                       /* they want exactly this node's changes */
+    unsigned agreed, ready;                 /* agreed to those changes; ready for the next epoch */
     unsigned quiet;                         /* in this epoch, and wanting nothing */
-    bool told_all, rival;                   /* rival: one is in another epoch that is not earlier */
+    /* rival: a member is in a different epoch with the same or a higher number. */
+    bool told_all, rival;
     bool established_missing;
 };
 
@@ -128,7 +129,8 @@ bool agreement_some_ready(const struct agreement *agreement)
     return count_members(agreement).ready > 0;
 }
 
-/* An earlier run may have agreed. Members forget that when they answer this one. */
+/* This node may have agreed to a removal before it restarted. A member forgets that once it has
+ * answered the restarted node. */
 bool agreement_may_keep(const struct agreement *agreement)
 {
     const struct member_counts counts = count_members(agreement);
@@ -172,8 +174,8 @@ struct announcement agreement_announcement(const struct agreement *agreement)
         return own;
     if (agreement->backed != own.wanted && changes_remove_any(&agreement->wanted))
         return own;
-    /* This run may have begun on an old copy of the data directory. So it agrees to nothing while a
-     * member could still count on what an earlier run announced. */
+    /* This node may have started from an old copy of its data directory. So it agrees to nothing
+     * while a member could still rely on an announcement from before the restart. */
     if (agreement_heard_all(agreement) && agreement->ignored == agreement_ignored(agreement, &ids))
         own.flags |= ANNOUNCES_CHANGES;
     return own;
@@ -213,7 +215,7 @@ void agreement_got_changes(struct agreement *agreement, const struct changes *ch
 
 /* --- epochs ---------------------------------------------------------------------------------- */
 
-/* Changes that the epoch lacks are still wanted. */
+/* Wanted changes that the new epoch has not applied stay wanted. */
 static void enter(struct agreement *agreement, struct epoch *epoch)
 {
     assert(epoch != agreement->epoch && epoch_has_member(epoch, agreement->self));
@@ -244,9 +246,10 @@ static bool asks_to_leave(const struct agreement *agreement, uint64_t id)
     return false;
 }
 
-/* All members that this node knows may be gone, above all if its data directory is old. A new
- * member announces an epoch when half of the established members are in it. If this node gives up
- * fewer than half, one of those stays. A member that leaves does not count there. */
+/* Whether to follow a member that joined after this node's epoch. That is needed because all
+ * members that this node knows may be gone. A new member announces an epoch only when half of the
+ * established members are in it. So if this node wants to remove fewer than half, one of those
+ * stays. Leaving members do not count as staying. */
 static bool believes_new_member(const struct agreement *agreement, uint64_t number)
 {
     const struct loss loss = loss_of(agreement->epoch, &agreement->wanted);
@@ -264,7 +267,7 @@ static bool is_established(const struct epoch *epoch, uint64_t id)
            epoch->from->members[layout_find(epoch->from, id)].rev < epoch->number;
 }
 
-/* Whether this node would take the peer's epoch, or its word that this node was removed. */
+/* Whether this node would adopt the peer's epoch, or believe the peer that it was removed. */
 static bool may_follow(const struct agreement *agreement, const struct heard *peer)
 {
     const struct epoch *epoch = agreement->epoch;
@@ -272,7 +275,8 @@ static bool may_follow(const struct agreement *agreement, const struct heard *pe
 
     if (agreement->removed_in || (epoch && peer->said.cluster != epoch->cluster))
         return false;
-    if (peer->said.number < agreement->returns_from) /* it still counts this node's former life */
+    /* The peer is in an epoch from before this node was given up. */
+    if (peer->said.number < agreement->returns_from)
         return false;
     if (!epoch || (!agreement->certain && !named))
         return named;
@@ -293,8 +297,8 @@ static bool may_follow(const struct agreement *agreement, const struct heard *pe
            believes_new_member(agreement, peer->said.number);
 }
 
-/* The members that have let this node leave may yet be given up. Then the others need it to agree
- * again. */
+/* Whether this leaving node must keep taking part. The members that have already let it go may yet
+ * be given up, and then the others need its agreement again. */
 static bool is_still_needed(const struct agreement *agreement, const struct announcement *ahead)
 {
     if (ahead->flags & ANNOUNCES_YOU || ahead->number != agreement->epoch->number + 1 ||
@@ -325,7 +329,7 @@ static const struct announcement *leading(const struct agreement *agreement)
     return best && is_still_needed(agreement, best) ? NULL : best;
 }
 
-/* Any later epoch is a better candidate: the nodes in the latest one may be dead. */
+/* A node that is not certain takes any later epoch: the nodes in the latest one may be dead. */
 static bool offers_epoch(const struct agreement *agreement, const struct heard *peer,
                          const struct announcement *ahead)
 {
@@ -346,7 +350,8 @@ void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch)
         return;
     if (!agreement->certain ||
         epoch->digest != epoch_next_digest(agreement->epoch, epoch->changes.digest)) {
-        /* No epoch ends without this node. So its data directory is old, or it changes over. */
+        /* The epoch does not follow from this node's, and no epoch ends without this node. So its
+         * data directory is old, or it is a new member that switches to a rival epoch. */
         agreement->certain = false;
         changes_fini(&agreement->wanted);
     }
@@ -364,7 +369,7 @@ static void follow(struct agreement *agreement, const struct announcement *ahead
 }
 
 /* While this node was given up, operators may have replaced all members that it knows. It then
- * takes the word of a newer member. Returns that member's epoch, or 0 if none calls this node back.
+ * believes a newer member. Returns that member's epoch, or 0 if none calls this node back.
  *
  * A cluster of fewer than three members gives nobody up. If this node is in so small a cluster, an
  * operator has split it off by force since, and it must keep its data. */
@@ -388,7 +393,7 @@ static bool is_confirmed(const struct agreement *agreement, const struct member_
     const struct layout_member *self =
         &epoch->from->members[layout_find(epoch->from, agreement->self)];
 
-    /* A new member: too few established members remain to agree on a rival epoch. */
+    /* A new member is certain once too few established members remain for a rival epoch. */
     if (self->rev == epoch->number && epoch->number > 1) {
         return counts->established_here > 0 &&
                (2 * counts->established_here >= counts->established ||
@@ -396,8 +401,8 @@ static bool is_confirmed(const struct agreement *agreement, const struct member_
     }
     if (counts->rival)
         return false;
-    /* An earlier run may have been one epoch further. If a member wants no change, then that epoch
-     * has the same owners, and nothing was purged in it yet. */
+    /* Before its restart, this node may have been one epoch further. If a member wants no change,
+     * then that epoch has the same owners, and nothing was purged in it yet. */
     if (counts->quiet > 0 && epoch->stage == EPOCH_STABLE && !epoch_has_queued(epoch))
         return true;
     return counts->heard == counts->staying;
@@ -450,8 +455,8 @@ bool agreement_need(const struct agreement *agreement, unsigned turn,
             &agreement->heard[(turn % agreement->heard_count + i) % agreement->heard_count];
         uint64_t wanted = peer->said.wanted;
 
-        /* Changes count even if an epoch is ahead: they may remove a dead member that alone has it.
-         */
+        /* Fetch changes even if a later epoch exists: they may remove a dead member that alone has
+         * that epoch. */
         if (wanted != 0 && wanted != agreement->wanted.digest && wanted != peer->joined &&
             !agreement->read_only && is_partner(agreement, peer)) {
             *ret_need = (struct agreement_need){.peer = peer->id, .digest = wanted};

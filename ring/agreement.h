@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * How all members reach the same next epoch without a leader. Each announces its epoch and the
- * changes that it wants, and joins in the changes of others. A member enters the next epoch when
- * all that stay have agreed to exactly its changes, or when it hears that one of them has entered
- * it.
+ * changes that it wants, and adopts the changes of others. A member *stays* unless those changes
+ * remove it. A member enters the next epoch when all that stay have agreed to exactly its changes,
+ * or when one of them has entered it.
  *
- * Pure, and without time. The caller carries announcements and fetches what they name. It syncs
- * `epoch` and `wanted` before it sends an announcement. ring/README.md has the rules;
- * `test_agreement COUNT` explores so many random schedules of commands, splits and crashes. */
+ * This code has no I/O and no clock. The caller delivers announcements, and fetches the epochs and
+ * changes that they name. It syncs `epoch` and `wanted` before it announces them. ring/README.md
+ * has the rules; `test_agreement COUNT` explores COUNT random schedules of commands, splits and
+ * crashes. */
 #pragma once
 
 #include "ring/capacity.h"
 #include "ring/epoch.h"
 
 enum announcement_flag {
-    ANNOUNCES_EPOCH = 1 << 0,     /* all work that it began in earlier epochs has ended */
+    ANNOUNCES_EPOCH = 1 << 0,     /* the sender has finished its work of earlier epochs */
     ANNOUNCES_CHANGES = 1 << 1,   /* it agrees to `wanted`, and ignores the members removed there */
     ANNOUNCES_READY = 1 << 2,     /* the epoch may end without changes */
     ANNOUNCES_ALL = 1 << 3,       /* it knows that every member has announced the epoch */
@@ -25,7 +26,7 @@ enum announcement_flag {
 };
 
 enum absence_flag {
-    ABSENCE_CONFIRMED = 1 << 0, /* it has been the only one for long enough to be given up */
+    ABSENCE_CONFIRMED = 1 << 0, /* it alone has been away, long enough to be given up */
     ABSENCE_OVERDUE = 1 << 1,   /* it has been away for `give_up_after` */
     ABSENCE_URGENT = 1 << 2,    /* waiting tombstones threaten the sender's memory or disk */
 };
@@ -40,8 +41,8 @@ struct announcement {
     uint64_t cluster, number, digest; /* of the sender's epoch; all 0: it has none */
     uint64_t wanted;                  /* the digest of its changes */
     unsigned flags;                   /* enum announcement_flag */
-    struct capacity capacity;         /* for plans; the agreement only keeps it */
-    struct absence absence;           /* likewise */
+    struct capacity capacity;         /* used by the planner, not by the agreement */
+    struct absence absence;           /* not used by the agreement either */
 };
 
 struct agreement {
@@ -50,53 +51,53 @@ struct agreement {
     /* False for a new node, and for one whose data directory was lost or is old. Its `epoch` is
      * only a candidate, until enough members have confirmed it. */
     bool certain;
-    uint64_t removed_in; /* not 0: this epoch does not have this node; that is final */
-    /* Not 0: this epoch had given the node up, which has started anew since. Set by the caller. */
+    uint64_t removed_in; /* the epoch that removed this node for good; 0: none */
+    /* For a returning node, the epoch that gave it up; otherwise 0. The caller sets it. */
     uint64_t returns_from;
-    /* Set by a caller that cannot sync. It adopts no changes, and does not enter the next epoch. It
-     * still learns that it was removed, or that its data directory is old. */
+    /* Set if the caller cannot sync. The node then adopts no changes, and does not enter the next
+     * epoch. It still learns that it was removed, or that its data directory is old. */
     bool read_only;
     struct changes wanted;
     bool needs_force;   /* `wanted` removes too many members */
     bool all_announced; /* every member has announced `epoch` */
-    /* The digest of the last changes with a removal that all who stay have wanted, in this epoch
-     * and run; 0: there were none. This node agrees to no other removals. */
+    /* The digest of the only set with removals that this node may agree to: the latest one that all
+     * staying members have wanted, in this epoch and since this node started. 0: none. */
     uint64_t backed;
 
-    /* What the rest of the node has done. The caller sets these. */
-    uint64_t ended;    /* the epoch that it may announce */
-    uint64_t ready;    /* the epoch that may end */
-    uint64_t ignored;  /* agreement_ignored, once it has taken effect */
-    bool awaits_links; /* to nodes that `wanted` adds */
+    /* Progress of the rest of the node, which the caller reports here. */
+    uint64_t ended;    /* the epoch that this node may announce */
+    uint64_t ready;    /* the epoch that this node is ready to leave */
+    uint64_t ignored;  /* the result of agreement_ignored, once it is in force */
+    bool awaits_links; /* a node that `wanted` adds is not connected yet */
 
     unsigned heard_count;
     struct heard *heard; /* private */
 };
 
-/* Something that a peer has and this node needs in full. */
+/* An epoch or a set of changes that this node must fetch from a peer. */
 struct agreement_need {
     uint64_t peer, digest;
-    bool is_epoch; /* else its changes */
+    bool is_epoch; /* false: the peer's changes */
 };
 
-/* A machine begins as all zeroes but for `self`. This gives it a stored or first epoch. */
+/* A new agreement is all zeroes except for `self`. This gives it a stored or first epoch. */
 void agreement_resume(struct agreement *agreement, struct epoch *epoch);
 void agreement_fini(struct agreement *agreement);
 
-/* The peer made this announcement after it had forgotten those of this node's earlier runs. */
+/* The peer must already have forgotten what this node announced before its last restart. */
 void agreement_hear(struct agreement *agreement, uint64_t peer, const struct announcement *said);
 void agreement_forget(struct agreement *agreement, uint64_t peer);
 const struct announcement *agreement_heard(const struct agreement *agreement, uint64_t peer);
 
 void agreement_want(struct agreement *agreement, const struct changes *changes);
 
-/* Draws the conclusions from all calls so far. Enters at most one epoch. */
+/* Acts on all input so far. Enters at most one epoch. */
 void agreement_step(struct agreement *agreement);
 
-/* `turn` chooses among the peers that have it. False: nothing is needed. */
+/* Says what to fetch next, or returns false. `turn` chooses among the peers that have it. */
 bool agreement_need(const struct agreement *agreement, unsigned turn,
                     struct agreement_need *ret_need);
-/* Both ignore what is no longer needed. */
+/* These deliver what was fetched, and ignore it if it is no longer needed. */
 void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch);
 void agreement_got_changes(struct agreement *agreement, const struct changes *changes);
 
@@ -106,11 +107,12 @@ struct announcement agreement_announcement(const struct agreement *agreement);
 
 bool agreement_stays(const struct agreement *agreement,
                      uint64_t id); /* a member, and not removed by `wanted` */
-bool agreement_heard_all(const struct agreement *agreement);  /* that stay */
-bool agreement_some_ready(const struct agreement *agreement); /* of the others that stay */
+bool agreement_heard_all(const struct agreement *agreement);  /* all members that stay */
+bool agreement_some_ready(const struct agreement *agreement); /* another member that stays */
 /* Whether this node may want CHANGE_KEEP: it has agreed to no removal in this epoch. */
 bool agreement_may_keep(const struct agreement *agreement);
-/* Lists the other members that `wanted` removes as u64. Returns the list's digest; 0: empty. */
+/* Appends the ids of the other members that `wanted` removes. Returns their digest, or 0 if
+ * none. */
 uint64_t agreement_ignored(const struct agreement *agreement, struct buffer *ids);
 
 /* For a former member that is not certain of its epoch. True: a member has just told it that it was

@@ -2,22 +2,23 @@
  *
  * What a node stores, and how much more its disk and memory can take. Announcements carry it, and
  * plans check against it that a move fits. The `own_bytes` and `partitions` of all members give the
- * size of a partition. Until a new node's first announcement, its member record stands in. */
+ * size of a partition. Until a new node's first announcement, the figures come from its gossip
+ * record. */
 #pragma once
 
 #include "proto/base/bytes.h"
 
-/* For a disk of unknown size. The rooms of all loops can be added without an overflow. */
+/* For a disk of unknown size. It is small enough to be summed over all loops. */
 #define CAPACITY_UNLIMITED (UINT64_C(1) << 56)
 
-/* While a move waits for tombstones to be copied, the index may pass its limit by this part. */
+/* While a move waits for tombstones to be copied, the index may exceed its limit by a quarter. */
 enum { CAPACITY_OVERDRAFT_PART = 4 };
 
 /* The memory of a node's index. */
 struct capacity_memory {
     uint64_t limit_bytes; /* above it, new keys are refused; 0: a node before 0.6 does not say */
     uint64_t used_bytes;
-    uint64_t own_bytes;  /* for the keys of the partitions for which reads ask it */
+    uint64_t own_bytes;  /* for the keys of the partitions that the node serves reads for */
     uint64_t dead_bytes; /* of `own_bytes`: for tombstones */
 };
 
@@ -30,12 +31,12 @@ struct large_partition {
 };
 
 struct capacity {
-    uint64_t free_bytes;  /* that it can fetch before copying stops, with what compaction frees */
-    uint64_t own_bytes;   /* in the partitions for which reads ask it */
+    uint64_t free_bytes;  /* room for copying, including what compaction frees */
+    uint64_t own_bytes;   /* in the partitions that the node serves reads for */
     uint64_t moved_bytes; /* in other partitions: it is fetching them, or handing them over */
     uint64_t dead_bytes;  /* of `own_bytes`: tombstones, which are purged after the move */
-    uint64_t spare_bytes; /* beyond `free_bytes`, which only tombstones may fill */
-    uint64_t saved_bytes; /* of `own_bytes`, which count as uncompressed: what compression saves */
+    uint64_t spare_bytes; /* room beyond `free_bytes` that only tombstones may fill */
+    uint64_t saved_bytes; /* what compression saves; `own_bytes` is the uncompressed size */
     unsigned partitions;  /* that hold `own_bytes` */
     bool compresses;      /* it will compress the records that it fetches */
     bool known;           /* false: its version does not report its capacity */
@@ -69,7 +70,8 @@ static inline bool capacity_memory_is_full(const struct capacity_memory *memory)
     return memory->limit_bytes > 0 && memory->used_bytes > memory->limit_bytes;
 }
 
-/* Whether it is within the overdraft, many of its keys are tombstones, and the others would fit. */
+/* Whether the index may exceed its limit for now: it is within the overdraft, many of its keys are
+ * tombstones, and the live keys alone would fit. */
 bool capacity_memory_may_overdraw(const struct capacity_memory *memory);
 
 static inline bool capacity_is_full(const struct capacity *capacity)

@@ -3,7 +3,7 @@
 
 #include "proto/base/memory.h"
 
-/* In the byte of the kind: a region follows the zone. Versions without regions refuse it. */
+/* A flag in the kind's byte: a region follows the zone. Releases without regions refuse it. */
 enum { HAS_REGION = 0x80 };
 
 static int compare(const struct change *a, const struct change *b)
@@ -23,7 +23,7 @@ static int compare(const struct change *a, const struct change *b)
     return names != 0 ? names : strcmp(a->region, b->region);
 }
 
-/* `ret_index`: where the change is, or belongs. */
+/* `ret_index` gets the change's index, or the index at which to insert it. */
 static bool find(const struct changes *changes, const struct change *change, unsigned *ret_index)
 {
     const unsigned at = LOWER_BOUND(i, changes->count, compare(&changes->at[i], change) < 0);
@@ -48,7 +48,7 @@ static void append_change(struct buffer *buffer, const struct change *change)
         grouped_bucket_encode(&change->bucket, buffer);
 }
 
-/* The digest of a set is the sum of these. */
+/* A set's digest is the sum of its changes' digests. */
 static uint64_t digest_of(const struct change *change)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};

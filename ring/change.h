@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Changes of the member table. Each member keeps the set of changes that it wants for the next
- * epoch. Sets join by union and have one order, so all members apply them alike (table.h). */
+ * epoch. Sets merge by union and are sorted, so all members apply them alike (table.h). */
 #pragma once
 
 #include "proto/model/groups.h"
 #include "ring/layout.h"
 
 enum change_kind {
-    CHANGE_ADD = 1, /* id, name, zone, weight, region */
-    CHANGE_REPLACE, /* as REMOVE, and the node `value`, called `name`, takes the place */
+    CHANGE_ADD = 1, /* uses id, name, zone, weight and region */
+    CHANGE_REPLACE, /* as REMOVE, and the node with the id `value` and this `name` succeeds it */
     CHANGE_WEIGHT,  /* id, weight; a member that was leaving stays */
     CHANGE_ZONE,    /* id, zone */
     CHANGE_DRAIN,   /* id: it gives up its partitions, and then asks to LEAVE */
@@ -18,22 +18,22 @@ enum change_kind {
      * otherwise the Unix time in ms: then the member may return (given_up.h). */
     CHANGE_REMOVE,
     CHANGE_HOLD,      /* value = Unix time in ms until which the epoch must not end */
-    CHANGE_FULL,      /* id; value 1: it gets no new partitions in this change. 0: it does again */
+    CHANGE_FULL,      /* id; with value 1 it gets no new partitions, with 0 it does again */
     CHANGE_REGION,    /* region, which may be new; value = its copies. 0: all its members DRAIN */
-    CHANGE_KEEP,      /* id: its earlier removals in this set do not count (agreement_may_keep) */
+    CHANGE_KEEP,      /* id: cancels its removals earlier in this set (agreement_may_keep) */
     CHANGE_GROUP,     /* bucket: the declaration of its groups begins (declaration.h) */
     CHANGE_NOT_EMPTY, /* bucket: a member has a record of it, which ends the declaration */
 };
 
 struct change {
-    uint64_t rev; /* above that of every change which its author wanted before */
+    uint64_t rev; /* the sort key; above the `rev` of its author's earlier changes */
     enum change_kind kind;
     uint64_t id, value;
     uint32_t weight;
     bool forced;
     char name[NODE_NAME_SIZE_MAX + 1];
     char zone[ZONE_SIZE_MAX + 1];
-    char region[REGION_NAME_SIZE_MAX + 1]; /* "": the default one */
+    char region[REGION_NAME_SIZE_MAX + 1]; /* "": the default region */
     struct grouped_bucket bucket;
 };
 
@@ -58,5 +58,5 @@ bool changes_remove(const struct changes *changes, uint64_t id);
 bool changes_remove_any(const struct changes *changes);
 
 void changes_encode(const struct changes *changes, struct buffer *buffer);
-/* Reads into an empty set, which the caller ends even if the reader fails. */
+/* Reads into an empty set. The caller calls changes_fini even if the reader fails. */
 void changes_read(struct reader *reader, struct changes *changes);

@@ -14,11 +14,11 @@ enum declaration_stage {
     DECLARATION_NONE,
     /* The bucket is still served, so a declaration by mistake does not disturb its users. */
     DECLARATION_CHECKING,
-    /* No node stores a record of the bucket, so none can move to a member that has searched. */
+    /* Nodes refuse the bucket's records, so none can reach a member that has already searched. */
     DECLARATION_CLOSED,
 };
 
-/* An epoch has at most one. All zeroes means none. */
+/* An epoch has at most one declaration. All zeroes means none. */
 struct declaration {
     enum declaration_stage stage;
     struct grouped_bucket bucket;

@@ -13,7 +13,7 @@ enum {
     /* The same with GOAL_FULL. A version that ignored this flag would choose other owners. */
     EPOCH_FORMAT_FULL = 2,
     EPOCH_FORMAT_REGIONS = 3, /* the goals are followed by the copies of each region */
-    EPOCH_FORMAT_GROUPS = 4,  /* those are followed by the groups and the declaration */
+    EPOCH_FORMAT_GROUPS = 4,  /* the copies are followed by the groups and the declaration */
 };
 
 const char *const epoch_stage_names[EPOCH_STAGES] = {"stable", "copying", "switching"};
@@ -215,8 +215,9 @@ static void aim_at_goals(struct epoch *next, struct table *table, const struct e
     next->to = TAKE(to);
 }
 
-/* An entry ends when its member's return is complete, when another node has taken its name, or when
- * its region is gone. The member could never be admitted then, and would wait for ever. */
+/* A member leaves the given-up list when its return is complete, when another node has taken its
+ * name, or when its region is gone. In the last two cases it could never be admitted, and would
+ * wait for ever. */
 static void keep_given_up(struct epoch *next, const struct table *table)
 {
     for (unsigned i = 0; i < table->given_up.count; i++) {
@@ -234,7 +235,7 @@ static void change_table(struct epoch *next, const struct epoch *epoch)
 {
     CLEANUP(mem_freep) struct table *table = table_new(epoch, &next->changes);
 
-    if (epoch->stage == EPOCH_SWITCHING) /* reads ask the new owners: there is no way back */
+    if (epoch->stage == EPOCH_SWITCHING) /* reads use the new owners: there is no way back */
         become_stable(next, table, TABLE_TO, layouts_of(epoch), epoch->to->version + 1);
     else
         aim_at_goals(next, table, epoch);
@@ -259,8 +260,8 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
     next->cluster = epoch->cluster;
     next->digest = epoch_next_digest(epoch, changes->digest);
     changes_join(&next->changes, changes);
-    /* A declaration makes new layouts too, because clients then fetch the layout with its groups.
-     */
+    /* A declaration also makes new layouts, so that clients fetch the layout again and learn the
+     * new groups. */
     if (changes->count > 0 || epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch) ||
         epoch->declaration.stage != DECLARATION_NONE) {
         change_table(next, epoch);

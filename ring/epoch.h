@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An epoch: who the members are, and which of them own what. All members go through numbered epochs
- * together (agreement.h), so only two neighbouring ones are ever in use. An epoch is immutable, and
- * a function of the one before and of the changes that all agreed on. See ring/README.md.
+ * An epoch: who the members are, and which partitions they own. All members go through numbered
+ * epochs together (agreement.h), so only two neighbouring ones are ever in use. An epoch is
+ * immutable, and a function of the one before and of the changes that all agreed on. See
+ * ring/README.md.
  *
  *     stage      reads ask   writes must hold in
  *     stable     from        from, which is also `to`
@@ -17,9 +18,9 @@
 enum epoch_stage { EPOCH_STABLE, EPOCH_COPYING, EPOCH_SWITCHING, EPOCH_STAGES };
 extern const char *const epoch_stage_names[EPOCH_STAGES];
 
-enum { OUTDATED_EPOCHS = 3 }; /* a key may be purged so many epochs after it was deleted */
+enum { OUTDATED_EPOCHS = 3 }; /* from a key's deletion until it may be purged */
 
-/* The refusal while a member lacks a feature. It takes what the feature offers, and that member. */
+/* The format of a refusal while a member lacks a feature. Arguments: the feature, the member. */
 #define FEATURE_LACKING_TEXT                                                                       \
     "%s work once all members have them; upgrade the member %s, or start it if it is down"
 
@@ -28,7 +29,7 @@ enum epoch_outcome { EPOCH_E_MALFORMED = 1 };
 /* What operators asked for a member. It differs from `to` while a change is queued. */
 struct epoch_goal {
     uint32_t weight;
-    bool joining; /* it was added, and reads do not ask it yet */
+    bool joining; /* it was added, but serves no reads yet */
     bool leaving; /* it is removed once it has handed over its data */
     bool full;    /* it gets no new partitions until the change is complete (diversion.h) */
     char zone[ZONE_SIZE_MAX + 1];
@@ -38,7 +39,7 @@ struct epoch {
     unsigned references;
     uint64_t number;        /* 1 for the first formation */
     uint64_t cluster;       /* the digest of the first layout: it names the cluster for ever */
-    uint64_t digest;        /* names this epoch and all before it */
+    uint64_t digest;        /* a hash of this epoch and all before it */
     uint64_t changed;       /* the number of the epoch in which stage or table last changed */
     uint64_t held_until_ms; /* Unix time; 0: no operator holds it */
     enum epoch_stage stage;
@@ -48,18 +49,18 @@ struct epoch {
      * Indexes may differ from those of the epoch before if `changed` equals `number`; placement ids
      * do not. */
     struct layout *from, *to;
-    struct epoch_goal *goals;         /* by the same indexes */
-    uint8_t goal_copies[REGIONS_MAX]; /* what operators asked for each region */
-    struct changes changes;           /* that led here from the epoch before */
+    struct epoch_goal *goals;         /* indexed like the layouts' members */
+    uint8_t goal_copies[REGIONS_MAX]; /* the copies that operators want in each region */
+    struct changes changes;           /* those that led here from the previous epoch */
     struct given_up given_up;
     struct groups groups; /* A bucket keeps its groups for ever. */
     struct declaration declaration;
 };
 
-/* Each result is one reference, for one thread. epoch_free gives it up. */
+/* Each result is a reference that belongs to one thread. epoch_free releases it. */
 struct epoch *epoch_first(struct layout *first); /* takes its own reference to the layout */
-/* Without changes, the next stage; a stable epoch then shares its layout with the next. The changes
- * must not remove every member. */
+/* Without changes, this moves on to the next stage; a stable epoch then shares its layout with the
+ * next. The changes must not remove every member. */
 struct epoch *epoch_next(const struct epoch *epoch, const struct changes *changes);
 struct epoch *epoch_ref(struct epoch *epoch);
 void epoch_free(struct epoch *epoch);
@@ -74,7 +75,7 @@ MUST_CHECK int epoch_decode(struct bytes bytes, const struct epoch *known,
                             struct epoch **ret_epoch);
 uint64_t epoch_encoded_number(struct bytes bytes); /* 0: these bytes are no epoch */
 
-/* The layout that reads ask and clients route by. Its version never falls from epoch to epoch. */
+/* The layout that reads use and clients route by. Its version never decreases. */
 struct layout *epoch_read_layout(const struct epoch *epoch);
 
 /* Whether a bucket has groups or is getting them. A node before 0.6 cannot read such an epoch. */
@@ -94,15 +95,15 @@ static inline uint64_t epoch_position(const struct epoch *epoch, struct bytes bu
     return groups_position(&epoch->groups, ring->ring_seed, ring->partitions, bucket, key);
 }
 
-/* In either layout. */
+/* Whether the member owns the partition in the old or the new layout. */
 static inline bool epoch_owns(const struct epoch *epoch, unsigned partition, unsigned member)
 {
     return layout_owns(epoch->from, partition, member) || layout_owns(epoch->to, partition, member);
 }
 
-/* The region takes requests of clients: it has owners in the layout that reads ask, and in `to`. */
+/* Whether the region serves clients: it has owners both in the read layout and in `to`. */
 bool epoch_region_serves(const struct epoch *epoch, unsigned region);
-/* Versions without regions cannot read this epoch. */
+/* If true, releases without regions cannot read this epoch. */
 bool epoch_uses_regions(const struct epoch *epoch);
 
 /* False for a node that was removed or never added. A removed node stays in the layouts only while

@@ -7,7 +7,8 @@
 
 #include "ring/layout.h"
 
-enum { GIVEN_UP_MAX = 16 }; /* a further entry replaces the oldest, whose member then stays out */
+/* When the list is full, the oldest entry is dropped, and that member cannot return. */
+enum { GIVEN_UP_MAX = 16 };
 
 struct given_up_member {
     uint64_t id;

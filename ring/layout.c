@@ -8,8 +8,8 @@
 
 enum {
     FORMAT_FIRST = 1,
-    FORMAT_LATER = 2, /* each member is followed by its placement id, and the last by the owners */
-    /* Either of these, with the regions before the members, and a region behind each zone. */
+    FORMAT_LATER = 2, /* adds each member's placement id, and the owners at the end */
+    /* Like the two above, plus the regions before the members, and each member's region. */
     FORMAT_REGIONS = 3,
     MEMBER_SIZE_MIN = 8 + 8 + 8 + 4 + 1 + 1 + 1 + 1, /* encoded, with a name of one byte */
 };
@@ -53,7 +53,7 @@ static bool regions_valid(const struct layout *head, const struct layout_member 
     return used == (1U << head->region_count) - 1;
 }
 
-/* Sorted by id already. */
+/* The members must already be sorted by id. */
 static bool members_valid(const struct layout *head, const struct layout_member *members)
 {
     const unsigned count = head->member_count;
@@ -118,7 +118,7 @@ static void append_regions(struct buffer *buffer, const struct layout *layout)
     }
 }
 
-/* Everything but the tables and the digest. */
+/* Encodes everything except the tables and the digest. */
 static void append_body(struct buffer *buffer, const struct layout *layout)
 {
     buffer_append_u8(buffer, format_of(layout));
@@ -159,7 +159,7 @@ static uint64_t digest_of(const struct layout *layout)
     return digest ? digest : 1; /* 0 means "none" wherever a layout is named */
 }
 
-/* `head` has everything that stands before the members. NULL: the members are not valid. */
+/* `head` has the fields that are encoded before the members. Returns NULL for invalid members. */
 static struct layout *build(const struct layout *head, const struct layout_member *members,
                             struct layouts_known known, struct bytes owners)
 {
@@ -321,7 +321,7 @@ static void read_regions(struct reader *reader, unsigned format, struct layout *
     reader->failed |= format != format_of(head);
 }
 
-/* All before the members, whose number it leaves in `ret_head->member_count`. */
+/* Reads the fields before the members, including their count. */
 static void read_head(struct reader *reader, struct layout *ret_head)
 {
     unsigned format = reader_u8(reader);

@@ -8,7 +8,7 @@
 enum epoch_wait {
     WAIT_NOTHING,
     WAIT_AWAY,      /* the member is dead, has stopped, or has not been heard from */
-    WAIT_UPGRADE,   /* its version knows no epochs */
+    WAIT_UPGRADE,   /* its release predates epochs */
     WAIT_ANNOUNCE,  /* it has not announced the epoch */
     WAIT_AGREE,     /* it has not agreed to the wanted changes */
     WAIT_COPY,      /* it is still copying */
@@ -17,14 +17,15 @@ enum epoch_wait {
 };
 extern const char *const epoch_wait_names[WAIT_KINDS];
 
-enum { PROGRESS_GOALS_MAX = 16 }; /* a cancel takes back all goals, so a few show it */
+enum { PROGRESS_GOALS_MAX = 16 }; /* a cancel undoes all goals, so a few suffice to show it */
 
 /* What the cluster is going to do about a member that is away (node/control/give_up.c). */
 enum give_up_state {
-    GIVE_UP_NOBODY,    /* no member is away */
-    GIVE_UP_PLANNED,   /* at `due_ms` */
-    GIVE_UP_IF_NEEDED, /* only if tombstones threaten a node: its copies cannot be restored */
-    GIVE_UP_BLOCKED,   /* for the `obstacle` */
+    GIVE_UP_NOBODY,  /* no member is away */
+    GIVE_UP_PLANNED, /* it will be given up at `due_ms` */
+    /* Its replicas cannot be restored, so it is given up only if tombstones threaten a node. */
+    GIVE_UP_IF_NEEDED,
+    GIVE_UP_BLOCKED, /* `obstacle` says why it cannot be given up */
     GIVE_UP_STATES,
 };
 
@@ -50,15 +51,15 @@ struct epoch_progress {
     enum epoch_stage stage;
     uint64_t held_until_ms; /* as in struct epoch */
     bool changing;          /* a change of members is wanted, queued or under way */
-    unsigned copies;        /* of partitions, that new owners fetch in this change */
-    uint64_t entered_ms;    /* monotonic, as the times below; at the earliest this node's start */
+    unsigned copies;        /* partition replicas that new owners fetch in this change */
+    uint64_t entered_ms;    /* monotonic, like the times below; never before this node's start */
     unsigned wanted;        /* changes that are not in an epoch yet */
-    bool needs_force;       /* they remove too many members */
+    bool needs_force;       /* the wanted changes remove too many members */
     bool may_keep;          /* a cancel would take their removals back */
     struct give_up_outlook give_up;
     struct shortfall shortfall;
     unsigned goal_count;
-    struct progress_goal { /* of a member that the change is about */
+    struct progress_goal { /* for each member that the change affects */
         char name[NODE_NAME_SIZE_MAX + 1];
         struct epoch_goal goal;
         bool cancelled; /* the goal only takes an earlier one back */

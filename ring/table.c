@@ -150,7 +150,7 @@ static void set_weight(struct table *table, struct table_row *row, const struct 
     row->goal.leaving = change->kind == CHANGE_DRAIN;
 }
 
-/* Two removals that are each safe may together leave no region. */
+/* Two removals of regions that are each safe could together remove all regions. */
 static void drain_region(struct table *table, unsigned region)
 {
     if (!table_can_spare(table, region))
@@ -221,7 +221,7 @@ static void apply(struct table *table, const struct change *change)
     case CHANGE_REGION:
         set_region(table, change);
         break;
-    case CHANGE_LEAVE: /* comes last: another change may keep the member */
+    case CHANGE_LEAVE: /* table_new applies it last: another change may keep the member */
     case CHANGE_KEEP:
     case CHANGE_GROUP:
     case CHANGE_NOT_EMPTY:
@@ -241,8 +241,8 @@ static void let_all_own(struct table *table, bool new_regions)
     }
 }
 
-/* If the changes leave no owner in the regions that have the data, all their remaining members own.
- * If none remains, those of the new regions do. */
+/* If the changes leave no owner in the regions that have the data, all remaining members there
+ * become owners. If none remains, the members of the new regions do. */
 static void keep_an_owner(struct table *table)
 {
     if (!table_can_spare(table, REGIONS_MAX))
@@ -251,7 +251,8 @@ static void keep_an_owner(struct table *table)
         let_all_own(table, true);
 }
 
-/* New members learn the epoch from the older ones, so the last of these leaves an epoch later. */
+/* New members learn the epoch from established ones, so the last established member must leave an
+ * epoch later. */
 static unsigned count_established(const struct table *table)
 {
     unsigned count = 0;

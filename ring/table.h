@@ -9,7 +9,7 @@
 
 struct table_row {
     struct layout_member member; /* with its weight and zone among the old owners */
-    uint32_t to_weight;          /* and those among the new owners */
+    uint32_t to_weight;          /* its weight and zone among the new owners */
     char to_zone[ZONE_SIZE_MAX + 1];
     struct epoch_goal goal;
 };
@@ -18,8 +18,8 @@ enum table_column { TABLE_FROM, TABLE_TO, TABLE_GOAL, TABLE_COLUMNS };
 
 struct table_region {
     char name[REGION_NAME_SIZE_MAX + 1];
-    unsigned copies[TABLE_COLUMNS]; /* wanted */
-    unsigned present;               /* copies of each key among the owners that reads ask */
+    unsigned copies[TABLE_COLUMNS]; /* the configured copies in each column */
+    unsigned present;               /* the copies that the read layout really has */
     bool open;                      /* it takes new members: it is not being removed */
 };
 
@@ -30,7 +30,7 @@ struct table {
     unsigned region_count;
     struct table_region regions[REGIONS_MAX];
     unsigned count;
-    struct table_row rows[LAYOUT_MEMBERS_MAX]; /* in no order */
+    struct table_row rows[LAYOUT_MEMBERS_MAX]; /* unsorted */
 };
 
 /* The caller frees the result with mem_free. */
@@ -38,7 +38,7 @@ struct table *table_new(const struct epoch *epoch, const struct changes *changes
 
 int table_find(const struct table *table, uint64_t id);           /* the row, or -1 */
 int table_find_name(const struct table *table, const char *name); /* never a removed member */
-unsigned table_owner_count(const struct table *table);            /* goals with a weight */
+unsigned table_owner_count(const struct table *table); /* members whose goal has a weight */
 unsigned table_region_owners(const struct table *table,
                              unsigned region);                      /* the same in one region */
 int table_find_region(const struct table *table, const char *name); /* the index, or -1 */

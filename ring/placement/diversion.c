@@ -17,7 +17,7 @@ static uint8_t *owners_of(const struct diversion *diversion, unsigned partition)
     return diversion->owners + (size_t)partition * diversion->to->owner_count;
 }
 
-/* The owners in the member's zone, if it takes the place `slot`. */
+/* Counts the owners in the member's zone, supposing that it replaces owners[slot]. */
 static unsigned count_in_zone(const struct diversion *diversion, const uint8_t *owners,
                               unsigned slot, unsigned member)
 {
@@ -64,7 +64,7 @@ static bool is_better(const struct diversion *diversion, unsigned partition, uns
            (uint64_t)diversion->loads[b] * members[a].weight;
 }
 
-/* False: no other member can take the place. */
+/* Returns false if no other member can replace owners[slot]. */
 static bool divert(struct diversion *diversion, unsigned partition, unsigned slot)
 {
     const struct layout *to = diversion->to;

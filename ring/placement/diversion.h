@@ -7,6 +7,6 @@
 
 #include "ring/layout.h"
 
-/* Both layouts have the same members at the same indexes, by which `full` is given. A full member
- * keeps a new partition only if the zones allow no other owner. Returns a new reference. */
+/* Both layouts and `full` use the same member indexes. A full member keeps a new partition only if
+ * the zones allow no other owner. Returns a new reference. */
 struct layout *diversion_layout(const struct layout *from, struct layout *to, const bool *full);

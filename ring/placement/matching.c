@@ -4,11 +4,11 @@
 #include "proto/base/memory.h"
 
 enum {
-    EDGE_COST_BITS = 32, /* dearer pairs are left to the augmenting paths: cost 32 and above */
+    EDGE_COST_BITS = 32, /* pairs that cost 32 or more are left to the augmenting paths */
     RADIX_BITS = 8,
-    /* How far above its fair share a node may be, per mille: the more nodes, the shorter the
-     * partition lists, and the more a tight cap would shuffle them when one node comes or goes.
-     * In between it grows evenly: a step would itself move data. */
+    /* How far a node may exceed its fair share, per mille. With more nodes each has fewer
+     * partitions, and a tight cap would shuffle more of them when a node joins or leaves. The slack
+     * grows linearly between these bounds, because a jump would itself move data. */
     SLACK_MIN = 20,
     SLACK_MAX = 50,
     SLACK_MIN_NODES = 10,
@@ -56,9 +56,8 @@ static unsigned slack_per_mille(unsigned node_count)
                            (SLACK_MAX_NODES - SLACK_MIN_NODES);
 }
 
-/* Caps are rounded with a dither of their own, so that nodes of one weight do not all gain or
- * lose a slot at the same moment; and never below the whole-slot targets, with which a placement
- * is known to exist. */
+/* Each node's cap is rounded with its own dither, so that nodes of equal weight do not all gain or
+ * lose a slot at once. A cap is never below the node's target, so a placement always exists. */
 static void set_caps(struct matching *m, const struct cost *cost, const uint64_t *shares)
 {
     const struct placement_input *input = m->input;
@@ -79,7 +78,7 @@ static uint64_t edge_of(uint64_t cost, unsigned partition, unsigned node)
     return cost << 32 | (uint64_t)partition << 16 | node;
 }
 
-/* Stable, by cost alone: pairs of one cost stay in the order of partition and node. */
+/* A stable radix sort by cost: pairs of equal cost stay ordered by partition and node. */
 static void sort_edges(uint64_t *edges, uint64_t *spare, size_t count)
 {
     for (unsigned shift = 32; shift < 64; shift += 2 * RADIX_BITS) {
@@ -141,14 +140,14 @@ static void match_greedily(struct matching *m, const struct cost *cost)
     }
 }
 
-/* How a search came to a node: `from` gave up `partition` for it. At the beginning of a path
- * `from` is node_count, and `partition` the one that lacks an owner. */
+/* How the search reached a node: it would take `partition` over from the node `from`. At the start
+ * of a path, `from` is node_count, and `partition` is the one that lacks an owner. */
 struct step {
     unsigned from;
     unsigned partition;
 };
 
-/* Nodes not seen yet, by zone: of zone z they are the first `lefts[z]` from `nodes[starts[z]]`. */
+/* The unvisited nodes, by zone. Zone z has `lefts[z]` of them, from `nodes[starts[z]]` on. */
 struct unseen {
     uint16_t *nodes;
     unsigned *starts;
@@ -157,13 +156,13 @@ struct unseen {
 };
 
 struct search {
-    struct step *steps; /* per node seen */
-    uint16_t *queue;    /* nodes seen, in the order in which they were */
+    struct step *steps; /* indexed by node */
+    uint16_t *queue;    /* the visited nodes, in order */
     unsigned queued;
     struct unseen unseen;
 };
 
-/* All nodes but those that own everything already, for no path leads to them. */
+/* Leaves out the nodes that own every partition already, because no path leads to them. */
 static void unseen_fill(struct unseen *unseen, const struct matching *m)
 {
     const struct placement_input *input = m->input;
@@ -214,8 +213,8 @@ static unsigned search_zone(const struct matching *m, struct search *search, uns
     return found;
 }
 
-/* The same for all zones in which the partition may have one more owner, when `step.from`, if
- * that is a node, is one no longer. */
+/* Calls search_zone for each zone that may get another owner of the partition, once `step.from` has
+ * given it up. */
 static unsigned search_expand(const struct matching *m, struct search *search, struct step step)
 {
     unsigned node_count = m->input->node_count;
@@ -232,7 +231,7 @@ static unsigned search_expand(const struct matching *m, struct search *search, s
     return found;
 }
 
-/* The nearest node with room for one more, breadth first: a shortest augmenting path. */
+/* Finds a shortest augmenting path, breadth first. Returns the node at its end, which has room. */
 static unsigned search_run(const struct matching *m, struct search *search, unsigned partition)
 {
     unsigned node_count = m->input->node_count;
@@ -283,7 +282,7 @@ static void complete(struct matching *m)
         while (m->counts[p] < m->owner_count) {
             unsigned node = search_run(m, &search, p);
 
-            /* The targets are a fractional placement, so a whole one exists, and then so does
+            /* The targets are a fractional placement, so an integral one exists, and then so does
              * an augmenting path (integrality of flows). */
             assert(node < node_count);
             for (; steps[node].from < node_count; node = steps[node].from)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The owners of every partition: the greedy matching over costs, completed along augmenting
- * paths where it got stuck. placement.h says why it is done this way. */
+ * Chooses the owners of every partition: a greedy matching by cost, which is completed along
+ * augmenting paths where it gets stuck. placement.h says why it is done this way. */
 #pragma once
 
 #include "ring/placement/cost.h"
@@ -13,11 +13,11 @@ struct matching {
     uint16_t *owners; /* [partitions][owner_count], indexes into nodes; cheapest first */
     uint8_t *counts;  /* owners found so far, per partition */
     uint32_t *loads;  /* partitions owned, per node */
-    uint32_t *caps;   /* limits of the loads */
+    uint32_t *caps;   /* the most partitions that each node may own */
 };
 
-/* Every partition has owner_count distinct owners, at most zone_limit of them in one zone, and no
- * load is above its cap. */
+/* Afterwards every partition has owner_count distinct owners, at most zone_limit of them in one
+ * zone, and no load is above its cap. */
 void matching_init(struct matching *matching, const struct placement_input *input,
                    unsigned zone_limit, const struct cost *cost, const uint64_t *shares);
 void matching_fini(struct matching *matching);

@@ -13,7 +13,7 @@ static bool busier(const uint64_t *shares, const uint32_t *loads, unsigned a, un
     return (uint128)loads[a] * shares[b] > (uint128)loads[b] * shares[a];
 }
 
-/* Puts the owner first whom it burdens least; equals keep their places. */
+/* Moves the owner that is least busy as a primary to the front. A tie changes nothing. */
 static void choose_primary(uint16_t *owners, unsigned owner_count, const uint64_t *shares,
                            uint32_t *loads)
 {
@@ -32,7 +32,7 @@ static void choose_primary(uint16_t *owners, unsigned owner_count, const uint64_
     }
 }
 
-/* Who comes first decides who coordinates, and moves no data: even it out. */
+/* A partition's first owner coordinates it. Reordering owners moves no data, so balance that. */
 static void balance_primaries(struct matching *m, const uint64_t *shares)
 {
     CLEANUP(mem_freep) uint32_t *loads = mem_alloc(m->input->node_count * sizeof(*loads));
@@ -45,7 +45,7 @@ static void balance_primaries(struct matching *m, const uint64_t *shares)
     }
 }
 
-/* What choosing the next entry of a row needs to know. */
+/* The state while one partition's preference list is built. */
 struct row {
     const struct placement_input *input;
     const struct cost *cost;
@@ -59,8 +59,8 @@ static void row_add(struct row *row, unsigned node)
     row->zone_uses[row->input->nodes[node].zone]++;
 }
 
-/* The cheapest node of a zone that is used least so far: a fallback should not fail together
- * with those it stands in for. */
+/* Returns the cheapest node in the least used zones, so that a fallback is unlikely to fail
+ * together with the owners. */
 static unsigned row_next(const struct row *row)
 {
     const struct placement_input *input = row->input;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Placement: which nodes own which partition, and who stands in for them. A deterministic
- * function of the nodes, in integers only, so that every node of every build computes the same.
+ * Placement: the owners and the fallbacks of each partition. It is a deterministic function of the
+ * nodes, and uses only integers, so that every build computes the same result.
  *
  * Each (partition, node) pair has a cost, a hash scaled by the node's fair share (cost.h). Pairs
- * are accepted from the cheapest up while the partition still wants an owner, the node is below
- * its cap (its fair share and a little more) and the zone is not full for this partition. Both
- * sides see the same cost, so this is the one stable matching: it depends on no history. Later
- * layouts keep its caps, but begin with the owners before them (rebalance.h). Called by tables.c; a
- * change of anything here is a new LAYOUT_PLACEMENT_VERSION. */
+ * are accepted from the cheapest up while the partition still lacks an owner, the node is below its
+ * cap (its fair share and a little more) and the zone is not full for this partition. Partitions
+ * and nodes rank by the same costs, so this is the only stable matching, and does not depend on
+ * history. Later layouts keep its caps, but start from the previous owners (rebalance.h). Any
+ * change to the results needs a new LAYOUT_PLACEMENT_VERSION. */
 #pragma once
 
 #include "proto/base/hash.h"
@@ -32,14 +32,14 @@ struct placement_input {
     /* At most one of these tables is given. Both have a row of indexes into nodes per partition. */
     const uint16_t *before; /* the owners so far; PLACEMENT_NOBODY for those that are gone */
     unsigned before_count;
-    const uint16_t *owners; /* they are decided: only the fallbacks are wanted */
+    const uint16_t *owners; /* fixed owners, if only the fallbacks are to be chosen */
 };
 
 /* The caller owns the tables and frees them with placement_fini. */
 struct placement {
     unsigned owner_count; /* min(n_max, node_count) */
     unsigned order_count; /* min(PREFLIST_MAX, node_count) */
-    unsigned zone_limit;  /* owners a partition may have in one zone: as few as can be */
+    unsigned zone_limit;  /* the most owners of one partition in a zone; as low as possible */
     uint16_t *order;      /* [partitions][order_count]: owners first; indexes into nodes */
 };
 

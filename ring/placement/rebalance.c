@@ -10,7 +10,7 @@ enum { DETOURS_MAX = 16, NOBODY = PLACEMENT_NOBODY };
 /* The reasons to move a copy, the cheapest first. */
 enum move {
     MOVE_FILL,   /* the partition lacks an owner */
-    MOVE_DIVERT, /* a node above its cap does not have this copy yet */
+    MOVE_DIVERT, /* a node above its cap was given this copy, but has not fetched it */
     MOVE_GROW,   /* a new or changed node is below its share */
     MOVE_SHED,   /* a node is above its cap */
     MOVE_DETOUR, /* the same, but to a node that must then shed another copy */
@@ -31,7 +31,7 @@ static int64_t surplus(const struct rebalance *r, unsigned node)
     return (int64_t)r->loads[node] - (int64_t)(r->shares[node] >> SHARE_BITS);
 }
 
-/* Whether `node` may take the place `slot` among these owners. */
+/* Whether `node` may replace owners[slot]. */
 static bool fits(const struct rebalance *r, const uint16_t *owners, unsigned slot, unsigned node)
 {
     unsigned in_zone = 0;
@@ -101,8 +101,8 @@ static bool move_one(struct rebalance *r, enum move move, unsigned partition)
     return true;
 }
 
-/* One copy of each partition at most, so that new nodes do not all get the same partitions. An odd
- * stride visits every partition, as their number is a power of two. */
+/* Moves at most one copy of each partition, so that new nodes do not all get the same partitions.
+ * An odd stride visits every partition, as their number is a power of two. */
 static bool sweep(struct rebalance *r, enum move move)
 {
     uint64_t at = prng_next(&r->prng), stride = prng_next(&r->prng) | 1;
@@ -115,7 +115,7 @@ static bool sweep(struct rebalance *r, enum move move)
 
 static void exhaust(struct rebalance *r, enum move move)
 {
-    assert(move != MOVE_DETOUR); /* all others come to an end */
+    assert(move != MOVE_DETOUR); /* detours could go on for ever */
     while (sweep(r, move)) {
     }
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Owners for a changed member table that move little data. A fresh matching ignores who has the
- * data now, and moves up to twice the minimum with many nodes or uneven zones. This begins with the
- * present owners, and moves a copy only if its owner is gone, its zone is too full, its owner is
- * above its cap, or a new or changed node is below its share. */
+ * Chooses the owners after a change of members, so that little data moves. A fresh matching ignores
+ * who has the data now, and moves up to twice the minimum with many nodes or uneven zones. This
+ * begins with the present owners, and moves a copy only if its owner is gone, its zone is too full,
+ * its owner is above its cap, or a new or changed node is below its share. */
 #pragma once
 
 #include "ring/placement/matching.h"

@@ -4,7 +4,7 @@
 #include "proto/base/memory.h"
 #include "ring/placement/placement.h"
 
-/* One region of a layout, with its members that may own in the order of their placement ids. */
+/* One region of a layout, and its members that have weight, sorted by placement id. */
 struct part {
     const struct layout *layout;
     const struct layout_region *region;
@@ -29,7 +29,7 @@ static void part_init(struct part *part, const struct layout *layout, unsigned r
     }
 }
 
-/* The region of the same name in another layout. False: it has no owners there. */
+/* Finds the region of the same name in another layout. Returns false if it has no owners there. */
 static bool part_find(struct part *part, const struct layout *layout, const struct part *like)
 {
     const int region = layout ? layout_find_region(layout, like->region->name) : -1;
@@ -67,7 +67,7 @@ static void fill_row(const struct part *part, unsigned partition, const uint16_t
            part->region->owner_count * sizeof(*order));
 }
 
-/* Takes the columns from `known` if placement has the same input there, and any `owners` agree. */
+/* Copies the columns from `known`, if its placement had the same input and matches `owners`. */
 static bool place_like(const struct part *part, const struct layout *known, struct bytes owners)
 {
     const struct layout_parameters *parameters = &part->layout->parameters;
@@ -98,7 +98,7 @@ static bool place_like(const struct part *part, const struct layout *known, stru
     return true;
 }
 
-/* The owners of `before` as indexes into `nodes`. Notes which nodes have changed since. */
+/* Returns the owners of `before` as indexes into `nodes`. Notes which nodes have changed since. */
 static uint16_t *owners_before(const struct part *part, const struct part *before,
                                struct placement_node *nodes)
 {
@@ -144,7 +144,7 @@ static uint16_t *owners_given(const struct part *part, struct bytes owners)
     return table;
 }
 
-/* The number of the node's zone: zones count in the order in which the nodes first name them. */
+/* Returns the number of the node's zone. Zones are numbered in order of first appearance. */
 static unsigned zone_of(const struct part *part, const struct placement_node *nodes, unsigned node,
                         unsigned *zone_count)
 {
@@ -155,7 +155,8 @@ static unsigned zone_of(const struct part *part, const struct placement_node *no
     return (*zone_count)++;
 }
 
-/* With the encoded `owners`, if there are any; else close to those of `before`, if it has any. */
+/* Runs placement for one region. It uses the encoded `owners` if given, and otherwise stays close
+ * to those of `before`. */
 static void place(const struct part *part, const struct layout *before, struct bytes owners)
 {
     const struct layout_parameters *parameters = &part->layout->parameters;

@@ -9,6 +9,6 @@
 /* Sets the numbers of columns, of the layout and of each region, from these members. */
 void tables_measure(struct layout *layout, const struct layout_member *members);
 
-/* Takes the encoded `owners`, if there are any. Otherwise a region keeps its columns of a known
- * layout in which placement had the same input, or stays close to those of `known.at[0]`. */
+/* Uses the encoded `owners`, if given. Otherwise each region reuses its columns from a known layout
+ * with the same placement input, or else stays close to `known.at[0]`. */
 void tables_fill(struct layout *layout, struct layouts_known known, struct bytes owners);

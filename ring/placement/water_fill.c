@@ -61,7 +61,8 @@ static void settle_node(struct basin *basin, unsigned node, uint64_t share)
     basin->total.weight -= n->weight;
 }
 
-/* The first node to reach its limit, or node_count if the level `below` comes before. */
+/* Returns the first node to fill up under the level `below`, and lowers `below` to that point.
+ * Returns node_count if there is none. */
 static unsigned first_full_node(const struct basin *basin, struct level *below)
 {
     uint64_t limit = (uint64_t)basin->input->partitions << SHARE_BITS;
@@ -154,7 +155,7 @@ void water_fill_targets(const struct placement_input *input, unsigned zone_limit
         zones[input->nodes[i].zone] += ret_targets[i];
         left -= ret_targets[i];
     }
-    /* The largest remainders first. One round is enough but for what rounding down lost. */
+    /* The largest remainders get a slot first. Only rounding errors can need a second round. */
     for (; left > 0; left--) {
         unsigned best = input->node_count;
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fair shares: slots (a slot is one copy of one partition) in proportion to weight, but no node
- * more than one copy of a partition and no zone more than its limit; what is cut off goes to the
- * others, again in proportion to weight. */
+ * Computes fair shares by water-filling. A slot is one copy of one partition. Nodes get slots in
+ * proportion to their weights, but no node gets two copies of a partition, and no zone more than
+ * its limit. The excess goes to the others, again by weight. */
 #pragma once
 
 #include "ring/placement/placement.h"
@@ -18,7 +18,7 @@ unsigned water_fill_zone_limit(const struct placement_input *input);
 void water_fill_shares(const struct placement_input *input, unsigned zone_limit,
                        uint64_t *ret_shares);
 
-/* `ret_targets`: whole slots per node, whose sum is exactly what is to be placed and which pass
- * neither limit. That such a placement exists is what makes the matching always succeed. */
+/* Rounds the shares to whole slots, which add up to the total and respect both limits. A placement
+ * with these loads exists, so the matching always succeeds. */
 void water_fill_targets(const struct placement_input *input, unsigned zone_limit,
                         const uint64_t *shares, uint32_t *ret_targets);

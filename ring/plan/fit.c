@@ -5,10 +5,10 @@
 
 /* The data of one member, counted in partitions of average size. */
 struct share {
-    double owned;    /* for which reads ask it */
-    double fetches;  /* in this plan */
+    double owned;    /* that it serves reads for */
+    double fetches;  /* that it fetches in this plan */
     double incoming; /* that it fetches in the change under way */
-    double begun;    /* both */
+    double begun;    /* that are in both `fetches` and `incoming` */
 };
 
 enum measure { BY_BYTES, BY_KEYS };
@@ -44,8 +44,8 @@ static bool has_its_data(const struct plan_input *input, const struct plan_node 
     return !node->catching_up && epoch_has_member(input->epoch, node->id);
 }
 
-/* Tombstones count an eighth less than they are reported: a disk as large as those that they have
- * filled is just enough, and the caution in the members' estimates must not refuse it. */
+/* Tombstones count an eighth less than reported. The members' estimates are cautious, and would
+ * otherwise refuse a new disk that is as large as those which the tombstones have filled. */
 static struct partition_size partition_bytes(const struct plan_input *input)
 {
     struct capacity sum = {0}, compressing = {0}, indexed = {0};
@@ -76,8 +76,8 @@ static struct partition_size partition_bytes(const struct plan_input *input)
     return size;
 }
 
-/* Returns the size of each partition over the average. The partitions that no member reports as
- * large share what remains, so without groups all weights are 1. The caller frees the array. */
+/* Returns the size of each partition relative to the average. The partitions that no member reports
+ * as large share what remains, so without groups all weights are 1. The caller frees the array. */
 static double *weigh_partitions(const struct plan_input *input, enum measure measure,
                                 struct partition_size average)
 {
@@ -121,7 +121,7 @@ static struct share share_of(const struct epoch *epoch, const struct layout *to,
                              const double *weights)
 {
     const struct layout *now = epoch_read_layout(epoch);
-    const int index = layout_find(now, to->members[member].id); /* not of a new node */
+    const int index = layout_find(now, to->members[member].id); /* -1 for a new node */
     struct share share = {0};
 
     for (unsigned p = 0; p < to->parameters.partitions; p++) {
@@ -139,7 +139,7 @@ static struct share share_of(const struct epoch *epoch, const struct layout *to,
 
 /* Live keys must fit below the limit, and tombstones into the overdraft. An index grows by an
  * eighth at a time, so a member keeps room for one such step. An empty node need not, or it could
- * not take the place of a member of its own size. */
+ * not replace a member of its own size. */
 static void fit_memory(const struct plan_node *node, struct share share,
                        struct partition_size partition, struct fit *fit)
 {

@@ -10,11 +10,12 @@
 struct fit {
     uint64_t need_bytes; /* of live data that the member has still to fetch */
     uint64_t room_bytes; /* with the space that it frees meanwhile */
-    uint64_t memory_need_bytes, memory_room_bytes; /* for the live keys of its new partitions */
-    bool tight;                                    /* a need exceeds the room that is free now */
+    /* The same for the index entries of the live keys. */
+    uint64_t memory_need_bytes, memory_room_bytes;
+    bool tight; /* a need exceeds the room that is free now */
 };
 
-/* For the move from the owners that reads ask now to those of `to`, by the indexes of `to`. */
+/* Measures the move from the present read layout to `to`. `ret_fits` is indexed like `to`. */
 void fit_measure(const struct plan_input *input, const struct layout *to, struct fit *ret_fits);
 
 static inline uint64_t fit_lack(const struct fit *fit)

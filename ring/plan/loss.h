@@ -5,7 +5,7 @@
 
 #include "ring/epoch.h"
 
-/* What one node knows against the members, by their index in the epoch. */
+/* The members that one node cannot count on, by their index in the epoch. */
 struct loss_doubts {
     bool silent[LAYOUT_MEMBERS_MAX]; /* it does not answer */
     bool unsure[LAYOUT_MEMBERS_MAX]; /* it may lack writes that it has acknowledged */
@@ -17,15 +17,15 @@ struct loss {
     /* Partitions that lose an owner and keep no majority of their owners in some region. A region
      * that is given up as a whole does not count, if another one has the data. */
     unsigned weakened;
-    unsigned emptied; /* of these: they keep none in any region */
-    int doubted;      /* a silent or unsure owner of one of them; -1: there is none */
-    bool forced;      /* an operator has accepted that */
-    unsigned regions; /* those that have served and are given up as a whole, by bit */
+    unsigned emptied; /* weakened partitions that keep no owner in any region */
+    int doubted;      /* a silent or unsure owner of a weakened partition, or -1 */
+    bool forced;      /* an operator has accepted the risk */
+    unsigned regions; /* a bit for each region with data that is given up as a whole */
 };
 
 /* All members compute the same result. */
 struct loss loss_of(const struct epoch *epoch, const struct changes *changes);
-/* The same, but silent and unsure owners keep no writes. */
+/* As loss_of, but silent and unsure owners do not count as keeping the data. */
 struct loss loss_with_doubts(const struct epoch *epoch, const struct changes *changes,
                              const struct loss_doubts *doubts);
 

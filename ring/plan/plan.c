@@ -59,7 +59,7 @@ static const struct table_row *member_named(struct planner *planner, const char 
     return row;
 }
 
-/* Counts the running nodes of this name that are no members. `ret_node`: one of them. */
+/* Counts the running nodes of this name that are not members. `ret_node` gets one of them. */
 static unsigned count_strangers(const struct planner *planner, const char *name, bool used,
                                 const struct plan_node **ret_node)
 {
@@ -163,7 +163,7 @@ static uint32_t weight_now(const struct planner *planner, const struct table_row
     return planner->now == TABLE_TO ? row->to_weight : row->member.weight;
 }
 
-/* Reads have never asked it as an owner, so it may be given up without --lost. */
+/* A joining member has never served reads, so it may be given up without --lost. */
 static bool is_joining(const struct planner *planner, const struct table_row *row)
 {
     return row->goal.joining && weight_now(planner, row) == 0;
@@ -220,7 +220,8 @@ void planner_remove(struct planner *planner, const char *name)
                               .value = planner->command->automatic ? planner->input->wall_ms : 0});
 }
 
-/* The member was given up before the operator came. The new node gets its zone and weight. */
+/* Replaces a member that the cluster has already given up. The new node gets its zone and
+ * weight. */
 static void replace_given_up(struct planner *planner, const struct given_up_member *former,
                              const char *new_name)
 {
@@ -324,8 +325,8 @@ static void refuse_idle_cancel(struct planner *planner)
     planner_refuse(planner, "no change can be cancelled: none is queued or copying");
 }
 
-/* Asks for the owners that reads ask now. If the change completes meanwhile, the data moves back.
- */
+/* A cancel asks for the owners of the present read layout. If the change completes meanwhile, the
+ * data moves back. */
 static void plan_cancel(struct planner *planner)
 {
     const struct loss loss = loss_of(planner->input->epoch, planner->input->wanted);
@@ -428,7 +429,7 @@ static void translate(struct planner *planner)
         for (unsigned i = 0; i < command->count; i++)
             plan_target(planner, &command->targets[i]);
     }
-    /* `shoal hold 0` would wait for the lost member. */
+    /* End the hold here, because `shoal hold 0` would wait for the lost member. */
     if (held && command->verb != PLAN_HOLD) {
         planner_want(planner, (struct change){.kind = CHANGE_HOLD});
         if (!planner->plan->risk[0]) {
@@ -485,8 +486,8 @@ static void check_risks(struct planner *planner, const struct changes *all, cons
 static void count_moves(struct plan *plan, const struct epoch *epoch)
 {
     const struct layout *from = plan->from, *to = plan->to;
-    bool is_new[LAYOUT_MEMBERS_MAX] = {
-        0}; /* a replacement owns partitions that it does not have yet */
+    /* A replacement owns partitions that it does not have yet. */
+    bool is_new[LAYOUT_MEMBERS_MAX] = {0};
 
     for (unsigned i = 0; i < to->member_count; i++)
         is_new[i] = to->members[i].rev > epoch->number;

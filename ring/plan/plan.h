@@ -28,17 +28,17 @@ enum plan_verb {
 struct plan_command {
     enum plan_verb verb;
     bool force, lost;
-    /* REMOVE with `lost`: the cluster itself asks, and the member may return. A second target is a
-     * member that returns in the same change. */
+    /* For REMOVE with `lost`: the cluster itself asks, and the member may return. A second target
+     * is a member that returns in the same change. */
     bool automatic;
-    uint64_t hold_ms;                      /* HOLD: for how long; 0 ends a hold */
-    char region[REGION_NAME_SIZE_MAX + 1]; /* REGION_* */
-    unsigned copies;                       /* REGION_ADD, where 0 means n_max, and REGION_COPIES */
-    unsigned count;                        /* REPLACE: 2, the old and the new node */
+    uint64_t hold_ms;                      /* for HOLD: its duration; 0 ends a hold */
+    char region[REGION_NAME_SIZE_MAX + 1]; /* for the REGION_* verbs */
+    unsigned copies;                       /* for REGION_COPIES and REGION_ADD (0: n_max) */
+    unsigned count;                        /* of targets; REPLACE has the old and the new node */
     struct plan_target {
         char name[NODE_NAME_SIZE_MAX + 1];
-        char zone[ZONE_SIZE_MAX + 1]; /* ZONE */
-        uint32_t weight;              /* WEIGHT */
+        char zone[ZONE_SIZE_MAX + 1]; /* for ZONE */
+        uint32_t weight;              /* for WEIGHT */
     } targets[LAYOUT_MEMBERS_MAX];
 };
 
@@ -46,12 +46,12 @@ struct plan_command {
 struct plan_node {
     uint64_t id;
     const char *name, *zone;
-    const char *region; /* NULL or "": the default one */
+    const char *region; /* NULL or "": the default region */
     uint32_t weight;
-    bool old_version; /* it knows no epochs */
-    bool too_old;     /* to be added: its contexts have no date, or it lacks a feature */
+    bool old_version; /* its release predates epochs */
+    bool too_old;     /* it cannot be added: its contexts carry no epoch, or it lacks a feature */
     bool used;        /* its data directory belongs to a cluster */
-    bool differs;     /* in `partitions` or `n_max` */
+    bool differs;     /* its `partitions` or `n_max` is not the cluster's */
     bool catching_up;
     bool uncompared; /* it is starting, or its store is damaged or may be an old copy */
     bool suspect;    /* it has stopped answering, but is not declared dead yet */
@@ -67,32 +67,32 @@ struct plan_input {
     unsigned node_count;
     /* By index in the epoch: the member's version reported its capacity when it last ran. */
     bool reports_capacity[LAYOUT_MEMBERS_MAX];
-    const char *lacks_regions; /* a member that is not known to have regions; NULL: all have them */
+    const char *lacks_regions; /* a member whose release may lack regions, or NULL */
     bool may_keep;             /* a cancel can still take the wanted removals back */
 };
 
 struct plan {
-    char refusal[PLAN_TEXT_SIZE]; /* not "": nothing else is valid */
+    char refusal[PLAN_TEXT_SIZE]; /* if not empty, only `reason` is valid too */
     enum rpc_reason reason;       /* of the refusal */
     char risk[PLAN_TEXT_SIZE];    /* what `force` accepts; "": the plan is safe */
     char warning[PLAN_TEXT_SIZE]; /* a consequence that loses no data; "": there is none */
-    bool fewer_copies;            /* an automatic removal leaves a region fewer nodes than copies */
+    bool fewer_copies;            /* an automatic removal leaves a region short of copies */
     struct changes changes;       /* empty: everything is as asked already */
     struct layout *from, *to;     /* the owners now and in the end, with the same indexes */
-    unsigned partitions;          /* that get a new owner */
-    unsigned copies;              /* of partitions, that new owners fetch */
-    unsigned copies_min;          /* the fewest that give each member as many partitions */
-    unsigned balance_percent;     /* partitions of the fullest member; 100 is its share by weight */
+    unsigned partitions;          /* how many get a new owner */
+    unsigned copies;              /* partition replicas that new owners fetch */
+    unsigned copies_min;          /* the fewest fetches that could reach the same loads */
+    unsigned balance_percent;     /* the fullest member's load, in % of its fair share */
     struct plan_load {
         unsigned before, after, fetches;
         uint64_t need_bytes, room_bytes; /* as in fit.h; CAPACITY_UNLIMITED or more: not known */
         bool full;                       /* it gets no partition that another member can take */
         bool awaited;                    /* the member is away, and the change needs it */
-        char replaces[NODE_NAME_SIZE_MAX + 1]; /* the member whose place it takes; "": none */
+        char replaces[NODE_NAME_SIZE_MAX + 1]; /* the member that it replaces; "": none */
     } loads[LAYOUT_MEMBERS_MAX];
 };
 
-/* NULL: the node does not run. */
+/* Returns NULL if the node is not running. */
 static inline const struct plan_node *plan_running(const struct plan_input *input, uint64_t id)
 {
     for (unsigned i = 0; i < input->node_count; i++)
@@ -101,7 +101,7 @@ static inline const struct plan_node *plan_running(const struct plan_input *inpu
     return NULL;
 }
 
-/* The caller ends the result with plan_fini. */
+/* The caller frees the result with plan_fini. */
 void plan_init(struct plan *plan, const struct plan_input *input,
                const struct plan_command *command);
 void plan_fini(struct plan *plan);

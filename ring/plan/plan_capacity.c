@@ -33,7 +33,7 @@ static void move_divert(struct move *move, const struct plan_input *input)
     fit_measure(input, move->to, move->fits);
 }
 
-/* With `full` as the table has it. */
+/* Takes the `full` flags from the member table. */
 static void move_init(struct move *move, const struct plan_input *input,
                       const struct changes *changes)
 {
@@ -67,7 +67,7 @@ static bool move_fits(const struct move *move)
 
 /* --- full members ---------------------------------------------------------------------------- */
 
-/* A member whose version knows no marks for full members. NULL: there is none. */
+/* Returns a member whose release cannot flag members as full, or NULL. */
 static const struct layout_member *find_unaware(const struct move *move,
                                                 const struct plan_input *input)
 {
@@ -99,7 +99,8 @@ static bool is_named(const struct plan_command *command, const char *name)
     return false;
 }
 
-/* Diverted partitions would stay where they are, and the command would seem to have worked. */
+/* A command that lowers a weight must not divert partitions. They would stay where they are, and
+ * the command would only seem to have worked. */
 static bool lowers_weight(const struct move *move, const struct plan_command *command)
 {
     for (unsigned i = 0; command->verb == PLAN_WEIGHT && i < move->from->member_count; i++) {
@@ -112,8 +113,8 @@ static bool lowers_weight(const struct move *move, const struct plan_command *co
     return false;
 }
 
-/* The others get more, and may then be too full themselves. A node that the command names is never
- * marked: the operator has asked for its share. */
+/* Flags the members that lack room as full. The others then get more, and may become full too. A
+ * node that the command names is never flagged: the operator has asked for its share. */
 static void mark_full(struct move *move, const struct plan_input *input,
                       const struct plan_command *command)
 {
@@ -152,7 +153,8 @@ static void choose_marks(struct move *move, const struct plan_input *input,
         unmark_all(move, input);
 }
 
-/* A mark is repeated, as the change that has it may end before this one begins. */
+/* Flags that are already set are requested again, because the change that set them may end before
+ * this one begins. */
 static void want_marks(struct plan *plan, const struct move *move, const struct changes *all)
 {
     for (unsigned i = 0; i < move->from->member_count; i++) {
@@ -189,7 +191,8 @@ static const char *remedy_for(const struct plan_command *command, const char *na
     return "make room there, or add a node";
 }
 
-/* Only what this command adds counts. So a move that is stuck never blocks a command that helps. */
+/* Reports only a lack of room that this command makes worse. So a stuck move never blocks a command
+ * that helps. */
 static void describe_lack(const struct move *move, const struct plan_input *input,
                           const struct plan_command *command, char *ret_risk)
 {
@@ -227,7 +230,7 @@ static void describe_lack(const struct move *move, const struct plan_input *inpu
                    remedy_for(command, move->to->members[worst].name));
 }
 
-/* A node before 0.3 could not read the epoch. */
+/* A node before 0.3 cannot read an epoch with full members. */
 static void check_newcomers(struct plan *plan, const struct plan_input *input)
 {
     for (unsigned i = 0; i < plan->changes.count && has_marks(input); i++) {

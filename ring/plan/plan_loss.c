@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The planner's part that concerns members that are given up without their data. */
+ * Plans for members that are given up without their data. */
 #include "ring/plan/planner.h"
 
 #include <stdio.h>

@@ -13,14 +13,14 @@ static const char *list_regions(const struct table *table, char text[static REGI
     return text;
 }
 
-/* Versions without regions must be able to read a change in the default region. */
+/* The default region stays unnamed, so that releases without regions can read the change. */
 static void name_region(struct change *change, const char *name)
 {
     if (strcmp(region_name(name), REGION_DEFAULT) != 0)
         (void)snprintf(change->region, sizeof(change->region), "%s", name);
 }
 
-/* It applies before the command's further changes, which may add members to the region. */
+/* This change applies before the command's further changes, which may add members to the region. */
 static void want_copies(struct planner *planner, const char *name, unsigned copies)
 {
     struct change change = {.kind = CHANGE_REGION, .value = copies};
@@ -78,7 +78,8 @@ void planner_check_replacement(struct planner *planner, const struct plan_node *
     }
 }
 
-/* As asked: table_new would skip the changes that leave too few. */
+/* Counts the region's owners as if all changes applied. table_new would skip those that leave too
+ * few. */
 static unsigned owners_after(const struct planner *planner, unsigned region)
 {
     const struct changes *changes = &planner->plan->changes;
@@ -109,8 +110,8 @@ void planner_check_copies(struct planner *planner)
     for (unsigned i = 0; i < table->region_count; i++) {
         const struct table_region *region = &table->regions[i];
         const unsigned owners = owners_after(planner, i);
-        /* A region that is being added has no copies yet. Its nodes may leave, but not all stay
-         * idle. */
+        /* A region that is being added has no copies yet. Its nodes may all leave, but must not all
+         * get weight 0. */
         const unsigned copies = MAX(MIN(region->present, region->copies[TABLE_GOAL]),
                                     (unsigned)(planner->command->verb == PLAN_WEIGHT));
         const bool several = table->region_count > 1;
@@ -175,7 +176,8 @@ static void add_again(struct planner *planner, unsigned region)
     }
 }
 
-/* A register needs most regions, and a region counts from the first epoch in which it copies. */
+/* A register needs a majority of the regions, and a region counts from the first epoch in which it
+ * copies. */
 static void warn_of_registers(struct planner *planner)
 {
     unsigned regions = 1;
