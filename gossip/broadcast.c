@@ -34,7 +34,7 @@ void broadcast_put(struct broadcast *broadcast, struct broadcast_item *item)
     list_insert(broadcast, item, 0);
 }
 
-/* What is offered next; NULL: nothing is left. */
+/* Returns the next item to send, or NULL. */
 static struct broadcast_item *next_item(const struct broadcast *broadcast)
 {
     if (broadcast->urgent != NULL && broadcast->urgent->queued)
@@ -49,7 +49,7 @@ static struct broadcast_item *next_item(const struct broadcast *broadcast)
 void broadcast_fill(struct broadcast *broadcast, unsigned limit,
                     bool (*add)(void *context, struct broadcast_item *item), void *context)
 {
-    LIST_HEAD(, broadcast_item) taken = {0}; /* apart until the end: nothing rides twice */
+    LIST_HEAD(, broadcast_item) taken = {0}; /* kept aside, so that none is added twice */
     struct broadcast_item *item;
 
     assert(limit <= BROADCAST_SENT_MAX);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which rumours ride on the next datagram. One item per member, embedded in it; what is said
- * about the member is read from the table when it is sent, so a newer rumour replaces an older
- * one by itself. The urgent one first, then the least sent; the newest first among those. */
+ * The queue of rumours that are piggybacked on outgoing datagrams. Each member embeds one item. Its
+ * record is read from the table at the time of sending, so a newer rumour replaces an older one.
+ * The urgent item goes first, then the least often sent, and among those the newest. */
 #pragma once
 
 #include "proto/base/base.h"
@@ -18,20 +18,20 @@ struct broadcast_item {
 };
 
 struct broadcast {
-    struct broadcast_item *urgent; /* set by the owner: goes before all others while queued */
+    struct broadcast_item *urgent; /* set by the caller; goes first whenever it is queued */
     LIST_HEAD(, broadcast_item) by_sent[BROADCAST_SENT_MAX]; /* private */
     unsigned count;
 };
 
-/* How often a rumour is sent by each node: 5 * ceil(log10(members + 1)). memberlist's 4 leave one
- * change in a hundred unheard by somebody at 25 % loss. */
+/* How often a rumour is sent by each node: 5 * ceil(log10(members + 1)). With memberlist's factor
+ * of 4 and 25 % packet loss, one change in a hundred misses some node. */
 unsigned broadcast_limit(unsigned members);
 
-/* A zeroed queue is empty and has nothing urgent. Queues the item as never sent. */
+/* Queues the item, and resets its count of sends. All zeroes is an empty queue. */
 void broadcast_put(struct broadcast *broadcast, struct broadcast_item *item);
 void broadcast_remove(struct broadcast *broadcast, struct broadcast_item *item);
 
-/* Fills one datagram: offers items until `add` returns false (no room). Each one added counts as
- * sent once and leaves the queue after `limit` times. */
+/* Fills one datagram: offers items until `add` returns false (no room). An item leaves the queue
+ * once it has been sent `limit` times. */
 void broadcast_fill(struct broadcast *broadcast, unsigned limit,
                     bool (*add)(void *context, struct broadcast_item *item), void *context);

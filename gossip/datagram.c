@@ -138,7 +138,7 @@ bool datagram_add(struct buffer *buffer, const struct record *record)
     return true;
 }
 
-/* False: cut short, or an IPv4 address in the long form; there is one way to write each. */
+/* Fails if the address is cut short, or is IPv4 in IPv6 form: each address has one encoding. */
 static bool decode_address(struct reader *reader, bool ipv6, struct address *ret_address)
 {
     struct bytes ip = reader_bytes(reader, ipv6 ? 16 : 4);
@@ -150,7 +150,7 @@ static bool decode_address(struct reader *reader, bool ipv6, struct address *ret
     return ipv6 != address_is_ipv4(ret_address);
 }
 
-/* What every step relies on; only a removed member may lack an address. */
+/* Checks what the rest of gossip assumes. Only a removed member may lack an address. */
 static bool record_is_valid(const struct record *record)
 {
     if (record->incarnation == 0 || record->incarnation > GOSSIP_INCARNATION_MAX)

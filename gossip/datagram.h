@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The bytes of gossip: little-endian, fixed layout, one datagram a message.
+ * The wire format of gossip. Integers are little-endian, and a datagram holds one message.
  *
  *     header  version u8 (1), kind u8, flags u8 (1: part of a push-pull), 0 u8, sequence u32,
  *             cluster u64 (a digest of what must agree), from u64
@@ -16,7 +16,7 @@
  *             if suspect: count u8, count x accuser u32; if RECORD_PAYLOAD: size u16, payload;
  *             and an unknown tail of up to 64 bytes, which is kept and forwarded
  *
- * Decoding copies nothing and trusts nothing: one wrong byte refuses the whole datagram. */
+ * Decoding copies nothing. Any invalid field makes it refuse the whole datagram. */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -43,31 +43,31 @@ _Static_assert(DATAGRAM_HEADER_SIZE + 4 * DATAGRAM_BUCKETS + DATAGRAM_RECORD_SIZ
 enum { DATAGRAM_E_MALFORMED = 1, DATAGRAM_E_VERSION, DATAGRAM_E_CLUSTER };
 
 enum datagram_kind {
-    DATAGRAM_PING = 1, /* answered by ACK with its sequence, by `target` only */
-    DATAGRAM_ACK,      /* `target` answered `sequence`; from it, or from a helper */
-    DATAGRAM_PING_REQ, /* ping `target` for me; ACK or, by two thirds of window_ms, NACK */
-    DATAGRAM_NACK,     /* the helper is well, the target has not answered it */
-    DATAGRAM_GOSSIP,   /* records */
-    DATAGRAM_DIGEST,   /* opens a push-pull: a digest of each bucket; SUMMARY where they differ */
-    DATAGRAM_SUMMARY,  /* every member in [low, high], without payloads; newer records come back */
-    DATAGRAM_ASK,      /* for whole records; answered by GOSSIP */
-    DATAGRAM_MESSAGE,  /* for the caller of gossip at `target` */
+    DATAGRAM_PING = 1, /* only `target` answers, with an ACK of the same sequence */
+    DATAGRAM_ACK,      /* `target` has answered `sequence`; a helper may relay this */
+    DATAGRAM_PING_REQ, /* asks a helper to ping `target`, and to send an ACK or a NACK */
+    DATAGRAM_NACK,     /* the helper's ping had no answer within 2/3 of window_ms */
+    DATAGRAM_GOSSIP,   /* carries only records */
+    DATAGRAM_DIGEST,   /* opens a push-pull; buckets that differ are answered by SUMMARY */
+    DATAGRAM_SUMMARY,  /* the members in [low, high], without payloads; answered by newer records */
+    DATAGRAM_ASK,      /* asks for records with their payloads; answered by GOSSIP */
+    DATAGRAM_MESSAGE,  /* opaque bytes for the `message` callback of `target` */
 };
 
 struct record {
     uint64_t id, incarnation, payload_version;
     struct address address;
     enum gossip_state state;
-    bool has_payload; /* else payload_version says which one the sender could give */
+    bool has_payload; /* if false, the payload must be requested from the sender */
     unsigned accusers_count;
-    uint32_t accusers[SUSPICION_ACCUSERS_MAX]; /* SUSPECT: who found it silent */
+    uint32_t accusers[SUSPICION_ACCUSERS_MAX]; /* for SUSPECT: the nodes whose probes failed */
     struct bytes payload;                      /* borrowed */
     struct bytes tail;                         /* borrowed */
 };
 
 struct datagram {
     enum datagram_kind kind;
-    bool push_pull; /* part of a push-pull: `dead` in its records is hearsay, taken as `suspect` */
+    bool push_pull; /* part of a push-pull, in which `dead` only counts as `suspect` */
     uint32_t sequence;
     uint64_t from;
     uint64_t target;                    /* PING, PING_REQ, ACK, NACK, MESSAGE */
@@ -87,11 +87,11 @@ static inline unsigned datagram_bucket(uint64_t id)
     return (unsigned)(id >> 59);
 }
 
-/* Replaces `buffer`'s content by header and body; records follow by datagram_add. */
+/* Clears `buffer`, and writes the header and the body. datagram_add appends the records. */
 void datagram_begin(struct buffer *buffer, uint64_t cluster, const struct datagram *datagram);
 
-/* Appends a record; false, and nothing changed, if the datagram would be too large. */
+/* Appends a record. Returns false and changes nothing if it does not fit. */
 bool datagram_add(struct buffer *buffer, const struct record *record);
 
-/* Fills `ret_datagram`, whose views borrow from `bytes`; undefined content unless 0. */
+/* The result points into `bytes`. It is undefined if decoding fails. */
 MUST_CHECK int datagram_decode(struct bytes bytes, uint64_t cluster, struct datagram *ret_datagram);

@@ -6,7 +6,7 @@
 
 enum {
     REQUEST_PAUSE_MS = 100,       /* between table requests that a stranger's datagrams cause */
-    REQUEST_BACK_PAUSE_MS = 2000, /* between those that a member's table requests cause */
+    REQUEST_BACK_PAUSE_MS = 2000, /* between requests in return for a member's own */
     RETRY_MS = 500,               /* until a seed that was not admitted is asked again */
     /* So many conflicts in a row take a minute. Gossip suspects a dead process much sooner. */
     CONFLICTS_CERTAIN = 120,
@@ -18,10 +18,10 @@ struct stranger {
     struct address address; /* where this node sends table requests */
     bool is_seed;
     bool is_self;      /* a request to this address came back to this node */
-    uint64_t called;   /* the member that the last request was for; 0: any process */
+    uint64_t called;   /* the id that the last request expected; 0: any */
     uint32_t sequence; /* of the requests, and so of the answers */
     uint64_t used_ms;
-    uint64_t requested_ms; /* in reaction to a datagram; 0: never */
+    uint64_t requested_ms; /* the last request that a datagram caused; 0: none */
     uint64_t retry_ms;     /* 0: none is due */
     struct buffer held;    /* its datagrams since that request, each after its size (u16) */
 
@@ -29,15 +29,15 @@ struct stranger {
     struct view {
         uint64_t next_id;       /* all members below it are checked */
         uint32_t seeds;         /* bit i: some member has the address of seed i */
-        bool moved;             /* this node's identity has ended at another address */
+        bool moved;             /* the view has this node at another address, no longer alive */
         struct address address; /* of the stranger's own record */
     } view;
 
     unsigned conflicts; /* in a row, at most one in RETRY_MS */
     uint64_t conflict_ms;
-    struct address duplicate; /* where it sees this node's identity alive; port 0: nowhere */
+    struct address duplicate; /* another address at which it sees this node alive; port 0: none */
 
-    /* Once it is admitted. The addresses differ behind NAT, or with several interfaces. */
+    /* Set once it is admitted. The two addresses differ behind NAT, or with several interfaces. */
     uint64_t id;
     struct address source, advertised;
 };
@@ -165,7 +165,7 @@ void gate_call_member(struct gate *gate, uint64_t id, const struct address *addr
                       uint64_t now_ms, const struct gossip_effects *effects)
 {
     struct stranger *stranger = stranger_at(gate, address);
-    /* The process there has spoken first, and waits to be admitted whoever it is. */
+    /* A process that has just contacted this node waits to be admitted under any id. */
     bool calls =
         stranger->requested_ms != 0 && now_ms < stranger->requested_ms + REQUEST_BACK_PAUSE_MS;
 
@@ -218,7 +218,7 @@ static void on_table_request(struct gate *gate, const struct datagram *datagram,
     push_pull_send_table(gate->gossip, datagram, from);
     if (same_identity)
         report_duplicate(gate, from, from, false);
-    else if (may_pass(gate, datagram->from, from)) /* it may know another process in our place */
+    else if (may_pass(gate, datagram->from, from)) /* it may know a duplicate of this node */
         (void)request_table_paced(gate, from, REQUEST_BACK_PAUSE_MS);
 }
 
@@ -235,7 +235,8 @@ static void on_duplicate(const struct gate *gate, const struct stranger *duplica
     }
 }
 
-/* A record that is alive here at another address; this node's own before any other. NULL: none. */
+/* Returns a live record whose id is alive at another address in this node's table, or NULL. A
+ * conflict about this node itself comes first. */
 static const struct record *find_conflict(const struct gossip *gossip, const struct datagram *part)
 {
     const struct record *found = NULL;
@@ -292,7 +293,8 @@ static uint32_t seeds_at(const struct gossip *gossip, const struct address *addr
     return seeds;
 }
 
-/* True: the view is complete. A part behind a gap is ignored; the next request brings it. */
+/* Returns true when the view is complete. A part that follows a lost one is ignored, and comes
+ * again with the next request. */
 static bool view_add(const struct gossip *gossip, struct view *view, const struct datagram *part)
 {
     if (part->low > view->next_id || part->high < view->next_id)
@@ -378,7 +380,7 @@ static void hold(struct stranger *stranger, struct bytes datagram)
     buffer_append(&stranger->held, datagram.data, datagram.size);
 }
 
-/* `event` brought `part`, the last of the view. If there were others, a push-pull fetches them. */
+/* `event` carries `part`, the view's last datagram. A push-pull fetches any earlier parts again. */
 static void let_in(struct gate *gate, struct stranger *stranger, const struct datagram *part,
                    struct gossip_event event)
 {
@@ -440,7 +442,7 @@ void gate_step(struct gate *gate, const struct gossip_event *event,
                 request_table(gate, gate->strangers[i]);
         pass(gate, event);
     }
-    gossip->counters.received = received; /* each once, whether it passes now, later or never */
+    gossip->counters.received = received; /* count each datagram once, even if it is held */
     gossip->effects = NULL;
     gate->effects = NULL;
 }

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The gate stands before gossip and keeps a cluster apart from copies of it. A copy has the same
- * name, key and identities, so only one thing shows it: an identity is alive at two addresses.
+ * The gate filters the datagrams for gossip, and keeps a cluster apart from copies of it. A copy
+ * has the same name, key and identities, so only one thing gives it away: an identity is alive at
+ * two addresses.
  *
  * A known member at its known address passes. Any other process is a stranger. The gate sends it a
  * table request, and it answers with its member table, its *view*. Neither side merges anything
  * yet. The gate admits the stranger if no identity is alive in both tables at different addresses.
- * Pure. gossip/README.md has the rules. */
+ * It does no I/O. gossip/README.md has the rules. */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -25,8 +26,9 @@ bool gate_addresses_hold(const struct gate_addresses *addresses, const struct ad
 struct gate_refusal {
     struct address stranger;
     bool is_seed;
-    uint64_t id;                /* the identity that is alive twice; 0: the seed is banned */
-    struct address here, there; /* its addresses in this node's table and in the stranger's */
+    uint64_t id; /* the identity that is alive twice; 0: the seed is banned */
+    /* That identity's address in this node's table, and in the stranger's. */
+    struct address here, there;
     bool certain; /* both processes run; otherwise the node may have crashed and moved just now */
 };
 
@@ -37,18 +39,19 @@ struct gate_effects {
 
 struct gate;
 
-/* From now on gossip contacts no seed by itself, and its events go to gate_step. No seed in
- * `banned` is admitted; the caller may change that list. Both arguments must outlive the gate. */
+/* From now on the gate contacts the seeds, and the caller passes gossip's events to gate_step. No
+ * seed in `banned` is admitted; the caller may change that list. Both arguments must outlive the
+ * gate. */
 struct gate *gate_new(struct gossip *gossip, const struct gate_addresses *banned);
 void gate_free(struct gate *gate);
 
-/* Requests a seed's table now, besides what gossip does by itself. */
+/* Requests a seed's table now, in addition to the periodic requests. */
 void gate_ask_seed(struct gate *gate, const struct address *seed, uint64_t now_ms,
                    const struct gossip_effects *effects);
 /* The id of the admitted process at this address, or this node's own; 0: none has answered. */
 uint64_t gate_answerer(const struct gate *gate, const struct address *address);
-/* Requests the table at the address that the member `id` had. Another member that answers there is
- * not admitted for that: it may be a copy. */
+/* Requests the table at the former address of the member `id`. If another member answers there, it
+ * is not admitted, because it may be a copy. */
 void gate_call_member(struct gate *gate, uint64_t id, const struct address *address,
                       uint64_t now_ms, const struct gossip_effects *effects);
 

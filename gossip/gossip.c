@@ -19,7 +19,7 @@ static void gossip_check(const struct gossip *gossip)
     assert(gossip->counters.health <= HEALTH_MAX);
 }
 
-/* Sending and telling */
+/* Sending and notifying */
 
 static void gossip_tell(struct gossip *gossip, const struct member *member)
 {
@@ -32,7 +32,6 @@ void gossip_begin(struct gossip *gossip, struct datagram *datagram)
     datagram_begin(&gossip->out, gossip->config.cluster, datagram);
 }
 
-/* The one place where a datagram leaves. */
 void gossip_send(struct gossip *gossip, const struct address *to)
 {
     assert(gossip->out.size <= GOSSIP_DATAGRAM_SIZE_MAX);
@@ -68,8 +67,8 @@ void gossip_send_with_rumours(struct gossip *gossip, struct datagram *datagram,
     gossip_send(gossip, to);
 }
 
-/* Rumours go out at once if there were none for a while, else together. Most go to near members,
- * so that news gets around this site while the others are cut off. */
+/* After a quiet time a rumour is sent at once; further ones are batched for an interval. Most go to
+ * near members, so that news spreads within this site while others are cut off. */
 static void spread_run(struct gossip *gossip)
 {
     struct members_choice choice = {.states = 1U << GOSSIP_ALIVE | 1U << GOSSIP_SUSPECT,
@@ -95,9 +94,9 @@ static void spread_run(struct gossip *gossip)
     gossip->gossip_ms = gossip->now_ms + gossip->config.gossip_interval_ms;
 }
 
-/* What a record changes */
+/* Merging records */
 
-/* Something about the member is new: it goes from here to others. */
+/* Queues a rumour about a member that has changed. */
 static void spread(struct gossip *gossip, struct member *member)
 {
     gossip->members.digested = false;
@@ -111,7 +110,7 @@ void gossip_health(struct gossip *gossip, int change)
     gossip->counters.health = (unsigned)MIN(MAX(health, 0), HEALTH_MAX);
 }
 
-/* Takes over what a record says about a member's state, and spreads it. */
+/* Adopts a record's incarnation and address with this state, and spreads the change. */
 static void adopt(struct gossip *gossip, struct member *member, const struct record *record,
                   enum gossip_state state)
 {
@@ -174,7 +173,8 @@ static void merge_state(struct gossip *gossip, struct member *member, const stru
     if (!newer && record->state <= member->is.state)
         return;
     if (push_pull && live && record->state == GOSSIP_DEAD) {
-        /* A healed split: the other side's dead may answer for themselves. */
+        /* A network partition has healed: members that the other side took for dead get a chance to
+         * refute. */
         if (newer || member->is.state == GOSSIP_ALIVE)
             adopt(gossip, member, record, GOSSIP_SUSPECT);
         suspicion_hasten(&member->suspicion);
@@ -198,7 +198,7 @@ static void merge_payload(struct gossip *gossip, struct member *member, const st
     gossip_tell(gossip, member);
 }
 
-/* What others say about this node: only what it did not say itself needs an answer. */
+/* Merges a record about this node itself, and refutes it if it is wrong. */
 static void merge_self(struct gossip *gossip, const struct record *record)
 {
     struct member *self = gossip->self;
@@ -213,7 +213,7 @@ static void merge_self(struct gossip *gossip, const struct record *record)
         gossip_tell(gossip, self);
         return;
     }
-    /* A former run's payload would hide ours. */
+    /* A payload from before a restart must not outrank the present one. */
     if (record->payload_version > self->is.payload_version &&
         record->payload_version < (UINT64_C(1) << 63) - 1) {
         self->is.payload_version = record->payload_version + 1;
@@ -269,7 +269,7 @@ void gossip_merge(struct gossip *gossip, const struct record *record, const stru
 
 /* The step */
 
-/* Shows a sender, not too often, what is believed of it, so that it can refute or stop. */
+/* Sends a node its own record, so that it can refute it or learn of its removal. Rate-limited. */
 static void tell_sender(struct gossip *gossip, struct member *sender, const struct address *to)
 {
     struct datagram datagram = {.kind = DATAGRAM_GOSSIP};
@@ -320,7 +320,7 @@ static void dispatch(struct gossip *gossip, const struct datagram *datagram,
         return;
     case DATAGRAM_GOSSIP:
     case DATAGRAM_SUMMARY:
-        return; /* all is in the records */
+        return; /* their records were merged already */
     }
 }
 
@@ -369,7 +369,7 @@ static void on_datagram(struct gossip *gossip, const struct gossip_event *event)
     dispatch(gossip, &datagram, &event->from);
 }
 
-/* Takes for dead whoever had its time; returns the next deadline. */
+/* Declares suspects dead when their time is up. Returns the next deadline. */
 static uint64_t suspicion_run(struct gossip *gossip)
 {
     uint64_t next_ms = UINT64_MAX;
@@ -395,7 +395,7 @@ static uint64_t suspicion_run(struct gossip *gossip)
     return next_ms;
 }
 
-/* This node stood still, or its clock leapt: what it then believes silent may only be unread. */
+/* Extends all timeouts after a pause or a clock jump: the answers may be waiting in the socket. */
 static void grant(struct gossip *gossip, uint64_t late_ms)
 {
     probe_shift(gossip, late_ms);
@@ -478,7 +478,8 @@ struct gossip *gossip_new(const struct gossip_config *config, struct bytes paylo
     gossip->prng.state = config->seed;
     gossip->sequence = (uint32_t)prng_next(&gossip->prng);
     gossip->self = members_add(&gossip->members, &record, &gossip->prng, now_ms);
-    /* Higher than those of former runs, unless they changed it a million times in one life. */
+    /* The version is above those of earlier runs, unless one changed its payload a million
+     * times. */
     member_set_payload(gossip->self, (config->incarnation << PAYLOAD_VERSION_SHIFT) + 1, payload);
     gossip->broadcast.urgent = &gossip->self->rumour;
     spread(gossip, gossip->self);

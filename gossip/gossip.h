@@ -3,8 +3,8 @@
  * Gossip, by which every node learns which other nodes exist and whether they are alive, without a
  * central registry.
  *
- * A node regularly pings one other member. If that stays silent, also when others ping it, it
- * becomes a *suspect*, and the news spreads from node to node. A suspect that hears of this
+ * A node regularly pings one other member. If that member stays silent, also when others ping it,
+ * it becomes a *suspect*, and the news spreads from node to node. A suspect that hears of this
  * *refutes* it by raising its *incarnation*, a number that only it may raise. Otherwise it is
  * declared dead. Nodes also compare their whole tables from time to time, and keep contacting the
  * dead, so that a network partition heals. README.md has the details. Gossip never decides who owns

@@ -1,50 +1,50 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The inside of the gossip machine, for the files that share it: gossip.c (the public calls, the
- * step, what a record changes, spreading), forget.c, gate.c, probe.c (failure detection) and
- * push_pull.c (push-pull, asking for payloads, seeds, reconnection). Nothing outside this folder
- * includes it.
- */
+ * The private state of gossip. It is shared by gossip.c (the public calls, merging and spreading
+ * records), forget.c, gate.c, probe.c (failure detection) and push_pull.c (push-pull, payloads,
+ * seeds, reconnection). */
 #pragma once
 
 #include "gossip/member.h"
 
 enum {
     PROBE_INTERVAL_MS = 600,
-    PROBE_TIMEOUT_MS = 500, /* less: what a death takes hangs on this, what idling costs does not */
+    /* This is shorter than the interval. It decides how fast a death is detected, while the
+     * interval decides the traffic of an idle node. */
+    PROBE_TIMEOUT_MS = 500,
     GOSSIP_INTERVAL_MS = 50,
     GOSSIP_FANOUT = 3,
     LEAVE_TOLD_MAX = 32,
     PROBE_HELPERS = 3,
-    PROBE_STAGES = 5,      /* of a window: ping, ping, ping and helpers, both again, verdict */
-    PROBE_ROUND_TRIPS = 5, /* a window for a far member: helpers need two after the third stage */
+    PROBE_STAGES = 5,      /* two pings, two more with helpers, and the verdict */
+    PROBE_ROUND_TRIPS = 5, /* the length of a far member's probe; helpers need the last two */
     RELAYS_MAX = 64,
     HEALTH_MAX = 8,
     PUSH_PULL_INTERVAL_MS = 10000,
     COMPARE_INTERVAL_MS = 250,    /* between push-pulls started by an ack's digest */
-    RECONNECT_INTERVAL_MS = 2000, /* to one of the dead */
+    RECONNECT_INTERVAL_MS = 2000, /* between attempts to reach a dead member */
     SEED_ALONE_INTERVAL_MS = 1000,
-    SEED_INTERVAL_MS = 10000, /* to one that belongs to no known member */
+    SEED_INTERVAL_MS = 10000, /* between attempts to reach a seed that is no known member */
     SEEDS_AT_ONCE = 3,
-    PUSH_PULL_AGAIN_MS = 500, /* at least, after one that found a difference */
-    ASK_RETRY_MS = 30,        /* and twice the usual round trip */
-    ASK_RETRIES_FAST = 4,     /* from then on doubled each time */
+    PUSH_PULL_AGAIN_MS = 500, /* the least pause after a push-pull that found a difference */
+    ASK_RETRY_MS = 30,        /* plus twice the usual round trip */
+    ASK_RETRIES_FAST = 4,     /* after these, the wait doubles with each retry */
     ASK_TRIES_MAX = 9,
-    ASK_COPIES_MAX = 3,     /* of a repeated question: something was lost */
-    TELL_INTERVAL_MS = 200, /* a sender that others believe silent, or removed, is told */
-    LATE_MS = 200,          /* a tick later than that: this node stood still */
+    ASK_COPIES_MAX = 3,     /* a retry is sent several times, as packets are being lost */
+    TELL_INTERVAL_MS = 200, /* the least time between two calls of tell_sender for one node */
+    LATE_MS = 200,          /* a tick that is this late means that the process was paused */
 };
 
-/* Near and far members are probed side by side, so a silent site delays no probe at this one. */
+/* Near and far members have separate probes, so a silent site delays no local probe. */
 enum { PROBE_NEAR, PROBE_FAR, PROBES };
 
 struct probe {
     struct member *target; /* NULL: none under way */
-    uint64_t next_ms;      /* the next one starts no sooner */
+    uint64_t next_ms;      /* the earliest start of the next probe */
     uint32_t sequence;     /* of the first ping and of requests to helpers; later pings count up */
     uint64_t pinged_ms[PROBE_STAGES - 1];
     uint32_t window_ms;
-    unsigned stage; /* the next one */
+    unsigned stage; /* the next stage */
     uint64_t started_ms;
     struct member *helpers[PROBE_HELPERS];
     bool nacked[PROBE_HELPERS];
@@ -63,7 +63,7 @@ struct relay {
 };
 
 struct gossip {
-    struct gossip_config config; /* no zero intervals */
+    struct gossip_config config; /* with the defaults filled in */
     struct prng prng;
     struct members members;
     struct member *self;
@@ -75,14 +75,14 @@ struct gossip {
 
     uint64_t now_ms;
     uint64_t wake_ms;
-    uint64_t expected_ms; /* wake_ms as of the last step: a later one means standing still */
-    uint64_t gossip_ms;   /* no rumours are sent on their own before */
+    uint64_t expected_ms; /* wake_ms after the last step; a later step reveals a pause */
+    uint64_t gossip_ms;   /* the earliest time for a datagram with only rumours */
     uint64_t push_pull_ms, reconnect_ms, seed_ms, ask_ms;
-    uint64_t compare_ms; /* no push-pull is started by an ack before */
+    uint64_t compare_ms; /* the earliest time at which an ack may start a push-pull */
     struct probe probes[PROBES];
     struct relay relays[RELAYS_MAX];
     unsigned relays_count;
-    uint32_t round_trip_ms; /* smoothed, of pings that near members answered at once */
+    uint32_t round_trip_ms; /* smoothed, over first pings that near members answered */
     unsigned wanted_count;  /* members with a wanted_version */
     uint32_t sequence;
 
@@ -92,13 +92,13 @@ struct gossip {
 
 /* gossip.c */
 
-/* A record from a peer at `from`; `push_pull` as in struct datagram. */
+/* Merges a record that came from `from`. `push_pull` is as in struct datagram. */
 void gossip_merge(struct gossip *gossip, const struct record *record, const struct address *from,
                   bool push_pull);
 void gossip_suspect(struct gossip *gossip, struct member *member, uint32_t accuser);
 void gossip_health(struct gossip *gossip, int change);
 
-/* Starts a datagram of this node's in `out`; records follow by gossip_add; then send. */
+/* Starts a datagram in `out`. gossip_add appends records, and gossip_send sends it. */
 void gossip_begin(struct gossip *gossip, struct datagram *datagram);
 /* False: there is no room. */
 bool gossip_add(struct gossip *gossip, const struct member *member, bool with_payload);
@@ -144,7 +144,7 @@ void probe_on_nack(struct gossip *gossip, const struct datagram *datagram);
 void push_pull_run(struct gossip *gossip);
 uint64_t push_pull_wake_ms(const struct gossip *gossip);
 void push_pull_open(struct gossip *gossip, const struct address *to);
-/* An ack showed the digest of a peer's table. */
+/* Starts a push-pull if the table digest in a peer's ack differs from this node's. */
 void push_pull_compare(struct gossip *gossip, uint32_t digest, const struct address *from);
 void push_pull_on_digest(struct gossip *gossip, const struct datagram *datagram,
                          const struct address *from);
@@ -156,7 +156,7 @@ void push_pull_before_summary(struct gossip *gossip, const struct datagram *data
 void push_pull_on_ask(struct gossip *gossip, const struct datagram *datagram,
                       const struct address *from);
 
-/* The member's payload is older than `version`, which `from` has; or is no longer. */
+/* Notes that `from` has a newer payload of the member, which is then requested. */
 void push_pull_want(struct gossip *gossip, struct member *member, uint64_t version,
                     const struct address *from);
-void push_pull_got(struct gossip *gossip, struct member *member);
+void push_pull_got(struct gossip *gossip, struct member *member); /* a payload has arrived */

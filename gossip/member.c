@@ -106,7 +106,7 @@ void members_set_state(struct members *members, struct member *member, enum goss
 
 void member_set_payload(struct member *member, uint64_t version, struct bytes payload)
 {
-    uint8_t *copy = mem_copy(payload.data, payload.size); /* first: it may be the old one */
+    uint8_t *copy = mem_copy(payload.data, payload.size); /* `payload` may be the old one */
 
     assert(version > member->is.payload_version);
     assert(payload.size <= GOSSIP_PAYLOAD_SIZE_MAX);
@@ -174,7 +174,7 @@ static void shuffle(struct member **order, unsigned count, struct prng *prng)
 struct member *members_next_probe(struct members *members, const struct member *self,
                                   struct prng *prng)
 {
-    /* Twice round: a shuffle in between may put those already passed first again. */
+    /* Two rounds, because a shuffle in between may put the skipped members first again. */
     for (unsigned tries = 0; tries < 2 * members->count; tries++) {
         struct member *member;
 
@@ -268,7 +268,8 @@ const uint32_t *members_buckets(struct members *members)
         bool live = member->state <= GOSSIP_SUSPECT;
         uint64_t hash = mix(0, member->id);
 
-        /* What was known of a removed member no longer counts; views of it may differ. */
+        /* Nodes may have different last records of a removed member, so those fields do not
+         * count. */
         hash = mix(hash, live ? GOSSIP_ALIVE : (uint64_t)member->state);
         hash = mix(hash, removed ? 0 : member->incarnation);
         hash = mix(hash, removed ? 0 : member->payload_version);

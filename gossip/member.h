@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of members: what is believed about each, in order of id, and the order of probing.
- * Only strays are dropped: a dead member still owns its data, a removed one must stay removed. */
+ * The member table, sorted by id, and the order in which members are probed. Only strays are
+ * dropped: a dead member still owns its data, and a removed one must stay removed. */
 #pragma once
 
 #include "gossip/broadcast.h"
@@ -13,15 +13,15 @@ struct member {
     uint8_t *payload;        /* owned */
     uint8_t tail[DATAGRAM_TAIL_SIZE_MAX];
     uint8_t tail_size;
-    struct suspicion suspicion;   /* SUSPECT */
+    struct suspicion suspicion;   /* valid while it is a suspect */
     struct round_trip round_trip; /* of this node's pings */
     struct broadcast_item rumour;
-    uint64_t wanted_version;    /* a payload newer than ours; 0: none */
-    struct address wanted_from; /* who said it has it */
+    uint64_t wanted_version;    /* of a newer payload that is to be fetched; 0: none */
+    struct address wanted_from; /* the node that has that payload */
     uint32_t wanted_far_ms;     /* the round trip to that sender, if it is far */
-    uint64_t asked_ms;          /* of the last question */
+    uint64_t asked_ms;          /* when that payload was last requested */
     unsigned asked_count;
-    uint64_t told_ms; /* when it was last shown its own record unasked */
+    uint64_t told_ms; /* when tell_sender last sent it its own record */
 };
 
 struct members {
@@ -31,10 +31,10 @@ struct members {
     unsigned capacity;
     unsigned probe_next;
     unsigned far_count; /* in any state */
-    unsigned far_next;  /* counts through by_id */
+    unsigned far_next;  /* the cursor of far probes in by_id */
     unsigned in_state[GOSSIP_REMOVED + 1];
-    uint32_t buckets[DATAGRAM_BUCKETS]; /* private: the digests, while digested */
-    bool digested;                      /* cleared by whoever changes a member */
+    uint32_t buckets[DATAGRAM_BUCKETS]; /* private: cached digests, valid if `digested` */
+    bool digested;                      /* must be cleared when a member changes */
 };
 
 /* A far member is at another site. One that has never answered a ping counts as near. */
@@ -49,10 +49,10 @@ struct member *members_find(const struct members *members, uint64_t id);  /* NUL
 unsigned members_lower_bound(const struct members *members, uint64_t id); /* first index >= id */
 
 /* Adds a member that is not there yet, from a record's id, incarnation, state, address and tail.
- * NULL when the table is full. `prng` decides its place in the order of probing. */
+ * NULL when the table is full. `prng` picks its position in the probe order. */
 struct member *members_add(struct members *members, const struct record *record, struct prng *prng,
                            uint64_t now_ms);
-void members_drop(struct members *members, unsigned index); /* in by_id; frees it */
+void members_drop(struct members *members, unsigned index); /* frees by_id[index] */
 
 void members_set_state(struct members *members, struct member *member, enum gossip_state state,
                        uint64_t now_ms);
@@ -60,35 +60,34 @@ void members_add_round_trip(struct members *members, struct member *member, uint
 void member_set_payload(struct member *member, uint64_t version, struct bytes payload);
 void member_set_tail(struct member *member, struct bytes tail);
 
-/* What this node would tell others of it; views borrow from the member. */
+/* Builds the member's record for sending. The result points into the member. */
 void member_record(const struct member *member, bool with_payload, struct record *ret_record);
 
 /* True when `a` tells something about a member that `b` does not. */
 bool record_is_newer(const struct record *a, const struct record *b);
 
-/* The next one to probe: every near member that is alive or suspect but `self`, each once per
- * round, the rounds shuffled. NULL: nobody. */
+/* Returns the next near member to probe, or NULL. Each round visits all live ones except `self`, in
+ * a new random order. */
 struct member *members_next_probe(struct members *members, const struct member *self,
                                   struct prng *prng);
-/* The same for far members, in order of id. Each node begins after its own. */
+/* The same for far members, in order of id. Each node begins after its own id. */
 struct member *members_next_far_probe(struct members *members, const struct member *self);
 
-/* Up to `count` different members at random whose state is in `states` (bits 1 << state), neither
- * of the two excepted. Returns how many. */
 struct members_choice {
-    unsigned states;
+    unsigned states; /* the bit 1 << state for each allowed state */
     const struct member *except[2];
     enum { CHOOSE_ANYWHERE, CHOOSE_NEAR, CHOOSE_FAR } where;
 };
+/* Picks up to `count` different members at random, and returns how many. */
 unsigned members_choose(const struct members *members, const struct members_choice *choice,
                         struct prng *prng, struct member **ret_members, unsigned count);
 
-/* Digests of the members by bucket. A member's is SplitMix64 over h ^ value, h being the one before
- * and at first 0, with the values id, state (suspect counts as alive, it is about to change),
- * incarnation, payload version (both 0 if removed); a bucket's is the sum, the low 32 bits of it.
- * Kept until `digested` is cleared. */
+/* Returns the digest of each bucket: the low 32 bits of the sum of its members' hashes. A member's
+ * hash chains h = SplitMix64(h ^ value), from 0, over its id, state, incarnation and payload
+ * version. A suspect counts as alive, because that state is about to change. For a removed member,
+ * the last two values count as 0. */
 const uint32_t *members_buckets(struct members *members);
-uint32_t members_digest(struct members *members); /* of all */
+uint32_t members_digest(struct members *members); /* of the whole table */
 
 static inline unsigned members_live(const struct members *members) /* self included */
 {

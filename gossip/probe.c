@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Failure detection: SWIM's probe with several pings in one window, since each lost packet would
- * otherwise start a rumour, and Lifeguard's local health, which slows down a node that cannot
- * trust its own ears. Only near members judge that health: when the line to another site fails,
- * nothing is wrong with this node. */
+ * Failure detection by SWIM's probes. A probe sends several pings, so that one lost packet does not
+ * start a rumour. Lifeguard's local health gives probes more time when this node itself seems slow.
+ * Only near members affect that health, because a broken line to another site is not this node's
+ * fault. */
 #include "gossip/machine.h"
 
 static void send_ping(struct gossip *gossip, const struct member *target, uint32_t sequence)
@@ -11,7 +11,8 @@ static void send_ping(struct gossip *gossip, const struct member *target, uint32
     struct datagram datagram = {
         .kind = DATAGRAM_PING, .sequence = sequence, .target = target->is.id};
 
-    /* Buddy: a suspect hears of it from whoever pings it, and can refute at once. */
+    /* Lifeguard's buddy system: a ping tells a suspect of the suspicion, so it can refute at
+     * once. */
     gossip_send_with_rumours(gossip, &datagram, target->is.state == GOSSIP_SUSPECT ? target : NULL,
                              &target->is.address);
 }
@@ -71,7 +72,7 @@ static void probe_fail(struct gossip *gossip, struct probe *probe)
 
     probe->target = NULL;
     gossip->counters.probes_failed++;
-    /* Helpers that say "nothing from here either" clear this node's own connection. */
+    /* Nacks show that this node's own network works. Without enough of them, its health worsens. */
     if (is_near(gossip, probe) && 2 * probe->nacks <= probe->helpers_count)
         gossip_health(gossip, 1);
     gossip_suspect(gossip, target, suspicion_accuser(gossip->config.self_id));
@@ -205,7 +206,7 @@ void probe_on_ping(struct gossip *gossip, const struct datagram *datagram,
                            .target = gossip->config.self_id,
                            .digest = members_digest(&gossip->members)};
 
-    if (datagram->target == gossip->config.self_id) /* else the address had another owner */
+    if (datagram->target == gossip->config.self_id) /* the address may have had another node */
         gossip_send_with_rumours(gossip, &ack, NULL, from);
 }
 
@@ -255,7 +256,7 @@ void probe_on_ack(struct gossip *gossip, const struct datagram *datagram,
         return;
     }
     if (datagram->from != datagram->target)
-        return; /* nobody asks a helper on behalf of a third */
+        return; /* a relay accepts only the target's own ack */
     for (unsigned i = 0; gossip->relays_count > 0 && i < RELAYS_MAX; i++) {
         struct relay *relay = &gossip->relays[i];
 
@@ -267,7 +268,7 @@ void probe_on_ack(struct gossip *gossip, const struct datagram *datagram,
     }
 }
 
-/* A request that repeats one under way renews it. NULL: there is no room. */
+/* Returns the relay of a repeated request, or else a free one. NULL if all are in use. */
 static struct relay *relay_find(struct gossip *gossip, const struct datagram *datagram,
                                 const struct address *from)
 {
@@ -292,7 +293,8 @@ void probe_on_request(struct gossip *gossip, const struct datagram *datagram,
     struct relay *relay = relay_find(gossip, datagram, from);
     bool renewed;
 
-    /* Only members are pinged, at the address known here: requests cannot aim this node. */
+    /* Ping only known members at their known address, so that a request cannot direct traffic
+     * elsewhere. */
     if (target == NULL || target == gossip->self || target->is.state > GOSSIP_DEAD)
         return;
     if (relay == NULL)
@@ -303,7 +305,7 @@ void probe_on_request(struct gossip *gossip, const struct datagram *datagram,
     *relay = (struct relay){
         .repeat_ms = gossip->now_ms + datagram->window_ms / 3,
         .nack_ms = MAX(gossip->now_ms + (uint64_t)datagram->window_ms * 2 / 3, 1),
-        .sequence = renewed ? relay->sequence : ++gossip->sequence, /* an answer may be near */
+        .sequence = renewed ? relay->sequence : ++gossip->sequence, /* an ack may be under way */
         .their_sequence = datagram->sequence,
         .requester = *from,
         .target = target,

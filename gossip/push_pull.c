@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What rumours miss: push-pull in three steps (a digest for each bucket of ids; where they differ
- * a summary comes back; newer records answer the summary), payloads fetched from whoever shows
- * that it has a newer one, and first words to seeds and to the dead. */
+ * Repairs what rumours miss. A push-pull has three steps: a node sends a digest for each bucket of
+ * ids, the peer returns a summary of the buckets that differ, and the node answers with its newer
+ * records. This file also fetches payloads, and contacts seeds and dead members. */
 #include "gossip/machine.h"
 
 static void send_digest(struct gossip *gossip, const struct address *to, const struct member *about)
@@ -86,7 +86,7 @@ static void open_run(struct gossip *gossip)
         send_digest(gossip, &peer->is.address, NULL);
 }
 
-/* A difference is seldom alone: look again soon. */
+/* One difference suggests more, so the next push-pull comes soon. */
 static void push_pull_soon(struct gossip *gossip)
 {
     uint64_t soon_ms =
@@ -100,7 +100,7 @@ void push_pull_compare(struct gossip *gossip, uint32_t digest, const struct addr
     if (digest == members_digest(&gossip->members) || gossip->compare_ms > gossip->now_ms)
         return;
     if (gossip->broadcast.count > 0 || gossip->wanted_count > 0)
-        return; /* the difference is probably still on its way */
+        return; /* rumours under way probably explain the difference */
     gossip->compare_ms = gossip->now_ms + COMPARE_INTERVAL_MS;
     send_digest(gossip, from, NULL);
 }
@@ -128,8 +128,7 @@ static void begin_summary(struct gossip *gossip, uint32_t sequence, uint64_t low
     gossip_begin(gossip, &datagram);
 }
 
-/* Appends the members from index `at` with ids up to `high`, as far as they fit; the index of
- * the first one that is not among them. */
+/* Appends members from index `at` up to the id `high`, while they fit. Returns the next index. */
 static unsigned fill_summary(struct gossip *gossip, unsigned at, uint64_t high)
 {
     const struct members *members = &gossip->members;
@@ -140,7 +139,7 @@ static unsigned fill_summary(struct gossip *gossip, unsigned at, uint64_t high)
     return at;
 }
 
-/* All members in [low, high], in as many datagrams as they take. */
+/* Sends all members in [low, high], in as many datagrams as they take. */
 static void send_summary(struct gossip *gossip, const struct datagram *digest, uint64_t low,
                          uint64_t high, const struct address *to)
 {
@@ -154,7 +153,7 @@ static void send_summary(struct gossip *gossip, const struct datagram *digest, u
         end = fill_summary(gossip, at, high);
         if (end == members->count || members->by_id[end]->is.id > high)
             break;
-        /* Full: now it is known where this one ends. */
+        /* The datagram is full. Build it again, with the last id that fits as its `high`. */
         assert(end > at);
         begin_summary(gossip, digest->sequence, low, members->by_id[end]->is.id - 1);
         at = fill_summary(gossip, at, members->by_id[end]->is.id - 1);
@@ -303,7 +302,7 @@ void push_pull_got(struct gossip *gossip, struct member *member)
         member->wanted_version = 0;
         gossip->wanted_count--;
     }
-    gossip->ask_ms = gossip->now_ms; /* room for the next question */
+    gossip->ask_ms = gossip->now_ms; /* the next request may go out */
 }
 
 static uint64_t ask_patience_ms(const struct gossip *gossip)
@@ -311,7 +310,7 @@ static uint64_t ask_patience_ms(const struct gossip *gossip)
     return ASK_RETRY_MS + 2 * (uint64_t)gossip->round_trip_ms;
 }
 
-/* A question is under way, and its answer may still come. */
+/* Whether a request for the payload is under way, and has not timed out. */
 static bool is_asked(const struct gossip *gossip, const struct member *member)
 {
     uint64_t patience_ms = ask_patience_ms(gossip) + member->wanted_far_ms;
@@ -321,8 +320,8 @@ static bool is_asked(const struct gossip *gossip, const struct member *member)
     return member->asked_count > 0 && gossip->now_ms - member->asked_ms < patience_ms;
 }
 
-/* Whether to ask for a member's payload now; gives up what nobody answers: a rumour or the next
- * push-pull brings it back. */
+/* Whether to request a member's payload now. It gives up after ASK_TRIES_MAX tries; a rumour or the
+ * next push-pull starts the requests again. */
 static bool wants_now(struct gossip *gossip, struct member *member)
 {
     if (member->wanted_version == 0 || is_asked(gossip, member))
@@ -334,7 +333,7 @@ static bool wants_now(struct gossip *gossip, struct member *member)
     return false;
 }
 
-/* Asks one peer for what it offered, at most so many that its answers are a small burst. */
+/* Requests the payloads that one peer has offered. `room` limits the burst of answers. */
 static unsigned ask_one(struct gossip *gossip, unsigned first, unsigned room)
 {
     struct datagram datagram = {.kind = DATAGRAM_ASK};

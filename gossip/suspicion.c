@@ -26,7 +26,7 @@ uint32_t log10_milli(unsigned n)
             log2_q16 |= UINT64_C(1) << (bit - 1);
         }
     }
-    /* log10(2) * 1000, rounded up by less than what the 16 bits lack: powers of ten come out. */
+    /* 301031 / 1000 is 1000 * log10(2). It and the 60 round up, so that powers of ten are exact. */
     return (uint32_t)((log2_q16 * 301031 / 1000 + 60) >> 16);
 }
 
@@ -68,7 +68,7 @@ void suspicion_hasten(struct suspicion *suspicion)
 
 uint64_t suspicion_deadline_ms(const struct suspicion *suspicion)
 {
-    /* ln(c + 1) / ln(k + 1) in thousandths; [k][c]. */
+    /* share[k][c] is ln(c + 1) / ln(k + 1) in thousandths, for c of k confirmations. */
     static const uint16_t share[SUSPICION_CONFIRMATIONS_MAX + 1][SUSPICION_CONFIRMATIONS_MAX + 1] =
         {{1000}, {0, 1000}, {0, 631, 1000}, {0, 500, 792, 1000}};
     unsigned confirmations = suspicion->accusers_count > 0 ? suspicion->accusers_count - 1 : 0;
