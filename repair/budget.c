@@ -7,10 +7,10 @@ enum {
     IDLE_MS = 1000,      /* without a request */
     SHARE_STEP = 100,    /* by which the share may grow in one tick */
     SLOW_DISK_SHARE = 5, /* so little that any disk keeps up */
-    TIMER_US = 1000,     /* a timer may be so late, and that time is not lost */
+    TIMER_US = 1000,     /* a timer that is this late loses no budget */
     IDLE_BYTES = 1 << 20,
-    LIMITED_PORTIONS = 20, /* in a second, under the operator's limit */
-    COPIES_MIN = 4,        /* portions in a tick; fewer are no run of copying */
+    LIMITED_PORTIONS = 20, /* portions per second under a rate limit */
+    COPIES_MIN = 4,        /* a tick with fewer portions does not count as copying */
     REACHED_DEFAULT = 700,
 };
 
@@ -18,10 +18,10 @@ static const struct pace {
     const char *name;
     unsigned records, bytes; /* of a portion */
     unsigned portions;       /* under way */
-    unsigned least, most;    /* share */
-    unsigned steepness;      /* the share falls with this power of the room that requests leave */
-    unsigned delay_us;       /* by which requests may wait longer than usual, on average */
-    unsigned disk_ms;        /* for which the disk may owe a sync; it is asked for one every 100 */
+    unsigned least, most;    /* the bounds of the share */
+    unsigned steepness;      /* the share is `most` times the room to this power */
+    unsigned delay_us;       /* how much longer than usual requests may wait, on average */
+    unsigned disk_ms;        /* how long a sync may take; one is requested every 100 ms */
 } paces[PACE_COUNT] = {
     [PACE_GENTLE] = {"gentle", 16, 8 << 10, 1, 8, 10, 1, 200, 200},
     [PACE_NORMAL] = {"normal", 128, 128 << 10, 2, 150, 900, 3, 2000, 300},
@@ -57,8 +57,8 @@ static unsigned present_share(const struct budget *budget)
     return budget->share ? budget->share : BUDGET_WHOLE;
 }
 
-/* The room is the idle part of the time that background work has left. A loop that is idle half of
- * the time may only be waiting for peers on the same processors, so the share falls steeply. */
+/* The room is idle time / (idle time + time for requests). A loop that is idle half of the time may
+ * only be waiting for peers on the same processors, so the share falls steeply. */
 static unsigned share_for_room(struct budget *budget, const struct budget_sample *sample)
 {
     const struct pace *pace = &paces[budget->pace];
@@ -75,8 +75,9 @@ static unsigned share_for_room(struct budget *budget, const struct budget_sample
     return (unsigned)share;
 }
 
-/* This also shows what the loop cannot see itself: a full link, a busy peer, slow reads. The usual
- * time rises only while background work is too little to be the cause. */
+/* Whether requests take longer than usual. That also reveals a full link, a busy peer or slow
+ * reads. The usual latency may rise only while there is too little background work to be the
+ * cause. */
 static bool requests_wait(struct budget *budget, const struct budget_sample *sample)
 {
     const struct pace *pace = &paces[budget->pace];
@@ -94,7 +95,7 @@ static bool requests_wait(struct budget *budget, const struct budget_sample *sam
     return mean_us > budget->usual_us + pace->delay_us;
 }
 
-/* The first tick of a run is left out, because the run began within it. */
+/* The first tick of a stretch of copying is left out, because copying filled only part of it. */
 static void measure_copying(struct budget *budget, uint64_t passed_ms)
 {
     const uint64_t reached = budget->spent_us * BUDGET_WHOLE / (passed_ms * present_share(budget));
@@ -196,7 +197,7 @@ void budget_note_copy(struct budget *budget)
 uint64_t budget_estimate_ms(const struct budget *budget, uint64_t records, uint64_t bytes)
 {
     const struct pace *pace = &paces[budget->pace];
-    /* Neither a load that has just ended nor one slow sync says what the next minutes bring. */
+    /* Ignore a load that has just ended, and a slow sync: neither predicts the next minutes. */
     const bool serves = budget->serving_until_ms == budget->last.now_ms + IDLE_MS;
     const uint64_t share = serves ? MAX(budget->share, pace->least) : BUDGET_WHOLE;
     const uint64_t reached = budget->reached ? budget->reached : REACHED_DEFAULT;

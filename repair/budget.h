@@ -2,37 +2,40 @@
  *
  * How much background work one loop may do. Hints, anti-entropy, handover and purging share one
  * budget. A loop without requests works in large portions and does not pause. A loop that serves
- * requests works in small portions, because a request may have to wait for one. They get a share of
- * its time, which follows what the loop measures. Pure; repair/README.md has the reasons.
+ * requests works in small portions, because a request may have to wait for one. The portions then
+ * get a share of the loop's time, which adapts to the measured load. This code does no I/O;
+ * repair/README.md has the reasons.
  *
  * The core has no clock, so it books a portion at a fixed cost for each record and byte. Where
- * portions take longer, the idle time shows it, and the share falls. The least share is exact only
- * at those costs: the normal pace has 15 %, so that a tenth remains on a faster machine. */
+ * portions take longer, the idle time shows it, and the share falls. The minimum share is exact
+ * only at those costs. The normal pace therefore has 15 %, so that a faster machine still gives a
+ * tenth. */
 #pragma once
 
 #include "proto/base/bytes.h"
 
 enum budget_limits {
-    BUDGET_RECORDS_MAX = 1024,       /* in a portion when idle */
-    BUDGET_RECORD_US = 2,            /* what moving a record is taken to cost the loop, ... */
-    BUDGET_BYTES_PER_US = 300,       /* ... and what its bytes add */
+    BUDGET_RECORDS_MAX = 1024,       /* in one portion, when the loop is idle */
+    BUDGET_RECORD_US = 2,            /* the assumed cost of moving a record, ... */
+    BUDGET_BYTES_PER_US = 300,       /* ... plus 1 us for this many bytes */
     BUDGET_SEARCH_WORK = 32768,      /* entries of the index that one portion visits */
     BUDGET_VISITED_PER_RECORD = 512, /* visiting so many costs as much as moving a record */
     BUDGET_WHOLE = 1000,             /* shares are thousandths */
-    BUDGET_LOCAL_PAUSE_MS = 1000,    /* at most, under the operator's limit */
-    BUDGET_PAUSE_MS_MAX = 60000,     /* that a message can carry; the rest stays booked */
+    BUDGET_LOCAL_PAUSE_MS = 1000,    /* the longest pause of local work under a rate limit */
+    BUDGET_PAUSE_MS_MAX = 60000,     /* the longest pause in a message; the rest stays booked */
 };
 
 /* The numbers are on the wire. */
 enum budget_pace { PACE_NORMAL, PACE_GENTLE, PACE_FAST, PACE_COUNT };
 
-/* What a loop has measured. All but `disk_ms` are sums since its start. */
+/* What a loop has measured. All except the times `now_ms` and `disk_ms` are sums since its
+ * start. */
 struct budget_sample {
     uint64_t now_ms;
     uint64_t worked_us;  /* the time in which the loop did not wait for events */
     uint64_t operations; /* requests of clients, and reads and writes of peers for their clients */
-    uint64_t answered, waited_us; /* requests whose time is known, and that time */
-    uint64_t disk_ms;             /* for how long the disk has owed a sync */
+    uint64_t answered, waited_us; /* the requests that were timed, and their total latency */
+    uint64_t disk_ms;             /* how long a sync has been outstanding */
 };
 
 struct budget { /* all zeroes: idle, at the normal pace */
@@ -40,14 +43,14 @@ struct budget { /* all zeroes: idle, at the normal pace */
     uint64_t bytes_per_s; /* the operator's limit; 0: none */
 
     struct budget_sample last;
-    uint64_t serving_until_ms;     /* it counts as idle after that */
+    uint64_t serving_until_ms;     /* from then on, the loop counts as idle */
     uint64_t load;                 /* operations per second, smoothed */
-    uint64_t idle_us, requests_us; /* of one tick, smoothed */
+    uint64_t idle_us, requests_us; /* idle time and time for requests per tick, smoothed */
     uint64_t usual_us;             /* how long requests wait without background work */
     unsigned share;                /* of the loop's time; 0: no limit */
 
     uint64_t spent_us;        /* since the last tick */
-    uint64_t booked_until_us; /* the portions so far have used up the time until then */
+    uint64_t booked_until_us; /* the portions so far use the budget up to this time */
     unsigned copies, copying_ticks;
     unsigned reached; /* the part of its share that copying has lately used; 0: not measured */
 };
@@ -55,7 +58,7 @@ struct budget { /* all zeroes: idle, at the normal pace */
 const char *budget_pace_name(enum budget_pace pace);
 MUST_CHECK bool budget_pace_of(struct bytes name, enum budget_pace *ret_pace);
 
-/* Whether a limit of bytes a second, of which 0 is none, has risen. */
+/* Whether a rate limit has risen. 0 means unlimited. */
 static inline bool budget_limit_rises(uint64_t before, uint64_t after)
 {
     return before != 0 && (after == 0 || after > before);
@@ -66,19 +69,19 @@ void budget_set_limit(struct budget *budget, uint64_t bytes_per_s);
 
 void budget_tick(struct budget *budget, const struct budget_sample *sample);
 
-/* For compaction and the scrub: a thousand operations a second, or more. */
+/* Whether the loop serves 1,000 operations a second or more. Used by compaction and the scrub. */
 bool budget_is_loaded(const struct budget *budget);
 
 /* The size of one portion now; never 0. */
 unsigned budget_records(const struct budget *budget);
 uint64_t budget_bytes(const struct budget *budget);
-/* How many may be under way if the round trip takes no time. */
+/* How many portions may be in flight, not counting those that cover the round trip. */
 unsigned budget_portions(const struct budget *budget);
 
 /* Books a portion. Returns the milliseconds to pause before the next one. */
 unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, uint64_t bytes);
-/* The same for records that cross no link: the operator's limit does not count their bytes. They
- * wait only briefly for what others have booked under that limit, which may be lifted meanwhile. */
+/* The same for local work, whose bytes do not count against the operator's rate limit. It waits
+ * only briefly for time that others have booked under that limit, which may be lifted meanwhile. */
 static inline unsigned budget_spend_locally(struct budget *budget, uint64_t now_ms,
                                             unsigned records, uint64_t bytes)
 {
@@ -88,7 +91,7 @@ static inline unsigned budget_spend_locally(struct budget *budget, uint64_t now_
     return budget->bytes_per_s ? MIN(pause_ms, (unsigned)BUDGET_LOCAL_PAUSE_MS) : pause_ms;
 }
 
-/* A portion of records was copied from or to another owner. Such times show how fast copying is. */
+/* Notes that a portion was copied from or to another owner, to measure the speed of copying. */
 void budget_note_copy(struct budget *budget);
 /* How long copying so much would take at the present share and the measured rate. */
 uint64_t budget_estimate_ms(const struct budget *budget, uint64_t records, uint64_t bytes);

@@ -108,8 +108,8 @@ static void complete(struct coverage *coverage, struct coverage_partition *parti
     set_flag(&partition->uncopied, &coverage->uncopied, false);
 }
 
-/* If copying ends before a partition is copied, an earlier process has reported the copy, and this
- * store may be older. */
+/* If copying has ended although a partition is uncopied, this node reported the copy before a
+ * restart. Its store may then be an older copy, so the partition is untrusted. */
 void coverage_inherit(struct coverage *coverage, const struct coverage *former, bool copying)
 {
     assert(coverage->layout->parameters.partitions == former->layout->parameters.partitions);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * When each partition of a loop was last compared with each of its other owners, and what follows:
+ * Records when each partition of a loop was last compared with each of its other owners. The
+ * partition's state follows from that:
  *
  *   - A partition that has lost data votes again when it was compared with every other owner since.
  *     If it has no other owner it never does. The owners in this loop's region may be enough.
  *   - After the node was away, a partition is stale until it was compared with one other owner in
  *     this region.
  *   - A partition that has lost data, or may be from a backup, is untrusted until it was compared
- * with every other owner since. It does not vote on registers meanwhile.
+ *     with every other owner since. It does not vote on registers meanwhile.
  *   - A new owner has copied a partition when it has compared it with every other owner, old and
  *     new. Like a vote, that needs comparisons which began after all members announced the epoch.
  */
@@ -20,14 +21,13 @@ struct coverage {
     struct merkle_owner self;
     uint64_t *compared_ms; /* [partition][owner]: when the last comparison began; 0: none counts */
     struct coverage_partition {
-        uint64_t fetched; /* the store's last write when it was trusted again */
+        uint64_t fetched; /* the store's last write when the partition regained trust */
         bool recovering, untrusted, stale, uncopied;
-        bool spoiled[2]; /* the comparison under way in this region, or with another, does not count
-                          */
+        bool spoiled[2]; /* the running near [0] or far [1] comparison does not count */
     } * partitions;
-    unsigned owned, recovering, untrusted, stale, incoming, uncopied; /* partitions */
-    const uint64_t *appended; /* the number of the store's last write; may be NULL */
-    bool unsettled;
+    unsigned owned, recovering, untrusted, stale, incoming, uncopied; /* numbers of partitions */
+    const uint64_t *appended;     /* the number of the store's last write; may be NULL */
+    bool unsettled;               /* some member has not announced the epoch yet */
     bool far[LAYOUT_MEMBERS_MAX]; /* the member is in another region */
     uint8_t region[LAYOUT_MEMBERS_MAX];
     bool region_suffices; /* this region has at least two owners, and none was given up */
@@ -40,18 +40,18 @@ void coverage_fini(struct coverage *coverage);
 
 /* The owners have changed. Partitions that were recovering, untrusted or stale stay so. */
 void coverage_inherit(struct coverage *coverage, const struct coverage *former, bool copying);
-/* What this loop does not own in `from` must be copied. NULL: everything must. */
+/* Marks the partitions that this loop does not own in `from` as uncopied; with NULL, all. */
 void coverage_expect(struct coverage *coverage, const struct layout *from);
 bool coverage_settle(struct coverage *coverage); /* false: it was settled already */
 
-void coverage_lose(struct coverage *coverage, unsigned partition); /* nothing if it is not owned */
+void coverage_lose(struct coverage *coverage, unsigned partition); /* only if it is owned */
 void coverage_distrust(struct coverage *coverage,
-                       unsigned partition); /* nor if it has no other owner */
+                       unsigned partition); /* only if it has another owner */
 void coverage_away(struct coverage *coverage);
-void coverage_spoil(struct coverage *coverage, unsigned partition); /* the comparisons under way */
+void coverage_spoil(struct coverage *coverage, unsigned partition); /* voids running comparisons */
 
-/* A comparison begins; it ended, and this loop has all that `other` had in the range at `begun_ms`.
- */
+/* These bracket a comparison. At its end, this loop has all that `other` had in the range at
+ * `begun_ms`. */
 void coverage_begin(struct coverage *coverage, bool far);
 void coverage_end(struct coverage *coverage, struct merkle_owner other, struct merkle_range range,
                   uint64_t begun_ms);
@@ -63,12 +63,12 @@ static inline bool coverage_lacks(const struct coverage *coverage, unsigned part
     return own->recovering || own->stale || own->uncopied;
 }
 
-/* Of the partition's other owners, the oldest comparison. UINT64_MAX: there is nothing to compare.
- */
+/* The time of the partition's oldest comparison, over its other owners. UINT64_MAX if it has
+ * none. */
 uint64_t coverage_oldest_ms(const struct coverage *coverage, unsigned partition);
 /* Whether each partition that this loop shares with `other` has been compared with some owner in
  * the region of `other`, in a turn that began at `since_ms` or later. */
 bool coverage_has_region(const struct coverage *coverage, struct merkle_owner other,
                          uint64_t since_ms);
-/* Of the partitions that this loop shares with `other`, the oldest comparison with it. */
+/* The time of the oldest comparison with `other`, over all shared partitions. */
 uint64_t coverage_oldest_with_ms(const struct coverage *coverage, struct merkle_owner other);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "repair/exchange.h"
 
-enum { DENSE_ITEMS_MAX = 64 }; /* where most children differ, ranges up to this size are listed */
+/* If most children differ, those with up to this many items are listed instead of split. */
+enum { DENSE_ITEMS_MAX = 64 };
 
 struct query {
     struct merkle_range range;
@@ -168,8 +169,8 @@ static void ask_ranges(struct exchange *exchange, struct exchange_asked *asked, 
     take_top(asked, &exchange->ranges, count * sizeof(struct query));
 }
 
-/* Each with the hash that is here now: a write that was under way has arrived by the next round
- * trip, and is not sent twice. */
+/* Each position is sent with its present hash here. So a write that has arrived since the
+ * comparison is not fetched as well. */
 static void ask_records(struct exchange *exchange, struct exchange_asked *asked, unsigned records,
                         struct buffer *question)
 {
@@ -295,7 +296,8 @@ static bool take_ranges(struct exchange *exchange, const struct buffer *taken, u
     return !reader->failed && reader->rest.size == 0;
 }
 
-/* A question that asks for more than its answer holds keeps the rest from the other questions. */
+/* Estimates how many entries fit into one answer. Asking for more would only keep them from other
+ * questions. */
 static void learn_fit(struct exchange_queue *queue, unsigned asked, unsigned answered,
                       uint64_t answer_bytes, uint64_t bytes_max)
 {

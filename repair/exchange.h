@@ -21,7 +21,7 @@ enum {
     EXCHANGE_QUESTIONS_MAX = 32, /* under way */
 };
 
-/* What is asked of a range, and what is answered. */
+/* The detail in which a range is asked for or answered: its items, or its descendants' sums. */
 enum exchange_detail { EXCHANGE_LIST, EXCHANGE_ONE_LEVEL, EXCHANGE_TWO_LEVELS };
 
 /* The size of one message. */
@@ -30,8 +30,8 @@ struct exchange_portion {
     uint64_t bytes;
 };
 
-/* `object` empty: the other owner could not read what it has at `position`. Else `bucket` empty:
- * the key is the name of a register. */
+/* An empty `object` means that the other owner could not read its record at `position`. Otherwise
+ * an empty `bucket` means that the key is a register's name. */
 struct exchange_record {
     uint64_t position;
     struct bytes bucket, key, object;
@@ -40,15 +40,16 @@ void exchange_record_append(struct buffer *answer, const struct exchange_record 
 MUST_CHECK bool exchange_record_next(struct reader *reader, struct exchange_record *ret_record);
 MUST_CHECK bool exchange_records_valid(struct bytes records);
 
-/* A sum as it is sent. `salt` 0: all 8 bytes. Else 2 bytes, which miss one difference in 65,536;
- * the next pass has another salt. */
+/* A sum as it is sent: all 8 bytes if `salt` is 0, and otherwise a 2-byte digest. That misses one
+ * difference in 65,536, but the next pass has another salt. */
 static inline uint64_t exchange_digest(uint64_t hash, uint32_t salt)
 {
     return salt && hash ? merkle_mix(hash ^ salt, UINT64_C(0x9e3779b97f4a7c15)) % UINT16_MAX + 1
                         : hash;
 }
 
-/* What summing `items` in ranges of `bits` costs, in records moved. The upper sums are stored. */
+/* The cost, in records moved, of summing `items` in ranges of `bits`. The top levels are free,
+ * because their sums are stored. */
 static inline unsigned exchange_scan_work(unsigned bits, uint64_t items)
 {
     return bits <= MERKLE_STORED_BITS ? 0 : (unsigned)(items / 128);
@@ -56,7 +57,7 @@ static inline unsigned exchange_scan_work(unsigned bits, uint64_t items)
 
 /* --- asking (exchange.c) --- */
 
-/* What is asked about: ranges that differ, or positions to fetch. */
+/* The ranges that differ, or the positions to fetch, that are still to be asked for. */
 struct exchange_queue {
     struct buffer waiting; /* a stack: the lowest is on top */
     unsigned fit;          /* how many are expected to fit into one answer; 0: not known */
@@ -68,29 +69,30 @@ struct exchange {
     struct exchange_queue ranges, wanted;
     struct exchange_asked {
         struct exchange_queue *from; /* NULL: no question with this number is under way */
-        struct buffer taken;         /* from the top of it */
+        struct buffer taken;         /* the entries that were popped from `from` */
     } asked[EXCHANGE_QUESTIONS_MAX];
     unsigned under_way;
-    uint64_t work; /* of the last answer, in records */
-    /* If set, it marks the members of other regions. This loop then compares only the partitions of
-     * which it is its region's first owner, and sets `skipped` if another partition differs. */
+    uint64_t work; /* the cost of the last answer, in records */
+    /* If not NULL, this says which members are in other regions. The loop then compares a partition
+     * only if it is this region's first owner of it, and sets `skipped` if another partition
+     * differs. */
     const bool *far;
     bool skipped;
 };
 
 void exchange_fini(struct exchange *exchange);
 
-/* `patient`: the other owner may answer that it wants to catch up first. */
+/* With `patient`, the other owner may answer that it wants to catch up first. */
 void exchange_ask_root(const struct merkle_view *view, bool patient, struct buffer *question);
 struct exchange_root {
-    uint16_t differing;  /* children of the root, by bit */
-    uint64_t bytes_more; /* that the other owner has */
+    uint16_t differing;  /* a bit for each child of the root that differs */
+    uint64_t bytes_more; /* how many more bytes the other owner has */
 };
 MUST_CHECK bool exchange_take_root(const struct merkle_view *view, struct bytes answer,
                                    struct exchange_root *ret_root);
 
-/* No question may be under way. The ranges to compare are then added, from the last to the first.
- */
+/* Begins a comparison, while no question is in flight. The caller then adds the ranges, the last
+ * one first. */
 void exchange_begin(struct exchange *exchange, uint32_t salt);
 void exchange_add(struct exchange *exchange, struct merkle_range range);
 bool exchange_has_question(const struct exchange *exchange);
@@ -98,9 +100,9 @@ bool exchange_has_question(const struct exchange *exchange);
 bool exchange_asks_records(const struct exchange *exchange, unsigned records);
 /* Returns the question's number. Answers may come in any order. */
 unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question);
-/* Ends the question. False: the answer is malformed or empty, and the comparison is incomplete.
- * `bytes_max`: the size that later answers should have. `ret_records`: for exchange_record_next;
- * may be empty. */
+/* Takes the answer to a question. Returns false if it is malformed or empty, which leaves the
+ * comparison incomplete. `bytes_max` is the size wanted for later answers. `ret_records` gets the
+ * fetched records, if any, for exchange_record_next. */
 MUST_CHECK bool exchange_take(struct exchange *exchange, unsigned number, struct bytes answer,
                               uint64_t bytes_max, struct bytes *ret_records);
 
@@ -113,7 +115,8 @@ struct exchange_answer {
 };
 enum exchange_outcome { EXCHANGE_E_MALFORMED = 1, EXCHANGE_E_BUSY };
 
-/* The question sets view.other. `busy`: this owner is catching up; what it has is mostly older. */
+/* `view.other` is taken from the question. `busy` says that this owner is catching up, so its
+ * records are mostly outdated. */
 MUST_CHECK int exchange_answer(struct merkle_view view, struct bytes question,
                                struct exchange_portion portion, bool busy,
                                struct exchange_answer *ret_answer);

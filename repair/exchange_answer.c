@@ -5,7 +5,7 @@
 #include "repair/offer.h"
 
 enum {
-    FEW_ITEMS = 4,          /* their list is cheaper than another level */
+    FEW_ITEMS = 4,          /* listing so few is cheaper than another level */
     LISTED_PER_RECORD = 16, /* listing so many items costs as much as moving a record */
     COLLISIONS_MAX = 16,    /* keys with one position */
 };

@@ -37,7 +37,7 @@ uint64_t offer_begin(struct offer *offer, const struct merkle_view *view, uint64
 void offer_merged(struct offer *offer, unsigned index, uint64_t hash)
 {
     assert(index < offer->count);
-    assert(hash != 0); /* the sum of an owner that has nothing */
+    assert(hash != 0); /* 0 would match an owner that has nothing */
     offer->hashes[index] = hash;
     offer->bits = 64;
 }

@@ -10,10 +10,10 @@
 enum { OFFER_ITEMS_MAX = 1024 };
 
 struct offer {
-    unsigned bits; /* of the parts that are offered; 64: single items */
+    unsigned bits; /* the prefix length of the offered parts; 64: single items */
     unsigned count;
     struct merkle_item items[OFFER_ITEMS_MAX]; /* in ring order */
-    uint64_t hashes[OFFER_ITEMS_MAX]; /* to offer: of the item, or of an object that includes it */
+    uint64_t hashes[OFFER_ITEMS_MAX]; /* each item's hash, or that of an object which includes it */
     bool lacking[OFFER_ITEMS_MAX];    /* some owner may not have the item */
 };
 
@@ -21,10 +21,11 @@ struct offer {
  * `max` of them. Returns the range's last position. */
 uint64_t offer_begin(struct offer *offer, const struct merkle_view *view, uint64_t first,
                      unsigned max);
-/* Merging the item into an owner's copy gave `hash`. So any owner with that hash has the item. */
+/* Notes that merging the item into an owner's copy gave `hash`, so any owner with that hash has the
+ * item. */
 void offer_merged(struct offer *offer, unsigned index, uint64_t hash);
 void offer_ask(const struct offer *offer, struct buffer *question);
-/* One owner's answer. False: it is malformed. */
+/* Takes one owner's answer. Returns false if it is malformed. */
 MUST_CHECK bool offer_take(struct offer *offer, struct bytes answer);
 /* Moves the items that no owner lacks to `ret_items`, and returns how many. The rest stays, to be
  * offered singly. */

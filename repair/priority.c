@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds the partitions that anti-entropy fetches before the others: those with the fewest good
- * copies. Each has one such turn in a pass, so one that cannot be mended holds up nothing. */
+ * copies. A partition gets only one such turn in a pass, so one that cannot be repaired does not
+ * block the others. */
 #include "repair/repair_private.h"
 
 static unsigned sixteenth_with(const struct repair *repair, unsigned partition)

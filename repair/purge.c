@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leading side of purging: one portion at a time, dead keys before live ones. */
+ * The leading side of purging: one portion at a time, dead keys before live ones. A round purges
+ * the records from before an epoch *k*, which lies PURGE_LAG behind the newest announced one. */
 #include "proto/base/memory.h"
 #include "repair/purge_private.h"
 
 enum {
-    ERASED_PER_RECORD = 32, /* so erasing outruns any load that creates dead keys */
+    /* So many erased keys cost one record of budget, so that erasing outruns any load. */
+    ERASED_PER_RECORD = 32,
     CONFIRM_AGAIN_MS = 250,
     SEARCH_AGAIN_MS = 50,
-    HURRIED_PERIODS = 2, /* of an epoch while many keys wait */
+    HURRIED_PERIODS = 2, /* the length of an epoch while many keys wait */
 };
 
 struct purge *purge_new(const struct purge_config *config, struct epoch *epoch)
@@ -95,7 +97,7 @@ static void add_partner(struct purge *purge, uint32_t *added, unsigned member, u
     added[member] |= 1U << partner.loop;
 }
 
-/* Who may hold a key of the partition: any member; or only its owners. */
+/* Adds those who must be asked about the partition: all members for hints, otherwise its owners. */
 static void add_partners(struct purge *purge, uint32_t *added, unsigned partition)
 {
     const struct purge_config *config = &purge->config;
@@ -142,7 +144,7 @@ static void begin_step(struct purge *purge, enum purge_step step)
     for (unsigned p = 0; step == PURGE_HELD && p < layout->parameters.partitions; p++)
         if (leads(purge, p))
             add_partners(purge, added, p);
-    /* Also the partitions that this loop may own later. */
+    /* This includes partitions that the loop may own later. */
     for (unsigned p = self.loop; step == PURGE_HINTS && p < layout->parameters.partitions;
          p += self.loops)
         add_partners(purge, added, p);
@@ -168,7 +170,7 @@ static bool partner_owns(const struct purge *purge, struct merkle_owner partner,
 
 static uint64_t question_epoch(const struct purge *purge)
 {
-    if (purge->step == PURGE_CONFIRM) /* these records predate the former run's last k */
+    if (purge->step == PURGE_CONFIRM) /* these records predate the last k before the restart */
         return MAX(purge->first_epoch, (uint64_t)PURGE_FIRST_EPOCH) - PURGE_LAG;
     return purge->step == PURGE_HINTS ? purge->hints_epoch : purge->k;
 }
@@ -239,7 +241,7 @@ static void take_verdicts(struct purge *purge, struct merkle_owner partner, stru
     }
 }
 
-/* Moves the items whose verdicts pass to `first` and behind it. Returns how many. */
+/* Moves the items whose verdicts pass together, from index `first` on. Returns how many. */
 static unsigned gather(struct purge *purge, unsigned first, bool (*passes)(unsigned verdicts))
 {
     unsigned next = first;
@@ -262,8 +264,8 @@ static bool is_unanimous(unsigned verdicts)
     return verdicts == 1U << PURGE_YES;
 }
 
-/* Another owner has the same record, or none knows better. Two unconfirmed records may be the only
- * copies of an acknowledged write, so a plain no does not outweigh them. */
+/* A record is kept if another owner has it, or if none contradicts it. Two unconfirmed records may
+ * be the only copies of an acknowledged write, so a plain no does not outweigh them. */
 static bool is_confirmed(unsigned verdicts)
 {
     if (verdicts & 1U << PURGE_YES)
@@ -341,7 +343,7 @@ struct purge_findings purge_take(struct purge *purge, unsigned number, struct by
 
 /* --- Portions --- */
 
-/* Fills the portion, and moves the round on. Returns how many entries it visited. */
+/* Fills the portion, and advances the round. Returns how many entries it visited. */
 static unsigned search(struct purge *purge, struct purge_round *round, unsigned max)
 {
     const struct purge_source *source = &purge->config.source;
@@ -371,7 +373,8 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
     return BUDGET_SEARCH_WORK - search.work;
 }
 
-/* The leader books the work of all owners. They lead other partitions in turn. */
+/* The leader books the work of all owners. That evens out, because the others lead other
+ * partitions. */
 static void book(struct purge *purge, unsigned visited)
 {
     const unsigned owners = purge->layout->owner_count;
@@ -400,7 +403,7 @@ static void begin_purge_portion(struct purge *purge, enum purge_kind kind)
     book(purge, search(purge, round, purge->held_known ? max : 1));
     if (purge->count == 0)
         return;
-    if (!purge->held_known) { /* only now is it worth a message */
+    if (!purge->held_known) { /* there is a key to purge, so ask for held shards first */
         round->next = purge->items[0].position;
         round->running = true;
         purge->count = 0;
@@ -419,7 +422,7 @@ static void begin_purge_portion(struct purge *purge, enum purge_kind kind)
     begin_step(purge, PURGE_COMPARE);
 }
 
-/* Needs no epochs: until it is done, the unconfirmed keys cannot be read here. */
+/* This does not wait for epochs, because unconfirmed keys cannot be read here until it is done. */
 static void confirm_records(struct purge *purge)
 {
     struct purge_round *round = &purge->rounds[PURGE_UNCONFIRMED];
@@ -464,7 +467,7 @@ static bool has_round(struct purge *purge, enum purge_kind kind)
         return false;
     if (kind == PURGE_ERASE) {
         purge->leads_all = round->epoch < purge->lead_all_k;
-        purge->held_known &= !purge->leads_all; /* it is known only for the partitions led then */
+        purge->held_known &= !purge->leads_all; /* it covers only the partitions led so far */
     }
     *round = (struct purge_round){.running = true, .epoch = purge->k, .begun_ms = purge->now_ms};
     purge->blocked &= kind != PURGE_ERASE;
@@ -490,8 +493,9 @@ static bool may_purge(const struct purge *purge)
     return purge->step == PURGE_IDLE && purge_mark_of(purge, newest_k(purge)) != 0;
 }
 
-/* The index does not say when a key began to wait. So `since_ms` moves to a moment only when all
- * keys that waited at that moment are gone. The search resumes at the last such key it found. */
+/* The index does not say when a key began to wait. So this takes a checkpoint in time, and moves
+ * `since_ms` there once all keys that were waiting then are gone. The search resumes at the last
+ * such key it found. */
 static void advance_since(struct purge *purge)
 {
     const struct purge_source *source = &purge->config.source;
@@ -547,7 +551,7 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
         purge->held_known &= purge->k == newest_k(purge);
         purge->k = newest_k(purge);
     }
-    strips = has_round(purge, PURGE_STRIP); /* begins now, so that it follows before the next k */
+    strips = has_round(purge, PURGE_STRIP); /* begin it now, so that it runs before the next k */
     if (has_round(purge, PURGE_ERASE))
         begin_purge_portion(purge, PURGE_ERASE);
     else if (strips)

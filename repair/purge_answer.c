@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The answering side of purging. It keeps nothing from one question to the next. */
+ * The answering side of purging. It keeps nothing from one question to the next. Each question is
+ * about the records from before an epoch *k*. */
 #include "repair/purge_private.h"
 
 bool purge_stable_since(const struct purge *purge, uint64_t k)
@@ -91,8 +92,8 @@ static bool votes(const struct purge *purge, struct merkle_owner self, uint64_t 
            purge->config.votes(purge->config.context, partition);
 }
 
-/* The horizon of every backup that may still be restored in epoch k; older ones are set aside. 0:
- * it is not known, or this loop has lost records since. */
+/* Returns a horizon that also holds for any backup that may be restored in epoch k; older backups
+ * are set aside. Returns 0 if it is unknown, or if this loop has lost records since. */
 static uint64_t lasting_horizon(const struct purge *purge, uint64_t k)
 {
     const struct purge_config *config = &purge->config;
@@ -129,7 +130,7 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
         }
         if (!voting)
             verdict = PURGE_NO_VOTE;
-        else if (!config->locked(config->context, item.position)) /* the write may be of any age */
+        else if (!config->locked(config->context, item.position)) /* a pending write may be old */
             match = config->source.match(config->source.context, &item, mark);
         if (match == PURGE_SAME || (match == PURGE_ABSENT && answer->kind == PURGE_ERASE))
             verdict = PURGE_YES;

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the leading and the answering side of purging share. */
+ * What the leading and the answering side of purging share. A purge covers the records from before
+ * an epoch *k*, and `delay_ms` is called *the delay*. */
 #pragma once
 
 #include "repair/purge.h"
 
 enum {
-    PURGE_LAG = 2,                     /* epochs from k to the one that all have announced */
-    PURGE_FIRST_EPOCH = 2 + PURGE_LAG, /* in which a key can be purged */
-    PURGE_EPOCHS = 8,                  /* whose marks are kept */
-    PURGE_PERIODS = 12,                /* in the delay */
+    PURGE_LAG = 2,                     /* all members must have announced epoch k + PURGE_LAG */
+    PURGE_FIRST_EPOCH = 2 + PURGE_LAG, /* the first epoch in which a key can be purged */
+    PURGE_EPOCHS = 8,                  /* the latest epochs, whose log marks are kept */
+    PURGE_PERIODS = 12,                /* a period is a twelfth of the delay */
     PURGE_ITEM_SIZE = 16,
 };
 
@@ -19,16 +20,17 @@ enum purge_verdict {
     PURGE_NO,
     PURGE_YES,
     PURGE_NO_VOTE,
-    PURGE_ALSO_UNCONFIRMED, /* confirm: it has the same record, and doubts it, too */
-    PURGE_OBSOLETE, /* confirm: it has received all records of that age, and lacks this one */
-    PURGE_SILENT,   /* never sent */
+    PURGE_ALSO_UNCONFIRMED, /* for a confirm: the owner has the record, but unconfirmed too */
+    PURGE_OBSOLETE,         /* for a confirm: the owner has all records of that age, but not this */
+    PURGE_SILENT,           /* stands for a missing answer; never sent */
 };
-enum { PURGE_ALL_VERDICTS = PURGE_KINDS }; /* the kind of a confirm; nodes before 0.2 know three */
+/* The `kind` of a confirm that allows all verdicts. Nodes before 0.2 know only the first three. */
+enum { PURGE_ALL_VERDICTS = PURGE_KINDS };
 
 /* A search through all partitions that this loop leads. */
 struct purge_round {
     bool running;
-    uint64_t next;  /* position */
+    uint64_t next;  /* the ring position at which it continues */
     uint64_t epoch; /* k when it began */
     uint64_t begun_ms;
 };
@@ -36,28 +38,28 @@ struct purge_round {
 struct purge {
     struct purge_config config;
     struct epoch *epoch;
-    const struct layout *layout; /* its readers' */
+    const struct layout *layout; /* the epoch's read layout */
     bool announced;
     uint64_t now_ms, wall_ms, entered_ms;
-    uint64_t first_epoch;            /* of this run */
-    uint64_t entered[PURGE_EPOCHS];  /* marks of the log, by the epoch's number */
-    uint64_t horizons[PURGE_EPOCHS]; /* this loop's, when it entered each */
+    uint64_t first_epoch;            /* the epoch in which this process started */
+    uint64_t entered[PURGE_EPOCHS];  /* the log's sequence when each epoch was entered */
+    uint64_t horizons[PURGE_EPOCHS]; /* this loop's horizon when it entered each */
     struct purge_moment {
         uint64_t now_ms, wall_ms, sequence;
     } moments[PURGE_PERIODS + 1]; /* one a period, the newest first */
 
     struct purge_round rounds[PURGE_KINDS];
     uint64_t next_ms, since_ms, blocker;
-    bool blocked;               /* in this round of erasing */
-    struct purge_search oldest; /* for keys that have waited since `oldest_ms` */
+    bool blocked;               /* a member has blocked this round of erasing */
+    struct purge_search oldest; /* the search for keys that have waited since `oldest_ms` */
     uint64_t oldest_ms, oldest_next_ms;
 
     uint64_t lead_all_k; /* this loop leads all its partitions up to a round with this k */
     bool leads_all;      /* in the present round */
 
-    uint64_t k;           /* of the questions */
-    bool held_known;      /* for k: */
-    uint64_t earliest_ms; /* of the members' wall clocks */
+    uint64_t k;           /* the epoch that the questions refer to */
+    bool held_known;      /* the next two fields are known for this k */
+    uint64_t earliest_ms; /* the earliest of the members' wall clocks */
     uint8_t held[PURGE_SHARDS / 8];
 
     uint64_t hints_epoch, hints_next_ms; /* of the question about hints */
@@ -70,14 +72,15 @@ struct purge {
     enum purge_kind kind;
     unsigned count;
     struct merkle_item items[PURGE_PORTION_MAX];
-    uint8_t verdicts[PURGE_PORTION_MAX]; /* of each item: those that were given, by bit */
+    uint8_t verdicts[PURGE_PORTION_MAX]; /* for each item, a bit for each verdict that it got */
     struct buffer question;
 };
 
 bool purge_stable_since(const struct purge *purge, uint64_t k);
-/* The mark at which this run entered epoch k. 0: there is none, or owners have changed since. */
+/* The log's sequence when this process entered epoch k. 0 if unknown, or if owners have changed
+ * since. */
 uint64_t purge_mark_of(const struct purge *purge, uint64_t k);
-/* The newest moment that lies the whole delay back; all zeroes if there is none. */
+/* The newest moment that is at least `delay_ms` old; all zeroes if there is none. */
 struct purge_moment purge_delayed(const struct purge *purge);
 /* The Unix time. A jump forward counts only when it has lasted for the delay. */
 uint64_t purge_wall_ms(const struct purge *purge);

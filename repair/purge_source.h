@@ -21,7 +21,7 @@ enum purge_kind {
 
 /* Which records may be purged. */
 struct purge_cut {
-    uint64_t sequence; /* those written before this mark of the log ... */
+    uint64_t sequence; /* those written before this sequence of the log ... */
     uint64_t wall_ms;  /* ... as they are at this Unix time */
 };
 
@@ -30,10 +30,10 @@ enum purge_match { PURGE_DIFFERENT, PURGE_SAME, PURGE_ABSENT, PURGE_SAME_UNCONFI
 struct purge_search {
     enum purge_kind kind;
     struct purge_cut cut;
-    uint64_t linger_ms;  /* a register stays so long after its end */
+    uint64_t linger_ms;  /* how long a register is kept after it has ended */
     uint64_t next, last; /* the positions that are left */
     bool done;
-    unsigned work; /* entries that may still be visited, about */
+    unsigned work; /* roughly how many more entries may be visited */
 };
 
 struct purge_source {
@@ -44,10 +44,10 @@ struct purge_source {
     /* Continues a search in ring order. Returns how many items it found, `max` at most. */
     unsigned (*find)(void *context, struct purge_search *search, struct merkle_item *ret_items,
                      unsigned max);
-    /* SAME: a record with the item's position and hash was written before `sequence`; the rest of
-     * the item is filled in. */
+    /* Returns PURGE_SAME, and completes the item, if a record with its position and hash was
+     * written before `sequence`. */
     enum purge_match (*match)(void *context, struct merkle_item *item, uint64_t sequence);
-    /* Appends the shards (u16) that had a hint, or a range that was dropped, since the mark. */
+    /* Appends the shards (u16) that had a hint, or a range that was dropped, since `sequence`. */
     void (*held)(void *context, uint64_t sequence, struct buffer *shards);
     struct merkle_source tree;
 };

@@ -2,9 +2,11 @@
 #include "proto/base/memory.h"
 #include "repair/repair_private.h"
 
-enum { GUESSED_BYTES = 4096 }; /* of a record, so that the first answer keeps to the link's rate */
+/* Assumed record size, so that the first answer respects the rate limit. */
+enum { GUESSED_BYTES = 4096 };
 
-/* A write that counted in a region of one copy may be in any other region, but not in this one. */
+/* A region with one copy cannot recover by itself: a write that it has lost may be only in other
+ * regions. */
 static void learn_regions(struct coverage *coverage, const struct layout *from,
                           const struct layout *to)
 {
@@ -30,10 +32,10 @@ struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
     learn_regions(&repair->coverage, config->layout, next);
     repair->coverage.unsettled = config->unsettled;
     repair->coverage.appended = config->appended;
-    if (config->former) /* after a cancel, the copies that were to go have stayed */
+    if (config->former) /* after a cancel, the old owners have kept their copies */
         coverage_inherit(&repair->coverage, &config->former->coverage,
                          config->copying || next == config->layout);
-    if (config->copying) /* where copies fall, the owners that stay may all lack a write */
+    if (config->copying) /* with fewer copies, the owners that stay may all lack a write */
         coverage_expect(&repair->coverage,
                         merkle_copies_fall(config->layout, next) ? NULL : config->layout);
     repair->near.exchange.view = (struct merkle_view){
@@ -332,7 +334,7 @@ void repair_step(struct repair *repair, const struct repair_event *event,
     assert(ret_effects->question.size == 0 || ret_effects->records.size == 0);
 }
 
-/* --- what can be seen of it --- */
+/* --- queries --- */
 
 uint64_t repair_wake_ms(const struct repair *repair)
 {

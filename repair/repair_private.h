@@ -14,15 +14,15 @@ struct partner {
     uint16_t differing;     /* sixteenths that the pass under way has still to compare */
     bool again;             /* another pass is wanted after this one */
     bool waits;             /* it has asked for a comparison, to learn its region's lag */
-    bool stood_back;        /* in this pass, it has let a partner that waits go first */
-    bool demanded, exact;   /* its next pass, and this one, use whole sums */
-    uint64_t work, changed; /* of this pass, in records */
-    uint64_t bytes_more;    /* that it had in each differing sixteenth, on average */
-    uint64_t rest_until_ms; /* after a pass that only failed */
+    bool stood_back;        /* it has let a waiting partner go first in this pass */
+    bool demanded, exact;   /* full 8-byte sums: for its next pass, and for this one */
+    uint64_t work, changed; /* this pass's cost in records, and the records that changed */
+    uint64_t bytes_more;    /* its average surplus of bytes in a differing sixteenth */
+    uint64_t rest_until_ms; /* a pause after a pass that failed and changed nothing */
     bool failed;            /* a record of this pass was not merged */
     bool up;
     uint64_t round_trip_ms; /* the shortest in this pass */
-    uint64_t window;        /* of its last answer */
+    uint64_t window;        /* the bytes that may be in flight, as of its last answer */
     /* For each sixteenth: partitions with fewer good copies than this have had their turn. */
     uint8_t copies_done[MERKLE_FANOUT];
 };
@@ -43,12 +43,13 @@ struct turns {
     /* The turn under way. */
     enum stage stage;
     unsigned turn, sixteenth, merging;
-    struct buffer
-        first; /* struct merkle_range: the ranges that it compares; empty: the sixteenth */
+    /* The ranges (struct merkle_range) that the turn compares. If empty, it compares the
+     * sixteenth. */
+    struct buffer first;
     uint64_t begun_ms, asked_ms[EXCHANGE_QUESTIONS_MAX];
     uint64_t answer_bytes; /* of a large recent answer with records; 0: none came yet */
     uint64_t resume_ms;
-    uint64_t yields_until_ms; /* the second round waits for other owners until then at most */
+    uint64_t yields_until_ms; /* the latest start of the second round */
     struct budget link;       /* only limits the bytes a second */
 };
 
@@ -60,7 +61,7 @@ struct repair {
     const uint8_t *good_copies;
     struct turns near, far;
     uint64_t now_ms, wake_ms, started_ms, demanded_ms, behind_since_ms;
-    uint64_t partition_bytes; /* while this loop lacks data: the mean at the fullest partner */
+    uint64_t partition_bytes; /* the mean partition size at the fullest partner, during a refill */
     uint64_t passed_on_ms;    /* when another owner last passed records on */
     enum repair_audit audit;
     uint64_t audit_ms; /* when it began */
@@ -73,7 +74,8 @@ static inline bool partner_is_due(const struct repair *repair, const struct part
     return partner->up && partner->due_ms <= repair->now_ms;
 }
 
-/* Fetching records that cannot be stored may stall a loop, which must not make it try again. */
+/* Starts the next pass soon, but not during a rest. Fetching records that cannot be stored may
+ * stall the loop, and that stall must not trigger the same fetch again. */
 static inline void partner_hurry(struct partner *partner)
 {
     partner->again = true;
@@ -85,10 +87,10 @@ static inline bool repair_lacks_data(const struct repair *repair)
     return repair_any_behind(repair) || repair->coverage.uncopied > 0;
 }
 
-/* A partner's root has this many bytes more than this loop's. */
+/* Notes that a partner's root has this many bytes more than this loop's. */
 void repair_note_root(struct repair *repair, const struct merkle_view *view, uint64_t bytes_more);
 
-/* turns.c. The numbers of questions in events and effects are those of the repair. */
+/* turns.c. Events and effects number the near and far questions together. */
 void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects *effects);
 void turns_answer(struct repair *repair, struct turns *turns, const struct repair_event *event,
                   struct repair_effects *effects);

@@ -5,17 +5,19 @@
 
 enum {
     RETRY_MS = 300,
-    PARTNER_MS = 50, /* with many partners the interval is this much for each */
+    PARTNER_MS = 50, /* the interval is at least this long for each partner */
     FAR_PARTNER_MS = 1000,
-    MANY_CHANGES = 64, /* short digests may have missed one: the next pass follows at once */
+    /* After so many changes another pass follows at once: short digests may have missed one. */
+    MANY_CHANGES = 64,
     FRUITLESS_MS_MAX = 600000,
-    QUESTIONS_PER_MS = 3,        /* of the round trip: so many more are under way */
-    ANSWERS_BYTES_MAX = 4 << 20, /* that the questions under way are expected to bring */
+    QUESTIONS_PER_MS = 3,        /* more questions in flight for each ms of round trip */
+    ANSWERS_BYTES_MAX = 4 << 20, /* the most bytes that all open questions are expected to bring */
     WINDOW_ANSWERS = 16,         /* a window is divided into so many answers, ... */
     ANSWER_BYTES_MIN = 4 << 10,  /* ... of at least this size */
-    LINK_CREDIT_MS =
-        250, /* of the rate limit: a pause after each answer would leave the link idle */
-    PASSING_ON_MS = 200, /* with three round trips: an owner that is silent for so long is done */
+    /* The burst that the rate limit allows. A pause after each answer would leave the link idle. */
+    LINK_CREDIT_MS = 250,
+    /* An owner that passes nothing on for this long, plus three round trips, has finished. */
+    PASSING_ON_MS = 200,
 };
 
 static struct merkle_range sixteenth_of(unsigned index)
@@ -146,7 +148,8 @@ static void begin_second_round(struct repair *repair, struct turns *turns)
     add_all_sixteenths(repair, turns);
 }
 
-/* No question is asked earlier. A second round waits while other owners still pass records on. */
+/* The earliest time for the next question. A second round waits while other owners still pass
+ * records on. */
 static uint64_t resume_ms_of(const struct repair *repair, const struct turns *turns)
 {
     uint64_t done_ms;
@@ -173,7 +176,7 @@ static void end_comparing(struct repair *repair, struct turns *turns)
     end_partner_turn(repair, turns);
 }
 
-/* Small answers keep the window exact. 0: there is no window. */
+/* The answer size to ask for, or 0 without a window. Small answers fill a window more exactly. */
 static uint64_t answer_bytes_for(const struct turns *turns)
 {
     const uint64_t window = turns->partners[turns->turn].window;
@@ -191,7 +194,8 @@ static uint64_t window_of(const struct turns *turns)
     return MIN(MIN(half_second, (uint64_t)ANSWERS_BYTES_MAX), window ? window : UINT64_MAX);
 }
 
-/* With a window, the sums of ranges are bounded by the question, however large the records were. */
+/* The expected size of the next answer. With a window, an answer with sums has a known bound,
+ * however large the records are. */
 static uint64_t expected_bytes(const struct repair *repair, const struct turns *turns)
 {
     const uint64_t bounded = answer_bytes_for(turns) / 2;
@@ -201,9 +205,9 @@ static uint64_t expected_bytes(const struct repair *repair, const struct turns *
     return MAX(turns->answer_bytes, bounded);
 }
 
-/* Answers arrive together, and requests wait behind them. So only a long round trip, which requests
- * have as well, allows many questions. Records are asked for one question at a time until their
- * size is known. */
+/* Answers arrive in bursts, and delay the requests behind them. So many questions are allowed only
+ * with a long round trip, where requests are slow anyway. Records are asked for one question at a
+ * time until their size is known. */
 static bool may_ask(const struct repair *repair, const struct turns *turns)
 {
     const unsigned open = turns->exchange.under_way + turns->merging;
@@ -219,7 +223,7 @@ static bool may_ask(const struct repair *repair, const struct turns *turns)
                       QUESTIONS_PER_MS * turns->partners[turns->turn].round_trip_ms;
 }
 
-/* What a loop lacks is cheaper to fetch in its own region, so that goes first. */
+/* Missing data is cheaper to fetch in its own region, so that goes first. */
 static bool may_begin_turn(const struct repair *repair, const struct turns *turns)
 {
     if (turns->stage != STAGE_IDLE || !turns->far || !repair_lacks_data(repair))
@@ -231,9 +235,9 @@ static bool may_begin_turn(const struct repair *repair, const struct turns *turn
     return true;
 }
 
-/* A partner that has dropped writes reports a lag until it has been compared with, so it goes
- * first. Each other partner stands back only once in a pass, so that a link which keeps dropping
- * writes cannot hold up all other comparisons. */
+/* A partner that has dropped writes reports a lag until the next comparison, so it goes first. Each
+ * other partner yields only once in a pass, so that a link which keeps dropping writes cannot hold
+ * up all other comparisons. */
 static bool stands_back(const struct repair *repair, const struct turns *turns,
                         const struct partner *partner)
 {
@@ -262,8 +266,7 @@ static void begin_next_turn(struct repair *repair, struct turns *turns)
     }
 }
 
-/* Spreads the questions for records over the round trip, or their answers would overflow a queue.
- */
+/* Spreads the questions for records over the round trip, so that no burst overflows a queue. */
 static void pace(const struct repair *repair, struct turns *turns, unsigned number)
 {
     const struct partner *partner = &turns->partners[turns->turn];
@@ -354,7 +357,8 @@ static bool take_answer(struct repair *repair, struct turns *turns,
     pause_ms = MAX(pause_ms, link_ms - MIN(link_ms, (unsigned)LINK_CREDIT_MS));
     turns->resume_ms = MAX(turns->resume_ms, repair->now_ms + MAX(pause_ms, event->pause_ms));
     partner->work += turns->exchange.work + records.size / 1024;
-    /* An empty answer counts on a long link, where most differences are writes under way. */
+    /* On a long link, empty answers also lower the estimate: most differences there are writes in
+     * flight. */
     if (records.size > 0 || (of_records && partner->window && turns->answer_bytes > 0))
         turns->answer_bytes = MAX((uint64_t)answer.size, turns->answer_bytes * 7 / 8);
     turns->merging += records.size > 0;
