@@ -11,7 +11,7 @@
 #include "proto/base/varint.h"
 
 enum {
-    RESTART_GAP = 3, /* epochs from one write to the next, between which a purge can lie */
+    RESTART_GAP = 3, /* a purge may lie between two writes this many epochs apart */
 };
 
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
@@ -96,7 +96,7 @@ static void tally_join(struct counter_tally *tally, const struct counter_tally *
     drop_shares_before(tally, tally->base.through + 1);
 }
 
-/* Only `count` and `total` of the result mean something. */
+/* Sums up the tally. Only `count` and `total` of the result are set. */
 static struct share tally_measure(const struct counter_tally *tally)
 {
     struct share sum = {.count = tally->base.count, .total = tally->base.total};
@@ -108,7 +108,8 @@ static struct share tally_measure(const struct counter_tally *tally)
     return sum;
 }
 
-/* What a reset saw before the counter's base began is void. */
+/* Drops a reset's increments from before the epoch `since`, because the counter no longer has
+ * them. */
 static void forget_before(struct counter_tally *seen, uint64_t since)
 {
     if (seen->base.through < since)
@@ -135,8 +136,8 @@ static struct counter_tally *reset_of(struct counter *counter, uint64_t epoch)
     return &counter->resets[index].seen;
 }
 
-/* The resets of folded epochs become one. A later reset stays even if it is void, because its epoch
- * counts when the counter is folded. */
+/* Merges the resets of folded epochs into one. A later reset stays even if it is empty, because
+ * folding counts its epoch as written. */
 static void settle_resets(struct counter *counter)
 {
     const struct tally_base base = counter->added.base;
@@ -161,7 +162,7 @@ static void settle_resets(struct counter *counter)
         tally_fini(&folded);
 }
 
-/* The increments from `since` on that the resets before `epoch` have seen. */
+/* Sums up the increments from `since` on that the resets before `epoch` have seen. */
 static struct share measure_resets(const struct counter *counter, uint64_t epoch, uint64_t since)
 {
     CLEANUP(tally_fini) struct counter_tally seen = {0};
@@ -263,8 +264,9 @@ static uint64_t next_written(const struct counter *counter, uint64_t after, unsi
     return epoch;
 }
 
-/* An owner may have purged an empty counter during a pause of its writes. Owners that kept it begin
- * a new base there too, so that all get the same one. Later resets have not reached every owner. */
+/* Whether a new base begins at `epoch`. An owner may have purged an empty counter while nobody
+ * wrote it. Owners that kept it must restart too, so that all get the same base. Later resets are
+ * ignored, because some owners may lack them. */
 static bool restarts(const struct counter *counter, const struct tally_base *base, uint64_t epoch)
 {
     return base->through == 0 || (epoch - base->through >= RESTART_GAP &&
@@ -354,7 +356,7 @@ static uint64_t read_total(struct reader *reader)
     return number >> 1 ^ (number & 1 ? UINT64_MAX : 0);
 }
 
-/* Counting on from an epoch must not wrap. */
+/* Refuses huge epochs, so that adding to one cannot overflow. */
 static uint64_t read_epoch(struct reader *reader)
 {
     const uint64_t epoch = reader_varint(reader);

@@ -37,8 +37,8 @@ struct counter {
 };
 
 struct counter_value {
-    bool shows;  /* some increment is not reset; else the counter is empty */
-    int64_t sum; /* of those increments */
+    bool shows;  /* false: all increments were deleted, so the counter is empty */
+    int64_t sum; /* of the increments that are not deleted */
 };
 
 void counter_clear(struct counter *counter); /* keeps the memory of its shares */
@@ -48,12 +48,13 @@ void counter_join(struct counter *counter, const struct counter *other);
 struct counter_value counter_value(const struct counter *counter);
 /* Adds the increments to the share with their epoch and actor. */
 void counter_add(struct counter *counter, struct share increments);
-/* Deletes the increments in `seen`, as far as the counter has them. False: none was left. */
+/* Deletes those increments in `seen` that the counter has. Returns false if that changed
+ * nothing. */
 bool counter_reset(struct counter *counter, const struct counter_tally *seen, uint64_t epoch);
 /* Moves the shares of all epochs up to `last` into the base. The counter must have all writes of
- * these epochs. False: it had no such share or reset. */
+ * these epochs. Returns false if there was nothing to fold. */
 bool counter_fold(struct counter *counter, uint64_t last);
-/* The shares and resets that folding would remove some day. */
+/* Counts the shares and resets, which folding will eventually remove. */
 unsigned counter_unfolded(const struct counter *counter);
 /* The last epoch with an increment or a reset. */
 uint64_t counter_last_epoch(const struct counter *counter);
@@ -61,7 +62,7 @@ uint64_t counter_last_epoch(const struct counter *counter);
 /* Equal counters have equal bytes. Decoding replaces `counter`; false leaves it empty. */
 void counter_encode(const struct counter *counter, struct buffer *buffer);
 MUST_CHECK bool counter_decode(struct counter *counter, struct bytes bytes);
-/* The bytes at the end of an encoded counter that hold its resets and their number. */
+/* The size of the resets, with their count, at the end of an encoded counter. */
 size_t counter_resets_size(struct bytes bytes);
-/* Joins the encoded counter. Bytes that are no counter change nothing. */
+/* Joins the encoded counter. Malformed bytes change nothing. */
 void counter_join_encoded(struct counter *counter, struct bytes bytes);

@@ -28,8 +28,8 @@ bool object_expire(struct object *object, uint64_t wall_ms)
     for (unsigned i = 0; i < before; i++) {
         struct version version = object->versions[i];
 
-        /* An empty counter stays: without its resets, the increments would return. Without the
-         * key's lifetime, all its items would. */
+        /* An empty counter stays: without its resets, the increments would return. The key's
+         * lifetime stays too, or its expired items would return. */
         if ((version.flags & VERSION_LWW) || version_visible(&version, wall_ms) ||
             version.type == ITEM_LIFETIME ||
             (version_is_counter(&version) && !version_expired(&version, wall_ms)))
@@ -37,7 +37,7 @@ bool object_expire(struct object *object, uint64_t wall_ms)
         else if (version.flags & VERSION_RETRY)
             id_set_add(dead_of(object), &version.request_id);
     }
-    if (kept == before) /* nearly always, and every put asks */
+    if (kept == before) /* the usual case, and every put comes here */
         return false;
     object->version_count = kept;
     object_apply_dead(object);
@@ -45,10 +45,10 @@ bool object_expire(struct object *object, uint64_t wall_ms)
     return true;
 }
 
-/* Nodes before 0.3 take an emptied version and a whole one for equal. With one more dead id the
- * object is newer for them, too, so they store its bytes. The id is a trace that names no write,
- * and it sorts below those that do. If a node before 0.3 joins it to its whole copy, a later one
- * adds another. False: the object has no room for it, and its copies differ until the upgrade. */
+/* Nodes before 0.3 see no difference between an emptied version and a whole one. An extra dead id
+ * makes the object newer for them too, so that they store it. That id is a trace of no write, and
+ * sorts below the real ones. If an old node joins it to its whole copy, a newer node adds another.
+ * Returns false if there is no room; the copies then differ until the upgrade. */
 static bool add_nameless_trace(struct object *object)
 {
     struct request_id trace = request_id_trace(&(struct request_id){0}, 1);

@@ -46,7 +46,7 @@ struct groups groups_copy(const struct groups *groups);
 void groups_fini(struct groups *groups);
 
 void groups_encode(const struct groups *groups, struct buffer *buffer);
-/* Reads into an empty list, which the caller ends even if the reader fails. */
+/* Reads into an empty list, which the caller frees even if the reader fails. */
 void groups_read(struct reader *reader, struct groups *groups);
 
 /* The group of a key, or of all keys with a prefix. It is empty if the bucket has no groups, or if

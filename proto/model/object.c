@@ -5,7 +5,7 @@
 #include "proto/model/object_private.h"
 #include "proto/model/typed.h"
 
-enum { KEPT_MAX = 64 }; /* entries of which object_clear keeps the memory */
+enum { KEPT_MAX = 64 }; /* object_clear keeps arrays up to this capacity */
 
 static struct id_set marked_of(struct context *context)
 {
@@ -54,7 +54,7 @@ bool object_empty(const struct object *object)
     return object->clock.count == 0;
 }
 
-/* version_vector_covers for a run of rising dots: `*cursor` starts at 0 and only moves on. */
+/* As version_vector_covers, but faster for ascending dots. `*cursor` must start at 0. */
 static bool covers_next(const struct version_vector *clock, unsigned *cursor, struct dot dot)
 {
     while (*cursor < clock->count && actor_compare(clock->at[*cursor].actor, dot.actor) < 0)
@@ -177,7 +177,7 @@ static void join_versions(struct object *object, const struct object *other)
             version = &other->versions[j];
         i += order <= 0;
         j += order >= 0;
-        /* One side has it live, the other does not: gone there if its clock covers it. */
+        /* Only one side has this version. The other has deleted it if its clock covers the dot. */
         if ((order < 0 && covers_next(&other->clock, &their_cursor, version->dot)) ||
             (order > 0 && covers_next(&object->clock, &my_cursor, version->dot))) {
             if (version_is_counter(version) && (version->flags & VERSION_DELETED))
@@ -220,8 +220,8 @@ uint64_t object_next_counter(const struct object *object, const struct context *
     return counter + 1;
 }
 
-/* Whether the context covers a version of this request. Where it was done twice one is enough: they
- * are one value. */
+/* Whether the context covers a version of this request. If the request was applied twice, either
+ * version will do, because both are the same value. */
 static bool covers_request(const struct object *object, const struct context *context,
                            const struct request_id *id)
 {
@@ -355,8 +355,8 @@ void object_bury(struct object *object, const struct request_id *id)
     object_check(object);
 }
 
-/* It is a first attempt, and a retry of its write was replaced. A retry is never outdated: its
- * client was still waiting, and it may have replaced writes that are newer than its rivals. */
+/* Whether this is a first attempt whose retry was already replaced. A retry is never outdated: its
+ * client was still waiting, so it may have replaced writes that are newer than its siblings. */
 static bool version_outdated(const struct object *object, const struct version *version)
 {
     return (version->flags & (VERSION_NAMED | VERSION_RETRY)) == VERSION_NAMED &&
@@ -428,8 +428,8 @@ unsigned object_shown_count(const struct object *object, uint64_t wall_ms, bool 
     return object_shown(object, wall_ms, lww, more ? more : few);
 }
 
-/* Only a dead id makes an outdated last write lose, so it must not outlast that id. If all plain
- * values are outdated, readers get one of them with or without the ids, and they all stay. */
+/* An outdated `lww` version loses only because of a dead id, so it must go when that id goes. If
+ * all plain values are outdated, readers get one of them either way, so they all stay. */
 static void drop_outdated_last_writes(struct object *object)
 {
     bool has_rival = false;
@@ -468,7 +468,8 @@ void object_strip(struct object *object)
             object->clock.at[kept++] = entry;
     }
     object->clock.count = kept;
-    /* Only now: the clock must cover their dots until all owners have dropped them. */
+    /* This comes after trimming the clock, which must cover these dots until all owners have
+     * dropped them. */
     drop_outdated_last_writes(object);
     object->dead_count = 0;
     object_check(object);
@@ -514,14 +515,16 @@ void context_of(struct context *context, const struct object *object)
     context->stamp = object_stamp(object);
     context->typed = object->typed;
     context->abridged = false;
-    /* A dead id may be an item's. A plain put must not bring it without the item's successor. */
+    /* A typed object's dead ids are left out. One may belong to a replaced item. A plain put with
+     * this context would then delete that item on other owners, without bringing its
+     * replacement. */
     if (object->typed)
         typed_note_counters(context, object);
     else
         id_set_join_retries(marked_of(context), dead_ids(object));
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
-        /* A last write needs no trace: timestamps order its attempts. */
+        /* An `lww` write needs no trace: timestamps order its attempts. */
         bool traced = (version->flags & (VERSION_NAMED | VERSION_LWW)) == VERSION_NAMED;
 
         if ((traced || (version->flags & VERSION_RETRY)) && !version_is_item(version))

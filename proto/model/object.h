@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An object: everything that is known of one key. A clock, the live versions, and the ids of
- * replaced writes of which another attempt may still surface ("dead ids"). A tombstone is
- * an object without a live version.
+ * An object is all that is stored for one key: a version vector (`clock`), the live versions, and
+ * the *dead ids*. Those are the request ids of replaced writes, of which a late attempt may still
+ * arrive. A tombstone is an object without a live version.
  *
- * Values are views: into the bytes an object was decoded from, or into whatever the caller put in.
- * They must outlive the object; a join borrows from both sides. The unit of replication
- * is always the whole object. Joining never looks at a wall clock or a setting.
+ * An object does not own its values. They point into the decoded bytes or into the caller's memory,
+ * which must outlive the object. A join borrows from both sides. The unit of replication is always
+ * the whole object. Joining never looks at a wall clock or a setting.
  *
- * Of the dead ids only the greatest are kept, so that a key whose every put is a retry stays small
- * and writable. Ids begin with the time at which they were drawn (request_id_stamp): what is
- * forgotten is the oldest, and its first attempt can come back if it surfaces only then. A
- * replaced first attempt leaves a trace among them (request_id.h), of which fewer are kept. */
+ * Only the newest dead ids are kept, so that a key with many retried puts stays small. Ids begin
+ * with their time (request_id_stamp), so these are the greatest. If a first attempt arrives after
+ * its id was forgotten, its value comes back. A replaced first attempt leaves a *trace* among the
+ * dead ids (request_id.h); fewer of those are kept. */
 #pragma once
 
 #include "proto/model/request_id.h"
@@ -21,16 +21,16 @@ enum {
     BUCKET_SIZE_MAX = 255,
     KEY_SIZE_MAX = 1024,
     OBJECT_VERSIONS_MAX = 4096, /* what decoding accepts; clients are limited far below */
-    OBJECT_ITEMS_MAX = 65535,   /* the same with items, so that sets that grew apart can join */
+    OBJECT_ITEMS_MAX = 65535,   /* the limit for data types, so that diverged sets can still join */
     /* 4 KiB. If more retried puts of a key are replaced while the first attempt of one of them is
      * still on its way, that attempt can reappear. */
     OBJECT_DEAD_IDS_MAX = REQUEST_IDS_MAX,
-    CONTEXT_EPOCH_MIN = 3, /* the date of a context that encodes none; purging begins later */
+    CONTEXT_EPOCH_MIN = 3, /* assumed if a context has no epoch; purging begins later */
 };
 
 enum version_flag {
-    VERSION_RETRY = 1 << 0,   /* by a retry, or a fallback: superseded, its id is a dead id */
-    VERSION_DELETED = 1 << 1, /* empty: a last write that deletes or has expired, or a counter */
+    VERSION_RETRY = 1 << 0, /* written by a retry or a fallback; if replaced, it leaves a dead id */
+    VERSION_DELETED = 1 << 1, /* no value: an `lww` delete or expired value, or an empty counter */
     VERSION_LWW = 1 << 2,     /* it has a `stamp` */
     VERSION_NAMED = 1 << 3,   /* its write can be repeated; its id has a name and a variant */
 };
@@ -41,7 +41,7 @@ struct version {
     struct dot dot;
     struct request_id request_id;
     uint64_t stamp;      /* Unix time (48 bits of ms, 16 of their fraction); 0: none */
-    uint64_t expires_ms; /* Unix time; 0: never. Hides at read time only */
+    uint64_t expires_ms; /* Unix time from which readers no longer see it; 0: never */
     uint8_t flags;       /* enum version_flag; unknown ones are kept */
     uint8_t type;        /* 0: plain bytes; else an enum item_kind */
     struct bytes value;
@@ -65,21 +65,20 @@ struct object {
     struct version *versions; /* sorted by dot, every dot covered by the clock */
     unsigned dead_count, dead_capacity;
     struct request_id *dead; /* sorted */
-    bool typed;              /* false: the clock has no twin, so no version is an item */
+    bool typed;              /* if false, the clock has no twin, so no version is an item */
     bool has_lifetime;       /* false: no version is an ITEM_LIFETIME */
 };
 
-/* What a client was shown: the clock, and the ids of the retried versions it covers, those that
- * are live and those that were superseded already (dead ids); and traces of the live first
- * attempts. Where it is applied all of them are dead ids, so it has as many at most, the greatest.
- */
+/* What a client has read: the clock, and the *marked* ids. Those are the ids of the retried writes
+ * that it covers, live or replaced, and traces of the live first attempts. Applying the context
+ * makes them dead ids, so the same limit holds for them. */
 struct context {
     struct version_vector clock;
     uint64_t stamp; /* the highest timestamp that it covers; 0: none */
-    uint64_t epoch; /* by its end, some node had stored all that the context covers */
+    uint64_t epoch; /* all that it covers was stored on some node by the end of this epoch */
     unsigned marked_count, marked_capacity;
     struct request_id *marked; /* sorted */
-    bool typed;                /* as of the object */
+    bool typed;                /* copied from the object */
     bool abridged;             /* only if `typed`: see context_abridge */
     struct buffer counters;    /* only if `typed`: see typed_note_counters */
 };
@@ -92,44 +91,44 @@ bool object_empty(const struct object *object); /* empty clock: never written, o
 void object_check(const struct object *object); /* asserts the invariants above */
 bool object_within_limits(const struct object *object); /* else it must not be encoded */
 
-/* DVVSet join: what is live on both sides or unknown to the other's clock stays; dead ids unite,
- * drop their versions, and only then are cut to the greatest. A dot names one value, so equal dots
- * differ only if one side has emptied the expired value. The empty version stays.
+/* The join of dotted version vector sets. A version stays if both sides have it, or if the other
+ * side's clock does not cover it. The dead ids are united, drop their versions, and only then are
+ * cut to their limit. Two versions with one dot differ only if one side has emptied an expired
+ * value; the empty one wins.
  *
- * Commutative and idempotent, and joining either side again changes nothing. Associative as long as
- * no dead id was cut. After a cut the clock and the dead ids still do not depend on the order; a
- * version whose id was cut may, as it is dropped only where it met the id. But the clock covers it
- * there, so that the next join of two such results drops it: replicas that exchange become equal.
- */
+ * The join is commutative and idempotent. It is associative as long as no dead id was cut. After a
+ * cut, the order of joins may decide whether that id's version is dropped. But a copy that has
+ * dropped it covers its dot, so the next join drops it elsewhere too, and the replicas converge. */
 void object_join(struct object *object, const struct object *other);
 
 /* Replaces what `context` covers with `version`, whose dot must be the successor of its actor's
- * counter in the joined clock (object_next_counter). `context` may be NULL: adds a sibling. Ids of
- * marked versions that are superseded become dead, also where `context` covers only the other
- * version of a request that was done twice.
+ * counter in the joined clock (object_next_counter). With a NULL `context` it adds a sibling.
+ * Replaced retries leave dead ids, even if `context` covers only another attempt of the same
+ * request.
  *
- * False, and nothing is changed: the version's request was done already and superseded since (its
- * id is dead, or `context` makes it so). Added, it would vanish in the next join. */
+ * Returns false and changes nothing if the version's request was already applied and replaced: its
+ * id is dead, or `context` makes it so. The version would only vanish in the next join. */
 MUST_CHECK bool object_put(struct object *object, const struct context *context,
                            const struct version *version);
 uint64_t object_next_counter(const struct object *object, const struct context *context,
                              struct actor actor);
-/* Drops what `context` covers and joins it; mints nothing. */
+/* Drops the versions that `context` covers, and joins its clock. It adds no dot. */
 void object_delete(struct object *object, const struct context *context);
-/* Drops versions that expired, as a delete of just those dots. Last writes stay, since what they
- * hide may be on its way here from others. False: nothing was dropped. */
+/* Deletes the expired versions. Those written with `lww` stay, because an older value that they
+ * hide may still arrive. Returns whether any was dropped. */
 bool object_expire(struct object *object, uint64_t wall_ms);
-/* Turns the last writes that expired into deletes with the same dot, id and timestamp, so they
- * still hide what they hid. False: none has expired. */
+/* Turns expired `lww` versions into deletes with the same dot, id and timestamp, which go on hiding
+ * older values. Returns whether any had expired. */
 bool object_expire_last_writes(struct object *object, uint64_t wall_ms);
-/* Both of these, for a copy that others may still have whole. A dropped first attempt leaves its
- * trace, as in a delete. False: no value has expired. */
+/* Does both of the above, while other owners may still have the values. A dropped first attempt
+ * leaves its trace, as in a delete. Returns whether any value had expired. */
 bool object_reclaim(struct object *object, uint64_t wall_ms);
-/* `object` includes `other`. If `other` still has the value of an emptied last write, this makes
- * `object` newer also for nodes that compare only dots and dead ids. True: `object` has changed. */
+/* `object` must include `other`. If `other` still has the value of an `lww` version that `object`
+ * has emptied, this makes `object` newer also for nodes that compare only dots and dead ids.
+ * Returns whether `object` has changed. */
 bool object_supersede_unemptied(struct object *object, const struct object *other);
-/* For a purge: forgets the dead ids and the actors without a live version. The right to mint under
- * an actor that is gone from the clock ends with it. */
+/* For a purge: forgets the dead ids and the actors without a live version. An actor that has left
+ * the clock must issue no more dots. */
 void object_strip(struct object *object);
 
 /* How `a` relates to `b`: NEWER when joining b into a would change nothing, and so on. */
@@ -140,29 +139,31 @@ enum object_order object_compare(const struct object *a, const struct object *b)
 bool object_has_request(const struct object *object, const struct request_id *id,
                         const struct version **ret_version);
 
-/* Whether it holds the version with this dot. Its clock also covers the replaced ones. */
+/* Whether this version is still in the object. The clock, in contrast, also covers replaced
+ * versions. */
 bool object_has_dot(const struct object *object, struct dot dot);
 
-/* enum attempt: the attempts of a named write that were applied, live or replaced. */
+/* Returns a bit (enum attempt) for each attempt of this write that was applied, even if replaced
+ * since. */
 unsigned object_attempts(const struct object *object, const struct request_id *id);
 /* The highest timestamp of the live versions; 0: none. */
 uint64_t object_stamp(const struct object *object);
 
-/* The request was done and superseded: from now on its id is a dead id. */
+/* Adds a dead id, for a request that was applied and replaced. */
 void object_bury(struct object *object, const struct request_id *id);
 
-/* Points `ret_shown` (room for object->version_count) at what a reader sees, in the order of dots:
- * versions of one request once, without expired and deleted ones; with `lww` only the winner, the
- * highest (stamp, dot), chosen before expiry is looked at. One item follows for each data type that
- * shows. Returns how many. */
+/* Lists the versions that a reader gets, in the order of their dots, and returns how many.
+ * `ret_shown` needs room for `version_count`. Expired and deleted versions are left out, and each
+ * request appears once. With `lww`, only the highest (stamp, dot) is listed, or nothing if that has
+ * expired. One item follows for each data type that has a value. */
 unsigned object_shown(const struct object *object, uint64_t wall_ms, bool lww,
                       const struct version **ret_shown);
 unsigned object_shown_count(const struct object *object, uint64_t wall_ms, bool lww);
 size_t object_value_bytes(const struct object *object); /* sum of the live values' sizes */
 
-/* Canonical bytes (object_codec.c): equal objects have equal bytes, and no others. object_decode
- * replaces `object`, in its memory; values then look into `bytes`. It refuses (false) what is not
- * canonical, and then leaves `object` empty. */
+/* The encoding (object_codec.c) is canonical: objects are equal exactly if their bytes are.
+ * object_decode reuses the memory of `object`, whose values then point into `bytes`. If the bytes
+ * are not canonical, it returns false and leaves `object` empty. */
 size_t object_encoded_size(const struct object *object);
 void object_encode(const struct object *object, struct buffer *buffer);
 MUST_CHECK bool object_decode(struct object *object, struct bytes bytes);
@@ -170,32 +171,31 @@ MUST_CHECK bool object_decode(struct object *object, struct bytes bytes);
 /* What purging can take from an object, and when. Times are Unix times; UINT64_MAX: never. */
 struct object_outlook {
     bool deleted;       /* it has no value */
-    bool drops_counter; /* it has a removed counter, and typed_strip finds work */
-    uint64_t end_ms;    /* all values have expired, and all timestamps have passed */
-    uint64_t expiry_ms; /* the first value expires */
+    bool drops_counter; /* it has a removed counter that typed_strip would shrink or drop */
+    uint64_t end_ms;    /* when all values have expired, and all timestamps have passed */
+    uint64_t expiry_ms; /* when the first value expires */
     size_t surplus;     /* bytes that object_strip saves */
 };
 /* Reads the heads of an encoded object, and decodes it only if an empty counter lies beside live
- * versions. False: it is no object. */
+ * versions. Returns false for malformed bytes. */
 MUST_CHECK bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook);
 
-/* The digest of a read that cannot use the index's merkle_hash: keyed, over the clock, the live
- * dots, the dead ids and a checksum of each value. Nothing in it is local or depends on the time.
- */
+/* The digest for reads that cannot use the index's merkle_hash. It is a keyed hash of the clock,
+ * the live dots, the dead ids and the values, and is the same on every node and at any time. */
 struct hash128 object_digest(const struct object *object,
                              const uint8_t tree_key[static HASH_KEY_SIZE], struct bytes bucket,
                              struct bytes key);
 
 void context_fini(struct context *context);
 void context_clear(struct context *context); /* empties it; keeps some memory for the next one */
-/* `context` is replaced: it covers exactly `object`. */
+/* Overwrites `context` with one that covers exactly `object`. */
 void context_of(struct context *context, const struct object *object);
-/* Where the context is applied, this attempt counts as replaced. */
+/* Marks an attempt of a write, so that applying the context replaces it. */
 void context_mark(struct context *context, const struct request_id *id, enum attempt attempt);
 void context_join(struct context *context, const struct context *other);
 /* Whether the object's clock covers the context's. */
 bool context_covered(const struct context *context, const struct object *object);
-/* As the object's; decoding takes all that the reader has. */
+/* These work like the object's functions. Decoding consumes the rest of the reader. */
 size_t context_encoded_size(const struct context *context);
 void context_encode(const struct context *context, struct buffer *buffer);
 MUST_CHECK bool context_decode(struct context *context, struct reader *reader);

@@ -15,7 +15,7 @@
 
 enum {
     OBJECT_FORMAT = 1,
-    /* The head of a version: where its parts lie. */
+    /* The offsets in an encoded version's head. */
     COUNTER_AT = 2,
     ID_AT = COUNTER_AT + 8,
     FLAGS_AT = ID_AT + REQUEST_ID_SIZE,
@@ -34,7 +34,7 @@ static void append_ids(struct buffer *buffer, const struct request_id *ids, unsi
     buffer_append(buffer, ids, count * sizeof(*ids));
 }
 
-/* A sorted list of ids, in the memory of the former one. False: it is not one, or too long. */
+/* Reads a list of ids, and reuses the memory of `list`. Fails if it is unsorted or too long. */
 static bool read_ids(struct reader *reader, struct id_set list)
 {
     unsigned count = reader_u16(reader);
@@ -147,8 +147,8 @@ void object_encode(const struct object *object, struct buffer *buffer)
     append_object(buffer, object, NULL);
 }
 
-/* Takes a version from `rest`, and returns its head. Sets only its times and its value. NULL: the
- * bytes end before. */
+/* Takes a version from `rest`, and sets only its times and its value. Returns its head, or NULL if
+ * the bytes are cut short. */
 static inline const uint8_t *take_version(struct bytes *rest, struct version *ret_version)
 {
     const uint8_t *head = rest->data;

@@ -19,7 +19,8 @@ static inline struct ids dead_ids(const struct object *object)
  * Only then are the dead ids cut to their limit. */
 void object_apply_dead(struct object *object);
 
-/* Order of last-write-wins. A late attempt of a replaced write may have the highest stamp. */
+/* Whether `a` beats `b` under `lww`. A late attempt of a replaced write loses, even with the
+ * highest stamp. */
 bool version_wins(const struct object *object, const struct version *a, const struct version *b);
 
 static inline bool version_expired(const struct version *version, uint64_t wall_ms)
@@ -34,7 +35,7 @@ static inline bool version_visible(const struct version *version, uint64_t wall_
     return version->expires_ms == 0 || version->expires_ms > wall_ms;
 }
 
-/* Of two copies of one version: `a` has given up its expired value, and `b` has not. */
+/* Given two copies of one version: whether `a` has dropped its expired value and `b` has not. */
 static inline bool emptied_beside(const struct version *a, const struct version *b)
 {
     return a->flags & ~b->flags & VERSION_DELETED;

@@ -30,8 +30,8 @@ static bool is_same_write(const struct version *a, const struct version *b)
     return request_id_same_name(&a->request_id, &b->request_id);
 }
 
-/* A winner that expires goes on hiding the others, so its expiry does not matter here. A delete
- * that has lost has no bytes to erase. */
+/* A winner that expires goes on hiding the others, so its expiry does not matter here. An
+ * overridden delete has no bytes to erase. */
 static void mark_plain(const struct object *object, uint64_t stamp_max, bool *lost)
 {
     const struct version *winner = find_winner(object, stamp_max);
@@ -92,7 +92,8 @@ bool object_drop_overridden(struct object *object, uint64_t stamp_max)
     mark_plain(object, stamp_max, lost);
     if (object->typed)
         mark_fields(object, stamp_max, lost);
-    /* A retry leaves its id behind, as in any delete, unless that would take a value that stays. */
+    /* A retry leaves its id behind, as in any delete, unless that id would also drop a value that
+     * stays. */
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
 

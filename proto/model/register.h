@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The record of a register, as its owners store and exchange it (node/REGISTERS.md). All that an
- * owner ever does to a record is register_join. register_state.h has what requests do to the state.
+ * The record of a register, as its owners store and exchange it (node/REGISTERS.md). An owner
+ * changes a record only by register_join. register_state.h has what requests do to the state.
  *
  *     record   u8 2 (objects begin with 1) | promised ballot | ballot | step u64
  *              | state, unless step is 0
@@ -39,7 +39,7 @@ static inline bool is_register_bucket(struct bytes bucket)
  * key: the bucket's size (one byte), the bucket and the key. Returns a view into `room`. */
 struct bytes register_name(struct bytes bucket, struct bytes key,
                            uint8_t room[static REGISTER_NAME_SIZE_MAX]);
-/* False: it is no such name. */
+/* Returns false if the name is malformed. */
 MUST_CHECK bool register_name_split(struct bytes name, struct bytes *ret_bucket,
                                     struct bytes *ret_key);
 
@@ -49,8 +49,8 @@ static inline bool register_is_record(struct bytes bytes)
 }
 
 int ballot_compare(struct ballot a, struct ballot b);
-/* Compares the stamps: ballot, then step. One stamp names one state, and what register_empty makes
- * of that state, which counts as higher. */
+/* Compares the records' stamps: ballot, then step. A stamp identifies one state. The form that
+ * register_empty makes of that state counts as higher. */
 int register_compare_stamps(const struct register_record *a, const struct register_record *b);
 /* Whether no ballot was promised after that of the state. */
 bool register_settled(const struct register_record *record);
@@ -67,6 +67,6 @@ bool register_has_packed_receipts(struct bytes encoded_record);
 MUST_CHECK bool register_empty(const struct register_record *record, uint64_t wall_ms,
                                struct buffer *buffer);
 
-/* As object_outlook; a register has no surplus. By `end_ms` the value has expired and all request
- * ids have passed; it is UINT64_MAX also if a purge would let the version fall. */
+/* As object_outlook, but without a surplus. By `end_ms` the value has expired, and the times of all
+ * request ids have passed. It is also UINT64_MAX if the version could decrease after a purge. */
 MUST_CHECK bool register_outlook(struct bytes bytes, struct object_outlook *ret_outlook);

@@ -64,9 +64,10 @@ void register_view_encode(const struct register_view *view, struct buffer *buffe
     buffer_append(buffer, view->value.data, view->value.size);
 }
 
-/* The exporting cluster has gone on giving out versions, and so may have an earlier import of the
- * same file. Writes and epochs of a minute raise a version by less than one in a microsecond, so
- * the time in microseconds is above all of those. The gap serves where the file is ahead of it. */
+/* An imported version must exceed those that the exporting cluster, or an earlier import of the
+ * same file, has issued since. Writes and minute-long epochs raise a version by less than one per
+ * microsecond, so the time in microseconds is high enough. The gap covers versions that are ahead
+ * of the time. */
 uint64_t register_import_floor(uint64_t version, uint64_t wall_ms)
 {
     return MIN(MAX(version + REGISTER_IMPORT_GAP, wall_ms * 1000), REGISTER_AFTER_VERSION_MAX);
@@ -280,7 +281,8 @@ static void change_value(struct register_state *state, const struct register_req
 }
 
 /* A purged register has lost its version. But a purge takes epochs, and each epoch has its own
- * range of versions. A register that has left that range is ahead, and is not purged. */
+ * range of versions. A register whose version is beyond that range is *ahead*, and is not
+ * purged. */
 static struct register_outcome try_write(struct register_state *state,
                                          const struct register_request *request,
                                          const struct register_rules *rules)

@@ -53,14 +53,14 @@ enum register_verdict {
     REGISTER_OVERFLOW,
     REGISTER_NO_VERSION, /* it would pass REGISTER_VERSION_MAX */
     /* These leave no receipt. */
-    REGISTER_ID_TOO_OLD, /* the receipt of another attempt could be gone */
+    REGISTER_ID_TOO_OLD, /* an earlier attempt's receipt may have been dropped */
     REGISTER_ID_AHEAD,
 };
 
 struct register_outcome {
     enum register_verdict verdict;
     bool changed;      /* this attempt has changed the state */
-    uint64_t version;  /* the new one after a write, else the present one; 0: absent */
+    uint64_t version;  /* the new version after a write, else the current one; 0: absent */
     int64_t sum;       /* of an add */
     uint64_t after_ms; /* REGISTER_ID_TOO_OLD: a new id must be later than this */
 };
@@ -80,7 +80,7 @@ struct register_state {
     uint64_t version;
     uint64_t expires_ms;    /* Unix time; 0: never */
     uint64_t forgotten_ms;  /* the receipts of ids up to this time may be gone */
-    struct buffer receipts; /* encoded, one for each caller, in no order */
+    struct buffer receipts; /* struct receipt, one for each caller, unsorted */
     struct bytes value;     /* a view into the record, a request or `digits` */
     char digits[24];
 };
@@ -103,7 +103,7 @@ uint64_t register_import_floor(uint64_t version, uint64_t wall_ms);
 /* The time of the latest request id that the state has seen. */
 uint64_t register_latest_id_ms(uint64_t forgotten_ms, struct bytes receipts);
 
-/* Takes the record's state, and removes an expired value: that is a change. */
+/* Loads the record's state. It removes an expired value, which counts as a change. */
 void register_state_load(struct register_state *state, const struct register_record *record,
                          const struct register_rules *rules);
 /* After a get, the state has the value that was read. */

@@ -82,7 +82,7 @@ static unsigned find(struct ids ids, const struct request_id *id)
     return LOWER_BOUND(i, ids.count, request_id_compare(&ids.at[i], id) < 0);
 }
 
-/* The traces lie together, and in most lists there is nothing else. */
+/* Returns the list's traces. They are adjacent, and most lists have nothing else. */
 static struct ids traces_of(struct ids ids)
 {
     static const struct request_id lowest = {{0, TRACE_MARKER}}, beyond = {{0, TRACE_MARKER + 1}};

@@ -17,7 +17,7 @@
 
 enum {
     REQUEST_ID_SIZE = 16,
-    REQUEST_IDS_MAX = 256,  /* in a list that was cut, ... */
+    REQUEST_IDS_MAX = 256,  /* the most ids in a list after id_set_cut, ... */
     REQUEST_TRACES_MAX = 8, /* ... and traces among them; each slows a put of the key by 1-2 % */
 };
 
@@ -52,15 +52,15 @@ uint16_t request_id_variant(const struct request_id *id);
 void request_id_set_variant(struct request_id *id, uint16_t variant);
 struct request_id request_id_trace(const struct request_id *id, uint64_t serial);
 
-/* A context carries its epoch as a trace with serial number 0, which no write leaves. So nodes
+/* A context carries its epoch as a trace with serial number 0, which no write uses, so that nodes
  * before 0.2 accept the context. */
 struct request_id request_id_of_epoch(uint64_t epoch);
-uint64_t request_id_epoch(const struct request_id *id); /* 0: it is another id */
+uint64_t request_id_epoch(const struct request_id *id); /* 0 if the id carries no epoch */
 
 /* Which attempts of a write are known, by bit. */
 enum attempt { ATTEMPT_FIRST = 1 << 0, ATTEMPT_RETRY = 1 << 1 };
 
-/* Sorted ids, each once: a view, and the fields that own such a list. */
+/* Sorted ids without duplicates. `ids` is a view, and `id_set` points to a list's own fields. */
 struct ids {
     const struct request_id *at;
     unsigned count;
@@ -72,7 +72,8 @@ struct id_set {
 
 bool ids_have(struct ids ids, const struct request_id *id);
 bool ids_have_trace(struct ids ids, const struct request_id *id); /* of this name and variant */
-/* enum attempt: of this name in any variant. A trace stands for a first attempt. */
+/* Returns a bit (enum attempt) for each attempt with this name. A trace stands for a first
+ * attempt. */
 unsigned ids_attempts(struct ids ids, const struct request_id *id);
 /* Whether joining `others` and cutting would leave `ids` as they are. */
 bool ids_cover(struct ids ids, struct ids others);

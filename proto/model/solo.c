@@ -139,10 +139,10 @@ static void keep_solo_versions(struct object *object, struct bytes runs, uint64_
     }
 }
 
-/* An older value that is left out must not be covered, or the owners would take it for deleted. Nor
- * must the values that it has replaced: it may never have reached the owners. So the older actors
- * stay only in a family whose older values are all gone. Those of counters never stay, because the
- * reduced counter does not include the versions that it has replaced. */
+/* The clock must not cover an older value that is left out, or the owners would take it for
+ * deleted. Nor may it cover what that value replaced, because the value may never have reached the
+ * owners. So older actors stay only in a family whose older values are all gone. Those of counters
+ * never stay, because the reduced counter does not include the versions that it has replaced. */
 bool solo_reduce(struct object *object, struct bytes runs, uint64_t epoch, struct buffer *values)
 {
     const unsigned left_out = older_families(object, runs) | COUNTERS;

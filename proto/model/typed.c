@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-enum { FEW_COUNTERS = 32 }; /* comparing each with all others is faster than sorting */
+enum { FEW_COUNTERS = 32 }; /* up to this many, comparing all pairs beats sorting */
 
 static const char *const type_names[] = {[DATA_NONE] = "none",
                                          [DATA_COUNTER] = "counter",
@@ -458,7 +458,8 @@ size_t typed_strip(struct object *object)
 
 /* --- contexts --- */
 
-/* A delete needs only what was added. Resets that are not folded yet can be far larger. */
+/* Leaves the resets out: a delete needs only the increments, and unfolded resets can be far
+ * larger. */
 void note_counter(struct context *context, const struct version *version)
 {
     const size_t size = version->value.size - counter_resets_size(item_payload(version));

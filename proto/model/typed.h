@@ -20,12 +20,12 @@ enum {
     /* A change may not add to a key beyond these limits. Joins may pass them. */
     TYPED_ITEMS_MAX = 4096,
     TYPED_BYTES_MAX = 256 << 10,
-    COUNTER_IDLE_MAX = 8,    /* twins in a clock that have no counter */
+    COUNTER_IDLE_MAX = 8,    /* the most counter twins without a version that a clock keeps */
     COUNTER_SHARES_MAX = 16, /* a counter with more asks for new epochs */
 };
 
 const char *data_type_name(enum data_type type);
-enum data_type data_type_of(struct bytes name); /* of a change; DATA_NONE: there is no such type */
+enum data_type data_type_of(struct bytes name); /* DATA_NONE for an unknown name */
 
 static inline enum data_type data_type_of_kind(unsigned kind)
 {
@@ -74,9 +74,9 @@ static inline struct bytes item_payload(const struct version *version)
 
 /* The key's lifetime that ends last. NULL: it has none. */
 const struct version *typed_lifetime(const struct object *object);
-/* Its duration; 0: none. */
+/* The duration of that lifetime; 0: none. */
 uint64_t typed_lifetime_ms(const struct object *object);
-/* Whether it has ended. No item shows then. */
+/* Whether the key's lifetime has ended, which hides all its items. */
 bool typed_has_ended(const struct object *object, uint64_t wall_ms);
 
 /* A bit, 1 << enum data_type, for each type that has a live value. */
@@ -87,7 +87,7 @@ static inline enum data_type data_type_first(unsigned types)
     return types ? (enum data_type)__builtin_ctz(types) : DATA_NONE;
 }
 
-/* A quick test. True: the object has only elements, and one of them never expires. */
+/* A shortcut. If it returns true, the object has only set elements, and one never expires. */
 bool typed_is_one_set(const struct object *object);
 /* For object_shown: one live version of each of the three types that has one. Returns how many. */
 unsigned typed_shown(const struct object *object, uint64_t wall_ms,
@@ -119,15 +119,15 @@ void items_fini(struct items *items);
 /* --- size --- */
 
 struct typed_usage {
-    unsigned items;             /* that show; a counter counts once for each window */
+    unsigned items;             /* visible items; a counter counts once for each window */
     size_t bytes;               /* of their names and values, and 8 for a number */
-    unsigned counters, removed; /* all that have not expired, and the empty ones among them */
-    size_t removed_bytes;       /* as they are stored */
+    unsigned counters, removed; /* unexpired counters, and the empty ones among them */
+    size_t removed_bytes;       /* the stored size of the empty counters */
 };
 struct typed_usage typed_usage(const struct object *object, uint64_t wall_ms);
 
-/* Takes the twins for counters that have no version out of the clock, if there are more than
- * `idle_max`. True: it has. */
+/* Removes the counter twins that have no version from the clock, if there are more than `idle_max`.
+ * Returns whether it did. */
 bool typed_trim(struct object *object, unsigned idle_max);
 /* Whether versions with an expiry that `older` still has could return to a trimmed `object`. */
 bool typed_trim_revives(const struct object *object, const struct object *older);
@@ -135,8 +135,9 @@ bool typed_trim_revives(const struct object *object, const struct object *older)
  * has only one version. Returns the bytes that this saves. */
 size_t typed_strip(struct object *object);
 
-/* Drops the removed counters that were last written in epoch `settled` or before. One that is empty
- * only as the join of its versions stays; a delete with `ret_scattered` makes one version of it. */
+/* Drops the removed counters that were last written in epoch `settled` or before. A counter that is
+ * empty only when its versions are joined stays, and is noted in `ret_scattered`. A delete with
+ * that context merges its versions into one. */
 void typed_shed(struct object *object, uint64_t settled, struct context *ret_scattered);
 /* For a join that has dropped the empty versions in `emptied` (struct version): also drops the
  * older versions that they include. The clock misses those if their twin was trimmed. */
@@ -146,10 +147,10 @@ void typed_drop_included(struct object *object, struct buffer *emptied);
 
 /* For context_of: notes the counters that the context has seen. */
 void typed_note_counters(struct context *context, const struct object *object);
-/* Takes the next of them from `context->counters`. Sets only type, expiry and value. */
+/* Reads the next counter from `context->counters`. Sets only type, expiry and value. */
 bool typed_next_counter(struct reader *reader, struct version *ret_version);
 /* Leaves out the counters, for a token that would be too large. The clock still tells which of
  * their versions the reader saw, so typed_note_counters finds those again that have not changed. */
 void context_abridge(struct context *context);
-/* Leaves a context that covers only plain values. */
+/* Reduces the context to one that covers only plain values. */
 void context_keep_plain(struct context *context);

@@ -12,11 +12,11 @@
 
 /* A version of a changed name, or a counter of that name in the context. */
 struct hit {
-    unsigned change; /* its index */
+    unsigned change; /* an index into the editor's changes */
     uint8_t kind;
     uint64_t expires_ms;
     struct bytes payload;
-    struct version *version; /* NULL: it is the context's */
+    struct version *version; /* NULL if it comes from the context */
 };
 
 struct hits {
@@ -43,7 +43,7 @@ void item_changes_add(struct item_changes *changes, struct item_change change)
     changes->at[changes->count++] = change;
 }
 
-/* Any order will do, and this one is the fastest. */
+/* Compares names for a binary search. The order is arbitrary, and chosen for speed. */
 static inline int name_order(struct bytes a, struct bytes b)
 {
     uint64_t x, y;
@@ -88,7 +88,7 @@ const struct item_change *item_changes_settle(struct item_changes *changes)
 
 /* --- finding the versions --- */
 
-/* `stored`: the version lies in the object. */
+/* `stored` says that the version is the object's, and not the context's. */
 static inline void note_hit(struct editor *editor, struct version *version, bool stored)
 {
     const struct item_changes *changes = &editor->changes;
@@ -126,7 +126,7 @@ static int hit_order(const void *one, const void *other)
     return (a->expires_ms > b->expires_ms) - (a->expires_ms < b->expires_ms);
 }
 
-/* DATA_NONE: of all types. */
+/* Finds the versions of the changed names. With DATA_NONE, it looks at all types. */
 static struct hits find_hits(const struct edit *edit, enum data_type type)
 {
     struct editor *editor = edit->editor;
@@ -158,7 +158,7 @@ static struct hits find_hits(const struct edit *edit, enum data_type type)
 
 /* --- old and new versions --- */
 
-/* No dot has the counter 0. */
+/* Marks the version for remove_dropped with the counter 0, which no real dot has. */
 static void drop(struct edit *edit, struct version *version)
 {
     if (version->flags & VERSION_RETRY)
@@ -177,7 +177,7 @@ static size_t begin_value(struct editor *editor, struct bytes name)
     return start;
 }
 
-/* The values lie in the order of the fresh versions, which get their addresses at the end. */
+/* The values are stored in the order of the new versions. `finish` sets their pointers. */
 static void add_fresh(struct editor *editor, struct version *version, size_t start)
 {
     version->value.size = editor->values.size - start;
@@ -200,7 +200,8 @@ static void name_item(struct edit *edit, struct version *version, uint64_t repla
         request_id_set_variant(id, (uint16_t)replaced);
 }
 
-/* Elements and values. True: one of another kind than the change adds is left. */
+/* Applies a change to elements and values. Returns true if a visible item remains whose kind is not
+ * the one added. */
 static bool change_items(struct edit *edit, const struct item_change *change, struct hits hits)
 {
     const struct edit_rules *rules = edit->rules;
@@ -323,7 +324,8 @@ static bool has_live(struct hits hits, unsigned kind, uint64_t wall_ms)
     return false;
 }
 
-/* False: the field shows only the other kind. After concurrent writes it can have both. */
+/* Returns false if the change adds a value to a counter field, or the reverse. A field that has
+ * both after concurrent writes accepts either. */
 static bool change_name(struct edit *edit, struct item_change *change, struct hits hits)
 {
     const bool has_value = change_items(edit, change, hits);
@@ -348,7 +350,7 @@ static bool keeps_items(const struct version *versions, size_t count, bool store
 }
 
 /* The new version comes first, because the item with the request's name must have the last dot. A
- * key that the edit leaves empty gets none, so that it becomes a tombstone. */
+ * key that the edit leaves empty gets no lifetime, so that it becomes a tombstone. */
 static void replace_lifetime(struct edit *edit, uint64_t end_ms)
 {
     struct object *object = edit->object;

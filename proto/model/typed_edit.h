@@ -21,13 +21,13 @@ struct item_changes {
 };
 
 void item_changes_add(struct item_changes *changes, struct item_change change);
-/* Sorts them and leaves one for each name, as an edit needs them. Returns a change whose field is
- * written twice, or NULL. */
+/* Sorts the changes and leaves one for each name, as an edit needs them. Returns a change whose
+ * field is written twice, or NULL. */
 const struct item_change *item_changes_settle(struct item_changes *changes);
 
 struct edit_rules {
-    const struct context *seen; /* what removes take; the object must cover it. NULL: nothing */
-    struct actor actor;         /* of the record; its twins mint the new versions */
+    const struct context *seen; /* what removes apply to, or NULL; the object must cover it */
+    struct actor actor;         /* the record's actor, whose twins issue the new dots */
     struct request_id id;       /* of the request */
     uint8_t flags;              /* VERSION_NAMED and VERSION_RETRY, as for a put */
     unsigned increments;        /* how many requests each amount stands for */
@@ -41,7 +41,8 @@ struct edit_rules {
     uint64_t complete; /* the object has every write up to this epoch; 0: not known */
 };
 
-/* The memory of edits, and what the last one did. New versions look into it until the next one. */
+/* Reusable memory for edits, and the results of the last one. New versions point into it until the
+ * next edit. */
 struct editor {
     struct item_changes changes;
     struct buffer hits, fresh, values;
@@ -50,7 +51,7 @@ struct editor {
 
     const struct version *named; /* the new version that has the request's id, or NULL */
     bool minted, minted_counter;
-    bool unsure; /* a counter has changed since an abridged context: discard the object */
+    bool unsure; /* a counter has changed since the abridged context; discard the result */
     unsigned folds;
     unsigned unfolded; /* the most shares and resets of a counter that was written */
 };
@@ -61,9 +62,9 @@ void editor_fini(struct editor *editor);
  * other kind; the object must then be discarded. */
 const struct item_change *edit_change(struct editor *editor, struct object *object,
                                       enum data_type type, const struct edit_rules *rules);
-/* Adds items that each have their own expiry, to an object that shows none. They are sorted and
- * distinct, as from items_of. `lifetime` has the key's duration in `count` (0: none), and its end
- * (0: it begins now). */
+/* Adds items that each have their own expiry, to an object without visible items. They must be
+ * sorted and distinct, as from items_of. `lifetime` has the key's duration in `count` (0: none),
+ * and its end (0: it begins now). */
 void edit_add(struct editor *editor, struct object *object, const struct items *items,
               const struct item *lifetime, const struct edit_rules *rules);
 /* Removes all that `rules->seen` saw, of all three types. */

@@ -162,7 +162,7 @@ void version_vector_encode(const struct version_vector *clock, struct buffer *bu
     *at++ = (uint8_t)(count >> 8);
     for (unsigned i = 0; i < count; i++, at += DOT_SIZE) {
         bytes_store64(at, dots[i].actor.run);
-        bytes_store64(at + 8, dots[i].actor.e); /* It has four bytes, and the counter follows. */
+        bytes_store64(at + 8, dots[i].actor.e); /* The counter overwrites the upper half. */
         bytes_store64(at + 12, dots[i].counter);
     }
 }
