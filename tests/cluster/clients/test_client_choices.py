@@ -10,17 +10,10 @@ import subprocess
 import sys
 import time
 
-import pytest
-
 from harness.cluster import SLOW_S, environment
 from harness.mock_nodes import MockNodes
 
 HERE = pathlib.Path(__file__).parent
-PROGRAMS = {
-    'libshoal': [f'{os.environ["BUILD"]}/tests/cluster/libshoal_choices'],
-    'python': [sys.executable, '-B', HERE / 'choices/python.py'],
-    'asyncio': [sys.executable, '-B', HERE / 'choices/python.py', 'asyncio'],
-    'node_js': ['node', HERE / 'choices/node.mjs']}
 STALL_S, RUNS_MAX = 0.02, 10
 
 
@@ -130,12 +123,27 @@ def run(process, title, steps):
                     raise AssertionError(f'{title}: {" ".join(step)}: reached {nodes.requests}') from error
 
 
-@pytest.mark.parametrize('library', PROGRAMS)
-def test_each_library_chooses_by_the_same_rule(library):
-    with subprocess.Popen(PROGRAMS[library], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
+def check(*command):
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
                           env=environment()) as process:
         try:
             for title, steps in cases():
                 run(process, title, steps)
         finally:
             process.kill()
+
+
+def test_libshoal():
+    check(f'{os.environ["BUILD"]}/tests/cluster/libshoal_choices')
+
+
+def test_python():
+    check(sys.executable, '-B', HERE / 'choices/python.py')
+
+
+def test_asyncio():
+    check(sys.executable, '-B', HERE / 'choices/python.py', 'asyncio')
+
+
+def test_node_js():
+    check('node', HERE / 'choices/node.mjs')
