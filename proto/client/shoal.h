@@ -465,6 +465,11 @@ struct shoal_reply {
  * nodes belong to another cluster, `ttl_too_short` for a lock, and `unconfirmed` for a drop. */
 const char *shoal_reason_of(const struct shoal_reply *reply);
 
+/* If the node that answered is unfit, its word for the cause, such as `disk_full` or `cut_off`;
+ * else size 0. The handle avoids such a node by itself, so this mostly means that it has found no
+ * other. */
+struct shoal_bytes shoal_unfit_of(const struct shoal_reply *reply);
+
 struct shoal_config {
     const char *const *nodes; /* copied; a few of a cluster will do, for it tells the others */
     unsigned node_count;
@@ -609,6 +614,11 @@ const char *shoal_region_problem(const struct shoal *shoal);
  * owner in that zone then gets each request, except those for registers. NULL or "": none.
  * SHOAL_E_OPTIONS: the name has over 63 bytes, or a request was submitted already. */
 SHOAL_MUST_CHECK int shoal_set_zone(struct shoal *shoal, const char *zone);
+
+/* Gives a level to each request for plain keys or data types that names none of `consistency`, `n`,
+ * `r`, `w`, `pr` and `pw`. It holds from the next request on. 0: no level. SHOAL_E_OPTIONS: that is
+ * no level. */
+SHOAL_MUST_CHECK int shoal_set_consistency(struct shoal *shoal, enum shoal_consistency level);
 
 struct shoal_region_counts {
     char name[SHOAL_REGION_SIZE];

@@ -39,6 +39,7 @@ paths:
             Shoal-Explain: &explainHeader {$ref: "#/components/headers/Explain"}
             Shoal-Owners: &ownersHeader {$ref: "#/components/headers/Owners"}
             Shoal-Fallbacks: &fallbacksHeader {$ref: "#/components/headers/Fallbacks"}
+            Shoal-Unfit: {$ref: "#/components/headers/Unfit"}
           content: &bytes {application/octet-stream: {schema: {type: string, format: binary}}}
         "300":
           description: Siblings. Merge them, and put the result with the context.
@@ -430,6 +431,9 @@ components:
     Fallbacks:
       description: The nodes that took part in place of an owner. For a batch, the most of any item.
       schema: {type: integer}
+    Unfit:
+      description: Why the node that answered is unfit. It is absent if the node is fit. Writes and errors have it too.
+      schema: {type: string}
     ETag: {description: The register's version in double quotes., schema: {type: string, pattern: '^"[1-9][0-9]*"$'}}
 
   responses:

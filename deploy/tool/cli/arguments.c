@@ -6,7 +6,7 @@
 #include "proto/base/base64.h"
 #include "proto/base/memory.h"
 #include "proto/base/words.h"
-#include "proto/client/lib/endpoint.h"
+#include "proto/client/lib/client.h"
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/wire/rpc.h"
 
@@ -414,6 +414,42 @@ static void choose_tls(struct arguments *arguments, const char *nodes)
     }
 }
 
+static bool choose_zone(struct arguments *arguments)
+{
+    const struct command_text *command = &help_commands[arguments->command];
+
+    if (!(command->traits & ROUTES)) {
+        return !arguments->zone ||
+               complain("--zone has no meaning for %s, which asks the nodes that you name",
+                        command->name);
+    }
+    if (!arguments->zone)
+        arguments->zone = getenv("SHOAL_CLIENT_ZONE");
+    return !arguments->zone || strlen(arguments->zone) < CLIENT_ZONE_SIZE ||
+           complain("the name of a zone has at most %d bytes", CLIENT_ZONE_SIZE - 1);
+}
+
+/* Backups and exports choose their own quorums, which a variable that was set for an application
+ * must not weaken. */
+static bool choose_level(struct arguments *arguments)
+{
+    const enum command command = arguments->command;
+    const char *variable = getenv("SHOAL_CLIENT_CONSISTENCY");
+    const struct bytes word = line_trim(bytes_of_string(variable ? variable : ""));
+    struct shoal_options options = arguments->options;
+
+    if (word.size == 0 || !help_takes(command, find_flag("consistency", strlen("consistency"))) ||
+        (command >= COMMAND_BACKUP && command < COMMAND_STATUS) || arguments->registers ||
+        arguments->backup || (options.set & SHOAL_OPTION_CONSISTENCY))
+        return true;
+    if (!level_parse(word, &options.consistency))
+        return complain("SHOAL_CLIENT_CONSISTENCY takes " CONSISTENCY_NAMES ", not '%s'", variable);
+    options.set |= SHOAL_OPTION_CONSISTENCY;
+    if (!level_has_rival(&options))
+        arguments->options = options;
+    return true;
+}
+
 static void set_defaults(struct arguments *arguments)
 {
     *arguments = (struct arguments){.connections = 1,
@@ -475,7 +511,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
         return true;
     if (arguments->command == COMMAND_NONE)
         return complain("no command was given");
-    if (!check(arguments, seen))
+    if (!check(arguments, seen) || !choose_zone(arguments) || !choose_level(arguments))
         return false;
     if (arguments->retry_seconds == UINT64_MAX)
         arguments->retry_seconds = default_retry_seconds(arguments);

@@ -47,7 +47,7 @@ struct arguments {
     unsigned node_count;
     bool nodes_from_variable; /* SHOAL_NODES has named them, and not --node */
     bool json, verbose, no_route, help, version;
-    const char *region, *failover; /* NULL: not given */
+    const char *region, *failover, *zone; /* NULL: not given */
     bool tls;
     struct shoal_tls tls_settings;
 

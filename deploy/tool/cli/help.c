@@ -12,9 +12,9 @@ enum {
 };
 
 /* The flags that every command takes. The others are named in command_table.h. */
-static const char connection_flags[] =
-    "node no-route region failover token-file tls ca-file certificate-file key-file server-name "
-    "timeout-ms";
+static const char connection_flags[] = "node no-route region failover zone token-file tls ca-file "
+                                       "certificate-file key-file server-name "
+                                       "timeout-ms";
 static const char general_flags[] = "json verbose help version";
 
 /* A group reaches from its first row in command_table.h to the first row of the next group. */
@@ -49,6 +49,8 @@ const struct flag help_flags[] = {
      "use only this region (SHOAL_CLIENT_REGION; the first node's)"},
     {"failover", FLAG_TEXT, ARGUMENT(failover), 0, 0, 0, "NAME,...",
      "regions to use if no node of that region answers (SHOAL_FAILOVER)"},
+    {"zone", FLAG_TEXT, ARGUMENT(zone), 0, 0, 0, "NAME",
+     "prefer the owners in this zone (SHOAL_CLIENT_ZONE)"},
     {"token-file", FLAG_TEXT, ARGUMENT(token_file), 0, 0, 0, "FILE",
      "the file with your access token (SHOAL_TOKEN_FILE)"},
     {"tls", FLAG_ON, ARGUMENT(tls), 0, 0, 0, NULL,
@@ -66,7 +68,7 @@ const struct flag help_flags[] = {
     {"version", FLAG_ON, ARGUMENT(version), 0, 0, 0, NULL, "the version of the tool (also -V)"},
 
     {"consistency", FLAG_LEVEL, OPTION(consistency), SHOAL_OPTION_CONSISTENCY, 0, 0, "LEVEL",
-     "how many owners of a key must take part, such as one or quorum"},
+     "how many owners must take part, such as quorum (SHOAL_CLIENT_CONSISTENCY)"},
     {"n", FLAG_NUMBER32, OPTION(n), SHOAL_OPTION_N, 1, RPC_COPIES_MAX, "NUMBER",
      "use only so many owners for the quorums; all owners still get a copy"},
     {"r", FLAG_QUORUM, OPTION(r), SHOAL_OPTION_R, 1, RPC_COPIES_MAX, "QUORUM",

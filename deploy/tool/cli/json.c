@@ -11,6 +11,7 @@ json_t *json_of_packed(struct shoal_bytes packed)
 static json_t *json_of_error(const struct shoal_reply *reply)
 {
     const struct shoal_regions regions = shoal_regions_of(reply);
+    const struct shoal_bytes unfit = shoal_unfit_of(reply);
     json_t *error = json_object();
 
     (void)json_object_set_new(error, "code", json_text(bytes_of_string(reply->code)));
@@ -26,6 +27,8 @@ static json_t *json_of_error(const struct shoal_reply *reply)
         (void)json_object_set_new(error, "may_apply", json_boolean(reply->may_apply));
     if (reply->retry_after_ms >= 0)
         (void)json_object_set_new(error, "retry_after_ms", json_integer(reply->retry_after_ms));
+    if (unfit.size > 0)
+        (void)json_object_set_new(error, "unfit", json_text(bytes_of(unfit.data, unfit.size)));
     if (regions.cause[0])
         (void)json_object_set_new(error, "region", json_text(bytes_of_string(regions.cause)));
     if (strcmp(reply->code, "conflict") == 0)

@@ -262,6 +262,8 @@ static int open_for_command(const struct tool *tool, const char *token, char *re
     if (r)
         return r;
     r = set_region(arguments, routes, *ret_shoal);
+    if (r == 0 && routes)
+        r = shoal_set_zone(*ret_shoal, arguments->zone);
     if (r)
         shoal_close(TAKE(*ret_shoal));
     return r;

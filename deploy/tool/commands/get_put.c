@@ -61,12 +61,17 @@ static void print_regions(const struct shoal_reply *reply)
 void tool_print_details(const struct tool *tool, const struct shoal_reply *reply)
 {
     if (tool->arguments.verbose) {
+        const struct shoal_bytes unfit = shoal_unfit_of(reply);
+
         (void)fprintf(stderr, "answered by %s in %.1f ms", reply->node,
                       (double)reply->latency_us / 1000);
         print_count("owners", reply->counts.owners);
         print_count("fallbacks", reply->counts.fallbacks);
         print_count("unknown", reply->counts.unknown);
         print_count("durable", reply->counts.durable);
+        if (unfit.size > 0)
+            (void)fprintf(stderr, ", unfit %.*s", (int)MIN(unfit.size, (size_t)SHOAL_CODE_SIZE),
+                          (const char *)unfit.data);
         if (shoal_timestamp_us(tool->shoal) != tool->arguments.after_us)
             (void)fprintf(stderr, ", timestamp_us %llu",
                           (unsigned long long)shoal_timestamp_us(tool->shoal));

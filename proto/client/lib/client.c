@@ -75,9 +75,16 @@ int client_expect_cluster(struct client *client, const char *cluster_id)
 
 int client_set_zone(struct client *client, const char *zone)
 {
-    if (client->pending.serial > 0 || strlen(zone) >= sizeof(client->zone))
+    static const char blanks[] = " \t\r\n"; /* which a file of variables may leave around it */
+    const char *name = zone + strspn(zone, blanks);
+    size_t size = strlen(name);
+
+    while (size > 0 && strchr(blanks, name[size - 1]))
+        size--;
+    if (client->pending.serial > 0 || size >= sizeof(client->zone))
         return SHOAL_E_OPTIONS;
-    memcpy(client->zone, zone, strlen(zone) + 1);
+    memcpy(client->zone, name, size);
+    client->zone[size] = '\0';
     return 0;
 }
 
@@ -158,7 +165,7 @@ static void take_response(struct client_turn *turn, unsigned index, struct link 
         return;
     }
     if (response->id & DISPATCH_OWN_MSGID) {
-        if (health_told_in(response->result) != FITNESS_FIT)
+        if (health_told_in(response->result).size > 0)
             health_note_unfit(turn, index);
         if (link->state == LINK_GREETING && greeting_answer(turn, link, response))
             greeted(turn, index, link);
@@ -172,7 +179,7 @@ static void take_response(struct client_turn *turn, unsigned index, struct link 
     }
     pending = dispatch_answered(turn, link, response->id);
     if (pending)
-        dispatch_answer(turn, pending, index, link, response, FITNESS_FIT);
+        dispatch_answer(turn, pending, index, link, response);
 }
 
 /* Takes the messages that are complete. False: what came is not an answer. */
@@ -369,10 +376,27 @@ static void tick(struct client_turn *turn)
     }
 }
 
-static void begin(struct client_turn *turn, const struct pending *pending)
+static void give_level(struct rpc_request *request, enum consistency level)
+{
+    const uint64_t own = RPC_OPTION_CONSISTENCY | RPC_OPTION_N | RPC_OPTION_R | RPC_OPTION_W |
+                         RPC_OPTION_PR | RPC_OPTION_PW;
+    const enum rpc_method method = request->method;
+    const bool takes_level = method == RPC_GET || method == RPC_PUT || method == RPC_DELETE ||
+                             method == RPC_CHANGE || method == RPC_LIST || method == RPC_SCAN ||
+                             method == RPC_DROP || method == RPC_FOLLOW;
+
+    if (!takes_level || request->options.registers || (request->options.set & own))
+        return;
+    request->options.consistency = level;
+    request->options.set |= RPC_OPTION_CONSISTENCY;
+}
+
+static void begin(struct client_turn *turn, struct pending *pending)
 {
     struct client *client = turn->client;
 
+    if (client->level != CONSISTENCY_NONE)
+        give_level(&pending->request, client->level);
     client->layout_wanted |= turn->now_us >= client->refresh_us;
     if (client_under_way(client) == 1) /* nobody has looked while the handle was idle */
         client->look_us = UINT64_MAX;

@@ -114,6 +114,7 @@ struct client {
     bool layout_wanted;
     bool layout_is_from_unfit;   /* so it holds only until a fit node is connected */
     char zone[CLIENT_ZONE_SIZE]; /* "": none */
+    enum consistency level;      /* for requests that name none; CONSISTENCY_NONE: none */
     uint64_t round_trip_us;      /* the shortest time in which the region has answered */
     uint64_t look_us, ping_us;   /* health.h; UINT64_MAX: nothing is due */
     uint64_t wake_us;            /* not later than anything else is due */

@@ -528,7 +528,7 @@ static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
 }
 
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
-                     struct link *link, const struct rpc_response *response, enum fitness of_batch)
+                     struct link *link, const struct rpc_response *response)
 {
     const bool head = pending->request.options.head || pending_reads_first(pending);
     struct client *client = turn->client;
@@ -545,7 +545,6 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
     notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
     if (!pending->waits && !response->failed)
         health_note_answer(turn, link, pending->submitted_us);
-    notes.fitness = MAX(notes.fitness, of_batch);
     if (notes.fitness != FITNESS_FIT)
         health_note_unfit(turn, index);
     if (notes.fitness == FITNESS_CUT_OFF && !response->failed && ask_fit_node(turn, pending))

@@ -5,7 +5,6 @@
 #pragma once
 
 #include "proto/client/lib/client.h"
-#include "proto/client/lib/reply.h"
 
 /* One call into the machine: what everything below needs. */
 struct client_turn {
@@ -32,10 +31,9 @@ void dispatch_waiting(struct client_turn *turn);
 /* The request that awaits the answer with this msgid, which no longer counts as under way on the
  * link. NULL: it has expired. */
 struct pending *dispatch_answered(struct client_turn *turn, struct link *link, uint32_t msgid);
-/* Ends a request with what the node answered, or has it repeated. `of_batch` is what the
- * answer around this one has said of the node. */
+/* Ends a request with what the node answered, or has it repeated. */
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
-                     struct link *link, const struct rpc_response *response, enum fitness of_batch);
+                     struct link *link, const struct rpc_response *response);
 bool dispatch_may_repeat(const struct client_turn *turn, const struct pending *pending);
 /* Its link broke: repeats it, or fails it. */
 void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned index,

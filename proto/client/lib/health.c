@@ -17,21 +17,29 @@ enum {
     BULK_US_MAX = 1000 * 1000,
 };
 
-enum fitness health_told_in(struct bytes map)
+struct bytes health_told_in(struct bytes map)
 {
     struct reader reader = {.rest = map};
     struct packed head;
     struct bytes name, value;
 
     if (!packed_next(&reader, &head) || head.type != PACKED_MAP)
-        return FITNESS_FIT;
+        return bytes_of(NULL, 0);
     for (uint64_t i = 0; i < head.number && packed_bytes(&reader, &name); i++) {
         if (bytes_equal(name, bytes_of_string("unfit")) && packed_bytes(&reader, &value))
-            return fitness_of(value);
+            return value;
         if (i + 1 == head.number || !packed_take(&reader, &scan_answer, &value))
             break;
     }
-    return FITNESS_FIT;
+    return bytes_of(NULL, 0);
+}
+
+struct shoal_bytes shoal_unfit_of(const struct shoal_reply *reply)
+{
+    const struct shoal_bytes result = reply ? reply->result : shoal_view(NULL, 0);
+    const struct bytes word = health_told_in(bytes_of(result.data, result.size));
+
+    return shoal_view(word.data, word.size);
 }
 
 static void begin_avoiding(struct client_turn *turn, struct node_health *health)
@@ -90,6 +98,19 @@ static void ping(struct client_turn *turn, struct link *link, enum link_ping pur
     dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
 }
 
+/* If most nodes are late, the cluster is busy. Avoiding them would only overload the rest. */
+static bool may_be_slow(const struct client *client)
+{
+    unsigned slow = 1;
+
+    for (unsigned i = 0; i < client->endpoints.count; i++) {
+        const struct endpoint *endpoint = &client->endpoints.at[i];
+
+        slow += endpoint->member && endpoint->health.slow && endpoint->failures == 0;
+    }
+    return 2 * slow <= client->route.node_count;
+}
+
 /* Returns whether to look again. The ping's age is counted in looks, so that a pause of this
  * process is not blamed on the node. */
 static bool look_at(struct client_turn *turn, struct node_health *health, struct link *link)
@@ -101,7 +122,8 @@ static bool look_at(struct client_turn *turn, struct node_health *health, struct
     if (turn->now_us < link->busy_us) {
         link->late = false;
     } else if (link->ping == LINK_PING_CHECK) {
-        if (++link->looks >= LATE_LOOKS + far_us(turn->client) / HEALTH_LOOK_US) {
+        if (++link->looks >= LATE_LOOKS + far_us(turn->client) / HEALTH_LOOK_US &&
+            may_be_slow(turn->client)) {
             begin_avoiding(turn, health);
             health->slow = true;
             health->quick_pings = 0;
@@ -166,7 +188,7 @@ void health_take_ping(struct client_turn *turn, unsigned index, struct link *lin
     link->ping = LINK_PING_NONE;
     if (!asked || response->failed || !health_is_avoided(health))
         return;
-    health->unfit &= health_told_in(response->result) != FITNESS_FIT;
+    health->unfit &= health_told_in(response->result).size > 0;
     health->quick_pings = quick ? health->quick_pings + 1 : 0;
     health->slow &= health->quick_pings < QUICK_PINGS;
     if (!health_is_avoided(health))

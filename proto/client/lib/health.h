@@ -6,7 +6,6 @@
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
-#include "proto/client/lib/reply.h"
 
 #define HEALTH_MSGID (DISPATCH_OWN_MSGID | 2U << 8 | RPC_PING)
 
@@ -16,8 +15,9 @@ enum {
     HEALTH_BULK_SIZE = 16 << 10,
 };
 
-/* What an answer says of its node. `map` is a packed result, or the details of an error. */
-enum fitness health_told_in(struct bytes map);
+/* Why an answer's node is unfit; empty if it is fit. `map` is a packed result, or the details of an
+ * error. */
+struct bytes health_told_in(struct bytes map);
 /* The node has said that it is unfit. */
 void health_note_unfit(struct client_turn *turn, unsigned index);
 

@@ -93,7 +93,7 @@ void refresh_answer(struct client_turn *turn, struct link *link,
     CLEANUP(route_fini) struct route route = {0};
     struct client *client = turn->client;
     const bool asked = link->layout_asked;
-    const bool from_unfit = health_told_in(response->result) != FITNESS_FIT;
+    const bool from_unfit = health_told_in(response->result).size > 0;
 
     link->layout_asked = false;
     if (!asked || response->failed || route_decode_for(&route, response->result, client->zone))

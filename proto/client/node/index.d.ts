@@ -21,6 +21,8 @@ export interface Report {
   durationMs: number;
   /** 'ok', or the code of the error. */
   outcome: string;
+  /** If that node is unfit, its reason, such as 'disk_full'. */
+  unfit?: string;
 }
 
 /** `console` is one. */
@@ -55,6 +57,8 @@ export interface ClientOptions {
   failover?: string | readonly string[];
   /** Prefer the owners in this zone. Default: SHOAL_CLIENT_ZONE, or none. */
   zone?: string;
+  /** The level of calls that have no other. Default: SHOAL_CLIENT_CONSISTENCY, or none. */
+  consistency?: Consistency;
 }
 
 export interface ReadOptions {

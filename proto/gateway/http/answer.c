@@ -55,6 +55,15 @@ void http_header_counts(struct http_request *request, struct shoal_counts counts
     http_header_number(request, "Shoal-Fallbacks", (uint64_t)counts.fallbacks);
 }
 
+void http_header_unfit(struct http_request *request, const struct shoal_reply *reply)
+{
+    const struct shoal_bytes word = shoal_unfit_of(reply);
+
+    if (word.size > 0)
+        http_header(request, "Shoal-Unfit",
+                    bytes_of(word.data, MIN(word.size, (size_t)SHOAL_CODE_SIZE)));
+}
+
 void http_header_context(struct http_request *request, struct shoal_bytes context)
 {
     if (context.size > CONTEXT_SIZE_MAX)
@@ -272,5 +281,6 @@ void http_fail(struct http_request *request, const struct shoal_reply *reply)
         gateway_token_was_refused(request->call.connection);
     if (status >= 503)
         http_header_number(request, "Retry-After", (MAX(reply->retry_after_ms, 1) + 999) / 1000);
+    http_header_unfit(request, reply);
     http_answer_json(request, status, failure);
 }

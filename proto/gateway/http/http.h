@@ -174,6 +174,8 @@ MUST_CHECK bool http_decode_base64(struct bytes text, struct buffer *ret_bytes);
 /* answer.c */
 void http_header(struct http_request *request, const char *name, struct bytes value);
 void http_header_number(struct http_request *request, const char *name, uint64_t number);
+/* Says why the node that answered is unfit, if it is. */
+void http_header_unfit(struct http_request *request, const struct shoal_reply *reply);
 /* Says how many owners and fallbacks took part, if the node has told that. */
 void http_header_counts(struct http_request *request, struct shoal_counts counts);
 void http_header_context(struct http_request *request, struct shoal_bytes context);

@@ -29,11 +29,13 @@ static bool succeeded(struct http_request *request, const struct shoal_reply *re
                        each->verdict, (long long)each->us);
         http_header(request, "Shoal-Explain", bytes_of_string(text));
     }
-    if (reply->failed)
+    if (reply->failed) {
         http_fail(request, reply);
-    else
-        http_header_counts(request, reply->counts);
-    return !reply->failed;
+        return false;
+    }
+    http_header_counts(request, reply->counts);
+    http_header_unfit(request, reply);
+    return true;
 }
 
 static void on_get(struct gateway_call *call, struct shoal_reply *reply)

@@ -148,19 +148,36 @@ static bool had_no_room(const struct rpc_response *response)
 }
 
 static void take_result(struct client_turn *turn, unsigned index, struct link *link,
-                        const struct rpc_response *response, enum fitness fitness)
+                        const struct rpc_response *response)
 {
     struct pending *pending = dispatch_answered(turn, link, response->id);
 
     if (!pending)
         return;
     if (!response->failed || !had_no_room(response) || !dispatch_may_repeat(turn, pending)) {
-        dispatch_answer(turn, pending, index, link, response, fitness);
+        dispatch_answer(turn, pending, index, link, response);
         return;
     }
     pending->batched = false;
     pending->maybe_applied |= pending_sends_write(pending);
     pending_move(&turn->client->pending, pending, PENDING_WAITING);
+}
+
+/* A batch says only once that its node is unfit. Each key's result or details get a copy of that.
+ */
+static struct bytes with_unfit(struct bytes map, struct bytes word, struct buffer *copy)
+{
+    struct reader reader = {.rest = map};
+    struct packed head;
+
+    if (!packed_next(&reader, &head) || head.type != PACKED_MAP)
+        return map;
+    buffer_clear(copy);
+    pack_map(copy, (uint32_t)head.number + 1);
+    buffer_append(copy, reader.rest.data, reader.rest.size);
+    pack_str(copy, "unfit");
+    pack_str_bytes(copy, word);
+    return buffer_bytes(copy);
 }
 
 void gather_answer(struct client_turn *turn, unsigned index, struct link *link,
@@ -169,7 +186,9 @@ void gather_answer(struct client_turn *turn, unsigned index, struct link *link,
     uint32_t msgids[KEYS_MAX];
     const unsigned count = take_msgids(link, response->id, msgids);
     struct rpc_response part = *response; /* the error of a whole batch is that of each key */
-    const enum fitness fitness = health_told_in(response->result);
+    const struct bytes unfit =
+        response->failed ? bytes_of(NULL, 0) : health_told_in(response->result);
+    CLEANUP(buffer_fini) struct buffer copy = {0};
     struct reader results = {0};
     bool valid = response->failed || rpc_batch_open_results(response->result, count, &results);
 
@@ -178,8 +197,10 @@ void gather_answer(struct client_turn *turn, unsigned index, struct link *link,
     for (unsigned i = 0; valid && i < count; i++) {
         valid = response->failed || rpc_batch_next_result(&results, &part);
         part.id = msgids[i];
+        if (valid && unfit.size > 0)
+            part.result = with_unfit(part.result, unfit, &copy);
         if (valid)
-            take_result(turn, index, link, &part, fitness);
+            take_result(turn, index, link, &part);
     }
     if (!valid)
         (void)snprintf(link->refusal, sizeof(link->refusal),

@@ -15,7 +15,7 @@ import { many } from './batches/many.js';
 import { checkTimeout, exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
 import { Request, readOf } from './request.js';
-import { asksForTls, defaultNodes, defaultToken, parseNodes, parseRegions, parseUrl, parseZone } from './settings.js';
+import { asksForTls, defaultLevel, defaultNodes, defaultToken, parseNodes, parseRegions, parseUrl, parseZone } from './settings.js';
 import { Tls } from './tls.js';
 import { FIRST_TURN_MS, Turn } from './turns.js';
 import { changes, waiting } from './watch.js';
@@ -73,6 +73,7 @@ export class Client {
     const tls = secure ? new Tls(checked) : undefined;
     this.#cluster = new Cluster(seeds, token, checked.cluster_id, checked.logger, tls,
       parseRegions(checked.region, checked.failover), parseZone(checked.zone));
+    this.#cluster.level = checked.consistency ?? defaultLevel();
     this.#timeoutMs = checked.timeout_ms ?? 5000;
     this.#onRequest = checked.on_request;
     /** @type {Api['registers']} */

@@ -46,7 +46,9 @@ export class Cluster {
   /** Gets that wait for a change, which nodes do not count toward the limit of a connection, and urgent requests. */
   waits = new Schedule(Infinity);
   monitor = new Monitor(() => [...this.#nodes.values()].filter(({ region }) => region === this.regions.active),
-    (node) => this.#dial(node), (level, message) => this.log(level, message));
+    (node) => this.#dial(node), (level, message) => this.log(level, message), () => this.#allowsOneMoreSlow());
+  /** The level of the calls that have no other. @type {string | undefined} */
+  level;
   #zone;
   #seeds;
   /** The lines in which the overwrites of each key take turns. @type {import('./turns.js').Lines} */
@@ -311,6 +313,13 @@ export class Cluster {
     for (const wake of this.#waiters) wake();
   }
 
+  /** If most nodes are late, the cluster is busy. Avoiding them would only overload the rest. */
+  #allowsOneMoreSlow() {
+    const addresses = [...this.#layout?.addresses ?? []];
+    const slow = addresses.filter((each) => this.#hosts.get(each)?.nodes.some(({ health, failures }) => health.slow && !failures));
+    return 2 * (slow.length + 1) <= addresses.length;
+  }
+
   #seedHosts() {
     return [...this.#seeds].flatMap((address) => this.#hosts.get(address) ?? []);
   }
@@ -558,6 +567,9 @@ export class Cluster {
     }
     this.#addHosts(layout.addresses);
     this.#dropStrays();
+    if (this.#zone && layout.near.size === 0 && !this.#layout) {
+      this.log('warn', `no node is in the zone '${this.#zone}', so the client prefers none`);
+    }
     this.#layout = layout;
     this.#layoutRegion = region;
     this.#layoutIsFromUnfit = Boolean(answer.unfit);

@@ -70,12 +70,14 @@ export class Monitor {
   #nodes;
   #dial;
   #log;
+  #allowsOneMoreSlow;
 
   /**
    * @param {() => Iterable<Node>} nodes of the region in use @param {(node: Node) => void} dial
-   * @param {(level: keyof Logger, message: string) => void} log
+   * @param {(level: keyof Logger, message: string) => void} log @param {() => boolean} allowsOneMoreSlow
    */
-  constructor(nodes, dial, log) {
+  constructor(nodes, dial, log, allowsOneMoreSlow) {
+    this.#allowsOneMoreSlow = allowsOneMoreSlow;
     this.#nodes = nodes;
     this.#dial = dial;
     this.#log = log;
@@ -146,7 +148,7 @@ export class Monitor {
       if (time < connection.busyUntil) {
         health.late = false;
       } else if (health.checkLooks !== undefined) {
-        if (++health.checkLooks >= LATE_LOOKS + Math.floor(farMs / LOOK_MS)) this.avoid(node);
+        if (++health.checkLooks >= LATE_LOOKS + Math.floor(farMs / LOOK_MS) && this.#allowsOneMoreSlow()) this.avoid(node);
       } else if ((silent || health.late) && time >= health.checkAt) {
         [health.late, health.checkLooks, health.checkAt] = [false, 0, time + PING_MS];
         connection.call('ping', []).catch(() => {}).then(() => { health.checkLooks = undefined; });

@@ -21,7 +21,7 @@ const GUARDS = [...CONDITIONS, 'afterVersion'];
 const PLAIN_WRITES = ['put', 'delete', 'update', 'add', 'changeSet', 'changeMap', 'putMany', 'deleteMany'];
 export const KNOWN = {
   client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger', 'tls', 'caFile', 'certificateFile',
-    'keyFile', 'serverName', 'region', 'failover', 'zone'],
+    'keyFile', 'serverName', 'region', 'failover', 'zone', 'consistency'],
   get: [...READ, 'context', 'notfoundOk', 'head'],
   put: [...WRITE, 'context', 'overwrite', 'ttlMs', 'requestId', 'retry'],
   delete: [...WRITE, 'context', 'requestId', 'retry'],

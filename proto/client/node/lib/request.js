@@ -350,6 +350,10 @@ export class Request {
   /** @template T @param {string} method @param {() => Promise<T>} [work] @returns {Promise<T>} */
   #run(method, work) {
     this.#method = method;
+    // Like the level of a handle, that of the client yields to the quorums that the call names.
+    if (this.#cluster.level && !this.onRegister && !this.#options.registers && method !== 'ping' && method !== 'group') {
+      this.#options.consistency ??= this.#cluster.level;
+    }
     return new Promise((resolve) => {
       this.#task = { work, resolve };
       if (this.#registerWrite) this.#registerWrite.begin(this, this.#place, this.#schedule);
@@ -381,9 +385,9 @@ export class Request {
 
   /** Never rejects. @param {string} outcome */
   async #report(outcome) {
+    const [durationMs, unfit] = [now() - this.submitted, this.#node?.health.unfit];
     try {
-      await this.#onRequest?.(
-        { method: this.#method, node: this.#node?.address, durationMs: now() - this.submitted, outcome });
+      await this.#onRequest?.({ method: this.#method, node: this.#node?.address, durationMs, outcome, ...unfit && { unfit } });
     } catch (error) {
       this.#cluster.log('warn', `onRequest failed: ${error}`);
     }

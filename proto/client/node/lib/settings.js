@@ -2,6 +2,7 @@
 // Reads a client's settings from its arguments, a URL or the environment.
 import { closeSync, openSync, readSync } from 'node:fs';
 import { holdsSecret, splitAddress } from './layout.js';
+import { toLevel } from './levels.js';
 
 const PORT = 7401;
 const REGIONS_MAX = 5;
@@ -46,11 +47,11 @@ export function parseUrl(url) {
   for (const [name, value] of new URLSearchParams(match[3])) {
     if (name === 'cluster_id') {
       options.clusterId = value;
-    } else if (name === 'region' || name === 'failover' || name === 'zone') {
-      options[name] = value;
+    } else if (['region', 'failover', 'zone', 'consistency'].includes(name)) {
+      Object.assign(options, { [name]: value });
     } else if (name !== 'timeout_ms') {
       throw new TypeError(`the URL has an unknown setting '${name}'; known: ` +
-        'cluster_id, failover, region, timeout_ms, zone');
+        'cluster_id, consistency, failover, region, timeout_ms, zone');
     } else if (/^\d+$/.test(value)) {
       options.timeoutMs = Number(value);
     } else {
@@ -89,6 +90,15 @@ export function parseZone(zone = process.env.SHOAL_CLIENT_ZONE ?? '') {
     throw new TypeError(`the name of a zone has at most ${ZONE_BYTES_MAX} bytes, all printable`);
   }
   return name;
+}
+
+export function defaultLevel() {
+  const word = process.env.SHOAL_CLIENT_CONSISTENCY?.trim();
+  try {
+    return word ? toLevel(word) : undefined;
+  } catch (error) {
+    throw new TypeError(`SHOAL_CLIENT_CONSISTENCY: ${/** @type {Error} */ (error).message}`);
+  }
 }
 
 /** @param {string} path */

@@ -8,11 +8,11 @@ from typing import Any
 from ._cluster import Cluster, log
 from ._data_types import TypedRequest
 from ._errors import ShoalError
-from ._options import check_options, to_bytes
+from ._options import Options, check_options, to_bytes
 from ._registers.request import RegisterRequest
 from ._request import Request
-from ._settings import (File, clean_token, default_nodes, default_token, parse_nodes, parse_regions,
-                        parse_url, parse_zone)
+from ._settings import (File, clean_token, default_nodes, default_token, parse_level, parse_nodes,
+                        parse_regions, parse_url, parse_zone)
 from ._system import now
 from ._tls import Tls
 from ._turns import Lines, TaskTurn, ThreadTurn, Turn
@@ -28,11 +28,13 @@ class BaseClient:
                  on_request: Hook | None = None, tls: bool = False, ca_file: File | None = None,
                  certificate_file: File | None = None, key_file: File | None = None,
                  server_name: str | None = None, region: str | None = None,
-                 failover: str | Iterable[str] | None = None, zone: str | None = None) -> None:
+                 failover: str | Iterable[str] | None = None, zone: str | None = None,
+                 consistency: str | None = None) -> None:
         seeds, named_tls = default_nodes() if nodes is None else parse_nodes(nodes)
         token = default_token(required=nodes is None) if token is None else clean_token(token)
         self._timeout_ms = 5000 if timeout_ms is None else timeout_ms
         self._on_request = on_request
+        self._level = parse_level(consistency)
         settings = ca_file, certificate_file, key_file, server_name
         secure = tls or named_tls or any(setting is not None for setting in settings)
         self._start(Cluster(seeds, token, cluster_id, Tls(*settings) if secure else None,
@@ -43,7 +45,8 @@ class BaseClient:
                  timeout_ms: int | None = None, on_request: Hook | None = None, tls: bool = False,
                  ca_file: File | None = None, certificate_file: File | None = None,
                  key_file: File | None = None, server_name: str | None = None, region: str | None = None,
-                 failover: str | Iterable[str] | None = None, zone: str | None = None) -> Self:
+                 failover: str | Iterable[str] | None = None, zone: str | None = None,
+                 consistency: str | None = None) -> Self:
         """Takes 'shoal://token@host1,host2:7401?timeout_ms=500', or 'shoals://...' for TLS. The
         arguments win over the URL, but cannot switch its TLS off."""
         nodes, given = parse_url(url)
@@ -54,7 +57,8 @@ class BaseClient:
                    key_file=key_file, server_name=server_name,
                    region=given.get('region') if region is None else region,
                    failover=given.get('failover') if failover is None else failover,
-                   zone=given.get('zone') if zone is None else zone)
+                   zone=given.get('zone') if zone is None else zone,
+                   consistency=given.get('consistency') if consistency is None else consistency)
 
     @property
     def cluster_id(self) -> str | None:
@@ -84,9 +88,15 @@ class BaseClient:
         if self._pid != os.getpid():
             self._start(self._cluster.for_child())
 
+    def _with_level(self, options: Options) -> Options:
+        """Adds the client's level to checked options. Like that of a handle, it yields to their quorums."""
+        return {'consistency': self._level} | options if self._level else options
+
     def _request(self, method: str, options: Mapping[str, object]) -> Request:
         self._notice_fork()
         checked = check_options(method, options) if options else {}
+        if self._level and method != 'ping':
+            checked = self._with_level(checked)
         return Request(self._cluster, method, checked, self._timeout_ms, now())
 
     def _register_request(self, method: str, options: Mapping[str, object]) -> RegisterRequest:
@@ -96,7 +106,8 @@ class BaseClient:
     def _typed_request(self, call: str, options: Mapping[str, object]) -> TypedRequest:
         self._notice_fork()
         method = 'get' if call == 'read' else 'change'
-        return TypedRequest(self._cluster, method, check_options(call, options), self._timeout_ms, now())
+        checked = self._with_level(check_options(call, options))
+        return TypedRequest(self._cluster, method, checked, self._timeout_ms, now())
 
     def _turn(self, kind: str, bucket: Data, key: Data) -> Turn:
         self._notice_fork()
@@ -105,12 +116,13 @@ class BaseClient:
 
     def _report(self, request: Request) -> None:
         assert self._on_request
-        outcome = request.outcome
+        outcome, node = request.outcome, request.node
         code = outcome.code if isinstance(outcome, ShoalError) else 'ok' if outcome else 'cancelled'
         method = request.method if request.wait_until is None else 'watch'  # a wait is no latency
         try:
-            self._on_request(Report(method, request.node.address if request.node else None,
-                                    (now() - request.submitted) * 1000, code))
+            self._on_request(Report(method, node.address if node else None,
+                                    (now() - request.submitted) * 1000, code,
+                                    node and node.health.unfit or None))
         except Exception:
             log.exception('on_request failed')
 

@@ -304,6 +304,13 @@ class Cluster:
         node.health.avoid(unfit, now)
         self.ping_at = min(self.ping_at, node.health.ping_at)
 
+    def allows_one_more_slow(self) -> bool:
+        """If most nodes are late, the cluster is busy. Avoiding them would only overload the rest."""
+        addresses = self.layout.addresses if self.layout else set()
+        slow = sum(any(node.health.slow and not node.failures for node in host.nodes)
+                   for address, host in self.hosts.items() if address in addresses)
+        return 2 * (slow + 1) <= len(addresses)
+
     def preference(self, writes: bool, now: float) -> Callable[[str], tuple[object, ...]] | None:
         """A key that sorts the layout's addresses, to group the keys of a batch. None: all are equal."""
         layout, plain = self.layout, (False, now, False)
@@ -348,6 +355,8 @@ class Cluster:
                  if address in layout.addresses or address in self.seeds
                  or not (complete and not unfit or all(node.failures for node in host.nodes))}
         self._set_hosts(hosts, layout.addresses)
+        if self.zone and not layout.near and not self.layout:
+            log.warning('no node is in the zone %r, so the client prefers none', self.zone)
         self.layout, self.layout_region, self.layout_is_from_unfit = layout, region, unfit
         self._refreshed_at = now
         self.refresh_at = now + (_REFRESH_S if complete else _REFRESH_SOON_S)

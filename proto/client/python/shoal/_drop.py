@@ -72,6 +72,8 @@ def drop(client: BaseClient, method: str, bucket: Data, prefix: Data,
         options['prefix'] = to_bytes('prefix', prefix, 1, 1024)
     if method == 'register_drop':
         options['registers'] = True
+    else:
+        options = client._with_level(options)
     client._notice_fork()
     total, cursor, quiet_at = 0, b'', 0.0
     while cursor is not None:

@@ -126,7 +126,7 @@ class Router:
                 link.late = False
             elif link.check_looks is not None:
                 link.check_looks += 1
-                if link.check_looks >= LATE_LOOKS + far_s // LOOK_S:
+                if link.check_looks >= LATE_LOOKS + far_s // LOOK_S and self._cluster.allows_one_more_slow():
                     self._cluster.avoid(link.node, '', now)
             elif (silent or link.late) and now >= link.check_at:
                 link.late, link.check_looks, link.check_at = False, 0, now + PING_S

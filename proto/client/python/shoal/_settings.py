@@ -8,12 +8,14 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote
 
 from ._cluster import Regions, log
+from ._errors import ShoalError
 from ._layout import holds_secret, split_address
+from ._levels import to_level
 
 File = str | os.PathLike[str]
 
 _PORT = 7401
-_URL_SETTINGS = 'cluster_id', 'failover', 'region', 'timeout_ms', 'zone'
+_URL_SETTINGS = 'cluster_id', 'consistency', 'failover', 'region', 'timeout_ms', 'zone'
 _REGIONS_MAX, _REGION_BYTES_MAX, _ZONE_BYTES_MAX = 5, 31, 63
 _TOKEN_FILE_BYTES_MAX = 1 << 16
 _URL = re.compile(r'shoals?://(?:([^/?#]*)@)?([^/?#@]+)/?(?:\?([^#@]*))?', re.IGNORECASE)
@@ -94,6 +96,18 @@ def parse_zone(zone: str | None) -> str:
     if not name.isprintable() or len(name.encode()) > _ZONE_BYTES_MAX:
         raise ValueError(f'the name of a zone has at most {_ZONE_BYTES_MAX} bytes, all printable')
     return name
+
+
+def parse_level(consistency: str | None) -> str:
+    """None comes from the variable. Empty: the client has no default level."""
+    if not isinstance(consistency, str | None):
+        raise TypeError(f"consistency cannot be {type(consistency).__name__}; name a level, such as 'quorum'")
+    word = (os.environ.get('SHOAL_CLIENT_CONSISTENCY', '') if consistency is None else consistency).strip()
+    try:
+        return word and to_level(word)
+    except ShoalError as error:
+        source = 'SHOAL_CLIENT_CONSISTENCY: ' if consistency is None else ''
+        raise ValueError(source + error.message) from None
 
 
 def clean_token(token: str) -> str:

@@ -347,11 +347,12 @@ class Sum:
 @dataclass(frozen=True, slots=True)
 class Report:
     """A request that has ended. `node` is the address that was asked last, if any was. `outcome` is
-    'ok', the code of the error, or 'cancelled'."""
+    'ok', the code of the error, or 'cancelled'. If that node is unfit, `unfit` is its reason."""
     method: str
     node: str | None
     duration_ms: float
     outcome: str
+    unfit: str | None = None
 
 
 Hook = Callable[[Report], object]

@@ -53,10 +53,7 @@ class _Batch(Request):
         self.writes = self.method != 'get'
 
     def _send(self, call: Call) -> Plan[list[Answer]]:
-        answer = yield call
-        results: list[Answer] = answer['results']
-        if 'unfit' in answer:
-            results = [each | {'unfit': answer['unfit']} for each in results]
+        results: list[Answer] = (yield call)['results']
         if len(results) != len(self.indexes):
             raise ValueError('a batch has the wrong number of results')
         layout = self._cluster.layout

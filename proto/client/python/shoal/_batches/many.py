@@ -91,6 +91,8 @@ def maker(kind: type[Kind], client: 'BaseClient', method: str, bucket: Data,
         return kind(client._cluster, method, name, dict(checked), client._timeout_ms, now())
 
     name, checked = to_bytes('bucket', bucket, 1, 255), check_options(method, options)
+    if not method.startswith('register_'):
+        checked = client._with_level(checked)
     return make
 
 
