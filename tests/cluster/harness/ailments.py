@@ -228,11 +228,11 @@ AILMENTS = {
 
 
 def repeat(steps: list[Step], end: float) -> None:
-    for pause_s, action in itertools.cycle(steps):
-        if time.monotonic() + pause_s > end:
-            return
-        time.sleep(pause_s)
-        action()
+    """The last round is hurried but complete, so that it leaves no node paused."""
+    while steps and time.monotonic() < end:
+        for pause_s, action in steps:
+            time.sleep(max(0, min(pause_s, end - time.monotonic())))
+            action()
 
 
 def observe(cluster: Cluster, ailment: Ailment, size: int) -> list[mixed_load.Request]:

@@ -1,0 +1,91 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""What clients notice while one node ails, beside a node that is killed: failed, stale and slow requests.
+
+The ailments and the load are those of the test tests/cluster/faults/test_ailments.py. They need root. Each
+row takes about 15 seconds for each size of cluster. With --publish, the table replaces that of
+deploy/manual/operate/unfit-nodes.md."""
+import argparse
+import collections
+import os
+import pathlib
+import re
+import sys
+from concurrent.futures import ProcessPoolExecutor
+from multiprocessing import get_context
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(1, str(ROOT / 'tests/cluster'))
+os.environ.setdefault('FAULTS', f'{os.environ.get("BUILD")}/tests/cluster/faults.so')
+from harness.ailments import AILMENTS, observe  # noqa: E402
+from harness.cluster import Skipped, temporary_cluster  # noqa: E402
+from harness.mixed_load import CROWDS, Request  # noqa: E402
+
+PAGE = ROOT / 'deploy/manual/operate/unfit-nodes.md'
+SLOW_S = 0.09  # just below the delay of the node that answers late
+
+
+def measure(name: str, size: int) -> list[Request]:
+    with temporary_cluster() as cluster:
+        return observe(cluster, AILMENTS[name], size)
+
+
+def trouble_of(request: Request) -> str:
+    if request.outcome == 'ok':
+        return 'slow' if request.seconds >= SLOW_S else ''
+    return 'stale' if request.outcome == 'stale' else 'failed'
+
+
+def cells(requests: list[Request]) -> list[str]:
+    """Each has the figure for one client, and that for thirty."""
+    counts = [collections.Counter(trouble_of(each) for each in requests if each.crowd == crowd)
+              for crowd in CROWDS]
+    return [*(' / '.join(str(count[trouble]) for count in counts) for trouble in ('failed', 'stale')),
+            ' / '.join(f'{100 * count["slow"] / count.total():.1f}' for count in counts)]
+
+
+def explain(name: str, size: int, requests: list[Request]) -> None:
+    print(f'{name} on {size} nodes, {len(requests)} requests:', *cells(requests), sep='   ', file=sys.stderr)
+    for trouble in 'failed', 'stale', 'slow':
+        found = [each for each in requests if trouble_of(each) == trouble]
+        ways = collections.Counter(f'{each.way} {each.crowd}' for each in found)
+        kinds = collections.Counter(f'{each.kind}: {each.outcome}' for each in found)
+        seconds = collections.Counter(int(each.began - requests[0].began) for each in found)
+        if found:
+            print(f'    {trouble}: {dict(ways)}\n        {dict(kinds)}\n        by second: {dict(seconds)}',
+                  file=sys.stderr)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument('names', nargs='*', metavar='AILMENT', help=f'default: all of {", ".join(AILMENTS)}')
+    parser.add_argument('--nodes', type=int, nargs='+', choices=(3, 5), default=[3, 5])
+    parser.add_argument('--jobs', type=int, default=1, help='clusters at a time; more disturb the times')
+    parser.add_argument('--publish', action='store_true')
+    arguments = parser.parse_args()
+    if unknown := {*arguments.names} - {*AILMENTS}:
+        parser.error(f'there is no ailment {unknown.pop()}')
+    names, sizes = arguments.names or [*AILMENTS], arguments.nodes
+    heads = [f'{size} nodes: {head}' if head == 'failed' else head
+             for size in sizes for head in ('failed', 'stale', 'slow, %')]
+    rows = [['The node', *heads], ['---'] * (1 + len(heads))]
+    # A process that is spawned takes ports of its own.
+    with ProcessPoolExecutor(arguments.jobs, get_context('spawn')) as pool:
+        runs = {(name, size): pool.submit(measure, name, size) for name in names for size in sizes}
+        for name in names:
+            rows.append([AILMENTS[name].text])
+            for size in sizes:
+                explain(name, size, runs[name, size].result())
+                rows[-1] += cells(runs[name, size].result())
+    table = ''.join(f'| {" | ".join(row)} |\n' for row in rows)
+    print(table, end='')
+    if arguments.publish:
+        PAGE.write_text(re.sub('(?s)(?<=<!-- table: begin -->\n\n).*(?=\n<!-- table: end -->)', table,
+                               PAGE.read_text()))
+
+
+if __name__ == '__main__':
+    try:
+        main()
+    except Skipped as reason:
+        sys.exit(str(reason))
