@@ -286,7 +286,7 @@ struct context *answer_context(struct requests *requests, const struct object *o
 {
     if (!object_within_limits(object))
         return NULL;
-    context_of(&requests->shown, object);
+    context_for_client(&requests->shown, object);
     requests->shown.epoch = replica_date(requests->replica, NULL);
     return &requests->shown;
 }

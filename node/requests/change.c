@@ -54,14 +54,18 @@ void change_take_read_context(struct requests *requests, struct request *request
     request->has_context = true;
 }
 
-/* The client read the key after a retry of this name, so it uses the id for a new write. */
-static bool follows_retry(const struct request *request)
+/* The client read the key after a retry of this name, so it uses the id for a new write. Its
+ * context has only the newest dead ids, but if it covers the whole object, it covers that retry
+ * too. */
+static bool follows_retry(const struct request *request, const struct object *object)
 {
-    const struct ids seen = {request->context.marked, request->context.marked_count};
+    const struct context *context = &request->context;
+    const struct ids seen = {context->marked, context->marked_count};
 
     assert(!request->options.retry);
     return request->options.context.data &&
-           (ids_attempts(seen, &request->writing.name) & ATTEMPT_RETRY);
+           ((ids_attempts(seen, &request->writing.name) & ATTEMPT_RETRY) ||
+            (!object->typed && version_vector_descends(&context->clock, &object->clock)));
 }
 
 bool change_was_applied(const struct request *request, const struct object *object)
@@ -71,7 +75,7 @@ bool change_was_applied(const struct request *request, const struct object *obje
     /* Only a retry can overtake a first attempt. Two first attempts are two uses of one id. */
     if (!request->options.retry)
         return (object_attempts(object, &request->writing.name) & ATTEMPT_RETRY) &&
-               !follows_retry(request);
+               !follows_retry(request, object);
     return object_attempts(object, &request->writing.name) != 0 ||
            object_has_request(object, &request->options.request_id, NULL); /* stored before 0.2 */
 }

@@ -2,6 +2,7 @@
 #include "proto/model/context_token.h"
 
 #include "proto/base/siphash.h"
+#include "proto/model/object_private.h"
 
 #include <sodium.h>
 
@@ -9,6 +10,27 @@ enum {
     TOKEN_HEAD_SIZE = 1 + 4,
     TOKEN_SIZE_MIN = TOKEN_HEAD_SIZE + 2 + 2 + CONTEXT_TOKEN_MAC_SIZE,
 };
+
+static void context_with_newest_retries(struct context *context, const struct object *object)
+{
+    CLEANUP(object_fini) struct object retries = {0};
+    struct object view = *object;
+
+    id_set_join_retries(dead_of(&retries), dead_ids(object));
+    view.dead = retries.dead;
+    view.dead_count = MIN(retries.dead_count, (unsigned)CONTEXT_TOKEN_DEAD_IDS_MAX);
+    if (view.dead_count < retries.dead_count)
+        view.dead += retries.dead_count - view.dead_count;
+    context_of(context, &view);
+}
+
+void context_for_client(struct context *context, const struct object *object)
+{
+    if (object->dead_count <= CONTEXT_TOKEN_DEAD_IDS_MAX || object->typed)
+        context_of(context, object);
+    else
+        context_with_newest_retries(context, object);
+}
 
 /* SipHash-2-4 with 128 bits: made for authenticating what is short. */
 static void token_mac(uint8_t ret_mac[static CONTEXT_TOKEN_MAC_SIZE],

@@ -12,6 +12,7 @@ enum {
     CONTEXT_TOKEN_VERSION_TYPED = 2,    /* its counters follow the key id: size u32, bytes */
     CONTEXT_TOKEN_VERSION_ABRIDGED = 3, /* the same, but the counters are left out */
     CONTEXT_TOKEN_MAC_SIZE = 16,
+    CONTEXT_TOKEN_DEAD_IDS_MAX = 8, /* in a context that this release gives to a client */
     /* version u8, key id u32, clock, marked ids, stamp, MAC; 85 bytes for three actors */
     CONTEXT_TOKEN_PLAIN_SIZE_MAX = 1 + 4 + 2 + VERSION_VECTOR_ENTRIES_MAX * DOT_SIZE + 2 +
                                    OBJECT_DEAD_IDS_MAX * REQUEST_ID_SIZE + 8 +
@@ -23,6 +24,10 @@ enum context_token_outcome {
     CONTEXT_TOKEN_E_INVALID = 1, /* not a token of ours for this bucket and key */
     CONTEXT_TOKEN_E_EXPIRED,     /* made under a key that is not known here: read again */
 };
+
+/* As context_of, but with only the newest dead ids. Each write with an Idempotency-Key leaves one,
+ * and a context must fit into an HTTP header. The object keeps the others (node/RETRIES.md). */
+void context_for_client(struct context *context, const struct object *object);
 
 /* Appends the token. `context` is that of an object within its limits (object_within_limits). A
  * typed one must be abridged if its token would exceed CONTEXT_TOKEN_SIZE_MAX. */

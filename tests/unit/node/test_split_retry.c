@@ -4,6 +4,7 @@
  * owner 0 and the fallback 3 on one side, owners 1 and 2 on the other: both acknowledge w = 2. */
 #include "node/machine.h"
 #include "node/store/log/crc32c.h"
+#include "proto/model/context_token.h"
 #include "tests/unit/support/node_fixture.h"
 
 enum { RETRY = RPC_OPTION_RETRY, LWW = RPC_OPTION_LWW, OVERWRITE = RPC_OPTION_OVERWRITE };
@@ -223,6 +224,17 @@ static void test_an_id_can_be_used_again_with_a_context_that_knows_its_retry(voi
 
     write_at(f, 0, "open", 1, RETRY);
     replace(f, 0, 0, "closed", 1);
+    replace(f, 0, 0, "open", 1);
+    assert_values(f, 0, 1, "open");
+}
+
+static void test_an_id_can_be_used_again_with_a_context_that_has_left_its_retry_out(void **state)
+{
+    struct fixture *f = four_nodes(state);
+
+    write_at(f, 0, "open", 1, RETRY);
+    for (unsigned i = 0; i < 2 * CONTEXT_TOKEN_DEAD_IDS_MAX; i++)
+        write_at(f, 0, "closed", (uint8_t)(2 + i), OVERWRITE | RETRY);
     replace(f, 0, 0, "open", 1);
     assert_values(f, 0, 1, "open");
 }
@@ -464,6 +476,7 @@ int main(void)
         TEST(test_an_id_that_is_used_again_names_another_put),
         TEST(test_an_id_that_is_used_again_renews_an_expired_value),
         TEST(test_an_id_can_be_used_again_with_a_context_that_knows_its_retry),
+        TEST(test_an_id_can_be_used_again_with_a_context_that_has_left_its_retry_out),
         TEST(test_values_with_one_id_and_one_checksum_are_two_puts),
         TEST(test_a_retry_does_not_revive_a_put_that_an_older_node_stored),
         TEST(test_a_delete_without_context_is_applied_once),

@@ -2,6 +2,7 @@
  *
  * Requests that are done twice: dead ids and the contexts that carry them. */
 #include "proto/base/prng.h"
+#include "proto/model/context_token.h"
 #include "tests/unit/proto/object_steps.h"
 
 static void test_readers_see_both_attempts_as_one(void **state)
@@ -149,6 +150,43 @@ static void test_only_the_greatest_dead_ids_are_kept(void **state)
     assert_int_equal(object.version_count, 0);
 }
 
+static void test_a_clients_context_has_only_the_newest_dead_ids(void **state)
+{
+    CLEANUP(object_fini) struct object object = {0};
+    CLEANUP(context_fini) struct context context = {0};
+    const struct request_id live_id = id_of(1999),
+                            oldest = id_of(1999 - CONTEXT_TOKEN_DEAD_IDS_MAX);
+
+    (void)state;
+    replace_often(&object, 1000, 1000);
+    context_for_client(&context, &object);
+    assert_int_equal(context.marked_count, CONTEXT_TOKEN_DEAD_IDS_MAX + 1);
+    assert_memory_equal(&context.marked[0], &oldest, sizeof(oldest));
+    assert_memory_equal(&context.marked[CONTEXT_TOKEN_DEAD_IDS_MAX], &live_id, sizeof(live_id));
+    put(&object, &context, actor_a, "new");
+    assert_string_equal(live(&object), "new");
+    assert_int_equal(object.dead_count, OBJECT_DEAD_IDS_MAX);
+}
+
+/* The replica `first` is cut off, while the other one replaces the retry and many more values. */
+static void test_an_id_that_a_context_leaves_out_still_works_when_replicas_meet(void **state)
+{
+    (void)state;
+    for (unsigned later = CONTEXT_TOKEN_DEAD_IDS_MAX; later < OBJECT_DEAD_IDS_MAX; later++) {
+        CLEANUP(object_fini) struct object first = {0};
+        CLEANUP(object_fini) struct object second = {0};
+        CLEANUP(context_fini) struct context context = {0};
+
+        put_twice(&first, &second, id_of(1000));
+        replace_often(&second, 1001, later);
+        context_for_client(&context, &second);
+        put(&first, &context, actor_a, "new");
+        assert_string_equal(live(&first), later > CONTEXT_TOKEN_DEAD_IDS_MAX ? "again new" : "new");
+        object_join(&first, &second);
+        assert_string_equal(live(&first), "new");
+    }
+}
+
 static void test_a_dead_id_drops_its_version_before_it_is_cut(void **state)
 {
     CLEANUP(object_fini) struct object first = {0};
@@ -288,6 +326,8 @@ int main(void)
         cmocka_unit_test(test_a_context_carries_the_ids_that_are_dead_already),
         cmocka_unit_test(test_a_put_of_a_superseded_request_is_refused_whole),
         cmocka_unit_test(test_only_the_greatest_dead_ids_are_kept),
+        cmocka_unit_test(test_a_clients_context_has_only_the_newest_dead_ids),
+        cmocka_unit_test(test_an_id_that_a_context_leaves_out_still_works_when_replicas_meet),
         cmocka_unit_test(test_a_dead_id_drops_its_version_before_it_is_cut),
         cmocka_unit_test(test_joins_keep_their_laws_where_dead_ids_are_cut),
         cmocka_unit_test(test_a_live_request_is_found),
