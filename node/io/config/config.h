@@ -54,7 +54,8 @@ struct config_arguments {
     bool trust_store; /* no setting, so that no file or variable makes it permanent */
     struct {
         bool wanted, until_eof;
-        const char *port; /* NULL: the default */
+        const char *port;      /* NULL: the default */
+        const char *http_port; /* NULL: no gateway */
     } throwaway;
 };
 

@@ -190,6 +190,8 @@ static const char help_introduction[] =
     "                                 when they are ready, and delete all data at the end. In a\n"
     "                                 container, add --client-open\n"
     "    --port NUMBER                the port for clients; 0 chooses a free one (7401)\n"
+    "    --http-port NUMBER           also run a gateway for HTTP at this port, or with 0 at a free\n"
+    "                                 one, and print its URL in a second line\n"
     "    --until-eof                  also end when standard input is closed\n"
     "  --make-key FILE                write a new cluster key into this file, and exit\n"
     "  --make-token NAME              make an access token for a client, print the line to add to\n"

@@ -288,7 +288,7 @@ static const struct {
     {"exact_bucket", ACTION_RUN, true},  {"requests_per_s", ACTION_RUN, true},
     {"bytes_per_s", ACTION_RUN, true},   {"token_file", ACTION_RUN, true},
     {"throwaway", ACTION_RUN, false},    {"port", ACTION_RUN, true},
-    {"until_eof", ACTION_RUN, false},
+    {"until_eof", ACTION_RUN, false},    {"http_port", ACTION_RUN, true},
 };
 
 /* One flag and its value, wherever that is. */
@@ -420,6 +420,8 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
             read.throwaway.wanted = true;
         } else if (strcmp(flag.key, "port") == 0) {
             read.throwaway.port = flag.value;
+        } else if (strcmp(flag.key, "http_port") == 0) {
+            read.throwaway.http_port = flag.value;
         } else if (strcmp(flag.key, "until_eof") == 0) {
             read.throwaway.until_eof = true;
         } else {
@@ -437,6 +439,9 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
     if ((read.throwaway.port || read.throwaway.until_eof) && !read.throwaway.wanted)
         return config_invalid(ret_error, "--port and --until-eof need --throwaway; to choose the "
                                          "port of a node, use --listen-client HOST:PORT");
+    if (read.throwaway.http_port && !read.throwaway.wanted)
+        return config_invalid(ret_error, "--http-port needs --throwaway; beside a real node, run "
+                                         "`shoal gateway`");
     read.token.name = read.argument;
     *ret_arguments = read;
     return 0;

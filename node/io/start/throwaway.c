@@ -6,6 +6,7 @@
 #include "node/io/start/setup.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <limits.h>
 #include <netinet/in.h>
@@ -26,8 +27,12 @@ struct throwaway {
     char directory[PATH_MAX];
     uint16_t ports[NODES][PORTS]; /* 0: not chosen yet */
     pid_t nodes[NODES];           /* 0: it does not run */
-    bool open;                    /* the first node serves clients of other machines */
-    bool logs;                    /* the user has chosen a log level */
+    pid_t gateway;                /* the same */
+    uint16_t http_port;
+    bool has_gateway;
+    unsigned ready; /* so many of the nodes have answered */
+    bool open;      /* the first node serves clients of other machines */
+    bool logs;      /* the user has chosen a log level */
 };
 
 /* With one of these, a throwaway node could touch real data or meet a real cluster, or the parent
@@ -56,17 +61,32 @@ static bool is_regular(const char *path)
     return stat(path, &status) == 0 && S_ISREG(status.st_mode);
 }
 
+static int read_port(const char *flag, const char *text, uint16_t *port, char *ret_error)
+{
+    uint64_t number = *port;
+
+    if (text && (!value_number(text, &number) || number > UINT16_MAX))
+        return node_refuse(ret_error, "%s %s: must be a number from 0 to 65535", flag, text);
+    *port = (uint16_t)number;
+    return 0;
+}
+
 static int read_settings(struct throwaway *cluster, const struct config_arguments *arguments,
                          int count, char **values, char *ret_error)
 {
-    const char *port = arguments->throwaway.port;
-    uint64_t number = DEFAULT_PORT;
+    uint16_t *port = &cluster->ports[0][CLIENT_PORT];
     struct config config;
     int r;
 
-    if (port && (!value_number(port, &number) || number > UINT16_MAX))
-        return node_refuse(ret_error, "--port %s: must be a number from 0 to 65535", port);
-    cluster->ports[0][CLIENT_PORT] = (uint16_t)number;
+    *port = DEFAULT_PORT;
+    cluster->has_gateway = arguments->throwaway.http_port != NULL;
+    if (read_port("--port", arguments->throwaway.port, port, ret_error) != 0 ||
+        read_port("--http-port", arguments->throwaway.http_port, &cluster->http_port, ret_error) !=
+            0)
+        return NODE_E_CONFIG;
+    if (cluster->http_port != 0 && cluster->http_port == *port)
+        return node_refuse(ret_error, "--http-port %u: the nodes serve clients at that port",
+                           *port);
     config_init(&config, "");
     r = config_read_flags(&config, count, values, ret_error);
     if (r == 0 && arguments->config_file)
@@ -133,19 +153,29 @@ static int reserve_port(uint16_t *port, bool with_udp)
     return -EADDRINUSE;
 }
 
+static int reserve_or_refuse(uint16_t *port, bool with_udp, const char *flag, char *ret_error)
+{
+    const int r = reserve_port(port, with_udp);
+
+    if (r == 0)
+        return 0;
+    if (*port == 0)
+        return node_refuse(ret_error, "cannot find a free port: %s", strerror(-r));
+    return node_refuse(ret_error, "port %u: %s; %s 0 chooses a free one", *port, strerror(-r),
+                       flag);
+}
+
 static int reserve_ports(struct throwaway *cluster, char *ret_error)
 {
-    for (unsigned i = 0; i < NODES * PORTS; i++) {
-        uint16_t *port = &cluster->ports[i / PORTS][i % PORTS];
-        const int r = reserve_port(port, i % PORTS == NODE_PORT);
+    int r = 0;
 
-        if (r < 0 && *port == 0)
-            return node_refuse(ret_error, "cannot find a free port: %s", strerror(-r));
-        if (r < 0)
-            return node_refuse(ret_error, "port %u: %s; --port 0 chooses a free one", *port,
-                               strerror(-r));
+    if (cluster->has_gateway)
+        r = reserve_or_refuse(&cluster->http_port, false, "--http-port", ret_error);
+    for (unsigned i = 0; i < NODES * PORTS && r == 0; i++) {
+        r = reserve_or_refuse(&cluster->ports[i / PORTS][i % PORTS], i % PORTS == NODE_PORT,
+                              "--port", ret_error);
     }
-    return 0;
+    return r;
 }
 
 static int make_directory(struct throwaway *cluster, char *ret_error)
@@ -199,7 +229,7 @@ static void set_variables(const struct throwaway *cluster, unsigned node)
         set_variable("SHOAL_LOG_LEVEL", "error");
 }
 
-static void become_node(const struct throwaway *cluster, unsigned node, pid_t parent)
+static void become_child(pid_t parent)
 {
     sigset_t none;
 
@@ -208,20 +238,71 @@ static void become_node(const struct throwaway *cluster, unsigned node, pid_t pa
     (void)setsid(); /* Ctrl-C is for the parent alone */
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
-    set_variables(cluster, node);
 }
 
-static bool is_ready(uint16_t admin_port)
+/* The gateway is a part of the program `shoal`. The one that was built or installed together with
+ * this program is preferred to one on the PATH, which may be of another release. */
+static void find_tool(char ret_path[static PATH_MAX])
 {
-    static const char request[] =
-        "GET /caught-up HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-    const struct sockaddr_in address = loopback(admin_port);
+    static const char *const places[] = {"shoal", "../../proto/client/shoal"};
+    const char *named = getenv("SHOALD_TOOL");
+    char self[PATH_MAX / 2] = "";
+    const char *slash =
+        readlink("/proc/self/exe", self, sizeof(self) - 1) > 0 ? strrchr(self, '/') : NULL;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(places) && slash && !named; i++) {
+        (void)snprintf(ret_path, PATH_MAX, "%.*s/%s", (int)(slash - self), self, places[i]);
+        if (is_regular(ret_path))
+            return;
+    }
+    (void)snprintf(ret_path, PATH_MAX, "%s", named ? named : "shoal");
+}
+
+/* The caller's variables are dropped, because they may lead to a real cluster. */
+static _Noreturn void become_gateway(const struct throwaway *cluster)
+{
+    char *const no_variables[] = {NULL};
+    char tool[PATH_MAX], http[32], node[32];
+    char *const words[] = {
+        tool, "gateway", "--http", http, "--node", node, cluster->open ? "--insecure" : NULL, NULL};
+    const int nothing = open("/dev/null", O_RDWR);
+
+    find_tool(tool);
+    (void)snprintf(http, sizeof(http), "%s:%u", cluster->open ? "0.0.0.0" : "127.0.0.1",
+                   cluster->http_port);
+    (void)snprintf(node, sizeof(node), "127.0.0.1:%u", cluster->ports[0][CLIENT_PORT]);
+    (void)dup2(nothing, STDIN_FILENO);
+    (void)dup2(nothing, STDOUT_FILENO);
+    (void)execvpe(tool, words, no_variables);
+    (void)fprintf(stderr,
+                  "shoald: cannot run %s for the gateway: %s; set SHOALD_TOOL to the path of the "
+                  "program `shoal`\n",
+                  tool, strerror(errno));
+    _exit(EXIT_FAILURE);
+}
+
+static void start_gateway(struct throwaway *cluster)
+{
+    const pid_t parent = getpid();
+
+    cluster->gateway = fork();
+    if (cluster->gateway == 0) {
+        become_child(parent);
+        become_gateway(cluster);
+    }
+}
+
+static bool is_ready(uint16_t port, const char *path)
+{
+    const struct sockaddr_in address = loopback(port);
     const struct timeval patience = {.tv_sec = 1};
     const int fd = socket(AF_INET, SOCK_STREAM, 0);
-    char answer[sizeof("HTTP/1.1 200")] = "";
+    char request[128], answer[sizeof("HTTP/1.1 200")] = "";
 
     if (fd < 0)
         return false;
+    (void)snprintf(request, sizeof(request),
+                   "GET %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", path);
     if (setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience)) == 0 &&
         connect(fd, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
         send(fd, request, strlen(request), MSG_NOSIGNAL) > 0)
@@ -230,16 +311,35 @@ static bool is_ready(uint16_t admin_port)
     return strcmp(answer, "HTTP/1.1 200") == 0;
 }
 
-/* Standard output gets only the address, for the program that waits for it. */
+/* The gateway starts after the nodes, so that it does not complain of their absence. True: all are
+ * ready. */
+static bool advance_start(struct throwaway *cluster)
+{
+    while (cluster->ready < NODES &&
+           is_ready(cluster->ports[cluster->ready][ADMIN_PORT], "/caught-up"))
+        cluster->ready++;
+    if (cluster->ready < NODES || !cluster->has_gateway)
+        return cluster->ready == NODES;
+    if (cluster->gateway == 0)
+        start_gateway(cluster);
+    return is_ready(cluster->http_port, "/readyz");
+}
+
+/* Standard output gets only the addresses, for the program that waits for them. They are written
+ * at once, because that program may close the pipe after the first line. */
 static bool announce(const struct throwaway *cluster)
 {
+    char url[32] = "";
+
+    if (cluster->has_gateway)
+        (void)snprintf(url, sizeof(url), "http://127.0.0.1:%u\n", cluster->http_port);
     if (isatty(STDOUT_FILENO)) {
         (void)fprintf(stderr,
                       "Three nodes are ready. Ctrl-C stops them, and deletes their data.\n"
                       "Their dashboard is at http://127.0.0.1:%u/, and clients connect to:\n",
                       cluster->ports[0][ADMIN_PORT]);
     }
-    return dprintf(STDOUT_FILENO, "127.0.0.1:%u\n", cluster->ports[0][CLIENT_PORT]) > 0;
+    return dprintf(STDOUT_FILENO, "127.0.0.1:%u\n%s", cluster->ports[0][CLIENT_PORT], url) > 0;
 }
 
 static int check_running(struct throwaway *cluster, char *ret_error)
@@ -250,6 +350,12 @@ static int check_running(struct throwaway *cluster, char *ret_error)
             return node_refuse(ret_error, "node%u of the throwaway cluster has ended", i + 1);
         }
     }
+    if (cluster->gateway < 0)
+        return node_refuse(ret_error, "cannot start a process for the gateway");
+    if (cluster->gateway > 0 && waitpid(cluster->gateway, NULL, WNOHANG) != 0) {
+        cluster->gateway = 0;
+        return node_refuse(ret_error, "the gateway of the throwaway cluster has ended");
+    }
     return 0;
 }
 
@@ -259,7 +365,7 @@ static int supervise(struct throwaway *cluster, const sigset_t *signals, bool un
     struct pollfd watched[] = {{.fd = signalfd(-1, signals, 0), .events = POLLIN},
                                {.fd = until_eof ? STDIN_FILENO : -1, .events = POLLIN}};
     const uint64_t deadline_ms = clock_us() / 1000 + START_MS;
-    unsigned ready = 0;
+    bool ready = false;
 
     if (watched[0].fd < 0)
         return node_refuse(ret_error, "cannot wait for signals: %s", strerror(errno));
@@ -267,14 +373,15 @@ static int supervise(struct throwaway *cluster, const sigset_t *signals, bool un
         struct signalfd_siginfo got;
         char ignored[PIPE_BUF];
 
-        while (ready < NODES && is_ready(cluster->ports[ready][ADMIN_PORT])) {
-            if (++ready == NODES && !announce(cluster))
+        if (!ready && advance_start(cluster)) {
+            ready = true;
+            if (!announce(cluster))
                 return node_refuse(ret_error, "cannot write the output");
         }
-        if (ready < NODES && clock_us() / 1000 > deadline_ms)
+        if (!ready && clock_us() / 1000 > deadline_ms)
             return node_refuse(
                 ret_error, "the nodes are not ready after a minute; --log-level info shows why");
-        if (poll(watched, ARRAY_SIZE(watched), ready < NODES ? ASK_EVERY_MS : -1) <= 0)
+        if (poll(watched, ARRAY_SIZE(watched), ready ? -1 : ASK_EVERY_MS) <= 0)
             continue;
         if (watched[0].revents && read(watched[0].fd, &got, sizeof(got)) > 0 &&
             got.ssi_signo != SIGCHLD)
@@ -298,6 +405,8 @@ static bool destroy(const struct throwaway *cluster)
 {
     enum { OPEN_DIRECTORIES = 8 };
 
+    if (cluster->gateway > 0 && kill(cluster->gateway, SIGKILL) == 0)
+        (void)waitpid(cluster->gateway, NULL, 0);
     for (unsigned i = 0; i < NODES; i++) {
         if (cluster->nodes[i] > 0 && kill(cluster->nodes[i], SIGKILL) == 0)
             (void)waitpid(cluster->nodes[i], NULL, 0);
@@ -324,7 +433,8 @@ int throwaway_run(const struct config_arguments *arguments, int count, char **va
     for (unsigned i = 0; i < NODES && r == 0; i++) {
         cluster.nodes[i] = fork();
         if (cluster.nodes[i] == 0) {
-            become_node(&cluster, i, parent);
+            become_child(parent);
+            set_variables(&cluster, i);
             exit(node_main(arguments, count, values));
         }
         if (cluster.nodes[i] < 0)

@@ -2,7 +2,8 @@
  *
  * shoald --throwaway: a cluster for developing and testing an application. It has three ordinary
  * nodes, so that quorums and registers behave as in production. Each node is a child process. The
- * parent chooses their ports, says when they are ready, and deletes their directory at the end. */
+ * parent chooses their ports, says when they are ready, and deletes their directory at the end. The
+ * gateway, if one is wanted, is a fourth child, which runs `shoal gateway`. */
 #pragma once
 
 #include "node/io/config/config.h"

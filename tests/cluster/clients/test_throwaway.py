@@ -13,6 +13,7 @@ import pytest
 
 from harness.client_rules import CLIENTS, execute
 from harness.cluster import SLOW_S, environment, free_port, shoal as tool, shoald
+from harness.gateway import Http
 from harness.manual import ROOT, snippet
 
 PAGE = 'deploy/manual/use/testing.md'
@@ -110,16 +111,34 @@ def test_the_readme_runs_against_it_and_nothing_is_left(tmp_path, is_open):
     assert process.returncode == 0 and not list(tmp_path.iterdir())
 
 
+@pytest.mark.parametrize('flags', [[], ['--client-open']])
+def test_it_can_have_a_gateway_which_ends_with_it(tmp_path, flags):
+    variables = {**environment(), **REAL_REGIONS, 'TMPDIR': str(tmp_path), 'SHOAL_TOKEN_FILE': 'missing'}
+    with subprocess.Popen([SHOALD, '--throwaway', '--until-eof', '--port=0', '--http-port=0', *flags],
+                          env=variables, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        address, url = process.stdout.readline().strip(), process.stdout.readline()
+        port = int(re.fullmatch(r'http://127.0.0.1:(\d+)\n', url)[1])
+        Http(port)(204, 'PUT', '/v1/keys/fruit/apple?consistency=all', 'red')
+        assert tool('get', 'fruit', 'apple', '--node', address).stdout.strip() == 'red'
+        process.communicate(timeout=SLOW_S)
+    assert process.returncode == 0 and not list(tmp_path.iterdir())
+    pytest.raises(ConnectionRefusedError, socket.create_connection, ('127.0.0.1', port))
+
+
 def test_it_names_what_keeps_it_from_starting(tmp_path):
     with socket.create_server(('127.0.0.1', 0)) as taken:
         for flags, words in [([f'--port={taken.getsockname()[1]}'], '--port 0 chooses a free one'),
+                             ([f'--http-port={taken.getsockname()[1]}'], '--http-port 0 chooses a free one'),
+                             (['--http-port=7401'], 'serve clients at that port'),
+                             (['--port=0', '--http-port=0'], 'set SHOALD_TOOL'),
                              (['--port=65536'], 'from 0 to 65535'),
                              (['--port=0', f'--data-dir={tmp_path}'], 'data_dir cannot be set'),
                              (['--port=0', '--partitions=100'], 'power of two')]:
-            done = shoald('--throwaway', *flags, variables={'TMPDIR': str(tmp_path)})
+            done = shoald('--throwaway', *flags, variables={'TMPDIR': str(tmp_path), 'SHOALD_TOOL': 'none'})
             assert (done.returncode, done.stdout) == (1, '') and words in done.stderr
     assert not list(tmp_path.iterdir())
     assert 'need --throwaway' in shoald('--port=0').stderr
+    assert 'needs --throwaway' in shoald('--http-port=0').stderr
 
 
 def test_pytest_finds_the_fixtures_of_the_installed_package(tmp_path):
