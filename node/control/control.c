@@ -459,6 +459,11 @@ void control_step(struct control *control, const struct event *event, struct eff
     control->effects = NULL;
 }
 
+bool control_has_formed(const struct control *control)
+{
+    return control->formed;
+}
+
 uint64_t control_wake_ms(const struct control *control)
 {
     bool waits =

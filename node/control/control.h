@@ -22,6 +22,7 @@ MUST_CHECK int control_new(const struct node_config *config, const struct bytes 
                            struct control **ret_control, char ret_error[static NODE_ERROR_SIZE]);
 void control_free(struct control *control);
 void control_step(struct control *control, const struct event *event, struct effects *effects);
+bool control_has_formed(const struct control *control);  /* the cluster, at some time */
 uint64_t control_wake_ms(const struct control *control); /* monotonic; UINT64_MAX: never */
 
 /* Whether this node may switch to these keys without losing contact with a member. `ids` has the

@@ -189,6 +189,8 @@ int setup_reload(struct settings_reloader *reloader, struct control_loop *loop, 
 
     report->error[0] = '\0';
     if (r == 0) {
+        if (control_has_formed(loop->control)) /* `expect` only says who forms the cluster */
+            report->needs_restart &= ~bit_of("expect");
         derive_node(setup);
         tell_threads(setup, loop);
         log_changes(setup, former);

@@ -51,6 +51,14 @@ def test_every_live_setting_applies_and_can_be_taken_back(cluster):
     assert 'request-refused code=bad_request' in node.log()
 
 
+def test_removing_expect_needs_no_restart_once_the_cluster_has_formed(cluster):
+    nodes = cluster.start('abc')
+    for node in nodes:
+        assert node.settings['expect'] and not reload(node, expect=None)['needs_restart']
+    wait_until('all is well', lambda: nodes[0].status()['verdict']['title'] == 'Healthy')
+    assert 'settings-need-restart' not in nodes[0].log()
+
+
 def test_the_store_follows_new_limits(cluster):
     *nodes, away = cluster.start('abcd')
     call, keys = nodes[0].call, map(str, itertools.count())
