@@ -219,11 +219,27 @@ static bool only_unexpected_serve(const struct formation_input *input)
     return input->expect.size > 0;
 }
 
+static bool has_namesake(const struct formation_input *input, const char *self)
+{
+    for (unsigned i = 0; i < input->member_count; i++) {
+        if (input->members[i].id != input->self_id && strcmp(input->members[i].name, self) == 0)
+            return true;
+    }
+    return false;
+}
+
 /* An unexpected node may be left over from an earlier cluster, but it may also have the last copy
  * of data that is still wanted. Only the operator knows which, so it cannot be ignored. */
 static void explain_served(struct formation *f, const struct formation_input *input,
                            const char *self, const char *serving)
 {
+    if (has_namesake(input, self)) {
+        (void)conflict(f,
+                       "this node is not a member yet, and another node has its name. To take the "
+                       "place of a lost member, run `shoal replace %s %s` at a member",
+                       self, self);
+        return;
+    }
     if (only_unexpected_serve(input)) {
         (void)conflict(f,
                        "this node is not a member yet, and %.40s already serves a cluster. If that "

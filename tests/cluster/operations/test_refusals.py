@@ -100,7 +100,7 @@ def test_a_node_that_lost_its_data_directory_is_told_what_it_needs(cluster):
     nodes[1].start()
     wait_logged(nodes[0], "called 'b': rename .*`identity` back")
     wait_logged(nodes[1], 'the peer says: .*`identity` back')
-    wait_logged(nodes[1], 'not a member yet.*`shoal replace`')
+    wait_logged(nodes[1], 'not a member yet.*`shoal replace b b`')
     nodes[1].stop()
     shutil.rmtree(nodes[1].data)
     nodes[1].data.mkdir()
