@@ -25,7 +25,7 @@ yielding=(--timeout-multiplier 0 --wrapper "\"$PWD/tests/yielding\"")
 side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 6 ? 3 * jobs : 16))}" --dist loadfile)
 
 # The marks of the files that have suites of their own, also for their slow and timed tests.
-elsewhere='ailments or soak or upgrade or compose or kubernetes or manifests or debian or redis'
+elsewhere='ailments or long_use or soak or upgrade or compose or kubernetes or manifests or debian or redis or java'
 slow_cases="slow and not (timed or $elsewhere)"
 
 # The nightly suites draw from this seed. It follows from the date, so no two nights share one.
@@ -139,6 +139,16 @@ suite_demo()
 suite_ailments()
 {
     BUILD=build/quick pytest_marked ailments
+}
+
+suite_long_use()
+{
+    BUILD=build/quick pytest_marked long_use --numprocesses "$jobs"
+}
+
+suite_java()
+{
+    deploy/install-packages java && BUILD=build/quick pytest_marked java
 }
 
 suite_old_releases()

@@ -41,6 +41,8 @@ def list_for(marks):
     """The smallest list of deploy/install-packages with which tests/run runs a test that has these marks."""
     if marks & UNCHECKED_MARKS:
         return None
+    if 'java' in marks:
+        return 'java'
     return 'quick' if 'soak' in marks or ('quick' in marks and not marks & {'slow', 'timed'}) else 'cluster'
 
 
