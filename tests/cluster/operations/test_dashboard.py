@@ -1,63 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """The dashboard in Chromium. SCREENSHOTS=DIRECTORY saves a picture of each state."""
 import json
-import os
 import re
-import shutil
 
-from selenium import webdriver
-from selenium.webdriver import ActionChains, Keys
-from selenium.webdriver.chrome.service import Service
+from selenium.webdriver import Keys
 
 from harness.admin import ROOT, ask, start_with_admin
+from harness.browser import Page
 from harness.cluster import wait_until
 
 MARKUP = '<img/src>'
-VIEWS = (1200, 'light'), (340, 'dark')
-
-
-class Page(webdriver.Chrome):
-    def __init__(self, node):
-        options = webdriver.ChromeOptions()
-        for flag in ('--headless', '--disable-gpu', '--disable-dev-shm-usage', '--disable-component-update',
-                     '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
-                     *['--no-sandbox'] * (os.geteuid() == 0)):
-            options.add_argument(flag)
-        options.ignore_local_proxy_environment_variables()
-        super().__init__(service=Service(shutil.which('chromedriver')), options=options)
-        self.get(f'http://127.0.0.1:{node.admin_port}/')
-
-    def value(self, expression):
-        return self.execute_script(f'return {expression}')
-
-    def wait_for(self, selector, words, meanwhile=lambda: None):
-        script = '''const [selector, words, done] = arguments;
-            setTimeout(() => done(document.querySelector(selector)?.innerText.includes(words)), 200);'''
-        wait_until(f'{selector} shows {words}',
-                   lambda: [meanwhile()] and self.execute_async_script(script, selector, words))
-
-    def press(self, *keys):
-        ActionChains(self).send_keys(*keys).perform()
-
-    def resize(self, width, height):
-        self.execute_cdp_cmd('Emulation.setDeviceMetricsOverride',
-                             {'width': width, 'height': height, 'deviceScaleFactor': 1, 'mobile': True})
-
-    def check(self, state):
-        for width, scheme in VIEWS:
-            self.resize(width, 700)
-            self.execute_cdp_cmd('Emulation.setEmulatedMedia',
-                                 {'features': [{'name': 'prefers-color-scheme', 'value': scheme}]})
-            assert self.value('document.documentElement.scrollWidth') == width
-            red = self.value('parseInt(getComputedStyle(document.body).backgroundColor.slice(4))')
-            assert (red < 128) == (scheme == 'dark')
-            if directory := os.environ.get('SCREENSHOTS'):
-                self.resize(width, self.value('document.body.scrollHeight'))
-                self.save_screenshot(f'{directory}/{state}-{scheme}.png')
-        assert not self.value('/undefined|NaN|null|∞/.exec(document.body.innerText)')
-        assert not self.value('document.images.length')
-        errors = self.get_log('browser')  # also each external resource, which the page's policy forbids
-        assert not errors, errors
 
 
 def use_the_keyboard(page):
@@ -65,9 +17,9 @@ def use_the_keyboard(page):
     page.wait_for(':focus', 'Resume')
     page.press(Keys.ENTER, Keys.TAB, Keys.ENTER)
     page.wait_for('#charts', '1\xa0d ago')
-    page.wait_for('#cluster-charts', 'cores')
+    page.wait_for('#charts', 'cores')
     page.check('day')
-    page.press(Keys.ENTER, Keys.TAB)
+    page.press(Keys.ENTER, *[Keys.TAB] * 5)  # past the events, the table of nodes and its two links
     page.wait_for('.chart', '\xa0s ago', lambda: page.press(Keys.LEFT))
     assert 's ago · reads' in page.value('document.activeElement.ariaValueText')
     page.press(Keys.END)
@@ -91,10 +43,12 @@ def check_changed_answers(page):
             { behind: 1, left_ms: 79000 });
           Object.assign(answer.cluster.figures.find((figures) => figures.id === answer.status.id),
             { ms: 2000, moved_records: 60, moved_bytes: 4096 });
+          Object.assign(answer.cluster.recent, { ms: 10010, gets: 0, writes: 0, others: 90, errors: 1 });
           return answer;
         };''')
     page.wait_for('#nodes', 'no figures: it runs an older version')
     page.wait_for('#coverage', '2 of 3 nodes, without b')
+    page.wait_for('#tiles', 'Requests per second\n0\n0 reads · 0 writes\nErrors per second\n0.1\n')
     page.wait_for('#levels-coverage', 'c (older version)')
     page.wait_for('#levels', '≤\xa00.0033% (3 of 90,000)\tnone of 90,000')
     page.wait_for('#movement', '30 records/s · 2\xa0KiB/s · about 1\xa0min 19\xa0s left')
@@ -121,6 +75,8 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
     with Page(first) as page:
         page.wait_for('#verdict', 'Healthy')
         page.wait_for('#nodes', MARKUP)
+        assert page.value('[...document.querySelectorAll("#ring, #movement, #nodes, #charts")]'
+                          '.map(({ id }) => id)') == ['ring', 'movement', 'nodes', 'charts']
         page.wait_for('#ring', 'owns 100% of keys')
         page.wait_for('#tiles', 'estimated\n1\n3 copies')
         assert set(page.value('[...document.querySelectorAll("#nodes a")].map((a) => a.href)')) == {
@@ -131,7 +87,7 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         page.wait_for('#clients', f':{first.client.socket.getsockname()[1]}',
                       lambda: first.call('get', 'b', 'k'))
         page.wait_for('#levels', '\nquorum\t', lambda: first.call('get', 'b', 'k', {'consistency': 'quorum'}))
-        page.wait_for('#levels', 'r or w = 3\t–\t–\t–\t1 (100%)\tnone of 1')
+        page.wait_for('#levels', 'no level: waits for 3\t–\t–\t–\t1 (100%)\tnone of 1')
         use_the_keyboard(page)
         assert sum(each['writes'] for each in json.loads(ask(first, '/dashboard.json')[1])['history']) == 1
         page.check('healthy')
@@ -150,6 +106,7 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         page.wait_for('#movement', 'Member change')
         page.wait_for('#verdict', 'waits for c: ')
         page.wait_for('#events', 'A member change began')
+        assert page.value('document.getElementById("verdict").innerText').count('c does not answer') == 1
         check_fields(first)
         page.check('dead')
 

@@ -48,11 +48,17 @@ const command = (words, member) => [
 /** The lines whose condition holds. @param {[unknown, string, string][]} cases @returns {Line[]} */
 const applying = (cases) => cases.filter(([holds]) => holds).map(([, text, next]) => [text, next]);
 
+/** Two pieces of advice can begin by saying that a member is silent, and once is enough.
+ * @param {Status} status @param {string} text */
+const withoutRepeat = ({ advice }, text) => text.replace(/^(\S+) does not answer, and /, (whole, name) => (
+  advice.some((other) => other.text.startsWith(`${name} does not answer: `)) ? `${name} ` : whole));
+
 /** The node's advice, which `shoal status` shows too.
  * @param {Status} status @param {boolean} urgent @param {Member} [self] @returns {Line[]} */
 const adviceOf = (status, urgent, self) => status.advice.filter(({ alarm }) => alarm === urgent)
   .map(({ name, text, command: words }) => [
-    `${name && text.startsWith(`${name} `) ? text : text[0].toUpperCase() + text.slice(1)}${words ? ':' : '.'}`,
+    `${name && text.startsWith(`${name} `) ? withoutRepeat(status, text) : text[0].toUpperCase() + text.slice(1)}`
+      + (words ? ':' : '.'),
     command(words || 'status', self)]);
 
 /** This node's status is newer than its figures. @param {Answer} answer @param {Member} member */
@@ -90,7 +96,7 @@ function failures({ cluster: { recent } }, many, self) {
   const rate = 1000 * failed / recent.ms;
   const codes = Object.entries(causes).flatMap(([code, count]) => (count ? code : []));
   return applying([[failed && many === (rate >= 1 && failed >= FAILING_SHARE * (recent.gets + recent.writes)),
-    `In the last 10 s, ${rounded(rate)} requests a second failed with ${codes.join(' or ')}. `
+    `In the last 10 s, ${frequency(rate)} requests a second failed with ${codes.join(' or ')}. `
       + 'The nodes\' logs name the causes. To see the load:', command('top', self)]]);
 }
 

@@ -4,6 +4,10 @@
 /** @param {number} value */
 const rounded = (value) => value.toLocaleString('en', { maximumSignificantDigits: 3 });
 
+/** Events per second. They are counted over about ten seconds, which justifies one decimal. @param {number} value */
+const frequency = (value) => (value > 0 && value < 0.05 ? '<\u00a00.1'
+  : rounded(value < 10 ? Math.round(10 * value) / 10 : Math.round(value)));
+
 /** @param {number} value */
 const exact = (value) => value.toLocaleString('en');
 
@@ -25,8 +29,8 @@ function scaled(value, units) {
 /** @param {number} value */
 const bytes = (value) => scaled(value, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 });
 
-/** @param {number} us */
-const duration = (us) => scaled(us, { µs: 1, ms: 1e3, s: 1e6 });
+/** Percentiles are estimated from a histogram, which justifies two digits. @param {number} us */
+const duration = (us) => scaled(Number(us.toPrecision(2)), { µs: 1, ms: 1e3, s: 1e6 });
 
 /** In the two largest whole units, such as 1 min 19 s. @param {number} ms */
 function elapsed(ms) {

@@ -22,9 +22,9 @@ function showLevels(answer) {
   const sum = (/** @type {'reads' | 'writes'} */ field) => levels.reduce((total, row) => total + row[field], 0);
   show('levels-coverage', facts('last 5 min', missing.length > 0 && `without ${shortened(missing.join(', '))}`));
   show('levels', table(
-    ['level', 'gets', 'stale after “one”', 'stale after “quorum”', 'writes', 'needed a fallback'],
+    ['level', 'gets', 'missed a write at “one”', 'missed a write at “quorum”', 'writes', 'needed a fallback'],
     levels.filter((row) => row.reads || row.writes).map((row) => [
-      /^\d/.test(row.level) ? `r or w = ${row.level}` : row.level,
+      /^\d/.test(row.level) ? `no level: waits for ${row.level}` : row.level,
       amount(row.reads, sum('reads')),
       ...[row.stale_after_one, row.stale_after_quorum]
         .map((count) => `${count ? '≤\u00a0' : ''}${findings(count, row.sampled)}`),

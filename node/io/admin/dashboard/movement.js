@@ -12,7 +12,7 @@ function task(title, detail, done) {
 function pace(recent, leftMs) {
   const moves = recent?.moved_records;
   return facts(
-    recent && (moves ? `${rounded(1000 * moves / recent.ms)} records/s` : 'no record moved in the last 10 s'),
+    recent && (moves ? `${frequency(1000 * moves / recent.ms)} records/s` : 'no record moved in the last 10 s'),
     moves && recent.moved_bytes && `${bytes(1000 * recent.moved_bytes / recent.ms)}/s`,
     leftMs && (moves || !recent) ? `about ${elapsed(Math.max(leftMs, 1000))} left` : 'time left unknown');
 }

@@ -14,7 +14,7 @@ const cpuOf = (interval) => perSecond(interval, 'cpu_us') / 1e6;
 const cores = (value) => `${Number(value.toPrecision(2))}\u00a0${value === 1 ? 'core' : 'cores'}`;
 
 /** @param {Interval} interval */
-const requestsOf = ({ gets, writes, others }) => gets + writes + others;
+const requestsOf = ({ gets, writes }) => gets + writes; // without health checks, `status` and the like
 
 /** @param {number} us 0 if there was no request */
 const timeOrDash = (us) => (us ? duration(us) : '–');
@@ -53,12 +53,12 @@ function showCluster(answer) {
     : counted(members.length, 'node')));
   if (known.length === 0) return show('tiles', element('p.card.quiet', 'No figures yet.'));
   const [{ name }, fullest] = known.reduce((most, each) => (diskUsed(each[1]) > diskUsed(most[1]) ? each : most));
-  const [gets, writes, others] = [perSecond(recent, 'gets'), perSecond(recent, 'writes'), perSecond(recent, 'others')];
+  const [gets, writes] = [perSecond(recent, 'gets'), perSecond(recent, 'writes')];
   return show('tiles',
-    tile('Requests per second', rounded(gets + writes + others),
-      facts(`${rounded(gets)} reads`, `${rounded(writes)} writes`, others && `${rounded(others)} others`)),
-    tile('Errors per second', rounded(perSecond(recent, 'errors')),
-      `${percent(recent.errors / (requestsOf(recent) || 1))} of requests`, recent.errors ? 'bad' : ''),
+    tile('Requests per second', frequency(gets + writes),
+      facts(`${frequency(gets)} reads`, `${frequency(writes)} writes`)),
+    tile('Errors per second', frequency(perSecond(recent, 'errors')),
+      `${percent(recent.errors / Math.max(requestsOf(recent), recent.errors, 1))} of requests`, recent.errors ? 'bad' : ''),
     tile('Read p99', timeOrDash(recent.get_p99_us), `median ${timeOrDash(recent.get_p50_us)}`),
     tile('Write p99', timeOrDash(recent.write_p99_us), `median ${timeOrDash(recent.write_p50_us)}`),
     keysTile(status, known),
@@ -107,7 +107,7 @@ function nodeRow(answer, member) {
   const [{ status }, [tone, state], has] = [answer, stateOf(member), figuresOf(answer, member)];
   const href = member.id === status.id ? '' : dashboardOf(answer, member);
   const cells = has ? [
-    rounded(1000 * requestsOf(has) / has.ms), rounded(perSecond(has, 'errors')),
+    frequency(1000 * requestsOf(has) / has.ms), frequency(perSecond(has, 'errors')),
     timeOrDash(has.get_p99_us), timeOrDash(has.write_p99_us), exact(has.keys), percent(diskUsed(has)),
     bytes(has.memory_bytes), has.cpu_us ? cores(cpuOf(has)) : '–',
   ].map((text) => element('td', text))

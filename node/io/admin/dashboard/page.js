@@ -12,25 +12,24 @@ const rate = (field) => (interval) => perSecond(interval, field);
 /** @param {keyof Interval} field @returns {Series['value']} */
 const latency = (field) => (interval) => interval[field] || NaN;
 
-const [clusterCharts, nodeCharts] = ['cluster-charts', 'charts'].map((parent) => [
-  new Chart(parent, 'Requests per second', rounded, [
+const charts = [
+  new Chart('charts', 'Requests per second', frequency, [
     { name: 'reads', style: '', value: rate('gets') },
     { name: 'writes', style: 'second', value: rate('writes') },
-    { name: 'others', style: 'dashed', value: rate('others') },
   ]),
-  new Chart(parent, 'Errors per second', rounded, [
+  new Chart('charts', 'Errors per second', frequency, [
     { name: 'all', style: 'bad', value: rate('errors') },
     { name: 'timeout', style: 'warn dashed', value: rate('timeouts') },
     { name: 'overloaded', style: 'dashed', value: rate('overloaded') },
   ]),
-  new Chart(parent, 'Latency', duration, [
+  new Chart('charts', 'Latency', duration, [
     { name: 'read p50', style: '', value: latency('get_p50_us') },
     { name: 'p99', style: 'dashed', value: latency('get_p99_us') },
     { name: 'write p50', style: 'second', value: latency('write_p50_us') },
     { name: 'p99', style: 'second dashed', value: latency('write_p99_us') },
   ]),
-  new Chart(parent, 'CPU', cores, [{ name: 'in use', style: '', value: (interval) => cpuOf(interval) || NaN }], 0.01),
-]);
+  new Chart('charts', 'CPU', cores, [{ name: 'in use', style: '', value: (interval) => cpuOf(interval) || NaN }], 0.01),
+];
 
 /** @param {string} title @param {number} used @param {number} size @param {string} detail */
 function gauge(title, used, size, detail, warnAt = 0.8) {
@@ -49,7 +48,7 @@ function showResources({ status, disk_free_bytes: free, disk_bytes: size }) {
 
 /** @param {Answer} answer */
 function showTop({ top, shows_names: named }) {
-  const eachSecond = (/** @type {number} */ count) => rounded(1000 * count / top.window_ms);
+  const eachSecond = (/** @type {number} */ count) => frequency(1000 * count / top.window_ms);
   const none = top.requests ? 'None stands out.' : 'No requests.';
   byId('private').hidden = named;
   show('keys', table(['bucket / key', 'gets/s', 'writes/s', 'share'], top.keys.slice(0, TOP_ROWS).map((row) => [
@@ -78,8 +77,7 @@ let shown;
 function showCharts(answer) {
   const field = showsDay ? 'day' : 'history';
   const spanMs = showsDay ? DAY_MS : MINUTES_MS;
-  for (const chart of clusterCharts) chart.update(answer.cluster[field], spanMs);
-  for (const chart of nodeCharts) chart.update(answer[field], spanMs);
+  for (const chart of charts) chart.update(answer.cluster[field], spanMs);
 }
 
 /** @param {Answer} answer */

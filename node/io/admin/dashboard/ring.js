@@ -70,7 +70,7 @@ function showRing({ status, ring }) {
   show('layout', facts(status.layout && counted(status.layout.partitions, 'partition')));
   if (partitions.length === 0) return show('ring', element('p.quiet', 'This node has no ring yet.'));
   const paint = members.map((member, i) => (
-    { fill: colourOf(i, members.length), opacity: isAway(member) ? '.25' : '1' }));
+    { fill: colourOf(i, members.length), opacity: isAway(member) ? '.35' : '1' }));
   const pathOf = (/** @type {unknown} */ key) => sectors.get(key)?.join('') ?? '';
   return show('ring',
     shape('svg', { viewBox: '-100 -100 200 200', role: 'img', 'aria-label': 'The owners of each partition' },
@@ -78,7 +78,8 @@ function showRing({ status, ring }) {
       ...Object.keys(RIM).map((key) => shape('path', { class: key, d: pathOf(key) }))),
     element('div',
       element('ul', ...members.map(({ name, partitions: owned }, i) => (
-        legendRow(paint[i], name, `owns ${percent(owned / partitions.length)} of keys`))),
+        legendRow({ fill: paint[i].fill }, name,
+          facts(`owns ${percent(owned / partitions.length)} of keys`, isAway(members[i]) && 'away')))),
       element('li', element('small', aboutShares(members)))),
       element('ul', ...Object.entries(RIM).map(([key, text]) => (
         legendRow({ class: key }, `${exact(sectors.get(key)?.length ?? 0)} ${text}`))))));

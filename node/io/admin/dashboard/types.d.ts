@@ -48,7 +48,7 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
   };
 
 type Interval = Numbers<'age_ms' | 'ms' | 'gets' | 'writes' | 'errors' | 'timeouts' | 'overloaded'
-  | 'unavailable' | 'others' | 'cpu_us' | 'moved_bytes' | 'moved_records' | `${'get' | 'write'}_p${50 | 99}_us`>;
+  | 'unavailable' | 'cpu_us' | 'moved_bytes' | 'moved_records' | `${'get' | 'write'}_p${50 | 99}_us`>;
 
 /** What one node says of one region. */
 type LinkReport = Numbers<'members_up' | 'round_trip_ms' | 'sent_bytes_per_s' | 'fetched_bytes_per_s' | 'queue_ms'
@@ -73,8 +73,6 @@ type Usage = Numbers<'gets' | 'writes' | 'mean_us' | 'max_us'>;
 type Answer = Numbers<'disk_bytes' | 'disk_free_bytes'> & {
   status: Status;
   not_ready: string;
-  history: Interval[];
-  day: Interval[];
   cluster: Flags<'gathering'> & { levels: Level[] }
     & { figures: Figures[]; recent: Interval & Numbers<'nodes'>; history: Interval[]; day: Interval[] };
   events: (Numbers<'age_ms'> & Texts<'kind' | 'name'>)[];

@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A node's dashboard in headless Chromium, which may reach nothing but that node."""
+import os
+import shutil
+
+from selenium import webdriver
+from selenium.webdriver import ActionChains
+from selenium.webdriver.chrome.service import Service
+
+from harness.cluster import wait_until
+
+VIEWS = (1200, 'light'), (340, 'dark')
+
+
+class Page(webdriver.Chrome):
+    def __init__(self, node):
+        options = webdriver.ChromeOptions()
+        for flag in ('--headless', '--disable-gpu', '--disable-dev-shm-usage', '--disable-component-update',
+                     '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
+                     *['--no-sandbox'] * (os.geteuid() == 0)):
+            options.add_argument(flag)
+        options.ignore_local_proxy_environment_variables()
+        super().__init__(service=Service(shutil.which('chromedriver')), options=options)
+        self.get(f'http://127.0.0.1:{node.admin_port}/')
+
+    def value(self, expression):
+        return self.execute_script(f'return {expression}')
+
+    def wait_for(self, selector, words, meanwhile=lambda: None):
+        script = '''const [selector, words, done] = arguments;
+            setTimeout(() => done(document.querySelector(selector)?.innerText.includes(words)), 200);'''
+        wait_until(f'{selector} shows {words}',
+                   lambda: [meanwhile()] and self.execute_async_script(script, selector, words))
+
+    def press(self, *keys):
+        ActionChains(self).send_keys(*keys).perform()
+
+    def resize(self, width, height):
+        self.execute_cdp_cmd('Emulation.setDeviceMetricsOverride',
+                             {'width': width, 'height': height, 'deviceScaleFactor': 1, 'mobile': True})
+
+    def check(self, state):
+        for width, scheme in VIEWS:
+            self.resize(width, 700)
+            self.execute_cdp_cmd('Emulation.setEmulatedMedia',
+                                 {'features': [{'name': 'prefers-color-scheme', 'value': scheme}]})
+            assert self.value('document.documentElement.scrollWidth') == width
+            red = self.value('parseInt(getComputedStyle(document.body).backgroundColor.slice(4))')
+            assert (red < 128) == (scheme == 'dark')
+            if directory := os.environ.get('SCREENSHOTS'):
+                self.resize(width, self.value('document.body.scrollHeight'))
+                self.save_screenshot(f'{directory}/{state}-{scheme}.png')
+        assert not self.value('/undefined|NaN|null|∞/.exec(document.body.innerText)')
+        assert not self.value('document.images.length')
+        errors = self.get_log('browser')  # also each external resource, which the page's policy forbids
+        assert not errors, errors
