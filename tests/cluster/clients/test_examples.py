@@ -135,7 +135,7 @@ def test_the_recipes_hold_in_conflicts_and_on_a_lone_node(cluster):
     for other in others:
         other.kill()
     cart = snippet(RECIPES, 'python', '## A cart').replace('ann', 'joe')
-    reader.program('alone.py', cart.replace("('baskets',", "('baskets', w=1, pw=0, r=1,"))
+    reader.program('alone.py', cart.replace("'quorum'", "'any'"))
 
 
 def test_a_transfer_counts_once_if_its_client_dies_or_is_overtaken_at_any_step(cluster):
