@@ -161,9 +161,9 @@ static void print_row(const struct survey *survey, const struct row *row, const 
 static void print_table(const struct survey *survey)
 {
     struct row rows[HEADING_ROWS + SURVEY_PAIRS_MAX] = {
-        {{"write", "read", "read", "write", "write", "read", "read", " ", "reads that",
-          "99.9 % were", "owners that"}},
-        {{"level", "level", "in", "median", "p99", "median", "p99", "samples", "missed",
+        {{"write", "read", "read", "write", "write", "read", "read", " ",
+          "worst case:", "99.9 % were", "owners that"}},
+        {{"level", "level", "in", "median", "p99", "median", "p99", "samples", "reads missed",
           "fresh after", "may fail"}}};
     const struct row *end = rows + HEADING_ROWS + survey->pair_count;
     int widths[COLUMNS] = {0};
