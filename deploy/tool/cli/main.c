@@ -43,7 +43,7 @@ static const char *advice(const struct shoal_reply *reply)
         {"unreachable", "does a node run there, and is it its client port (listen_client)? Name "
                         "others with --node or SHOAL_NODES"},
         {"unavailable",
-         "ask for less (--consistency, --r, --w, --pr, --pw), or try again when more nodes are up"},
+         "ask for a weaker --consistency or smaller quorums, or try again when more nodes are up"},
         {"incomplete", "try again, or ask for less: --r 1"},
         {"timeout", "try again"},
         {"unknown", "read the key to see; repeating the put is safe with --request-id and --retry"},
