@@ -87,7 +87,7 @@ static const struct formation_member *find_id(const struct formation_input *inpu
     return NULL;
 }
 
-/* The first from `start` on that is not gone and has this name. */
+/* Returns the first member from `start` on that has this name and is not gone. */
 static const struct formation_member *find_name(const struct formation_input *input, unsigned start,
                                                 struct bytes name)
 {
@@ -100,7 +100,7 @@ static const struct formation_member *find_name(const struct formation_input *in
     return NULL;
 }
 
-/* Always false, for the checks to return. */
+/* Records a conflict. Returns false, so that a check can return its result. */
 __attribute__((format(printf, 2, 3))) static bool conflict(struct formation *f, const char *format,
                                                            ...)
 {
@@ -134,7 +134,7 @@ static bool check_list(struct formation *f, const struct formation_input *input,
                     member->name, listed ? "" : ", whose list does not name it");
 }
 
-/* What the first layout is made with must be the same at whoever makes it. */
+/* The settings that shape the first layout must be equal on all founders. */
 static bool check_settings(struct formation *f, const struct formation_member *self,
                            const struct formation_member *member)
 {
@@ -178,7 +178,7 @@ static bool check_lists(struct formation *f, const struct formation_input *input
     return true;
 }
 
-/* For a new node. False: no serving node is in its region. */
+/* Refuses a new node if no serving node is in its region. */
 static bool check_region_known(struct formation *f, const struct formation_input *input,
                                const struct formation_member *self)
 {
@@ -255,8 +255,8 @@ static void explain_served(struct formation *f, const struct formation_input *in
                    self, serving);
 }
 
-/* Someone serves under another layout. Under one that leaves this node out it serves nobody: what
- * it took might have fewer copies than its clients were promised. */
+/* Fails if another node serves under a different layout. This node must not serve beside it, or
+ * writes might get fewer replicas than clients were promised. */
 static bool check_served(struct formation *f, const struct formation_input *input, uint64_t digest)
 {
     const struct formation_member *self = find_id(input, input->self_id);
@@ -276,7 +276,7 @@ static bool check_served(struct formation *f, const struct formation_input *inpu
     return true;
 }
 
-/* Someone acks another layout than this one. */
+/* Fails if another node acks a different layout. */
 static bool check_rivals(struct formation *f, const struct formation_input *input, uint64_t digest)
 {
     if (!check_served(f, input, digest))
@@ -303,7 +303,8 @@ static void member_of(const struct formation_member *from, struct layout_member 
     (void)snprintf(ret_member->zone, sizeof(ret_member->zone), "%s", from->zone);
 }
 
-/* The members of the first layout; those without a record go to `missing`. 0: too many. */
+/* Collects the first layout's members, and in `missing` the names without a record. Returns the
+ * number of names, or 0 if there are too many. */
 static unsigned gather(const struct formation_input *input, const struct formation_member *self,
                        struct layout_member *ret_members, struct names *missing)
 {
@@ -453,7 +454,7 @@ static void compute(struct formation *f, const struct formation_input *input,
                    (unsigned long long)f->layout->digest);
 }
 
-/* Whoever serves under this layout knows that all acked it; so do those who count it themselves. */
+/* All founders have acked the layout if their records say so, or if any node serves under it. */
 static void count_acks(struct formation *f, const struct formation_input *input)
 {
     const struct layout *layout = input->layout;

@@ -32,7 +32,7 @@ void context_for_client(struct context *context, const struct object *object)
         context_with_newest_retries(context, object);
 }
 
-/* SipHash-2-4 with 128 bits: made for authenticating what is short. */
+/* SipHash-2-4 with 128 bits, which is designed as a MAC for short messages. */
 static void token_mac(uint8_t ret_mac[static CONTEXT_TOKEN_MAC_SIZE],
                       const struct context_key *context_key, struct bytes bucket, struct bytes key,
                       struct bytes content)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Context tokens: what clients hold between a read and the write that follows it. Opaque,
- * authenticated, bound to bucket and key, with the id of the key that made them.
- * deploy/manual/reference/client-protocol.md, "Contexts". */
+ * A context token is the opaque form of a context, which a client holds between a read and the next
+ * write. A MAC binds it to its bucket and key, and it names the cluster key that made the MAC. See
+ * "Contexts" in deploy/manual/reference/client-protocol.md. */
 #pragma once
 
 #include "proto/model/object.h"
@@ -29,15 +29,15 @@ enum context_token_outcome {
  * and a context must fit into an HTTP header. The object keeps the others (node/RETRIES.md). */
 void context_for_client(struct context *context, const struct object *object);
 
-/* Appends the token. `context` is that of an object within its limits (object_within_limits). A
- * typed one must be abridged if its token would exceed CONTEXT_TOKEN_SIZE_MAX. */
+/* Appends the token. The context's object must be within object_within_limits. A typed context must
+ * be abridged if its token would exceed CONTEXT_TOKEN_SIZE_MAX. */
 void context_token_encode(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
                           const struct context *context, struct buffer *token);
-size_t context_token_size(const struct context *context); /* of what context_token_encode appends */
+size_t context_token_size(const struct context *context);
 /* Whether the token has the size of a context that covers nothing. It is not authenticated. */
 bool context_token_is_empty(struct bytes token);
-/* 0 or enum context_token_outcome. Replaces `ret_context`, in its memory; without success it is
- * empty, or untouched. */
+/* Returns 0 or enum context_token_outcome. Overwrites `ret_context`, and reuses its memory. After a
+ * failure it is empty or unchanged. */
 MUST_CHECK int context_token_decode(const struct cluster_keys *keys, struct bytes bucket,
                                     struct bytes key, struct bytes token,
                                     struct context *ret_context);
