@@ -29,6 +29,8 @@ const fastify = Fastify();
 await fastify.register(fastifyLimit, {
   timeWindow: HOUR_MS, max: 4, redis: db, keyGenerator: (request) => request.query.user });
 fastify.get('/', async () => '');
+// Its `inject` would do without a port, but needs a newer Node.js than Debian 12 has.
+const fastifyUrl = await fastify.listen({ host: '127.0.0.1', port: 0 });
 const keyv = createKeyv(url, { namespace: name });
 const cache = createCache({ stores: [keyv] });
 
@@ -45,7 +47,7 @@ const libraries = {
   'limiter:rate-limit-redis': async (library, window) => countStatus(library,
     (await fetch(`http://127.0.0.1:${server.address().port}/?user=${window}`)).status),
   'limiter:fastify-rate-limit': async (library, window) => countStatus(library,
-    (await fastify.inject(`/?user=${window}`)).statusCode),
+    (await fetch(`${fastifyUrl}/?user=${window}`)).status),
   'lock:redlock': async (library) => {
     const lock = await (await redlock.acquire(['redlock'], 100000)).extend(100000);
     await addOne(library);
