@@ -153,8 +153,8 @@ def wait_until(what, condition, seconds=SLOW_S, steady=False):
 class Client:
     """One connection that speaks MessagePack-RPC: send, then receive, or both as call."""
 
-    def __init__(self, port, timeout=ANSWER_S):
-        self.socket = socket.create_connection(('127.0.0.1', port), timeout)
+    def __init__(self, port, timeout=ANSWER_S, host='127.0.0.1'):
+        self.socket = socket.create_connection((host, port), timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.unpacker = msgpack.Unpacker(max_buffer_size=1 << 30)
         self.msgids = itertools.count(1)

@@ -31,6 +31,8 @@ ROUTES = '\n'.join([
     'rule add pref 2 iif lo from 127.1.0.0/16 to 127.1.0.0/16 lookup 1',
     'rule add pref 3 lookup local',
     'rule delete pref 0'])
+CLIENT_ROUTES = (f'route add default dev wan src 127.1.{SITES - 1}.1 table 2\n'
+                 'rule add pref 2 iif lo to 127.1.0.0/16 lookup 2')
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -67,6 +69,16 @@ class Wan:
     def delay_between(self, one: str, other: str, one_way_ms: float) -> None:
         for source, target in itertools.permutations(map(self._number, (one, other))):
             self._lines[source][target].delay_ns = round(one_way_ms * 1e6)
+
+    def relay_clients(self) -> None:
+        """Clients that connect to the address of a site now go through the relay, from the last site."""
+        subprocess.run([str(ip()), '-batch', '-'], input=CLIENT_ROUTES, text=True, timeout=SLOW_S,
+                       check=True)
+
+    def delay_clients(self, one_way_ms: float) -> None:
+        for site in range(SITES - 1):
+            for line in self._lines[site][SITES - 1], self._lines[SITES - 1][site]:
+                line.delay_ns = round(one_way_ms * 1e6)
 
     def limit(self, bytes_per_s: float, queue_ms: float = 100) -> None:
         """For each direction between two sites; 0 is no limit."""
