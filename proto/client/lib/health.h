@@ -13,6 +13,7 @@ enum {
     HEALTH_LOOK_US = 20 * 1000, /* between two looks at the links that owe answers */
     HEALTH_ROUND_TRIP_US_MAX = 500 * 1000,
     HEALTH_BULK_SIZE = 16 << 10,
+    HEALTH_BATCH_KEY_SIZE = 10000, /* a key of a batch may keep a node as busy as so many bytes */
 };
 
 /* Why an answer's node is unfit; empty if it is fit. `map` is a packed result, or the details of an

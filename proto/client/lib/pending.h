@@ -49,7 +49,7 @@ struct pending {
     int avoid;            /* endpoint that failed it last; -1: none */
     bool maybe_applied;   /* a write that was sent and got no answer, or `unknown` */
     bool asked_again;     /* after an answer from a node that is cut off */
-    uint64_t patient_us;  /* it may wait for a better node until then; 0: it has not begun to */
+    uint64_t patient_us;  /* since then it has waited for a better node; 0: it has not */
     bool once;            /* never to be repeated */
     bool hidden;          /* a lock's: its reply goes to the list `hidden` instead of `done` */
     bool batched;         /* its attempts may share a batch with others */

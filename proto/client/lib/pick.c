@@ -6,6 +6,8 @@
 /* Which nodes a request may go to; each level includes those before it. */
 enum choice { CHOOSE_FIT, CHOOSE_UNTRIED, CHOOSE_ANY };
 
+enum { BULK_KEYS = 100 };
+
 #define RANK_NONE UINT64_MAX
 
 /* A link with so much under way might delay the renewal of a lock. */
@@ -113,25 +115,35 @@ static bool just_dialled(const struct client_turn *turn, unsigned index)
     return false;
 }
 
-/* Whether its first connection has just begun, and nothing speaks against it. */
-static bool is_coming(const struct client_turn *turn, unsigned index)
+static bool is_bulk(const struct client *client, const struct pending *pending)
+{
+    return pending->batched && client_under_way(client) >= BULK_KEYS;
+}
+
+/* Whether its first connection has just begun, and nothing speaks against it. Bulk waits for an
+ * older one too. */
+static bool is_coming(const struct client_turn *turn, const struct pending *pending, unsigned index)
 {
     const struct endpoint *endpoint = &turn->client->endpoints.at[index];
 
     return endpoint->failures == 0 && !health_is_avoided(&endpoint->health) && endpoint->links &&
-           endpoint->links[0].state != LINK_UP && just_dialled(turn, index);
+           endpoint->links[0].state != LINK_UP && endpoint->links[0].state != LINK_NONE &&
+           (is_bulk(turn->client, pending) || just_dialled(turn, index));
 }
 
-/* Whether the request may still wait for a better node than those that are ready. */
+/* Whether the request may still wait for a better node than those that are ready. Requests wait
+ * behind each other, so the share of the timeout counts from the submission. */
 static bool is_patient(struct client_turn *turn, struct pending *pending)
 {
-    if (!pending->patient_us) {
-        pending->patient_us = turn->now_us + MIN((pending->deadline_us - turn->now_us) / 4,
-                                                 (uint64_t)CLIENT_PATIENCE_US);
-    }
-    if (turn->now_us >= pending->patient_us)
+    uint64_t until_us = pending->submitted_us + (pending->deadline_us - pending->submitted_us) / 4;
+
+    if (!pending->patient_us)
+        pending->patient_us = turn->now_us;
+    if (!is_bulk(turn->client, pending))
+        until_us = MIN(until_us, pending->patient_us + CLIENT_PATIENCE_US);
+    if (turn->now_us >= until_us)
         return false;
-    dispatch_wake(turn->client, pending->patient_us);
+    dispatch_wake(turn->client, until_us);
     return true;
 }
 
@@ -218,7 +230,8 @@ static struct link *pick_owner(struct client_turn *turn, struct pending *pending
         if (link || (link = use(turn, pending, index)))
             return link;
         /* One node may not have room for the batches of all owners. */
-        owners->awaited = pending->batched && is_coming(turn, index) && is_patient(turn, pending);
+        owners->awaited =
+            pending->batched && is_coming(turn, pending, index) && is_patient(turn, pending);
         if (owners->awaited)
             return NULL;
     }
@@ -265,7 +278,7 @@ static bool expects_better(struct client_turn *turn, const struct pending *pendi
             continue;
         if (untried++ < CLIENT_DIALS_MAX && !endpoint_open(endpoints, i))
             (void)dial(turn, i);
-        expects |= is_coming(turn, i);
+        expects |= is_coming(turn, pending, i);
     }
     return expects;
 }

@@ -119,6 +119,7 @@ void gather_write(struct client_turn *turn, struct link *link, const struct rpc_
     if (!joins(link, request))
         open_batch(turn, link, request);
     add_key(link, request);
+    health_note_bulk(link, HEALTH_BATCH_KEY_SIZE, turn->now_us);
 }
 
 /* Removes a batch from the link's list. Returns how many msgids it has. */

@@ -31,12 +31,15 @@ const debug = debuglog('shoal');
 /** @typedef {'read' | 'write'} Use */
 /** @typedef {{has(node: Node): boolean, size: number} | undefined} Refusers */
 /** @typedef {[Buffer, Buffer] | null} Key */
-/** @typedef {Pick<import('./request.js').Request, 'batched' | 'onRegister' | 'failedAt' | 'isPatient'>} Seeker */
+/** @typedef {Pick<import('./request.js').Request, 'batched' | 'isBulk' | 'onRegister' | 'failedAt' | 'isPatient'>} Seeker */
 
-/** Whether its first lookup or connection has just begun. @param {Host} host @param {Refusers} refusedBy @param {number} time */
-function isComing(host, refusedBy, time) {
+/**
+ * Whether its first lookup or connection has just begun. Bulk waits for an older one too.
+ * @param {Host} host @param {Refusers} refusedBy @param {number} time @param {Seeker} request
+ */
+function isComing(host, refusedBy, time, { isBulk }) {
   return host.lookedUpAt === -Infinity || host.nodes.some((node) => node.dialling &&
-    time < node.dialling.openedAt + COMING_MS && !node.failures && !node.health.avoided && !refusedBy?.has(node));
+    (isBulk || time < node.dialling.openedAt + COMING_MS) && !node.failures && !node.health.avoided && !refusedBy?.has(node));
 }
 
 export class Cluster {
@@ -150,7 +153,7 @@ export class Cluster {
         else this.#dial(node);
       }
       // One node may not have room for the batches of all owners.
-      if (request.batched && isComing(host, refusedBy, time) && request.isPatient(time)) return undefined;
+      if (request.batched && isComing(host, refusedBy, time, request) && request.isPatient(time)) return undefined;
     }
     return this.#readyAmongRest(troubled, use, refusedBy, time, request);
   }
@@ -173,7 +176,8 @@ export class Cluster {
       if (!node.health.avoided) return node.connection;
       // The request may wait for a node that is perhaps fit and quick.
       nodes.filter(({ failures, health }) => !failures && !health.avoided).slice(0, DIALS_MAX).forEach((each) => this.#dial(each));
-      const waits = [...this.#hosts.values()].some((host) => isComing(host, refusedBy, time)) && request.isPatient(time);
+      const waits = [...this.#hosts.values()].some((host) => isComing(host, refusedBy, time, request)) &&
+        request.isPatient(time);
       return waits ? undefined : node.connection;
     }
     return undefined;

@@ -28,6 +28,7 @@ const ROUND_TRIP_MS_MAX = 500;
 const WRITE_BYTES = 64 << 10;
 const BULK_BYTES = 16 << 10;
 const BULK_BYTES_PER_MS = 10_000;
+const BATCH_KEY_BYTES = 10_000; // a key of a batch may keep a node as busy as so many bytes
 const BULK_MAX_MS = 1000;
 const received = Buffer.alloc(64 << 10);
 
@@ -50,6 +51,7 @@ export class Connection {
   #calls = new Slots();
   #output = new Output();
   #flushing = false;
+  #batchedKeys = 0; // since the last flush
   /** Set if the node takes batches. @type {Gatherer | undefined} */
   #gatherer;
   #cluster;
@@ -105,6 +107,7 @@ export class Connection {
   /** A `batched` request may share a batch. @param {string} method @param {unknown[]} params @param {Caller} caller */
   send(method, params, caller, batched = false) {
     if (this.#lost) return caller.reject(errorOf('unreachable', this.#lost));
+    if (batched) this.#batchedKeys++;
     if (batched && this.#gatherer?.takes(method)) this.#gatherer.add(method, params, caller);
     else this.#output.write([0, this.#calls.add(caller), method, params]);
     if (!this.#flushing) setImmediate(() => this.#flush());
@@ -177,7 +180,8 @@ export class Connection {
   async #flush() {
     for (this.#gatherer?.flush(); this.#output.size > 0 && !this.#lost; this.#gatherer?.flush()) {
       const bytes = this.#output.take();
-      this.#moved(bytes.length);
+      this.#moved(bytes.length + this.#batchedKeys * BATCH_KEY_BYTES);
+      this.#batchedKeys = 0;
       if (bytes.length <= WRITE_BYTES) {
         this.#socket.write(bytes);
         continue;

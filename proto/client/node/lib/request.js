@@ -74,6 +74,7 @@ export class Request {
   submitted = now();
   done = false;
   batched = false; // its attempts may share a batch with others
+  isBulk = false; // it is batched, in a call that has very many keys
   slot = -1; // in the schedule, once it is under way
   /** The node of its last failed attempt. @type {Node | undefined} */
   failedAt;
@@ -320,7 +321,7 @@ export class Request {
 
   /** Whether it may still wait for a better node than those that are connected. @param {number} time */
   isPatient(time) {
-    this.#patientUntil ||= time + Math.min((this.deadline - time) / 4, PATIENCE_MS);
+    this.#patientUntil ||= time + Math.min((this.deadline - time) / 4, this.isBulk ? Infinity : PATIENCE_MS);
     return time < this.#patientUntil;
   }
 

@@ -12,7 +12,7 @@ from functools import partial
 
 from ._cluster import Cluster, log
 from ._errors import MALFORMED, ShoalError, error_of
-from ._link import Link
+from ._link import BATCH_KEY_BYTES, Link
 from ._request import Name, Request
 from ._router import TICK_S, Router
 from ._types import Answer
@@ -326,6 +326,8 @@ class Engine:
             self._advance(request, request.failure or request.timeout())
             return
         method, params = request.attempt(link, self.router.now)
+        if request.keys:
+            link.moved(request.keys * BATCH_KEY_BYTES, self.router.now)
         self.router.call(link, method, params, partial(self._answered, request, link))
 
     def _answered(self, request: Request, link: Link, answer: Answer | ShoalError) -> None:

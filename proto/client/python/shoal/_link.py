@@ -19,6 +19,7 @@ _NEAR_S, _ROUND_TRIP_MAX_S = 0.01, 0.5
 _ANSWER_BYTES_MAX = 64 << 20
 _ANSWER_VALUES_MAX = 1 << 19
 BULK_BYTES = 1 << 14
+BATCH_KEY_BYTES = 10_000  # a key of a batch may keep a node as busy as so many bytes
 _BULK_BYTES_PER_S, _BULK_MAX_S = 1e7, 1
 _RECORD_BYTES = 1 << 14
 _SEAL_BYTES = 1 << 16

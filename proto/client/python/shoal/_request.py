@@ -54,6 +54,8 @@ class Request:
     changes: Name | None = None  # the register, if this is a write of one
     urgent = False  # it keeps or frees a lock, so it shares no queue or connection with other requests
     zoned = True  # an owner in the client's zone serves it best
+    keys = 0  # of a batch
+    is_bulk = False  # it is a batch of a call that has very many keys
     needs = ''  # a method that the node must have named in its hello
     parts: 'list[Request] | None' = None  # if its plan sets them and yields None, it waits for them
     parts_left = 0
@@ -223,7 +225,8 @@ class Request:
 
     def is_patient(self, now: float) -> bool:
         """Whether it may still wait for a better node than those that are connected."""
-        self._patient_until = self._patient_until or now + min((self.deadline - now) / 4, _PATIENCE_S)
+        most = math.inf if self.is_bulk else _PATIENCE_S
+        self._patient_until = self._patient_until or now + min((self.deadline - now) / 4, most)
         return now < self._patient_until
 
     def may_ask_again(self, now: float) -> bool:

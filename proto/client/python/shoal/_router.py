@@ -93,9 +93,10 @@ class Router:
                 and request.is_patient(self.now))
 
     def _is_coming(self, host: Host, request: Request) -> bool:
-        """Whether its first lookup or connection has just begun."""
+        """Whether its first lookup or connection has just begun. Bulk waits for an older one too."""
         return host.looked_up_at == -math.inf or any(
-            (link := self._links.get(node)) and not link.verified and link.silent_ticks < _PING_TICKS
+            (link := self._links.get(node)) and not link.verified
+            and (request.is_bulk or link.silent_ticks < _PING_TICKS)
             and not (node.failures or node.health.avoided or node in request.refusals) for node in host.nodes)
 
     def heard(self, link: Link, answer: Answer | ShoalError) -> None:

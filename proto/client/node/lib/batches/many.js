@@ -12,6 +12,7 @@ import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options
 /** @import { Request } from '../request.js' */
 /** @typedef {{key: Buffer, value?: Buffer, own: Options}} Item */
 
+export const BULK_KEYS = 100;
 const SLICE_KEYS = 1000; // under way; so many failures in a row end the call
 const SLICE_BYTES = 8 << 20;
 
@@ -115,6 +116,7 @@ export async function many(newRequest, method, bucket, given, options) {
   const run = (/** @type {Item} */ { key, value, own }) => {
     const request = newRequest([name, key], 'context' in own ? { ...withContext, ...own } : { ...shared });
     request.batched = true;
+    request.isBulk = items.length >= BULK_KEYS;
     return (value ? request.put(value) : method === 'get' ? request.get() : request.delete()).catch((error) => error);
   };
   let results = await settle(items, run);

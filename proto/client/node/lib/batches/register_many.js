@@ -2,7 +2,7 @@
 // getMany, putMany and deleteMany of registers. As in many.js, each key is a request of its own, and
 // all arguments are checked before the first is sent.
 import { ShoalError, errorOf } from '../errors.js';
-import { several, settle, throwIfFailed } from './many.js';
+import { BULK_KEYS, several, settle, throwIfFailed } from './many.js';
 import { checkTimeout, protocolOptions, toBytes, toInt64 } from '../options.js';
 import { RegisterWrite } from '../register_write.js';
 
@@ -70,6 +70,7 @@ export async function manyRegisters({ newRequest, callers }, method, resultOf, b
   const run = (/** @type {Item} */ { key, value, own }) => {
     const request = newRequest([name, key], 'if_match' in own ? { ...unconditional, ...own } : { ...shared });
     request.batched = true;
+    request.isBulk = items.length >= BULK_KEYS;
     return request.register(method, value ? [value] : [], resultOf, caller && new RegisterWrite(callers, caller))
       .catch((error) => error);
   };

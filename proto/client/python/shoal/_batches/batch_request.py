@@ -13,6 +13,7 @@ from .._request import REPEATABLE, Call, Plan, Request
 from .._types import Answer
 
 BATCH_BYTES_MAX, ELEMENT_BYTES_MAX = 256 << 10, 64 << 10
+BULK_KEYS = 100
 _turns = itertools.count()  # spreads reads over the owners
 
 
@@ -41,7 +42,7 @@ class _Batch(Request):
     preferred: list[str]
 
     def send(self, bucket: bytes, elements: list[Any], share: float) -> '_Batch':
-        self.needs, self._share = f'{self.method}_many', share
+        self.needs, self._share, self.keys = f'{self.method}_many', share, len(elements)
         self.plan = self._send((self.needs, (bucket, elements), self._options))
         return self
 
@@ -198,7 +199,7 @@ class Many(Request):
     def _batch(self, method: str, options: Options, indexes: list[int], preferred: list[str]) -> _Batch:
         batch = self._part(_Batch, method, options)
         assert isinstance(batch, _Batch)
-        batch.indexes, batch.preferred = indexes, preferred
+        batch.indexes, batch.preferred, batch.is_bulk = indexes, preferred, len(self._results) >= BULK_KEYS
         return batch
 
     def _single_write(self, write: Write, options: Options) -> Request:

@@ -18,7 +18,7 @@ from .._request import REPEATABLE, Plan
 from .._system import new_request_id
 from .._types import Answer, Register, Versioned
 from .._typing import Self
-from .batch_request import BATCH_BYTES_MAX, ELEMENT_BYTES_MAX
+from .batch_request import BATCH_BYTES_MAX, BULK_KEYS, ELEMENT_BYTES_MAX
 
 _CONDITIONS = 'if_absent', 'if_exists'
 _FORWARDED_BYTES_MAX = 4096
@@ -38,6 +38,7 @@ class _Batch(RegisterRequest):
 
     def send(self, bucket: bytes, first_key: bytes, indexes: Sequence[int], elements: list[Any]) -> Self:
         self.needs, self.indexes, self._key = self.method, indexes, (bucket, first_key)
+        self.keys, self.is_bulk = len(elements), len(elements) >= BULK_KEYS
         self.changes = None if self.method == 'register_get_many' else self._key
         self.plan = self._send(bucket, elements)
         return self
