@@ -38,13 +38,10 @@ static void read_here(struct requests *requests, struct request *request, unsign
 static void ask_for_digest(const struct requests *requests, const struct request *request,
                            struct message *message)
 {
-    const int self = request->preflist.self;
+    const struct store_key *own = &request->reading.own.op.key;
 
-    if (preflist_is_own(&request->preflist) &&
-        request->read_quorum.targets[self].state != READ_UNASKED) {
-        const struct store_key key = replica_key(&request->preflist, request->bucket, request->key);
-
-        message->predecessor = store_item_hash(requests->replica->store, &key);
+    if (request_reads_own_copy(request) && own->space == STORE_OWN) {
+        message->predecessor = store_guess_item_hash(requests->replica->store, own);
         if (message->predecessor == 0)
             return;
     }

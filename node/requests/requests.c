@@ -127,8 +127,8 @@ static void own_write_run(void *owner, struct replica_op *op, int outcome,
 }
 
 /* Wakes the requests whose writes the disk has done, up to the write number `done`. */
-static void wake_waiting(struct requests *requests, struct request_queue *queue, uint64_t done,
-                         bool failed)
+static ALWAYS_INLINE void wake_waiting(struct requests *requests, struct request_queue *queue,
+                                       uint64_t done, bool failed)
 {
     struct request *request;
 

@@ -402,6 +402,16 @@ uint64_t store_item_hash(const struct store *store, const struct store_key *key)
     return entry->hash;
 }
 
+uint64_t store_guess_item_hash(const struct store *store, const struct store_key *key)
+{
+    struct entry *entry;
+
+    return store_index_find_sole(&store->index, key->position, &entry) && entry &&
+                   !(entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE))
+               ? entry->hash
+               : 0;
+}
+
 uint64_t store_record_hash(const struct store *store, const struct store_record *record)
 {
     const struct entry *entry =

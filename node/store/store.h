@@ -287,6 +287,9 @@ void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t p
 /* The merkle_hash of an own record's object, from the index. 0: only store_read can say what is
  * there. */
 uint64_t store_item_hash(const struct store *store, const struct store_key *key);
+/* A quicker one for callers that a wrong hash cannot harm. It does not hash the key, so it may give
+ * the hash of another key at the same position, and gives 0 if the position has several entries. */
+uint64_t store_guess_item_hash(const struct store *store, const struct store_key *key);
 /* The merkle_hash of a record that was read. For a large one it comes from the index, if it can. */
 uint64_t store_record_hash(const struct store *store, const struct store_record *record);
 
