@@ -106,6 +106,57 @@ static void test_a_delete_that_a_get_has_shown_stays(void **state)
     assert_int_equal(values_at(f, 1, CONSISTENCY_QUORUM), 0);
 }
 
+/* Sends a request for the bucket `b`, and lets it run until its timeout. */
+static uint32_t ask(struct fixture *f, struct rpc_request request, enum consistency level)
+{
+    CLEANUP(buffer_fini) struct buffer message = {0};
+
+    request.id = ++f->rig.requests;
+    request.bucket = bytes_of_string("b");
+    request.options = *at(f, level);
+    rpc_request_encode(&request, &message);
+    node_rig_feed(&f->rig, 0,
+                  &(struct event){.kind = EVENT_CLIENT_BYTES,
+                                  .from = NODE_RIG_CLIENT,
+                                  .bytes = buffer_bytes(&message)});
+    for (unsigned ms = 0; ms <= TIMEOUT_MS_DEFAULT && !node_rig_code(&f->rig, request.id); ms += 10)
+        node_rig_run(&f->rig, 10);
+    return request.id;
+}
+
+static void test_a_count_that_a_get_has_shown_stays(void **state)
+{
+    struct fixture *f = form_quiet(state, 1);
+    const struct rpc_request increment = {.method = RPC_CHANGE,
+                                          .change.type = DATA_COUNTER,
+                                          .key = bytes_of_string("k"),
+                                          .value = bytes_of_string("\x81\xa3"
+                                                                   "add\x01")};
+
+    f->rig.filter = loses_copies;
+    assert_string_equal(code(f, ask(f, increment, CONSISTENCY_ONE)), "");
+    assert_string_equal(code(f, get_at(f, 0, CONSISTENCY_QUORUM)), "timeout");
+    f->rig.filter = NULL;
+    assert_int_equal(values_at(f, 0, CONSISTENCY_QUORUM), 1);
+    node_rig_kill(&f->rig, 0);
+    assert_int_equal(values_at(f, 1, CONSISTENCY_QUORUM), 1);
+}
+
+static void test_a_value_that_a_batch_has_shown_stays(void **state)
+{
+    struct fixture *f = form_quiet(state, 1);
+    const struct rpc_request batch = {.method = RPC_GET_MANY,
+                                      .value = bytes_of_string("\x91\xa1k")};
+
+    put_alone(f, 0);
+    f->rig.filter = loses_copies;
+    assert_true(says(f, ask(f, batch, CONSISTENCY_QUORUM), "a later get could miss this result"));
+    f->rig.filter = NULL;
+    assert_true(says(f, ask(f, batch, CONSISTENCY_QUORUM), "values"));
+    node_rig_kill(&f->rig, 0);
+    assert_int_equal(values_at(f, 1, CONSISTENCY_QUORUM), 1);
+}
+
 static void test_a_get_whose_copies_agree_sends_one_question(void **state)
 {
     struct fixture *f = form_quiet(state, 1);
@@ -236,6 +287,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_get_at_a_majority_level_waits_until_a_majority_has_its_result),
         TEST(test_a_delete_that_a_get_has_shown_stays),
+        TEST(test_a_count_that_a_get_has_shown_stays),
+        TEST(test_a_value_that_a_batch_has_shown_stays),
         TEST(test_a_get_whose_copies_agree_sends_one_question),
         TEST(test_a_coordinator_that_is_behind_needs_one_round_trip),
         TEST(test_the_own_copy_counts_once_it_is_written),
