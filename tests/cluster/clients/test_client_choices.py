@@ -11,6 +11,7 @@ import sys
 import time
 
 from harness.cluster import SLOW_S, environment
+from harness.go_client import driver
 from harness.mock_nodes import MockNodes
 
 HERE = pathlib.Path(__file__).parent
@@ -147,3 +148,7 @@ def test_asyncio():
 
 def test_node_js():
     check('node', HERE / 'choices/node.mjs')
+
+
+def test_go():
+    check(driver(race=False), 'choices')

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests the three client libraries against the cases of client_repeats.txt. The tool stands for
+"""Tests the four client libraries against the cases of client_repeats.txt. The tool stands for
 libshoal."""
 import base64
 import contextlib
@@ -13,6 +13,7 @@ from harness.cluster import shoal as tool
 from harness.node_client import NodeClient
 from harness.proxy import WITHHOLD
 from harness.python_client import shoal
+from harness.ways import Go
 
 pytestmark = pytest.mark.quick
 
@@ -167,3 +168,15 @@ def test_node_js(cluster):
 
     with NodeClient('127.0.0.1:1') as process:
         check(cluster, with_package(connect), 0)
+
+
+@pytest.mark.slow
+def test_go(cluster):
+    def perform(nodes, request, context):
+        name, _, variant = request.partition('-')
+        options = {'': {}, 'read': {'context': list(context)}, 'wide': {'w': 'each_quorum'}}[variant]
+        way('open', f'shoal://{nodes}?timeout_ms={TIMEOUT_MS}', '', {})
+        return way(name.removeprefix('counter_'), 'b', key_for(request), options).code, way.may_apply
+
+    with contextlib.closing(Go()) as way:
+        check(cluster, perform, 0)

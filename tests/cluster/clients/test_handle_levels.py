@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A call that names a quorum on a handle with a level gets what it would get if that level were in the
-bucket's settings. Python and Node.js spell the level out themselves, so this compares their requests with
-the node's own rule, for all combinations."""
+bucket's settings. Python, Node.js and Go spell the level out themselves, so this compares their requests
+with the node's own rule, for all combinations."""
 import importlib
 import itertools
 import json
@@ -13,6 +13,7 @@ import msgpack
 import pytest
 
 from harness.client_rules import CLIENTS
+from harness.go_client import run_own_tests
 from harness.python_client import shoal
 
 levels = importlib.import_module('shoal._levels')
@@ -84,6 +85,17 @@ def test_a_spelled_out_level_means_what_the_node_makes_of_it():
                 wanted = alone
             assert got == wanted, (case, has_regions)
             assert wanted == 'refused' or reads_at_level == f'{at_level:d}', case
+
+
+@pytest.mark.slow
+def test_go_spells_out_a_level_as_python_does(tmp_path):
+    cases = [case for case in combinations() if 'one' not in case[3].values()]  # Go writes 1 for that word.
+    (tmp_path / 'cases').write_text(json.dumps([
+        dict(zip(('method', 'replicas', 'level', 'named', 'spelled', 'atLevel'), (*case, *spelled)))
+        for case, spelled in zip(cases, in_python(cases))]))
+    said = run_own_tests('-test.v', '-test.run=SpelledOut', LEVEL_CASES=str(tmp_path / 'cases'),
+                         SHOAL_TEST_WITHOUT_CLUSTER='1')
+    assert '--- PASS: TestSpelledOutLevels' in said
 
 
 def test_a_quorum_that_spans_regions_works_on_a_handle_with_a_level(cluster):

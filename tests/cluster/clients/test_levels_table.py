@@ -82,7 +82,8 @@ def wrong_rows(ways, make, down):
 
 
 def wrong_handles(ways, make, down):
-    for name, (when, defaults, call, options, succeeds) in itertools.product(('Python', 'Node.js'), HANDLES):
+    names = 'Python', 'Node.js', 'Go'
+    for name, (when, defaults, call, options, succeeds) in itertools.product(names, HANDLES):
         if when == down:
             outcome = make(ways[name], call, options, defaults)
             if outcome.code not in ({'ok'} if succeeds else {'unavailable', 'incomplete'}):
@@ -104,11 +105,11 @@ def check_spelling(ways, make):
 
 
 def check_one_owner_down(ways, make, strict_key):
-    for name in 'Python', 'Node.js', 'tool', 'HTTP':
+    for name in 'Python', 'Node.js', 'Go', 'tool', 'HTTP':
         assert make(ways[name], 'put', {'w': 'all'})[:3] == ('ok', 2, 1), name
         # The bucket's level still holds for the read.
         assert ways[name]('overwrite', 'strict', strict_key, {'w': 1}).code == 'unavailable', name
-    for name in 'Python', 'Node.js', 'tool':
+    for name in 'Python', 'Node.js', 'Go', 'tool':
         assert make(ways[name], 'drop', {'w': 'all', 'pw': 'all'}).code == 'unavailable', name
 
 

@@ -23,9 +23,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness.cluster import SLOW_S, Cluster, Node, environment, free_port, wait_until
 from harness.gateway import Gateway
+from harness.go_client import driver
 
 CALLERS = pathlib.Path(__file__).with_name('callers')
-WAYS = 'Python', 'Node.js', 'libshoal', 'gateway'
+WAYS = 'Python', 'Node.js', 'Go', 'libshoal', 'gateway'
 CROWDS = {1: range(1), 30: range(1, 31)}  # the numbers of their clients
 CLIENTS = sum(CROWDS)
 MIX = ('put default', 'get one', 'add default', 'put one', 'get default', 'register default', 'get one',
@@ -157,6 +158,7 @@ def running(cluster: Cluster, nodes: list[Node]) -> Iterator[Load]:
     python = sys.executable, '-B', CALLERS / 'caller.py'
     commands = {'Python': [*python, 'python', CLIENTS, *addresses],
                 'Node.js': ['node', CALLERS / 'caller.mjs', CLIENTS, *addresses],
+                'Go': [driver(race=False), 'load', CLIENTS, *addresses],
                 'libshoal': [f'{os.environ["BUILD"]}/tests/cluster/caller', CLIENTS, *addresses],
                 'gateway': [*python, 'gateway', *start_gateways(cluster, addresses)]}
     with contextlib.ExitStack() as stack:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The ways into a cluster, behind one interface: the protocol, the three libraries, the tool and HTTP.
+"""The ways into a cluster, behind one interface: the protocol, the four libraries, the tool and HTTP.
 
 way(call, bucket, key, options) makes one call, and returns its Outcome. `way.calls` names the calls that a
 way has. Each way but the tool keeps its connections, and its process if it needs one."""
@@ -18,6 +18,7 @@ import msgpack
 
 from harness.cluster import REQUEST_TIMEOUT_MS, SLOW_S, Refused, environment, shoal as tool, without_repeats
 from harness.gateway import Gateway
+from harness.go_client import driver
 from harness.python_client import shoal
 
 # `code` is 'ok' or that of the error. The counts are -1 if the result has none.
@@ -116,8 +117,9 @@ class Python:
 class Program:
     """A process that answers each line with an outcome."""
 
-    def __init__(self, node):
-        self.process = subprocess.Popen([*self.COMMAND, node.address, str(REQUEST_TIMEOUT_MS)], text=True,
+    def __init__(self, node=None):
+        words = (node.address, str(REQUEST_TIMEOUT_MS)) if node else ()
+        self.process = subprocess.Popen([*self.COMMAND, *words], text=True,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment())
 
     def ask(self, line):
@@ -141,6 +143,21 @@ class NodeJs(Program):
         return self.ask(json.dumps([call, bucket, key, options, defaults]))
 
 
+class Go(NodeJs):
+    """Without a node, its first call must be `open`, with a URL in place of the bucket. The message of a
+    success is the client's region."""
+    calls = Python.calls - {'follow'}
+
+    def __init__(self, node=None):
+        self.COMMAND = driver(), 'calls'
+        super().__init__(node)
+
+    def ask(self, line):
+        outcome = super().ask(line)
+        self.may_apply = outcome.code.endswith('?')
+        return outcome._replace(code=outcome.code.rstrip('?'))
+
+
 class C(Program):
     """It takes no options but a level."""
     COMMAND = f'{os.environ["BUILD"]}/tests/cluster/libshoal_levels',
@@ -152,7 +169,7 @@ class C(Program):
 
 
 class Handle:
-    """Gives the options to a bucket handle of Python or Node.js, and none to the call."""
+    """Gives the options to a bucket handle of Python, Node.js or Go, and none to the call."""
 
     def __init__(self, way):
         self.way, self.calls = way, way.calls
@@ -250,9 +267,10 @@ def ways_through(cluster, node):
         awaited = shoal.AsyncClient(node.address)
         stack.callback(lambda: loop.run_until_complete(awaited.close()))
         node_js = stack.enter_context(contextlib.closing(NodeJs(node)))
+        go = stack.enter_context(contextlib.closing(Go(node)))
         yield {'protocol': Protocol(node),
                'Python': Python(stack.enter_context(shoal.Client(node.address)), loop),
                'asyncio handle': Handle(Python(awaited, loop)),
-               'Node.js': node_js, 'Node.js handle': Handle(node_js),
+               'Node.js': node_js, 'Node.js handle': Handle(node_js), 'Go': go, 'Go handle': Handle(go),
                'C': stack.enter_context(contextlib.closing(C(node))),
                'tool': Tool(node), 'HTTP': Http(Gateway(cluster, [node]).start())}

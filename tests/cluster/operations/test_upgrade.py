@@ -441,7 +441,7 @@ def test_every_client_says_to_upgrade_a_node_that_has_no_levels(cluster):
     node, *_ = start_release_6(cluster)
     node.call('put', 'b', 'k', 'old', {'w': 'all'})
     with ways_through(cluster, node) as ways:
-        del ways['protocol']
+        del ways['protocol'], ways['Go'], ways['Go handle']  # The Go client needs nodes of 0.7 or later.
         for call in 'export', 'backup':  # for `import` and `restore`
             assert ways['tool'](call, 'b', 'k', {}).code == 'ok'
         for name, way in ways.items():

@@ -1,0 +1,407 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+// A call for many keys sends a batch to each owner. A key that fails there, or cannot go in a batch,
+// goes on as a request of its own, under the usual rules.
+
+import (
+	"context"
+	"sort"
+	"sync"
+)
+
+const (
+	batchKeysMax                   = 1000
+	batchBytesMax, elementBytesMax = 256 << 10, 64 << 10
+)
+
+// An Item is one key of a write of many keys. A delete ignores its Value.
+type Item struct {
+	Key   string
+	Value []byte
+	// Option may be [Seen] for a plain key, or [IfVersion] for a register.
+	Option Option
+}
+
+// GetMany reads any number of keys, with a few requests. It returns one result for each key, in the
+// same order. If some keys fail, the error is a [*BatchError], and the other results are valid. Each
+// thousand keys have a timeout of their own.
+//
+// It takes the options of [Bucket.Get], except for Seen.
+func (b *Bucket) GetMany(ctx context.Context, keys []string, opts ...Option) ([]Object, error) {
+	r, err := b.request(ctx, opts, forGet|1<<optHead)
+	return many(r, err, methodGet, itemsOf(keys), 0, (*parser).object, (*request).get)
+}
+
+// PutMany stores any number of values. It is not atomic, and fails like [Bucket.GetMany]. No key may
+// occur twice.
+//
+// It takes the write options, [Overwrite], [LWW], [TTL] and [ReturnValues]. An item that has [Seen]
+// replaces what it has seen, even with Overwrite.
+func (b *Bucket) PutMany(ctx context.Context, items []Item, opts ...Option) ([]Written, error) {
+	r, err := b.request(ctx, opts, forPut)
+	return many(r, err, methodPut, items, 1<<optContext, (*parser).written, (*request).put)
+}
+
+// DeleteMany deletes any number of keys. It is not atomic, and fails like [Bucket.GetMany]. No key
+// may occur twice.
+//
+// It takes the write options, [LWW] and [ReturnValues].
+func (b *Bucket) DeleteMany(ctx context.Context, items []Item, opts ...Option) ([]Written, error) {
+	r, err := b.request(ctx, opts, forDelete)
+	return many(r, err, methodDelete, items, 1<<optContext, (*parser).written, (*request).delete)
+}
+
+// GetMany reads any number of registers, each at a moment of its own. It fails like [Bucket.GetMany].
+func (g *Registers) GetMany(ctx context.Context, keys []string, opts ...Option) ([]Register, error) {
+	r, err := g.request(ctx, opts, forAll)
+	return many(r, err, methodRegGet, itemsOf(keys), 0, (*parser).register, (*request).getRegister)
+}
+
+// PutMany stores any number of values, and returns their versions. It is not atomic, and fails like
+// [Bucket.GetMany]. No key may occur twice. It takes [IfAbsent], [IfExists], [TTL] and [KeepTTL].
+func (g *Registers) PutMany(ctx context.Context, items []Item, opts ...Option) ([]uint64, error) {
+	r, err := g.request(ctx, opts, forRegisterPut&^(1<<optIfMatch))
+	return many(r, err, methodRegPut, items, 1<<optIfMatch, (*parser).version,
+		func(r *request) (uint64, *Error) { return r.writeRegister(methodRegPut) })
+}
+
+// DeleteMany deletes any number of registers, like [Registers.PutMany]. It takes [IfExists].
+func (g *Registers) DeleteMany(ctx context.Context, items []Item, opts ...Option) ([]uint64, error) {
+	r, err := g.request(ctx, opts, forRegisterWrite&^(1<<optIfMatch))
+	return many(r, err, methodRegDelete, items, 1<<optIfMatch, (*parser).version,
+		func(r *request) (uint64, *Error) { return r.writeRegister(methodRegDelete) })
+}
+
+func itemsOf(keys []string) []Item {
+	items := make([]Item, len(keys))
+	for i, key := range keys {
+		items[i].Key = key
+	}
+	return items
+}
+
+// A member is one key of a call for many.
+type member struct {
+	Item
+	id       [16]byte
+	seen     []byte // the context that the call has read for it
+	mayApply bool
+	alone    bool
+	answer   value
+	unfit    string
+	err      *Error
+}
+
+func (m *member) context() []byte {
+	if m.Option.id == optContext {
+		return m.Option.bytes
+	}
+	return m.seen
+}
+
+func (m *member) size() int { return len(m.Key) + len(m.Value) + len(m.context()) }
+
+func checkMembers(m *method, items []Item, allowed optionSet) *Error {
+	named := map[string]bool{}
+	for _, item := range items {
+		err := checkSize("a key", item.Key, keyBytesMax)
+		if err == nil && m.hasValue {
+			err = checkValue(item.Value)
+		}
+		if err == nil && item.Option.id != optNone {
+			_, err = new(options).apply([]Option{item.Option}, allowed)
+		}
+		if err == nil && m.writes {
+			if named[item.Key] {
+				err = badRequest("the key %q occurs twice", item.Key)
+			}
+			named[item.Key] = true
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func many[T any](first *request, err *Error, m *method, items []Item, allowed optionSet,
+	read func(*parser, *request, value) T, single func(*request) (T, *Error)) ([]T, error) {
+	if first.options.has(optIfAbsent) || first.options.has(optIfExists) {
+		allowed = 0 // A write has only one condition.
+	}
+	if err == nil {
+		err = checkMembers(m, items, allowed)
+	}
+	if err != nil {
+		return nil, err
+	}
+	results, failures := make([]T, len(items)), &BatchError{make([]error, len(items))}
+	var outage *Error
+	for begin := 0; begin < len(items); begin += batchKeysMax {
+		whole, members := first.anew(), make([]*member, least(batchKeysMax, len(items)-begin))
+		for i := range members {
+			if members[i] = (&member{Item: items[begin+i], err: outage}); !m.hasValue {
+				members[i].Value = nil
+			}
+		}
+		if outage == nil {
+			outage = whole.sendBatches(m, members)
+		}
+		var running sync.WaitGroup
+		for i, each := range members {
+			result, failure := &results[begin+i], &failures.Errors[begin+i]
+			if r := whole.forMember(each); each.alone {
+				running.Add(1)
+				go func(r request) {
+					defer running.Done()
+					got, err := single(&r)
+					*result, *failure = got, err.orNil()
+				}(r)
+			} else {
+				*result, err = parse(&r, each.answer, each.err, read)
+				*failure = err.orNil()
+			}
+		}
+		running.Wait()
+		whole.releaseCaller() // Until now, no later id of this caller could make the shared one too old.
+	}
+	if failures.Unwrap() != nil {
+		return results, failures
+	}
+	return results, nil
+}
+
+// forMember returns the request for one key alone.
+func (r *request) forMember(m *member) request {
+	one := *r
+	one.key, one.value, one.mayApply, one.unfit, one.caller = m.Key, m.Value, m.mayApply, m.unfit, nil
+	if !m.alone {
+		return one
+	}
+	if m.mayApply { // The repeat must be the same write.
+		one.options.putID(m.id)
+	}
+	if m.Option.id == optIfMatch {
+		one.options.put(optIfMatch, m.Option.number)
+	} else if m.Option.id == optContext || m.seen != nil {
+		one.options.putContext(m.context())
+		one.hasRead()
+	}
+	return one
+}
+
+// sendBatches leaves each member with an answer, with an error, or alone. It returns an error only
+// if the client cannot reach its cluster at all.
+func (r *request) sendBatches(m *method, members []*member) *Error {
+	l, settings, err := r.settings()
+	if err != nil {
+		for _, each := range members {
+			each.err = err
+		}
+		return err
+	}
+	if !m.writes {
+		r.runBatches(l, m, members)
+		return nil
+	}
+	r.giveIDs(m, members)
+	reads := m == methodDelete || r.options.on(optOverwrite)
+	var blind, rest []*member
+	for _, each := range members {
+		hasContext := each.Option.id == optContext
+		if each.size() > elementBytesMax || hasContext && len(each.context()) == 0 {
+			each.alone = true
+		} else if reads && !hasContext {
+			blind = append(blind, each)
+		} else {
+			rest = append(rest, each)
+		}
+	}
+	if settings.lww {
+		r.runBatches(l, m, blind)
+	} else {
+		rest = append(rest, r.readContexts(l, m, blind)...)
+	}
+	write := *r
+	if write.skipRead(); reads {
+		write.hasRead()
+	}
+	write.runBatches(l, m, rest)
+	return nil
+}
+
+func (r *request) giveIDs(m *method, members []*member) {
+	r.client.mu.Lock()
+	defer r.client.mu.Unlock()
+	var id [16]byte
+	if m.register { // Different registers may share an id.
+		id = r.newRegisterID(now())
+	}
+	for _, each := range members {
+		if each.id = id; !m.register {
+			each.id = r.client.newID(r.submitted)
+		}
+	}
+}
+
+// readContexts fixes what the writes replace, as single ones do. It returns those that stay together.
+func (r *request) readContexts(l *layout, m *method, members []*member) (together []*member) {
+	read := r.beforeWrite(0)
+	if m == methodPut {
+		read.options.put(optNotFoundOK, 1)
+	}
+	read.runBatches(l, methodGet, members)
+	for _, each := range members {
+		each.seen = each.answer.get("context").bytes()
+		if each.alone = len(each.seen) == 0 || each.size() > elementBytesMax; each.alone {
+			each.seen = nil
+		} else {
+			together = append(together, each)
+		}
+		each.answer, each.err = nil, nil
+	}
+	return together
+}
+
+type batch struct {
+	owners  []string
+	members []*member
+	bytes   int
+}
+
+// group gives a write to its best owner. A read joins the batch of any owner that is as good, so
+// that there are few batches.
+func (r *request) group(l *layout, m *method, members []*member) (batches []*batch) {
+	ranks, turn := r.client.ranks(l, m), r.client.random()
+	filling := map[string]*batch{}
+	var owners []string
+	for _, each := range members {
+		owners = l.appendOwners(owners[:0], r.bucket, each.Key, m.register)
+		if len(ranks) > 0 {
+			sort.SliceStable(owners, func(i, j int) bool { return ranks[owners[i]].before(ranks[owners[j]]) })
+		}
+		best := owners[:1]
+		for !m.goesToFirstOwner() && len(best) < len(owners) && ranks[owners[len(best)]] == ranks[best[0]] {
+			best = owners[:len(best)+1]
+		}
+		owner := best[turn%uint64(len(best))]
+		for _, other := range best {
+			if filling[other] != nil {
+				owner = other
+			}
+		}
+		b := filling[owner]
+		if b == nil || b.bytes >= batchBytesMax {
+			if b = (&batch{owners: []string{owner}}); m.goesToFirstOwner() || len(l.members) == l.replicas {
+				b.owners = append([]string(nil), owners...)
+			}
+			filling[owner], batches = b, append(batches, b)
+		}
+		b.members, b.bytes = append(b.members, each), b.bytes+each.size()
+	}
+	return batches
+}
+
+// ranks has those addresses of the layout that are worse than the best possible.
+func (c *Client) ranks(l *layout, m *method) map[string]rank {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ranks, now := map[string]rank{}, now()
+	for _, address := range l.addresses {
+		var best rank
+		if h := c.hosts[address]; h != nil {
+			for i, n := range h.nodes {
+				if its := n.rank(m.goesToFirstOwner(), now); i == 0 || its.before(best) {
+					best = its
+				}
+			}
+		}
+		if best.far = len(l.near) > 0 && !m.register && !l.near[address]; best != (rank{}) {
+			ranks[address] = best
+		}
+	}
+	return ranks
+}
+
+func (r *request) runBatches(l *layout, single *method, members []*member) {
+	m := *single
+	m.name, m.batch, m.hasValue = m.name+"_many", true, false
+	var running sync.WaitGroup
+	for _, b := range r.group(l, single, members) {
+		part := *r
+		part.preferred, part.caller = b.owners, nil
+		part.more, part.moreCount = appendMembers(single, b.members), 1
+		running.Add(1)
+		go func(members []*member) {
+			defer running.Done()
+			part.runBatch(&m, members)
+		}(b.members)
+	}
+	running.Wait()
+}
+
+func appendMembers(single *method, members []*member) []byte {
+	b := appendArray(nil, len(members))
+	for _, each := range members {
+		if !single.writes {
+			b = appendBytes(b, each.Key)
+			continue
+		}
+		var o options
+		if o.putID(each.id); each.Option.id == optIfMatch {
+			o.put(optIfMatch, each.Option.number)
+		}
+		o.putContext(each.context())
+		if single.hasValue {
+			b = appendBytes(appendBytes(appendArray(b, 3), each.Key), each.Value)
+		} else {
+			b = appendBytes(appendArray(b, 2), each.Key)
+		}
+		b = o.appendTo(b)
+	}
+	return b
+}
+
+func (r *request) runBatch(m *method, members []*member) {
+	answer, err := r.do(m)
+	results := answer.get("results")
+	if err == nil && results.len() != len(members) {
+		err = malformed()
+	}
+	if err != nil { // The batch has had all its attempts, unless its node was too old for it.
+		for _, each := range members {
+			each.err, each.mayApply, each.alone = err, r.mayApply, err.Code == "unknown_method"
+		}
+		return
+	}
+	r.client.mu.Lock()
+	r.client.checkDigest(results.at(0).get("layout"))
+	r.client.mu.Unlock()
+	results.each(func(result value) {
+		each := members[0]
+		members = members[1:]
+		if each.unfit, each.mayApply = r.unfit, m.writes; result.get("error") == nil {
+			each.answer = result
+		} else if each.err = parseError(result.get("error")); each.err == nil {
+			each.err = malformed()
+		} else {
+			r.judge(each)
+		}
+	})
+}
+
+// judge decides what follows for a key that has failed in a batch.
+func (r *request) judge(m *member) {
+	code, register := m.err.Code, r.method.register
+	if register && code == "conflict" || m.err.nothingApplied() && !r.appliedOnce {
+		m.mayApply = false
+	}
+	// A register's bad_request may be about the time in the shared id, which a single write corrects.
+	m.alone = troubles[code] != final || m.err.Details["batch_answer_bytes"] != nil ||
+		register && code == "bad_request"
+	if code == "too_many_siblings" && m.seen != nil && !m.mayApply {
+		m.alone, m.seen = true, nil // so it reads again
+	}
+}

@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	timeoutDefault, timeoutMax = 5 * time.Second, time.Minute
+
+	bucketBytesMax, keyBytesMax    = 255, 1024
+	valueBytesMax, contextBytesMax = 8 << 20, 4 << 20
+
+	// A node stops reading from a connection that has 1,024 unanswered requests. Staying below that
+	// leaves room for pings, and for the renewals of locks.
+	requestsMax = 512
+)
+
+// A Client is the connection to one cluster. It is safe for any number of goroutines, which share
+// one pipelined connection to each node. A program should make one Client and keep it.
+type Client struct {
+	defaults options
+	token    string
+	noToken  string // why a file with a token could not be used
+	zone     string
+	tls      *tlsSettings
+	life     context.Context // ends with Close
+	end      context.CancelFunc
+	running  sync.WaitGroup
+	chance   atomic.Uint64
+	slots    chan struct{} // has an element for each request that is under way
+	lines    lines
+	messages chan string // nil without Config.Logf
+
+	wakeMonitor chan struct{}
+
+	mu        sync.Mutex // guards the rest, and all nodes, hosts and connections
+	closed    bool
+	news      chan struct{} // it is closed when a waiting request should look for a node again
+	clusterID string
+	regions   regions
+	layout    *layout
+	buckets   map[string]bucketSettings
+	time      clusterTime
+	seeds     []*host
+	hosts     map[string]*host
+	hostList  []*host
+	nodes     []*node
+	conns     []*conn
+	failure   *Error        // of the last connection or lookup that has failed
+	roundTrip time.Duration // the shortest time in which the region has answered
+	reads     uint          // counted to spread them over the owners
+	looking   bool          // the monitor is awake
+	called    bool          // since its last look
+
+	refreshAt, refreshedAt moment // of the layout
+	pingAt                 moment // no avoided node is due for a ping before
+	silentSince            moment // when a connection last fell silent
+}
+
+// Open returns a client for a URL such as "shoal://host1,host2". With an empty URL, the environment
+// names the nodes. It is short for [LoadConfig] and [New].
+func Open(url string) (*Client, error) {
+	config, err := LoadConfig(url)
+	if err != nil {
+		return nil, err
+	}
+	return New(config)
+}
+
+// New returns a client with exactly these settings; it reads no environment variable. The client
+// connects at its first call, so New succeeds while the cluster is down. Use [Client.Ping] to check.
+func New(config Config) (*Client, error) {
+	c := &Client{token: cleanToken(config.Token), noToken: config.tokenProblem,
+		zone: config.Zone, clusterID: config.ClusterID,
+		slots: make(chan struct{}, requestsMax), wakeMonitor: make(chan struct{}, 1),
+		failure: newError("unreachable", "none has answered"), roundTrip: roundTripMax,
+		refreshAt: never, pingAt: never,
+		regions: regions{home: config.Region, active: config.Region,
+			failover: append([]string(nil), config.Failover...),
+			leaveAt:  never, probeAt: never, chooseAt: never, homeSince: never}}
+	defaults := []Option{Timeout(timeoutDefault)}
+	if config.Timeout != 0 {
+		defaults[0] = Timeout(config.Timeout)
+	}
+	if config.Consistency != "" {
+		defaults = append(defaults, Consistency(config.Consistency))
+	}
+	if _, err := c.defaults.apply(defaults, forHandles); err != nil {
+		return nil, fmt.Errorf("shoal: %s", err.Message)
+	}
+	var seed [8]byte
+	err := config.check()
+	if err == nil {
+		c.tls, err = newTLSSettings(&config)
+	}
+	if err == nil {
+		_, err = rand.Read(seed[:])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("shoal: %w", err)
+	}
+	c.chance.Store(binary.BigEndian.Uint64(seed[:]))
+	c.reads = uint(c.random() & 0xffff)
+	c.setHosts(config.Nodes, nil)
+	c.seeds = c.hostList
+	c.life, c.end = context.WithCancel(context.Background())
+	if config.Logf != nil {
+		c.messages = make(chan string, 64)
+		c.spawn(func() { c.forwardMessages(config.Logf) })
+	}
+	c.spawn(c.monitor)
+	return c, nil
+}
+
+// Close ends all calls with [ErrClosed], closes the connections, and waits for the client's
+// goroutines. Locks that are still held count as lost, and are left to expire. It always returns nil.
+func (c *Client) Close() error {
+	c.mu.Lock()
+	c.closed = true
+	for _, k := range c.conns {
+		k.close(closedError())
+	}
+	c.end()
+	c.mu.Unlock()
+	c.running.Wait()
+	return nil
+}
+
+// Ping checks that a node of the cluster answers and accepts the client's token.
+func (c *Client) Ping(ctx context.Context) error {
+	r := request{client: c, ctx: ctx, options: c.defaults}
+	r.options.set &= forAll
+	r.start()
+	_, err := r.do(methodPing)
+	return r.outcome(err).orNil()
+}
+
+// Region returns the region that the client uses now, or "" until that is known.
+func (c *Client) Region() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.regions.active
+}
+
+// spawn starts a goroutine for which Close waits. c.mu is held.
+func (c *Client) spawn(work func()) {
+	if !c.closed {
+		c.running.Add(1)
+		go func() {
+			defer c.running.Done()
+			work()
+		}()
+	}
+}
+
+// announce wakes the requests that wait for a connection. c.mu is held.
+func (c *Client) announce() {
+	if c.news != nil {
+		close(c.news)
+		c.news = nil
+	}
+}
+
+// logf drops the message if the program's logger is behind, so that it cannot hold up requests.
+func (c *Client) logf(format string, arguments ...any) {
+	select {
+	case c.messages <- fmt.Sprintf(format, arguments...):
+	default:
+	}
+}
+
+func (c *Client) forwardMessages(logf func(string, ...any)) {
+	for c.life.Err() == nil || len(c.messages) > 0 {
+		select {
+		case message := <-c.messages:
+			logf("shoal: %s", message)
+		case <-c.life.Done():
+		}
+	}
+}
+
+// wait returns when event is ready or until has come. It fails if ctx ends or the client is closed.
+func (c *Client) wait(ctx context.Context, event <-chan struct{}, until moment) *Error {
+	timer := time.NewTimer(until - now())
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return contextError(ctx.Err())
+	case <-c.life.Done():
+		return closedError()
+	case <-event:
+	case <-timer.C:
+	}
+	return nil
+}
+
+func (c *Client) sleep(ctx context.Context, d time.Duration) *Error {
+	if d <= 0 {
+		return nil
+	}
+	return c.wait(ctx, nil, now()+d)
+}
+
+// A handle is what Bucket and Registers have in common.
+type handle struct {
+	client   *Client
+	bucket   string
+	defaults options
+	err      *Error // it is wrong, and every call returns this
+}
+
+func (c *Client) newHandle(bucket string, opts []Option, inherited, allowed optionSet) handle {
+	h := handle{client: c, bucket: bucket, defaults: c.defaults}
+	h.defaults.set &= inherited
+	if _, h.err = h.defaults.apply(opts, allowed); h.err == nil {
+		h.err = checkSize("the name of the bucket", bucket, bucketBytesMax)
+	}
+	return h
+}
+
+// request begins a request with those of the handle's options that are allowed, and those given.
+func (h *handle) request(ctx context.Context, opts []Option, allowed optionSet) (*request, *Error) {
+	r := &request{client: h.client, ctx: ctx, bucket: h.bucket, options: h.defaults}
+	if h.err != nil {
+		return r, h.err
+	}
+	r.options.set &= allowed
+	var err *Error
+	r.given, err = r.options.apply(opts, allowed)
+	r.start()
+	return r, err
+}
+
+func (h *handle) keyRequest(ctx context.Context, key string, opts []Option, allowed optionSet) (*request, *Error) {
+	r, err := h.request(ctx, opts, allowed)
+	if r.key = key; err == nil {
+		err = checkSize("the key", key, keyBytesMax)
+	}
+	return r, err
+}
+
+func checkSize(what, name string, limit int) *Error {
+	if name == "" || len(name) > limit {
+		return badRequest("%s has %d bytes; it must have 1 to %d", what, len(name), limit)
+	}
+	return nil
+}
+
+func checkValue(value []byte) *Error {
+	if len(value) > valueBytesMax {
+		return newError("too_large", "the value has %d bytes, but the nodes' setting value_bytes_max limits "+
+			"a value to 1 MiB by default, and to 8 MiB at most", len(value))
+	}
+	return nil
+}

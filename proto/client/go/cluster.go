@@ -1,0 +1,306 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+// This file keeps what a client knows about its cluster: the layout, the addresses of the nodes,
+// and which nodes fail. c.mu is held.
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"time"
+)
+
+const (
+	refreshEvery, refreshSoon = 30 * time.Second, 250 * time.Millisecond // of the layout
+	nameAgeMax, failingAgeMax = 30 * time.Second, 1500 * time.Millisecond
+	lookupMax                 = 30 * time.Second
+	roundTripMax              = 500 * time.Millisecond
+	shunFor                   = 5 * time.Second
+	redialAfter               = 100 * time.Millisecond // it doubles four times
+)
+
+// A node is one numeric address.
+type node struct {
+	address string
+	name    string // of the host that led here; the node's certificate must have it
+	label   string // for messages
+	region  string // as it told last
+	conn    *conn
+
+	failures          int    // since it last answered
+	otherCluster      string // its id, if that was the reason of the last failure
+	failedAt, retryAt moment
+	// Until then, reads and writes prefer nodes that have had no error.
+	readsShunned, writesShunned moment
+	health
+}
+
+// A host is an address as the user or the layout gives it. A name stands for any number of nodes.
+type host struct {
+	address, name, port string
+	nodes               []*node
+	lookedUpAt          moment // 0 before the first lookup has ended, and never for a numeric address
+	lookingUp           bool
+}
+
+func (h *host) allFail() bool {
+	for _, n := range h.nodes {
+		if n.failures == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// bucketSettings are those of the nodes' settings for a bucket that change what the client sends.
+type bucketSettings struct {
+	lww   bool
+	level Level
+}
+
+func (c *Client) nodeAt(address string, h *host) *node {
+	for _, n := range c.nodes {
+		// An address may pass from one name to another, and with it the certificate.
+		if n.address == address && (n.name == h.name || c.tls == nil || c.tls.base.ServerName != "") {
+			return n
+		}
+	}
+	n := &node{address: address, name: h.name, label: address}
+	if address != h.address {
+		n.label = h.address + " (" + address + ")"
+	}
+	c.nodes = append(c.nodes, n)
+	return n
+}
+
+// setHosts keeps the seeds and the hosts that keep asks for, and adds these addresses.
+func (c *Client) setHosts(addresses []string, keep func(*host) bool) {
+	former, formerList := c.hosts, c.hostList
+	c.hosts, c.hostList = map[string]*host{}, nil
+	add := func(h *host) {
+		if c.hosts[h.address] == nil {
+			c.hosts[h.address], c.hostList = h, append(c.hostList, h)
+		}
+	}
+	for _, h := range formerList {
+		if contains(c.seeds, h) || len(c.hostList) < addressesMax && keep(h) {
+			add(h)
+		}
+	}
+	for _, list := range [][]string{addresses, c.regions.homeAddresses()} {
+		for _, address := range list {
+			if h := former[address]; h != nil {
+				add(h)
+			} else if name, port, err := splitAddress(address); err == nil {
+				h = &host{address: address, name: name, port: port}
+				if _, err := netip.ParseAddr(name); err == nil {
+					h.lookedUpAt, h.nodes = never, []*node{c.nodeAt(address, h)}
+				}
+				add(h)
+			}
+		}
+	}
+	c.listNodes()
+}
+
+// listNodes brings c.nodes up to date, and closes the idle connections that have no use any more.
+func (c *Client) listNodes() {
+	listed := map[*node]bool{}
+	c.nodes = nil
+	for _, h := range c.hostList {
+		for _, n := range h.nodes {
+			if !listed[n] {
+				listed[n], c.nodes = true, append(c.nodes, n)
+			}
+		}
+	}
+	for _, k := range c.conns {
+		if k.verified && len(k.calls) == 0 && !(listed[k.node] && c.isLocal(k.node)) {
+			k.close(nil)
+		}
+	}
+	c.announce()
+}
+
+func (c *Client) isLocal(n *node) bool { return n.region == c.regions.active }
+
+func (c *Client) renew(h *host, now moment) {
+	if now-h.lookedUpAt > nameAgeMax || h.lookedUpAt != never && h.allFail() {
+		c.lookUp(h)
+	}
+}
+
+// lookUp resolves a name in the background. If that fails, the former addresses stay in use.
+func (c *Client) lookUp(h *host) {
+	if h.lookingUp {
+		return
+	}
+	h.lookingUp = true
+	c.spawn(func() {
+		ctx, cancel := context.WithTimeout(c.life, lookupMax)
+		defer cancel()
+		found, err := net.DefaultResolver.LookupHost(ctx, h.name)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if err != nil {
+			c.failure = newError("unreachable", "%s cannot be looked up: %v", h.name, err)
+			if h.lookedUpAt == 0 {
+				c.logf("%s", c.failure.Message)
+			}
+		} else {
+			h.nodes = nil
+			for _, ip := range found {
+				h.nodes = append(h.nodes, c.nodeAt(net.JoinHostPort(ip, h.port), h))
+			}
+		}
+		h.lookedUpAt, h.lookingUp = now(), false
+		c.listNodes()
+	})
+}
+
+// verify checks that a node belongs to the client's cluster, which is that of the first to answer.
+func (c *Client) verify(n *node, id string) *Error {
+	if id == "" {
+		return newError("unreachable", "%s has not joined a cluster yet", n.label)
+	}
+	if c.clusterID == "" {
+		c.clusterID = id
+	}
+	if id == c.clusterID {
+		return nil
+	}
+	err := newError("unreachable", "%s belongs to another cluster: %s, not %s", n.label, id, c.clusterID)
+	err.Details = map[string]any{"other_cluster": id}
+	return err
+}
+
+// failed notes that a connection has failed. A foreign node works, but is in another region.
+func (c *Client) failed(n *node, err *Error, foreign bool, now moment) {
+	n.failedAt, n.retryAt = now, now+redialAfter<<least(n.failures, 4)
+	n.otherCluster, c.failure = err.detail("other_cluster"), err
+	if n.failures++; foreign {
+		return
+	}
+	c.doubtLayout() // The node may have a new address.
+	if n.failures == 1 {
+		c.logf("%s", err.Message)
+	}
+}
+
+// failingSince returns a moment since which every node has failed for at least the second time, and
+// every name was looked up. It is 0 if there is none.
+func (c *Client) failingSince() moment {
+	if c.regions.givesHope() {
+		return 0
+	}
+	since := never
+	for _, n := range c.nodes {
+		if since = least(since, n.failedAt); n.failures < 2 {
+			return 0
+		}
+	}
+	for _, h := range c.hostList {
+		if since = least(since, h.lookedUpAt); h.lookingUp {
+			return 0
+		}
+	}
+	return since
+}
+
+// noNode returns the error of a request that has found no node.
+func (c *Client) noNode() *Error {
+	var strangers []*node
+	elsewhere := false
+	for _, n := range c.nodes {
+		if elsewhere = elsewhere || n.region != "" && !c.isLocal(n); n.otherCluster != "" {
+			strangers = append(strangers, n)
+		}
+	}
+	if 2*len(strangers) > len(c.nodes) { // A few may only have taken over the addresses of stopped nodes.
+		err := c.verify(strangers[0], strangers[0].otherCluster)
+		err.Message = "no node can be used: " + err.Message + "; a client stays with its first cluster, " +
+			"so restart the program if the cluster was formed anew"
+		return err
+	}
+	err := &Error{Code: "unreachable", Message: c.failure.Message, cause: c.failure.cause}
+	if c.failure.Code == "unauthorized" {
+		err.Code = c.failure.Code
+	}
+	// A node that is overloaded gives the reason tls too, but that passes.
+	if reason := c.failure.detail("reason"); reason != "" && c.failure.Code != "overloaded" {
+		err.Details = map[string]any{"reason": reason}
+	}
+	for _, h := range c.hostList {
+		if h.lookingUp && len(h.nodes) == 0 {
+			err.Message, err.Details = "the lookup of "+h.name+" has not ended", nil
+		}
+	}
+	switch g := &c.regions; {
+	case g.problem != "":
+		err.Message = "no node can be used: " + err.Message + "; " + g.problem
+	case !elsewhere || g.active == "" || err.Code != "unreachable":
+		err.Message = "no node can be used: " + err.Message
+	case len(g.failover) == 0:
+		err.Message = "no node of region " + g.active + " answers (the setting failover allows another " +
+			"region): " + err.Message
+	default:
+		err.Message = "no node of region " + g.active + " answers: " + err.Message
+	}
+	return err
+}
+
+func (c *Client) doubtLayout() { c.refreshAt = c.refreshedAt + refreshSoon }
+
+// refresh asks for the layout in the background.
+func (c *Client) refresh(k *conn, now moment) {
+	c.refreshedAt = now
+	c.doubtLayout() // until the answer has come
+	k.post("layout", c.layoutOptions(), now, func(answer value, err *Error, now moment) {
+		if err == nil && (answer.get("unfit") == nil || !c.hasConn(true)) {
+			c.adopt(answer, now)
+		}
+	})
+}
+
+func (c *Client) layoutOptions() *options {
+	var o options
+	if len(c.regions.failover) > 0 {
+		o.put(optRegions, 1)
+	}
+	return &o
+}
+
+// hasConn reports whether a node of the active region is connected.
+func (c *Client) hasConn(mustBeFit bool) bool {
+	for _, k := range c.conns {
+		if k.verified && c.isLocal(k.node) && !(mustBeFit && k.node.unfit != "") {
+			return true
+		}
+	}
+	return false
+}
+
+// adopt takes an answer to layout, and reports whether it had the right form.
+func (c *Client) adopt(answer value, now moment) bool {
+	l := parseLayout(answer, c.zone)
+	if l == nil {
+		return false
+	}
+	if answer.get("regions") != nil {
+		c.learnRegions(answer)
+	}
+	if l.region != c.regions.active || c.layout != nil && c.layout.region == l.region && l.version < c.layout.version {
+		return true
+	}
+	// A node that has just started or is cut off knows few addresses. Keep the others until they fail.
+	c.setHosts(l.addresses, func(h *host) bool { return (!l.complete || l.unfit) && !h.allFail() })
+	if c.zone != "" && len(l.near) == 0 && c.layout == nil {
+		c.logf("no node is in the zone %q, so the client prefers none", c.zone)
+	}
+	if c.layout, c.refreshedAt, c.refreshAt = l, now, now+refreshEvery; !l.complete {
+		c.doubtLayout()
+	}
+	return true
+}

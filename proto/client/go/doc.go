@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package shoal is the client of Shoal, a replicated key-value store that stays available while
+// nodes fail. It needs only the standard library, and nodes of release 0.7 or later.
+//
+//	db, err := shoal.Open("shoal://127.0.0.1:7401")
+//	if err != nil { ... }
+//	defer db.Close()
+//	carts := db.Bucket("carts", shoal.Consistency(shoal.Quorum))
+//	cart, err := carts.Get(ctx, "ann")
+//
+// # Kinds of keys
+//
+// A plain key holds bytes. If two clients write it at the same time, Shoal keeps both values as
+// siblings, and the next reader merges them. [Bucket.Update] is the loop that reads, merges and
+// writes. [Bucket.Get], [Bucket.Put] and [Seen] are its parts.
+//
+// Counters, sets and maps merge by themselves: see [Bucket.Add], [Bucket.ChangeSet],
+// [Bucket.ChangeMap] and [Bucket.GetTyped].
+//
+// A register has exactly one value, and can be written on a condition. Use it where two clients
+// must not both succeed, as for a unique name, a stock or a lock: see [Registers].
+//
+// # Levels and quorums
+//
+// Each call says how many replicas it waits for, with a [Level] or with quorums such as [W]. The
+// call's own options win over those of its [Bucket], those over [Config].Consistency, and that over
+// the settings of the nodes.
+//
+// # Failures
+//
+// The client sends each request to an owner of its key, and prefers those that are fit and quick. If
+// a node fails, the client repeats the request at another one where that is safe. All attempts
+// share one [Timeout], which is five seconds by default, or the deadline of the context if that is
+// earlier. A canceled context ends the call at once.
+//
+// Check errors with [errors.Is], for example against [ErrUnavailable], and use [errors.As] with an
+// [Error] for the details. A write that has failed may have been stored all the same. Its error
+// then also matches [ErrMayApply].
+//
+// # What is left out
+//
+// This package does not follow the changes of a whole bucket, and has none of the operators'
+// methods. The tool shoal has both, and the HTTP gateway can follow.
+//
+// Package [shoal/shoaltest] starts a cluster for your tests.
+package shoal

@@ -1,0 +1,233 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+// This file finds the nodes that are silent, slow or unfit, and finds out when they have recovered
+// (client-protocol.md, "Choosing a node" and "When a node does not answer").
+//
+// Delays are counted in looks and ticks, not in time, so that a pause of this process is not blamed
+// on a node.
+
+import "time"
+
+const (
+	lookEvery  = 20 * time.Millisecond
+	lateLooks  = 2 // a node is slow if a ping stays unanswered for so many
+	roundTrips = 3 // each limit grows by so many of the client's shortest round trips
+
+	tickEvery                       = 250 * time.Millisecond
+	pingTicks, doubtTicks           = 2, 3
+	silentTicksMax, greetingTickMax = 5, 12
+	callsMax                        = 1 << 18 // unanswered, on one connection
+
+	slowPingEvery, unfitPingEvery = 250 * time.Millisecond, time.Second
+	quickPingsNeeded              = 5
+	restMin, restMax              = time.Second, 32 * time.Second // before the first of those pings
+	relapseWithin                 = 30 * time.Second              // trouble so soon doubles the rest
+)
+
+type health struct {
+	unfit               string // the node's own word for the cause
+	slow                bool
+	quickPings          int // in a row
+	pingAt, recoveredAt moment
+	rest                time.Duration
+}
+
+func (h *health) avoided() bool { return h.unfit != "" || h.slow }
+
+// avoid makes requests prefer other nodes. Without a word for being unfit, the node is slow.
+func (c *Client) avoid(n *node, unfit string, now moment) {
+	if !n.avoided() {
+		if n.rest = least(2*n.rest, restMax); now >= n.recoveredAt+relapseWithin {
+			n.rest = restMin
+		}
+		n.pingAt = now + n.rest
+		c.pingAt = least(c.pingAt, n.pingAt)
+	}
+	if unfit == "" {
+		n.slow, n.quickPings = true, 0
+		c.logf("%s is slow, so other nodes are preferred", n.label)
+		return
+	}
+	if n.unfit == "" {
+		c.logf("%s is unfit (%q), so other nodes are preferred", n.label, unfit)
+	}
+	n.unfit = unfit
+}
+
+// pingAvoided lets pings, and not the program's requests, find out whether a node has recovered.
+func (c *Client) pingAvoided(asked moment) {
+	c.pingAt = never
+	for _, n := range c.nodes {
+		if !n.avoided() || !c.isLocal(n) {
+			continue
+		}
+		if asked >= n.pingAt {
+			if n.pingAt = asked + slowPingEvery; n.unfit != "" {
+				n.pingAt = asked + unfitPingEvery
+			}
+			if k := c.ready(n, true, asked); k != nil && !k.recoveryAsked {
+				k.recoveryAsked = true
+				k.post("ping", &options{}, asked, func(answer value, err *Error, now moment) {
+					if k.recoveryAsked = false; err == nil {
+						c.noteRecovery(k.node, answer, now-asked, now)
+					}
+				})
+			}
+		}
+		c.pingAt = least(c.pingAt, n.pingAt)
+	}
+}
+
+func (c *Client) noteRecovery(n *node, answer value, took time.Duration, now moment) {
+	was := n.avoided()
+	if answer.get("unfit") == nil {
+		n.unfit = ""
+	}
+	if n.quickPings++; took > lookEvery+roundTrips*c.roundTrip {
+		n.quickPings = 0
+	}
+	if n.slow = n.slow && n.quickPings < quickPingsNeeded; was && !n.avoided() {
+		n.recoveredAt = now
+		c.logf("%s has recovered", n.label)
+	}
+}
+
+// allowsOneMoreSlow is false if most nodes would be slow. The cluster is then busy, and avoiding
+// them would only overload the rest.
+func (c *Client) allowsOneMoreSlow() bool {
+	if c.layout == nil {
+		return false
+	}
+	slow := 0
+	for _, address := range c.layout.addresses {
+		if h := c.hosts[address]; h != nil {
+			for _, n := range h.nodes {
+				if n.slow && n.failures == 0 {
+					slow++
+					break
+				}
+			}
+		}
+	}
+	return 2*(slow+1) <= len(c.layout.addresses)
+}
+
+// monitor watches the connections until the client is closed. One goroutine does that for all
+// calls, so that a call needs no timer. It sleeps while no answer is owed.
+func (c *Client) monitor() {
+	for tickAt, pause := never, never; ; {
+		timer := time.NewTimer(pause)
+		select {
+		case <-c.life.Done():
+			timer.Stop()
+			return
+		case <-c.wakeMonitor:
+			timer.Stop()
+		case <-timer.C:
+		}
+		c.mu.Lock()
+		now := now()
+		if now >= tickAt {
+			tickAt = never
+			c.tick(now)
+		}
+		c.looking, c.called = c.called, false
+		owed := false
+		for _, k := range c.conns {
+			owed = owed || k.owes()
+			c.looking = k.look(now) || c.looking
+		}
+		if tickAt == never && (owed || c.looking) {
+			tickAt = now + tickEvery
+		}
+		if pause = tickAt - now; c.looking {
+			pause = lookEvery
+		}
+		c.mu.Unlock()
+	}
+}
+
+// alert tells the monitor that there is something to watch.
+func (c *Client) alert() {
+	if c.called = true; !c.looking {
+		c.looking = true
+		signal(c.wakeMonitor)
+	}
+}
+
+func signal(to chan struct{}) {
+	select {
+	case to <- struct{}{}:
+	default:
+	}
+}
+
+// look pings a node that is late, and finds it slow if that ping is late too. A late answer alone
+// proves nothing, because the request may have had much to do. It reports whether to look again.
+func (k *conn) look(now moment) bool {
+	c := k.client
+	if !k.verified || k.node.slow {
+		k.late, k.checking = false, false
+		return false
+	}
+	far := roundTrips * c.roundTrip
+	owes := len(k.calls) > 0 && now >= k.waitsUntil
+	switch silent := owes && now >= most(k.heardAt, k.owingSince)+lookEvery+far; {
+	case now < k.busyUntil:
+		k.late = false
+	case k.checking:
+		if k.checkLooks++; k.checkLooks >= lateLooks+int(far/lookEvery) && c.allowsOneMoreSlow() {
+			c.avoid(k.node, "", now)
+		}
+	case (silent || k.late) && now >= k.checkAt:
+		k.late, k.checking, k.checkLooks, k.checkAt = false, true, 0, now+slowPingEvery
+		k.post("ping", &options{}, now, func(value, *Error, moment) { k.checking = false })
+	}
+	return owes || k.late || k.checking
+}
+
+// tick pings a node that owes answers and is silent, and gives it up a second later. It also ends
+// the calls whose time is over.
+func (c *Client) tick(now moment) {
+	for _, k := range c.conns {
+		if !k.owes() {
+			continue
+		}
+		k.silentTicks++
+		ticks, doubted := k.silentTicks-k.farTicks(), false
+		switch {
+		case ticks > greetingTickMax || k.verified && ticks > silentTicksMax || len(k.calls) > callsMax:
+			k.fail(newError("unreachable", "%s did not answer", k.node.label))
+		case !k.verified:
+		case k.silentTicks == pingTicks, k.silentTicks == 1 && now < k.waitsUntil:
+			// The early ping keeps a wait from ever looking like silence.
+			k.post("ping", &options{}, now, func(value, *Error, moment) {})
+		case ticks == doubtTicks:
+			if doubted = true; !k.recoveryAsked { // Otherwise the trouble is known to be the node's own.
+				c.silentSince = now - pingTicks*tickEvery
+			}
+		}
+		for id, each := range k.calls {
+			switch {
+			case each == nil:
+			case now >= each.endsAt:
+				k.calls[id] = nil
+				each.end(nil, errExpired, now)
+			case doubted && each.impatient:
+				k.calls[id] = nil
+				each.end(nil, newError("unreachable", "%s did not answer", k.node.label), now)
+			}
+		}
+	}
+}
+
+// farTicks is the extra time before a node in a far region counts as silent: two round trips. In a
+// cluster with one region, a slow answer means load.
+func (k *conn) farTicks() int {
+	if !k.mayBeFar || k.roundTrip < 10*time.Millisecond {
+		return 0
+	}
+	return int((2*k.roundTrip + tickEvery - 1) / tickEvery)
+}

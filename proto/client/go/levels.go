@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+import "strings"
+
+// A Level says with one word how many owners of a key must answer a read or store a write. A call
+// meets its level or fails.
+type Level string
+
+// The consistency levels. In a cluster with one region, the last three equal One or Quorum.
+const (
+	Any         Level = "any"          // one node, which may be a fallback
+	One         Level = "one"          // one owner
+	Two         Level = "two"          // two owners in the client's region
+	Three       Level = "three"        // three owners in the client's region
+	Quorum      Level = "quorum"       // a majority of the owners of all regions together
+	All         Level = "all"          // all owners in the client's region, and a majority in each other
+	LocalOne    Level = "local_one"    // one owner in the client's region
+	LocalQuorum Level = "local_quorum" // a majority of the owners in the client's region
+	EachQuorum  Level = "each_quorum"  // a majority of the owners in each region
+)
+
+// Replicas is the size of a quorum: a number, as in W(2), or one of the constants below.
+type Replicas int
+
+// The quorums that depend on the number of replicas. Only [R] and [W] take the last two.
+const (
+	Majority       Replicas = -1 - iota // more than half of the replicas in the client's region
+	AllReplicas                         // all of them
+	GlobalMajority                      // more than half of the replicas of all regions together
+	EachMajority                        // more than half of the replicas in each region
+)
+
+var quorumWords = [...]string{"quorum", "all", "global_quorum", "each_quorum"}
+
+func (q Replicas) spansRegions() bool { return q <= GlobalMajority }
+
+func (q Replicas) among(replicas int) int {
+	switch {
+	case q >= 0:
+		return int(q)
+	case q == AllReplicas:
+		return replicas
+	}
+	return replicas/2 + 1
+}
+
+// levels has for each level its r or w, and its pr or pw.
+var levels = [...]struct {
+	name          Level
+	nodes, owners Replicas
+}{
+	{Any, 1, 0}, {One, 1, 1}, {Two, 2, 2}, {Three, 3, 3}, {Quorum, GlobalMajority, Majority},
+	{All, EachMajority, AllReplicas}, {LocalOne, 1, 1}, {LocalQuorum, Majority, Majority},
+	{EachQuorum, EachMajority, Majority},
+}
+
+// levelIndex finds a level in levels.
+func levelIndex(word string) (int64, *Error) {
+	for index, each := range levels {
+		if strings.EqualFold(string(each.name), word) {
+			return int64(index), nil
+		}
+	}
+	return 0, badRequest("the consistency level must be one of the words any, one, two, three, quorum, "+
+		"all, local_one, local_quorum and each_quorum; got %q", word)
+}
+
+// spellOutLevel replaces the level by quorums, if a call names a quorum while its bucket or client
+// has a level. Nodes refuse the two together. It follows the rule by which a node applies the level
+// in a bucket's settings (node/env/quorums.c).
+func (o *options) spellOutLevel(m *method, replicas int) {
+	if !o.has(optConsistency) || o.set&ofLevel == 0 {
+		return
+	}
+	level := levels[o.numbers[optConsistency]]
+	o.remove(optConsistency)
+	if m.paged { // A page reads only owners, and only in this region.
+		if level.owners == 0 {
+			o.putDefault(optR, 1)
+		}
+		o.putDefault(optR, int64(level.owners))
+		if !m.writes {
+			return
+		}
+	}
+	count, among := optR, optPR
+	if m.writes {
+		count, among = optW, optPW
+	}
+	if !o.has(count) {
+		if level.owners == AllReplicas && o.has(among) {
+			level.nodes = AllReplicas
+		}
+		o.put(count, int64(level.nodes))
+		o.putDefault(among, int64(level.owners))
+		return
+	}
+	if o.has(optN) {
+		replicas = least(replicas, o.quorum(optN).among(replicas))
+	}
+	if named := o.quorum(count); named.among(replicas) < level.owners.among(replicas) {
+		if level.owners = named; named.spansRegions() { // Those few must all be owners.
+			level.owners = Majority
+		}
+	}
+	o.putDefault(among, int64(level.owners))
+}
+
+// mustReadAtLevel reports whether an overwrite fails if its read does. Otherwise it goes on with
+// whatever can be read.
+func (o *options) mustReadAtLevel(ofBucket Level) bool {
+	level := ofBucket
+	if o.has(optConsistency) {
+		level = levels[o.numbers[optConsistency]].name
+	}
+	return level != "" && level != Any && o.set&(1<<optN|1<<optR|1<<optPR) == 0
+}

@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+import (
+	"context"
+	"sort"
+)
+
+const (
+	pageKeysMax      = 1000
+	firstPageKeysMax = 100 // of a scan without a limit, whose caller may stop after a few keys
+)
+
+// An Iterator returns the results of a scan, a listing or a watch, one after another:
+//
+//	for it.Next() {
+//		use(it.Value())
+//	}
+//	if err := it.Err(); err != nil { ... }
+//
+// It makes its requests inside Next, with the context of the call that has returned it. It holds
+// nothing in between, so you may stop at any time, and need not close it. It is for one goroutine.
+type Iterator[T any] struct {
+	fetch   func() (page []T, more bool, err *Error) // nil after the last page
+	page    []T
+	current T
+	err     *Error
+}
+
+// Next moves to the next result. It returns false at the end, or after an error.
+func (it *Iterator[T]) Next() bool {
+	for len(it.page) == 0 {
+		if it.fetch == nil || it.err != nil {
+			return false
+		}
+		var more bool
+		if it.page, more, it.err = it.fetch(); !more {
+			it.fetch = nil
+		}
+	}
+	it.current, it.page = it.page[0], it.page[1:]
+	return true
+}
+
+// Value returns the result to which Next has moved. It stays valid after further calls of Next.
+func (it *Iterator[T]) Value() T { return it.current }
+
+// Err returns the error that has made Next return false, or nil if that was the end.
+func (it *Iterator[T]) Err() error { return it.err.orNil() }
+
+// An Entry is a key of a scan or a listing. Without [ReturnValues], its Content has only the Type.
+type Entry struct {
+	Key string
+	Content
+}
+
+// Scan returns keys in the order of their bytes. The first scan of a bucket makes the nodes build a
+// sorted index, which costs them memory.
+//
+// It takes [Prefix], [After], [Before], [Reverse], [Limit], [ReturnValues], [Consistency], [R] and
+// [Timeout].
+func (b *Bucket) Scan(ctx context.Context, opts ...Option) *Iterator[Entry] {
+	r, err := b.pageRequest(ctx, opts, forPage|ofListing|1<<optAfter|1<<optBefore|1<<optReverse)
+	return &Iterator[Entry]{fetch: pages(r, methodScan, (*parser).entry), err: err}
+}
+
+// List returns keys in no particular order. It needs no index.
+//
+// It takes [Prefix], [Limit], [ReturnValues], [Consistency], [R] and [Timeout].
+func (b *Bucket) List(ctx context.Context, opts ...Option) *Iterator[Entry] {
+	r, err := b.pageRequest(ctx, opts, forPage|ofListing)
+	return &Iterator[Entry]{fetch: pages(r, methodList, (*parser).entry), err: err}
+}
+
+// Drop deletes all keys of the bucket, or with [Prefix] those that begin with it. An empty prefix is
+// refused, so that an unset variable cannot delete everything. Drop returns the number of keys,
+// which is too low if a node has failed meanwhile. After an error, repeat it.
+//
+// It also takes [Consistency], [R], [W], [PW], [DW] and [Timeout].
+func (b *Bucket) Drop(ctx context.Context, opts ...Option) (int, error) {
+	r, err := b.pageRequest(ctx, opts, forPage|ofWrite)
+	if err != nil {
+		return 0, err
+	}
+	return r.drop()
+}
+
+func (b *Bucket) pageRequest(ctx context.Context, opts []Option, allowed optionSet) (*request, *Error) {
+	r, err := b.request(ctx, opts, allowed)
+	if r.given&(1<<optR) == 0 && r.options.has(optR) && r.options.quorum(optR).spansRegions() {
+		r.options.put(optR, int64(Majority)) // A page reads only its own region.
+	}
+	return r, err
+}
+
+func pages[T any](first *request, m *method, read func(*parser, *request, value) T) func() ([]T, bool, *Error) {
+	left, size := int64(1<<62), int64(pageKeysMax)
+	if first.options.has(optLimit) {
+		left = first.options.numbers[optLimit]
+	} else if m == methodScan {
+		size = firstPageKeysMax
+	}
+	return func() ([]T, bool, *Error) {
+		if left == 0 {
+			return nil, false, nil
+		}
+		r := first.anew()
+		r.options.put(optLimit, least(left, size))
+		answer, err := r.do(m)
+		page, err := parse(r, answer, err, func(p *parser, r *request, answer value) (page []T) {
+			p.each(answer.get("entries"), func(entry value) { page = append(page, read(p, r, entry)) })
+			p.cursor(first, answer)
+			return page[:least(int64(len(page)), left)]
+		})
+		left, size = left-int64(len(page)), pageKeysMax
+		return page, first.options.cursor != nil, err
+	}
+}
+
+// cursor gives r the cursor for the next page. Only nil marks the end, so one that is missing must
+// not pass for it.
+func (p *parser) cursor(r *request, answer value) {
+	r.options.set |= 1 << optCursor
+	if cursor := answer.get("cursor"); cursor.kind() == kindNil {
+		r.options.cursor = nil
+	} else {
+		r.options.cursor = p.bytes(cursor)
+	}
+}
+
+func (p *parser) entry(_ *request, v value) Entry {
+	entry := Entry{Key: p.text(v.get("key")), Content: Content{Type: Type(v.get("type").text())}}
+	if entry.Type == "" {
+		entry.Type = TypePlain
+	}
+	v.get("values").each(func(each value) {
+		if each.get("type") == nil { // Otherwise it only shows the items once more.
+			entry.Values = append(entry.Values, p.bytes(each.get("value")))
+		}
+	})
+	v.get("items").each(func(item value) {
+		field, count := item.get("field"), item.get("count")
+		switch element := item.get("element"); {
+		case element != nil:
+			entry.Elements = append(entry.Elements, p.text(element))
+		case field == nil:
+			entry.Count += p.int(count) // A counter has an item for each expiry time.
+		case count != nil:
+			if entry.Counters == nil {
+				entry.Counters = map[string]int64{}
+			}
+			entry.Counters[p.text(field)] += p.int(count)
+		default:
+			if entry.Fields == nil {
+				entry.Fields = map[string][]byte{}
+			}
+			entry.Fields[p.text(field)] = p.bytes(item.get("value"))
+		}
+	})
+	sort.Strings(entry.Elements)
+	return entry
+}
+
+func (first *request) drop() (int, error) {
+	if first.options.has(optPrefix) && first.options.prefix == "" {
+		return 0, badRequest("the prefix of a drop is empty; leave the option out to drop all keys")
+	}
+	total, quietAt := 0, moment(0)
+	var err *Error
+	for page := 0; err == nil && (page == 0 || first.options.cursor != nil); page++ {
+		r := first.anew()
+		r.mayApply = page > 0
+		answer, failure := r.do(methodDrop)
+		var dropped int
+		dropped, err = parse(r, answer, failure, func(p *parser, _ *request, answer value) int {
+			p.cursor(first, answer)
+			return int(p.int(answer.get("dropped")))
+		})
+		if total += dropped; r.unanswered {
+			quietAt = r.deadline
+		}
+		if err == nil && answer.get("uncounted").bool() && len(first.options.cursor) == 0 {
+			err = r.outcome(newError("unavailable", "some deletes of this drop may have missed their "+
+				"quorum; repeat it when all owners are up"))
+		}
+	}
+	// A silent node may go on until the deadline, and must not remove what the program writes next.
+	if ended := first.client.sleep(first.ctx, quietAt-now()); err == nil && ended != nil {
+		err = ended.applying(true)
+	}
+	return total, err.orNil()
+}

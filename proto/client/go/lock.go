@@ -1,0 +1,321 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+)
+
+const (
+	undoFor     = 250 * time.Millisecond
+	expiriesMax = 3 // of its own puts, before the first renewal has arrived
+)
+
+// A Lock is a lease on a register. The client renews it in the background until Unlock. If the
+// program dies, the lock expires after its ttl.
+//
+// A lock can be lost, for example while the program is paused or cut off. So do the protected work
+// with [Lock.Context], and let other systems check [Lock.Token].
+type Lock struct {
+	registers *Registers
+	key       string
+	holder    []byte // unique, so that a get tells whether the register is still this lock's
+	ttl       time.Duration
+	token     uint64
+	version   uint64 // it belongs to the renewal, and after its end to Unlock
+	ctx       context.Context
+	end       context.CancelFunc
+	renewed   chan struct{} // closed when the renewal has ended
+	unlocking sync.Mutex
+	freed     bool
+
+	mu    sync.Mutex
+	sent  time.Time // when the last put or touch that has succeeded was begun
+	ended bool      // by Unlock
+	loss  *Error
+}
+
+// Lock takes the lock of this name. While somebody else holds it, Lock waits until ctx ends, also
+// through outages. Once Lock has returned, ctx has no effect on the lock.
+//
+// ttl is how long the lock outlives a holder that has died. It should be several seconds, so that a
+// renewal has time to get past a failed node.
+func (g *Registers) Lock(ctx context.Context, key string, ttl time.Duration) (*Lock, error) {
+	return g.lock(ctx, key, ttl, true)
+}
+
+// TryLock is like [Registers.Lock], but fails with [ErrConflict] if somebody else holds the lock.
+func (g *Registers) TryLock(ctx context.Context, key string, ttl time.Duration) (*Lock, error) {
+	return g.lock(ctx, key, ttl, false)
+}
+
+func (g *Registers) lock(ctx context.Context, key string, ttl time.Duration, waits bool) (*Lock, error) {
+	c := g.client
+	if _, err := g.keyRequest(ctx, key, nil, forAll); err != nil {
+		return nil, err
+	}
+	if ttl < time.Millisecond {
+		return nil, badRequest("the ttl of a lock must be at least a millisecond, not %v", ttl)
+	}
+	host, _ := os.Hostname()
+	l := &Lock{registers: g, key: key, ttl: ttl, renewed: make(chan struct{}),
+		holder: []byte(fmt.Sprintf("%s %d %016x", host, os.Getpid(), c.random()))}
+	var err *Error
+	if waits { // Only the first of a client's waiters asks the nodes.
+		turn := c.join(lineName{"lock", g.bucket, key}, 1)
+		defer turn.leave(true)
+		err = turn.await(ctx, never, never/2)
+	}
+	if err == nil {
+		err = l.compete(ctx, waits)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return nil, closedError().applying(true)
+	}
+	l.ctx, l.end = context.WithCancel(c.life)
+	c.spawn(l.renew)
+	return l, nil
+}
+
+func (l *Lock) compete(ctx context.Context, waits bool) *Error {
+	c, foundHeld, inDoubt, expiries := l.registers.client, false, false, 0
+	for round := 0; ; round++ {
+		stored, err := l.try(ctx)
+		if err == nil {
+			return nil
+		}
+		if err.Code != "conflict" {
+			if inDoubt = inDoubt || stored || err.MayApply; inDoubt {
+				l.undoUnlessEnded(ctx)
+			}
+			if !foundHeld || !err.temporary() || ctx.Err() != nil {
+				return err.applying(inDoubt)
+			}
+		} else if stored {
+			if expiries++; expiries == expiriesMax || !waits {
+				return newError("timeout", "%s expired before it could be renewed: its ttl is too short for "+
+					"the time that a request takes", l.title())
+			}
+		} else if !waits {
+			return &Error{Code: "conflict", Message: l.title() + " is held", Details: err.Details}
+		} else {
+			if foundHeld = true; inDoubt { // The holder may be an attempt that has failed.
+				l.undo(ctx)
+			}
+			if held, _ := err.Details["version"].(int64); l.awaitRelease(ctx, held) {
+				continue
+			}
+		}
+		if err := c.sleep(ctx, c.backoff(round)); err != nil {
+			return err.applying(inDoubt)
+		}
+	}
+}
+
+// try also reports whether its put was stored.
+func (l *Lock) try(ctx context.Context) (stored bool, err *Error) {
+	r := l.request(ctx)
+	r.value, r.urgent, l.sent = l.holder, false, time.Now()
+	r.options.put(optIfAbsent, 1)
+	r.options.put(optTTL, ceilMS(l.ttl))
+	if l.version, err = r.writeRegister(methodRegPut); err != nil {
+		return false, err
+	}
+	if l.token = l.version; l.age() > l.ttl/3 { // A failover has taken much of the ttl.
+		err = l.write(ctx, methodRegTouch)
+	}
+	return true, err
+}
+
+// awaitRelease returns true when the lock is free, and false if it cannot be watched.
+func (l *Lock) awaitRelease(ctx context.Context, version int64) bool {
+	w := watcher{first: l.request(ctx), method: methodRegGet}
+	w.first.options.put(optVersion, version)
+	for version != 0 {
+		_, answer, err := w.next()
+		if err != nil {
+			return false
+		}
+		if answer.get("version").int() == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (l *Lock) request(ctx context.Context) *request {
+	r, _ := l.registers.keyRequest(ctx, l.key, nil, forAll)
+	r.urgent = true
+	return r
+}
+
+// write renews or frees the lock. It fails with a conflict if the lock is no longer this one.
+func (l *Lock) write(ctx context.Context, m *method) *Error {
+	for {
+		r, sent := l.request(ctx), time.Now()
+		if r.options.put(optIfMatch, int64(l.version)); m == methodRegTouch {
+			r.options.put(optTTL, ceilMS(l.ttl))
+		}
+		version, err := r.writeRegister(m)
+		if err == nil {
+			l.mu.Lock()
+			l.version, l.sent = version, sent
+			l.mu.Unlock()
+		}
+		if err == nil || err.Code != "conflict" {
+			return err
+		}
+		// A renewal whose answer was lost may have raised the version.
+		if ours, failure := l.isOurs(ctx); failure != nil {
+			return failure
+		} else if !ours {
+			return err
+		}
+	}
+}
+
+func (l *Lock) isOurs(ctx context.Context) (bool, *Error) {
+	seen, err := l.request(ctx).getRegister()
+	if err != nil || string(seen.Value) != string(l.holder) {
+		return false, err
+	}
+	l.version = seen.Version
+	return true, nil
+}
+
+// undo briefly tries to free a lock that may be ours, so that others need not wait for its expiry.
+func (l *Lock) undo(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, undoFor)
+	defer cancel()
+	if ours, _ := l.isOurs(ctx); ours {
+		l.write(ctx, methodRegDelete)
+	}
+}
+
+// undoUnlessEnded leaves the undoing to the background if ctx has ended, so the call returns at once.
+func (l *Lock) undoUnlessEnded(ctx context.Context) {
+	c := l.registers.client
+	if ctx.Err() == nil {
+		l.undo(ctx)
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.spawn(func() { l.undo(c.life) })
+}
+
+// age also asks the wall clock, because the monotonic one stands still while a machine is suspended.
+func (l *Lock) age() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return most(time.Since(l.sent), time.Since(l.sent.Round(0)))
+}
+
+// left is the time until the lock counts as lost. The last tenth of the ttl allows for clocks that
+// run at different speeds.
+func (l *Lock) left() time.Duration { return l.ttl - l.ttl/10 - l.age() }
+
+func (l *Lock) renew() {
+	defer close(l.renewed)
+	c := l.registers.client
+	for round := 0; l.Err() == nil && l.ctx.Err() == nil; {
+		if pause := l.ttl/3 - l.age(); pause > 0 {
+			round = 0
+			c.sleep(l.ctx, least(pause, tickEvery))
+			continue
+		}
+		ctx, cancel := context.WithTimeout(l.ctx, l.left())
+		if err := l.write(ctx, methodRegTouch); err != nil && err.Code == "conflict" {
+			l.lose("it has expired, or somebody has changed it")
+		} else if err != nil {
+			round++
+			c.sleep(ctx, c.backoff(round))
+		}
+		cancel()
+	}
+}
+
+func (l *Lock) title() string { return fmt.Sprintf("the lock %q in %q", l.key, l.registers.bucket) }
+
+func (l *Lock) lostError(reason string) *Error {
+	return newError("lock_lost", "%s is lost: %s", l.title(), reason)
+}
+
+func (l *Lock) lose(reason string) {
+	l.mu.Lock()
+	if l.loss == nil && !l.ended {
+		l.loss = l.lostError(reason)
+		l.registers.client.logf("%s", l.loss.Message)
+	}
+	l.mu.Unlock()
+	l.end()
+}
+
+// Token returns the fencing token, which is higher for each new holder of the lock. A system that
+// refuses tokens below the highest that it has seen is safe from a holder that has lost the lock.
+func (l *Lock) Token() uint64 { return l.token }
+
+// Context returns a context that is canceled when the lock is lost or unlocked. Without a renewal,
+// that happens before the nodes let anybody else have the lock.
+func (l *Lock) Context() context.Context { return l.ctx }
+
+// Err returns an error that matches [ErrLockLost] if the lock was lost, and otherwise nil. It looks
+// at the clock itself, so it is right even directly after a pause of the program.
+func (l *Lock) Err() error {
+	if l.registers.client.life.Err() != nil {
+		l.lose("the client is closed")
+	} else if l.left() <= 0 {
+		l.lose("it was not renewed in time")
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.loss.orNil()
+}
+
+// Unlock frees the lock. It returns [ErrLockLost] if the lock was lost before, which means that the
+// work may not have been protected. After any other error, the lock expires by itself. If ctx has
+// ended, the client still makes a brief attempt in the background. Calling Unlock again does no harm.
+func (l *Lock) Unlock(ctx context.Context) error {
+	if ctx == l.ctx { // It is about to be canceled.
+		ctx = context.Background()
+	}
+	l.unlocking.Lock()
+	defer l.unlocking.Unlock()
+	l.Err()
+	l.mu.Lock()
+	again, loss := l.ended, l.loss
+	l.ended = true
+	l.mu.Unlock()
+	l.end()
+	<-l.renewed
+	if loss != nil {
+		l.undo(ctx)
+		return loss
+	}
+	if l.freed {
+		return nil
+	}
+	err := l.write(ctx, methodRegDelete)
+	if l.freed = err == nil || err.Code == "conflict"; !l.freed {
+		if l.freed = ctx.Err() != nil; l.freed {
+			l.undoUnlessEnded(ctx)
+		}
+		return err
+	}
+	if err != nil && !again { // Otherwise the earlier Unlock may have freed it.
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.loss = l.lostError("it has expired, or somebody has changed it")
+		return l.loss
+	}
+	return nil
+}

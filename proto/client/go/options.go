@@ -1,0 +1,376 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+import (
+	"math/bits"
+	"time"
+)
+
+// An Option changes how a call works. Each call lists the options that it takes, and fails with
+// [ErrBadRequest] for any other. The zero Option does nothing.
+//
+// The read options are [Consistency], [N], [R], [PR], [Sloppy] and [Timeout]. The write options are
+// those and [W], [PW] and [DW]; a write uses R and PR only if it reads the key first.
+type Option struct {
+	id     option
+	number int64
+	text   string
+	bytes  []byte
+	report func(error)
+}
+
+// Consistency chooses the quorums with one word, so it excludes [N], [R], [W], [PR] and [PW] in the
+// same list of options. It replaces the quorums and the level of the bucket and the client.
+func Consistency(level Level) Option { return Option{id: optConsistency, text: string(level)} }
+
+// N sets the number of replicas from which quorums are computed. A write still goes to all owners.
+func N(n Replicas) Option { return Option{id: optN, number: int64(n)} }
+
+// R sets how many replies a read waits for. The default is [Majority].
+func R(n Replicas) Option { return Option{id: optR, number: int64(n)} }
+
+// W sets how many acknowledgements a write waits for. The default is [Majority].
+func W(n Replicas) Option { return Option{id: optW, number: int64(n)} }
+
+// PR sets how many replies to a read must come from owners, not fallbacks. The default is 1.
+func PR(n Replicas) Option { return Option{id: optPR, number: int64(n)} }
+
+// PW sets how many acknowledgements must come from owners, not fallbacks. The default is 1.
+func PW(n Replicas) Option { return Option{id: optPW, number: int64(n)} }
+
+// DW sets how many nodes must have synced a write to disk. The default is 0.
+func DW(n Replicas) Option { return Option{id: optDW, number: int64(n)} }
+
+// Sloppy says whether fallbacks may stand in for owners that are down. By default they may.
+func Sloppy(on bool) Option { return flag(optSloppy, on) }
+
+// LWW says whether the last write wins. Conflicts are then resolved by timestamps, so there are no
+// siblings, and one of two concurrent writes is lost.
+func LWW(on bool) Option { return flag(optLWW, on) }
+
+// NotFoundOK says whether a read accepts "not found" from fallbacks. By default it needs owners.
+func NotFoundOK(on bool) Option { return flag(optNotFoundOK, on) }
+
+// Timeout limits the time for all attempts of a request, to at most a minute. An earlier deadline
+// of the context wins. A call that makes many requests, such as a scan, has this time for each.
+func Timeout(d time.Duration) Option { return duration(optTimeout, d) }
+
+// Seen passes the causal context of an earlier read or write of the same key. A write then replaces
+// or removes exactly the values that the context covers, and a read returns nothing older. An empty
+// context covers nothing.
+func Seen(c CausalContext) Option { return Option{id: optContext, bytes: c} }
+
+// Overwrite makes a put read the key first, and replace the values that it finds. It excludes
+// [Seen]. A value that somebody writes at the same time still survives as a sibling.
+func Overwrite() Option { return flag(optOverwrite, true) }
+
+// Head makes a get return the sizes of the values instead of the values.
+func Head() Option { return flag(optHead, true) }
+
+// ReturnValues makes a write return the values that the key has afterwards, and makes a scan or a
+// listing return values with its keys.
+func ReturnValues() Option { return flag(optReturnBody, true) }
+
+// TTL makes the written value, or the new items of a data type, expire after d. 0 means never.
+func TTL(d time.Duration) Option { return duration(optTTL, d) }
+
+// KeyTTL makes a whole counter, set or map expire d after its last change. 0 ends that.
+func KeyTTL(d time.Duration) Option { return duration(optKeyTTL, d) }
+
+// ExpiresAt makes the new items of a data type expire at t. It excludes [TTL]. The zero time means
+// never.
+func ExpiresAt(t time.Time) Option {
+	if t.IsZero() {
+		return Option{id: optExpires}
+	}
+	return Option{id: optExpires, number: most(t.UnixMilli(), 1)}
+}
+
+// KeepTTL makes a register's new value expire when the old one would have.
+func KeepTTL() Option { return flag(optKeepTTL, true) }
+
+// RequestID names a write, so that you can repeat it with [Retry] after the call has returned. The
+// id should be a new UUIDv7. The client's own repeats do not need this option.
+func RequestID(id [16]byte) Option { return Option{id: optRequestID, bytes: id[:]} }
+
+// Retry says that the same write was sent before, with the same [RequestID].
+func Retry() Option { return flag(optRetry, true) }
+
+// IfAbsent lets a register's write succeed only if the register has no value.
+func IfAbsent() Option { return flag(optIfAbsent, true) }
+
+// IfExists lets a register's write succeed only if the register has a value.
+func IfExists() Option { return flag(optIfExists, true) }
+
+// IfVersion lets a register's write succeed only if the register has this version. 0 matches an
+// absent register, so you can always pass the version of a get.
+func IfVersion(version uint64) Option { return Option{id: optIfMatch, number: int64(version)} }
+
+// Min lets [Registers.Add] succeed only if the sum is at least n.
+func Min(n int64) Option { return Option{id: optMin, number: n} }
+
+// Max lets [Registers.Add] succeed only if the sum is at most n.
+func Max(n int64) Option { return Option{id: optMax, number: n} }
+
+// Prefix limits a scan, a listing or a drop to the keys that begin with prefix.
+func Prefix(prefix string) Option { return Option{id: optPrefix, text: prefix} }
+
+// After limits a scan to the keys above key, whatever its direction.
+func After(key string) Option { return Option{id: optAfter, text: key} }
+
+// Before limits a scan to the keys below key, whatever its direction.
+func Before(key string) Option { return Option{id: optBefore, text: key} }
+
+// Reverse makes a scan begin with the highest key.
+func Reverse() Option { return flag(optReverse, true) }
+
+// Limit ends a scan or a listing after n keys.
+func Limit(n int) Option { return Option{id: optLimit, number: int64(n)} }
+
+// OnOutage gives a watch a function that gets the error with which an outage begins, and nil at its
+// end. It runs inside [Iterator.Next], which keeps trying in between.
+func OnOutage(report func(error)) Option { return Option{id: optOnOutage, report: report} }
+
+func flag(id option, on bool) Option {
+	if on {
+		return Option{id: id, number: 1}
+	}
+	return Option{id: id}
+}
+
+// duration rounds away from zero, so that a short time does not turn into "never".
+func duration(id option, d time.Duration) Option {
+	if d < 0 {
+		return Option{id: id, number: -1}
+	}
+	return Option{id: id, number: ceilMS(d)}
+}
+
+type option uint8
+
+const (
+	optNone option = iota
+	optN           // The quorums come first.
+	optR
+	optW
+	optPR
+	optPW
+	optDW
+	optSloppy // The flags follow.
+	optLWW
+	optNotFoundOK
+	optReturnBody
+	optHead
+	optOverwrite
+	optRetry
+	optKeepTTL
+	optIfAbsent
+	optIfExists
+	optReverse
+	optRegisters
+	optTyped
+	optClock
+	optRegions
+	optTimeout // Then come the numbers that cannot be negative.
+	optTTL
+	optKeyTTL
+	optExpires
+	optIfMatch
+	optLimit
+	optDeadline
+	optSent
+	optAfterUS
+	optWait
+	optVersion
+	optMin
+	optMax
+	optConsistency
+	optContext // The rest has no number.
+	optRequestID
+	optCursor
+	optPrefix
+	optAfter
+	optBefore
+	optToken
+	optOnOutage
+	optionCount
+)
+
+// optionNames has each option's name in the protocol, and the function that makes it.
+var optionNames = [optionCount]struct{ wire, function string }{
+	optN: {"n", "N"}, optR: {"r", "R"}, optW: {"w", "W"}, optPR: {"pr", "PR"}, optPW: {"pw", "PW"},
+	optDW: {"dw", "DW"}, optSloppy: {"sloppy", "Sloppy"}, optLWW: {"lww", "LWW"},
+	optNotFoundOK: {"notfound_ok", "NotFoundOK"}, optReturnBody: {"return_body", "ReturnValues"},
+	optHead: {"head", "Head"}, optOverwrite: {"overwrite", "Overwrite"}, optRetry: {"retry", "Retry"},
+	optKeepTTL: {"keep_ttl", "KeepTTL"}, optIfAbsent: {"if_absent", "IfAbsent"},
+	optIfExists: {"if_exists", "IfExists"}, optReverse: {"reverse", "Reverse"},
+	optTimeout: {"timeout_ms", "Timeout"}, optTTL: {"ttl_ms", "TTL"}, optKeyTTL: {"key_ttl_ms", "KeyTTL"},
+	optExpires: {"expires_ms", "ExpiresAt"}, optIfMatch: {"if_match", "IfVersion"},
+	optLimit: {"limit", "Limit"}, optMin: {"min", "Min"}, optMax: {"max", "Max"},
+	optConsistency: {"consistency", "Consistency"}, optContext: {"context", "Seen"},
+	optRequestID: {"request_id", "RequestID"}, optPrefix: {"prefix", "Prefix"},
+	optAfter: {"after", "After"}, optBefore: {"before", "Before"}, optOnOutage: {"", "OnOutage"},
+	optRegisters: {wire: "registers"}, optTyped: {wire: "typed"}, optClock: {wire: "clock"},
+	optRegions: {wire: "regions"}, optDeadline: {wire: "deadline_ms"}, optSent: {wire: "sent_ms"},
+	optAfterUS: {wire: "after_us"}, optWait: {wire: "wait_ms"}, optVersion: {wire: "version"},
+	optCursor: {wire: "cursor"}, optToken: {wire: "token"},
+}
+
+// An optionSet has one bit for each option.
+type optionSet uint64
+
+const (
+	ofLevel    optionSet = 1<<optN | 1<<optR | 1<<optW | 1<<optPR | 1<<optPW // a level takes their place
+	forAll     optionSet = 1 << optTimeout
+	forRead              = forAll | 1<<optConsistency | 1<<optN | 1<<optR | 1<<optPR | 1<<optSloppy
+	ofWrite    optionSet = 1<<optW | 1<<optPW | 1<<optDW
+	ofRepeat   optionSet = 1<<optRequestID | 1<<optRetry
+	forGet               = forRead | 1<<optLWW | 1<<optNotFoundOK
+	forDelete            = forRead | ofWrite | 1<<optLWW | 1<<optReturnBody
+	forPut               = forDelete | 1<<optTTL | 1<<optOverwrite
+	forChange            = forRead | ofWrite | 1<<optTTL | 1<<optKeyTTL | 1<<optExpires
+	forPage              = forAll | 1<<optConsistency | 1<<optR | 1<<optPrefix
+	ofListing  optionSet = 1<<optLimit | 1<<optReturnBody
+	forHandles           = (forGet | forPut | 1<<optKeyTTL) &^ (1 << optReturnBody)
+)
+
+// options holds the options of one request.
+type options struct {
+	set                          optionSet
+	numbers                      [optContext]int64
+	id                           [16]byte
+	context, cursor              []byte
+	prefix, after, before, token string
+	onOutage                     func(error)
+}
+
+func (o *options) has(id option) bool        { return o.set&(1<<id) != 0 }
+func (o *options) on(id option) bool         { return o.has(id) && o.numbers[id] != 0 }
+func (o *options) quorum(id option) Replicas { return Replicas(o.numbers[id]) }
+func (o *options) remove(id option)          { o.set &^= 1 << id }
+
+func (o *options) put(id option, number int64) {
+	o.set |= 1 << id
+	o.numbers[id] = number
+}
+
+func (o *options) putDefault(id option, number int64) {
+	if !o.has(id) {
+		o.put(id, number)
+	}
+}
+
+func (o *options) putContext(context []byte) {
+	o.set |= 1 << optContext
+	o.context = context
+}
+
+func (o *options) putID(id [16]byte) {
+	o.set |= 1 << optRequestID
+	o.id = id
+}
+
+// coversNothing reports whether the options have an empty context. Such a context is not sent,
+// because a node would take its absence as "remove whatever you find".
+func (o *options) coversNothing() bool { return o.has(optContext) && len(o.context) == 0 }
+
+// apply lays the options of a call over those of its bucket, or those of a bucket over those of
+// the client. It returns the ones that were given.
+func (o *options) apply(given []Option, allowed optionSet) (own optionSet, err *Error) {
+	for i := range given {
+		each := &given[i]
+		if each.id == optNone {
+			continue
+		}
+		if allowed&(1<<each.id) == 0 {
+			return 0, badRequest("the option %s has no meaning here", optionNames[each.id].function)
+		}
+		if err := o.store(each); err != nil {
+			return 0, err
+		}
+		own |= 1 << each.id
+	}
+	if own&(1<<optConsistency) != 0 {
+		if own&ofLevel != 0 {
+			return 0, badRequest("Consistency and the options N, R, W, PR and PW exclude each other")
+		}
+		o.set &^= ofLevel
+	}
+	if own&(1<<optContext) != 0 {
+		if own&(1<<optOverwrite) != 0 {
+			return 0, badRequest("Overwrite and Seen exclude each other")
+		}
+		o.remove(optOverwrite)
+	}
+	if own&(1<<optExpires|1<<optKeepTTL) != 0 && own&(1<<optTTL) == 0 {
+		o.remove(optTTL)
+	}
+	if o.set |= own; o.has(optRetry) && !o.has(optRequestID) {
+		return 0, badRequest("Retry needs RequestID")
+	}
+	return own, nil
+}
+
+func (o *options) store(given *Option) (err *Error) {
+	name, number := optionNames[given.id].function, given.number
+	switch id := given.id; {
+	case id <= optDW && (number < int64(EachMajority) || number > 255):
+		return badRequest("%s(%d) is no quorum: a key has 1 to 255 replicas", name, number)
+	case id == optTimeout && (number < 1 || number > timeoutMax.Milliseconds()):
+		return badRequest("a timeout must be above 0 and at most a minute")
+	case id >= optTimeout && id < optMin && number < 0:
+		return badRequest("the option %s is out of range", name)
+	case id >= optPrefix && len(given.text) > keyBytesMax:
+		return badRequest("%s has %d bytes; it may have %d", name, len(given.text), keyBytesMax)
+	case id == optContext && len(given.bytes) > contextBytesMax:
+		return badRequest("Seen has %d bytes, which is more than any causal context", len(given.bytes))
+	case id == optConsistency:
+		o.numbers[id], err = levelIndex(given.text)
+	case id < optContext:
+		o.numbers[id] = number
+	case id == optContext:
+		o.context = given.bytes
+	case id == optRequestID:
+		copy(o.id[:], given.bytes)
+	case id == optPrefix:
+		o.prefix = given.text
+	case id == optAfter:
+		o.after = given.text
+	case id == optBefore:
+		o.before = given.text
+	case id == optOnOutage:
+		o.onOutage = given.report
+	}
+	return err
+}
+
+func (o *options) appendTo(b []byte) []byte {
+	set := uint64(o.set &^ (1 << optOnOutage))
+	if o.coversNothing() {
+		set &^= 1 << optContext
+	}
+	for b = appendMap(b, bits.OnesCount64(set)); set != 0; set &= set - 1 {
+		id := option(bits.TrailingZeros64(set))
+		b = appendName(b, optionNames[id].wire)
+		switch {
+		case id <= optDW && o.numbers[id] < 0:
+			b = appendName(b, quorumWords[-1-o.numbers[id]])
+		case id >= optSloppy && id < optTimeout:
+			b = append(b, 0xc2|byte(o.numbers[id]))
+		case id < optConsistency:
+			b = appendInt(b, o.numbers[id])
+		case id == optConsistency:
+			b = appendName(b, string(levels[o.numbers[id]].name))
+		case id == optContext:
+			b = appendBytes(b, o.context)
+		case id == optRequestID:
+			b = appendBytes(b, o.id[:])
+		case id == optCursor:
+			b = appendBytes(b, o.cursor)
+		default:
+			b = appendBytes(b, [...]string{o.prefix, o.after, o.before, o.token}[id-optPrefix])
+		}
+	}
+	return b
+}

@@ -1,0 +1,319 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+// These tests need no cluster. Some read the test vectors of the repository.
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+)
+
+func vector(t testing.TB, name string) value {
+	text, err := os.ReadFile("../../vectors/" + name + ".hex")
+	if err == nil {
+		text, err = hex.DecodeString(regexp.MustCompile(`#.*|\s`).ReplaceAllString(string(text), ""))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+// plain turns a value into those of Go, so that the order of keys and the width of numbers do not count.
+func plain(v value) any {
+	switch v.kind() {
+	case kindArray:
+		all := []any{}
+		v.each(func(each value) { all = append(all, plain(each)) })
+		return all
+	case kindMap:
+		all := map[string]any{}
+		v.pairs(func(name []byte, each value) { all[string(name)] = plain(each) })
+		return all
+	case kindBytes:
+		return v.text()
+	case kindBool:
+		return v.bool()
+	case kindInt:
+		return float64(v.int())
+	}
+	return nil
+}
+
+func equal(t *testing.T, got, want any) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestRequestsEqualTheVectors(t *testing.T) {
+	for name, m := range map[string]*method{"get-level": methodGet, "get-wait": methodGet, "delete": methodDelete,
+		"put-overwrite": methodPut, "register-put": methodRegPut, "register-delete": methodRegDelete,
+		"register-touch": methodRegTouch, "scan": methodScan} {
+		want := vector(t, "request-"+name)
+		params := want.at(3)
+		r := request{bucket: params.at(0).text(), key: params.at(1).text(), value: params.at(2).bytes()}
+		r.method = m
+		params.at(params.len() - 1).pairs(func(wire []byte, v value) {
+			given := Option{number: v.int(), text: v.text(), bytes: v.bytes()}
+			for optionNames[given.id].wire != string(wire) {
+				given.id++
+			}
+			if word := indexOf(quorumWords[:], v.text()); v.bool() {
+				given.number = 1
+			} else if word >= 0 {
+				given.number = int64(-1 - word)
+			}
+			if r.options.set |= 1 << given.id; given.id == optCursor {
+				r.options.cursor = given.bytes
+			} else if err := r.options.store(&given); err != nil {
+				t.Fatal(err)
+			}
+		})
+		got := value(r.appendTo(nil, uint32(want.at(1).int()), &r.options))
+		equal(t, []any{name, plain(got)}, []any{name, plain(want)})
+	}
+}
+
+func TestAnswersOfTheVectors(t *testing.T) {
+	var p parser
+	r := &request{client: &Client{}}
+	result := func(name string) value { return vector(t, "answer-"+name).at(3) }
+	equal(t, p.written(r, result("put")), Written{Siblings: 2, Replies: Replies{Owners: 2, Fallbacks: 1}})
+	equal(t, len(p.object(r, result("get")).Values), 2)
+	equal(t, p.entry(r, result("list").get("entries").at(0)),
+		Entry{"k", Content{Type: TypePlain, Values: [][]byte{[]byte("one")}}})
+	equal(t, p.register(r, result("register-get-absent")), Register{})
+	equal(t, string(p.register(r, result("register-get")).Value), "one")
+	equal(t, p.failed, false)
+	for name, class := range map[string]error{"bad-request": ErrBadRequest, "conflict": ErrConflict,
+		"overloaded": ErrOverloaded, "timeout": ErrTimeout, "unauthorized": ErrUnauthorized} {
+		reply, _ := parseReply(vector(t, "error-"+name))
+		equal(t, errors.Is(reply.err, class), true)
+		equal(t, reply.err.RetryAfter() > 0, class == ErrOverloaded)
+	}
+
+	l := parseLayout(result("layout"), "")
+	for name, key := range map[string][2]string{"locate": {"b", "k"}, "locate-group": {"feed", "ann/k"},
+		"locate-register": {"feed", "ann/k"}} {
+		register := name == "locate-register"
+		equal(t, int64(l.partition(key[0], key[1], register)), result(name).get("partition").int())
+		equal(t, len(l.appendOwners(nil, key[0], key[1], register)), result(name).get("owners").len())
+	}
+	// These are the examples of client-protocol.md.
+	l = &layout{seed: [2]uint64{0x0706050403020100, 0x0f0e0d0c0b0a0908}, partitions: 1024,
+		separators: map[string]string{"g": "/"}}
+	equal(t, []int{l.partition("b", "k", false), l.partition("g", "ann/k", false), l.partition("g", "ann/k", true)},
+		[]int{946, 710, 963})
+}
+
+// TestSpelledOutLevels takes its cases from tests/cluster/clients/test_handle_levels.py.
+func TestSpelledOutLevels(t *testing.T) {
+	if os.Getenv("LEVEL_CASES") == "" {
+		t.Skip("LEVEL_CASES is not set")
+	}
+	var cases []struct {
+		Method, Level  string
+		Replicas       int
+		Named, Spelled map[string]any
+		AtLevel        bool
+	}
+	text, _ := os.ReadFile(os.Getenv("LEVEL_CASES"))
+	if err := json.Unmarshal(text, &cases); err != nil || len(cases) == 0 {
+		t.Fatal(err)
+	}
+	for _, each := range cases {
+		var o options
+		o.apply([]Option{Consistency(Level(each.Level))}, forRead)
+		for id := optN; id <= optPW; id++ {
+			switch named := each.Named[optionNames[id].wire].(type) {
+			case float64:
+				o.put(id, int64(named))
+			case string:
+				o.put(id, int64(-1-indexOf(quorumWords[:], named)))
+			}
+		}
+		atLevel := o.mustReadAtLevel("")
+		o.spellOutLevel(&method{writes: each.Method == "put"}, each.Replicas)
+		equal(t, []any{each, plain(o.appendTo(nil)), atLevel}, []any{each, each.Spelled, each.AtLevel})
+	}
+}
+
+func drain(from io.Reader) (replies []reply, err error) {
+	for in := new(inbox); err == nil; {
+		replies, _, err = in.fill(from, replies)
+	}
+	return replies, err
+}
+
+// FuzzAnswers gives any bytes to everything that reads answers.
+func FuzzAnswers(f *testing.F) {
+	files, _ := filepath.Glob("../../vectors/*.hex")
+	for _, file := range files {
+		if name := strings.TrimSuffix(filepath.Base(file), ".hex"); strings.HasPrefix(name, "answer-") ||
+			strings.HasPrefix(name, "error-") {
+			f.Add([]byte(vector(f, name)))
+		}
+	}
+	for _, result := range []string{
+		"\x84\xa4type\xa3map\xa6values\x90\xa6fields\x91\x92\xa1f\xa1v\xa8counters\x91\x92\xa1n\x01",
+		"\x81\xa7entries\x91\x82\xa3key\xa1k\xa5items\x92\x81\xa5count\x01\x82\xa5field\xa1f\xa5value\xa0",
+		"\x81\xa7results\x91\x81\xa5error\x93\xa1c\xa1m\x80",
+	} {
+		f.Add([]byte("\x94\x01\x07\xc0" + result))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		replies, err := drain(bytes.NewReader(data))
+		if pieces, other := drain(iotest.OneByteReader(bytes.NewReader(data))); len(pieces) != len(replies) || other != err {
+			t.Fatalf("%d replies and %v, but in pieces %d and %v", len(replies), err, len(pieces), other)
+		}
+		for _, reply := range replies {
+			c, v := &Client{closed: true, zone: "a", regions: regions{failover: []string{"us"}}}, reply.result
+			r := &request{client: c}
+			new(parser).object(r, v)
+			new(parser).written(r, v)
+			new(parser).typed(r, v)
+			new(parser).changed(r, v)
+			new(parser).register(r, v)
+			new(parser).cursor(r, v)
+			v.get("entries").each(func(entry value) { new(parser).entry(r, entry) })
+			v.get("results").each(func(result value) { parseError(result.get("error")) })
+			c.regions.active = v.get("region").text()
+			c.admits(&node{}, v, now())
+			if c.adopt(v, now()); c.layout != nil {
+				c.layout.appendOwners(nil, "feed", "ann/k", false)
+			}
+		}
+	})
+}
+
+type endless byte
+
+func (e endless) Read(into []byte) (int, error) {
+	for i := range into {
+		into[i] = byte(e)
+	}
+	return len(into), nil
+}
+
+func TestAnEndlessAnswerIsRefusedEarly(t *testing.T) {
+	for begin, rest := range map[string]endless{"\xc6\xff\xff\xff\xff": 0, "\xdd\xff\xff\xff\xff": 0, "\x91": 0x91} {
+		_, err := drain(io.LimitReader(io.MultiReader(strings.NewReader("\x94\x01\x01\xc0"+begin), rest), 1<<20))
+		equal(t, err, errOversized)
+	}
+}
+
+// mockNode greets like a node, and then leaves the first request on each connection to serve.
+func mockNode(t *testing.T, serve func(to net.Conn, id int64)) *Client {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan struct{})
+	t.Cleanup(func() { listener.Close(); close(ended) })
+	address := listener.Addr().String()
+	upkeep := appendBytes([]byte("\x89\xaacluster_id\xa1c\xa6region\xa1r\xa7version\x01\xa6digest\x01"+
+		"\xa4seed\xb00123456789abcdef\xaapartitions\x01\xabowner_count\x01\xa6owners\xa2\x00\x00"+
+		"\xa7members\x91\x81\xa7address"), address)
+	go func() {
+		for {
+			socket, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go func() {
+				defer socket.Close()
+				for buffer := make([]byte, 100); ; {
+					size, _ := socket.Read(buffer)
+					message := value(buffer[:size])
+					if name := message.at(2).text(); name != "hello" && name != "layout" {
+						serve(socket, message.at(1).int())
+						<-ended
+						return
+					}
+					socket.Write(append(append(appendInt([]byte{0x94, 1}, message.at(1).int()), 0xc0), upkeep...))
+				}
+			}()
+		}
+	}()
+	c, _ := New(Config{Nodes: []string{address}, Timeout: time.Minute})
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+func TestACanceledWriteSaysWhetherItWasSent(t *testing.T) {
+	for _, size := range []int{1, valueBytesMax} { // The large value does not fit into the socket.
+		ctx, cancel := context.WithCancel(context.Background())
+		b := mockNode(t, func(net.Conn, int64) { cancel() }).Bucket("b")
+		for _, sent := range []bool{true, false} {
+			_, err := b.Put(ctx, "k", make([]byte, size))
+			equal(t, []bool{errors.Is(err, context.Canceled), errors.Is(err, ErrMayApply)}, []bool{true, sent})
+		}
+	}
+}
+
+func TestCloseEndsAWriteThatIsUnderWay(t *testing.T) {
+	clients := make(chan *Client, 1)
+	c := mockNode(t, func(net.Conn, int64) { (<-clients).Close() })
+	clients <- c
+	_, err := c.Registers("b").Put(context.Background(), "k", nil)
+	equal(t, []bool{errors.Is(err, ErrClosed), errors.Is(err, ErrMayApply)}, []bool{true, true})
+}
+
+func TestAnAnswerOfTheWrongFormIsAnError(t *testing.T) {
+	for _, call := range []func(context.Context, *Bucket) error{
+		func(ctx context.Context, b *Bucket) error { _, err := b.Get(ctx, "k"); return err },
+		func(ctx context.Context, b *Bucket) error { _, err := b.Add(ctx, "k", 1); return err },
+		func(ctx context.Context, b *Bucket) error { it := b.Scan(ctx); it.Next(); return it.Err() },
+	} {
+		c := mockNode(t, func(to net.Conn, id int64) {
+			to.Write(append(appendInt([]byte{0x94, 1}, id), "\xc0\x81\xa7entries\x90"...))
+		})
+		var err *Error
+		if !errors.As(call(context.Background(), c.Bucket("b")), &err) || err.Code != "malformed" {
+			t.Error(err)
+		}
+	}
+}
+
+func TestSettings(t *testing.T) {
+	token, file := "app."+strings.Repeat("5e", 32), filepath.Join(t.TempDir(), "token")
+	os.WriteFile(file, []byte("\ufeff# of the app\r\n "+token+"\r\n"), 0o600)
+	for name, text := range map[string]string{"NODES": " a, [::1]:9 ", "TOKEN_FILE": file, "FAILOVER": "us, asia",
+		"CLIENT_REGION": "eu", "CLIENT_ZONE": "z", "CLIENT_CONSISTENCY": "All\r", "CA_FILE": "ca.pem"} {
+		t.Setenv("SHOAL_"+name, text)
+	}
+	config, _ := LoadConfig("")
+	equal(t, config, Config{Nodes: []string{"a:7401", "[::1]:9"}, Token: token, Consistency: "All", Zone: "z",
+		Region: "eu", Failover: []string{"us", "asia"}})
+	config, _ = LoadConfig("SHOALS://t%2Ex@[::1],b:1/?timeout_ms=500&zone=&failover=&region=us&consistency=one&cluster_id=c")
+	equal(t, config.TLS != nil, true)
+	config.TLS = nil
+	equal(t, config, Config{Nodes: []string{"[::1]:7401", "b:1"}, Token: "t.x", ClusterID: "c", Region: "us",
+		Timeout: 500 * time.Millisecond, Consistency: One, CAFile: "ca.pem"})
+
+	t.Setenv("SHOAL_TOKEN_FILE", token)
+	for url, words := range map[string]string{"": "not the token itself", "a:1": "a URL is written",
+		"shoal://" + token: "must not hold a token", "shoal://" + token + "@a:0": "HOST:PORT",
+		"shoal://a?w=1": "unknown setting", "shoal://a?timeout_ms=1s": "a number", "shoal://a?timeout_ms=60001": "a minute",
+		"shoal://a?consistency=most": "local_quorum", "shoals://a": "ca.pem"} {
+		if _, err := Open(url); err == nil || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), token) {
+			t.Errorf("%s: got %v, want %q", url, err, words)
+		}
+	}
+}

@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+const (
+	forRegisterWrite = forAll | 1<<optIfMatch | 1<<optIfExists
+	forRegisterPut   = forRegisterWrite | 1<<optIfAbsent | 1<<optTTL | 1<<optKeepTTL
+
+	// Each concurrent write of a register needs a caller, whose outcome the register must remember.
+	registerWritesMax = 64
+)
+
+// Registers gives access to the registers of one bucket. A register is a key with one value and a
+// version, apart from the plain key of the same name. Its reads and writes are linearizable, so they
+// need a majority of its owners, and take no levels or quorums. Registers is safe for any number of
+// goroutines.
+//
+// A write may have one of the conditions [IfVersion], [IfExists] and, for a put or an add,
+// [IfAbsent]. It fails with [ErrConflict] if that does not hold. A write takes effect at most once,
+// however often the client repeats it. Every call takes [Timeout], and single writes take
+// [RequestID] and [Retry].
+type Registers struct{ handle }
+
+// Registers returns the registers of a bucket. It makes no request. The options are the defaults
+// for all calls to which they apply, and may be [Timeout] and [TTL].
+func (c *Client) Registers(bucket string, opts ...Option) *Registers {
+	return &Registers{c.newHandle(bucket, opts, forAll, forAll|1<<optTTL)}
+}
+
+// A Register is the state of one register.
+type Register struct {
+	Key   string
+	Value []byte
+	// Version grows with each write. It is 0 if the register does not exist.
+	Version uint64
+	// Expires is the zero time if the value never expires.
+	Expires time.Time
+}
+
+// DeleteRegister is what the function of [Registers.Modify] returns as its error to delete the
+// register. No call fails with it.
+var DeleteRegister = errors.New("shoal: delete this register")
+
+// Get reads a register. One that does not exist is no error: its Version is 0.
+func (g *Registers) Get(ctx context.Context, key string, opts ...Option) (Register, error) {
+	r, err := g.keyRequest(ctx, key, opts, forAll)
+	if err != nil {
+		return Register{}, err
+	}
+	register, err := r.getRegister()
+	return register, err.orNil()
+}
+
+// Put stores a value, and returns its version. Without [TTL] or [KeepTTL], the new value never
+// expires, even if the old one did.
+func (g *Registers) Put(ctx context.Context, key string, value []byte, opts ...Option) (version uint64, _ error) {
+	r, err := g.keyRequest(ctx, key, opts, forRegisterPut|ofRepeat)
+	if r.value = value; err == nil {
+		version, err = r.writeRegister(methodRegPut)
+	}
+	return version, err.orNil()
+}
+
+// Delete removes the value, and returns the version of that write. Without a condition, it also
+// succeeds if there is no value.
+func (g *Registers) Delete(ctx context.Context, key string, opts ...Option) (version uint64, _ error) {
+	r, err := g.keyRequest(ctx, key, opts, forRegisterWrite|ofRepeat)
+	if err == nil {
+		version, err = r.writeRegister(methodRegDelete)
+	}
+	return version, err.orNil()
+}
+
+// Touch makes the value expire ttl from now, or never if ttl is 0, and returns its new version. It
+// fails with [ErrConflict] if the register does not exist.
+func (g *Registers) Touch(ctx context.Context, key string, ttl time.Duration, opts ...Option) (version uint64, _ error) {
+	r, err := g.keyRequest(ctx, key, opts, forRegisterWrite|ofRepeat)
+	if err == nil {
+		_, err = r.options.apply([]Option{TTL(ttl)}, 1<<optTTL)
+	}
+	if err == nil {
+		version, err = r.writeRegister(methodRegTouch)
+	}
+	return version, err.orNil()
+}
+
+// Add adds amount to a value that consists of decimal digits. A register that does not exist counts
+// as 0, and [TTL] applies only in that case. Add fails with [ErrConflict] if the sum would be below
+// [Min] or above [Max].
+func (g *Registers) Add(ctx context.Context, key string, amount int64, opts ...Option) (sum int64, version uint64, _ error) {
+	r, err := g.keyRequest(ctx, key, opts, forRegisterPut&^(1<<optKeepTTL)|ofRepeat|1<<optMin|1<<optMax)
+	if err != nil {
+		return 0, 0, err
+	}
+	r.more, r.moreCount = appendInt(nil, amount), 1
+	answer, err := r.doRegisterWrite(methodRegAdd)
+	both, err := parse(r, answer, err, func(p *parser, _ *request, v value) [2]int64 {
+		return [2]int64{p.int(v.get("value")), p.int(v.get("version"))}
+	})
+	return both[0], uint64(both[1]), err.orNil()
+}
+
+// Modify replaces the value of a register with what change makes of its present state. It returns
+// the new value and its version. If somebody else writes in between, it reads again and calls change
+// again, so exactly one of the results is stored. The timeout covers all rounds.
+//
+// If change returns [DeleteRegister], the register is deleted. Any other error ends the call without
+// a write, and is returned as it is. Modify takes [TTL] and [KeepTTL].
+func (g *Registers) Modify(ctx context.Context, key string, change func(Register) ([]byte, error),
+	opts ...Option) (Register, error) {
+	whole, err := g.keyRequest(ctx, key, opts, forAll|1<<optTTL|1<<optKeepTTL)
+	if err != nil {
+		return Register{}, err
+	}
+	// No round begins in the last tenth of the time, because a put that times out leaves its outcome open.
+	span := whole.deadline - whole.submitted
+	lastRound := whole.deadline - span/10
+	turn := g.client.join(lineName{"modify", g.bucket, key}, 1)
+	defer func() { turn.leave(err == nil) }()
+	err = turn.await(ctx, lastRound, least(turnStall, span/4))
+	for round := 0; err == nil; round++ {
+		if now() >= lastRound {
+			err = newError("timeout", "others changed the register until the time was over")
+			break
+		}
+		read, write := *whole, *whole
+		read.options.set &= forAll
+		var seen Register
+		if seen, err = read.getRegister(); err != nil {
+			break
+		}
+		m, stored := methodRegPut, Register{Key: key}
+		var refusal error
+		if stored.Value, refusal = change(seen); errors.Is(refusal, DeleteRegister) {
+			if m, stored.Value = methodRegDelete, nil; seen.Version == 0 {
+				return stored, nil
+			}
+			write.options.set &= forAll
+		} else if refusal != nil {
+			return Register{}, refusal
+		}
+		write.value = stored.Value
+		write.options.put(optIfMatch, int64(seen.Version))
+		if stored.Version, err = write.writeRegister(m); err == nil {
+			if m == methodRegDelete {
+				stored.Version = 0
+			}
+			return stored, nil
+		}
+		if err.Code != "conflict" {
+			return Register{}, err
+		}
+		err = g.client.sleep(ctx, least(g.client.backoff(round), lastRound-now()))
+	}
+	if err.Code == "timeout" && whole.byContext {
+		err.cause = context.DeadlineExceeded
+	}
+	return Register{}, err
+}
+
+// List returns the registers in no particular order. It is not linearizable. It takes [Prefix],
+// [Limit], [ReturnValues], [Consistency] and [R].
+func (g *Registers) List(ctx context.Context, opts ...Option) *Iterator[Register] {
+	r, err := g.request(ctx, opts, forPage|ofListing)
+	r.options.put(optRegisters, 1)
+	return &Iterator[Register]{err: err, fetch: pages(r, methodList, func(p *parser, _ *request, entry value) Register {
+		register := p.register(r, entry.get("values").at(0))
+		register.Key = p.text(entry.get("key"))
+		return register
+	})}
+}
+
+// Drop is [Bucket.Drop] for registers. It takes [Prefix].
+func (g *Registers) Drop(ctx context.Context, opts ...Option) (int, error) {
+	r, err := g.request(ctx, opts, forAll|1<<optPrefix)
+	if err != nil {
+		return 0, err
+	}
+	r.options.put(optRegisters, 1)
+	return r.drop()
+}
+
+func (r *request) getRegister() (Register, *Error) {
+	answer, err := r.do(methodRegGet)
+	return parse(r, answer, err, (*parser).register)
+}
+
+func (r *request) writeRegister(m *method) (uint64, *Error) {
+	if err := checkValue(r.value); err != nil {
+		return 0, err
+	}
+	answer, err := r.doRegisterWrite(m)
+	return parse(r, answer, err, (*parser).version)
+}
+
+func (r *request) doRegisterWrite(m *method) (value, *Error) {
+	if !r.urgent {
+		turn := r.client.join(lineName{"write", r.bucket, r.key}, registerWritesMax)
+		defer turn.leave(true)
+		if err := turn.await(r.ctx, r.deadline, timeoutMax); err != nil {
+			return nil, err
+		}
+	}
+	defer r.releaseCaller()
+	return r.do(m)
+}
+
+func (p *parser) version(_ *request, answer value) uint64 {
+	return uint64(p.int(answer.get("version")))
+}
+
+func (p *parser) register(r *request, answer value) Register {
+	return Register{Key: r.key, Value: answer.get("value").bytes(), Version: p.version(r, answer),
+		Expires: answer.get("expires_ms").time()}
+}

@@ -1,0 +1,554 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+// This file carries out a request: it makes attempts at one node after another, by the rules of
+// client-protocol.md, "When a node does not answer".
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	attemptsMax, refusalsMax = 8, 3
+	unreadyAttemptsMax       = 3                      // while the client may still fail over
+	firstPause               = 10 * time.Millisecond  // before the second attempt; it doubles
+	passesSoon               = 100 * time.Millisecond // a node that asks for no longer pause will recover
+	rateMargin               = 50 * time.Millisecond  // the attempt after a rate limit needs so much time
+	grace                    = 500 * time.Millisecond // after the deadline, for the node's own answer
+	searchEvery              = 25 * time.Millisecond
+)
+
+// A method is one of the protocol's, with what the rules need to know about it.
+type method struct {
+	name     string
+	hasValue bool
+	writes   bool
+	stamped  bool // it takes the times that order writes with LWW
+	register bool
+	paged    bool
+	batch    bool
+	needsAll bool // every node refuses it until all members are upgraded
+}
+
+var (
+	methodPing      = &method{name: "ping"}
+	methodGet       = &method{name: "get"}
+	methodPut       = &method{name: "put", hasValue: true, writes: true, stamped: true}
+	methodDelete    = &method{name: "delete", writes: true, stamped: true}
+	methodChange    = &method{name: "change", writes: true, needsAll: true}
+	methodList      = &method{name: "list", paged: true}
+	methodScan      = &method{name: "scan", paged: true}
+	methodDrop      = &method{name: "drop", writes: true, paged: true, needsAll: true}
+	methodRegGet    = &method{name: "register_get", register: true, needsAll: true}
+	methodRegPut    = &method{name: "register_put", hasValue: true, writes: true, register: true, needsAll: true}
+	methodRegDelete = &method{name: "register_delete", writes: true, register: true, needsAll: true}
+	methodRegTouch  = &method{name: "register_touch", writes: true, register: true, needsAll: true}
+	methodRegAdd    = &method{name: "register_add", writes: true, register: true, needsAll: true}
+)
+
+func (m *method) goesToFirstOwner() bool { return m.writes || m.register }
+
+// A request is what one timeout covers: a call to a node with all its attempts, and for some writes
+// a read before it. It belongs to one goroutine.
+type request struct {
+	client      *Client
+	ctx         context.Context
+	bucket, key string
+	value       []byte
+	more        []byte // further parameters, encoded
+	moreCount   int
+	options     options
+	given       optionSet // by the call itself, and not by its handle
+	preferred   []string  // the owners, for a batch
+
+	submitted, deadline moment
+	byContext           bool   // the deadline is that of ctx
+	waitUntil           moment // for a get that waits for a change
+	following           bool   // a watch that has had its first state repeats by itself
+	urgent              bool   // it keeps or frees a lock, so it does not queue
+	increments          bool   // it has no id, so it would count twice
+	halved              bool   // it is the read before a write, and leaves half the time to that
+
+	mayApply    bool // some attempt may have been stored
+	appliedOnce bool // one before the last may have been
+	unanswered  bool // a node may still be working on an attempt
+	askedAgain  bool // after an answer from a node that is cut off
+	unfit       string
+	afterUS     int64
+	hasAfterUS  bool
+	caller      *caller
+	timeDoubted bool
+
+	tries
+}
+
+// tries is the state of the attempts at one call.
+type tries struct {
+	method                 *method
+	attempts               int
+	node                   *node // that was asked last
+	failure, refusal       *Error
+	refusers               []*node
+	passing                bool // a node has said that a repeat will soon help
+	resumeAt, patientUntil moment
+}
+
+// start lets the timeout begin.
+func (r *request) start() {
+	r.submitted, r.mayApply = now(), r.options.on(optRetry)
+	r.deadline, r.byContext = r.submitted+r.timeout(), false
+	if at, ok := r.ctx.Deadline(); ok {
+		if left := time.Until(at); left < r.timeout() {
+			r.deadline, r.byContext = now()+most(left, 0), true
+		}
+	}
+}
+
+func (r *request) timeout() time.Duration {
+	return time.Duration(r.options.numbers[optTimeout]) * time.Millisecond
+}
+
+func (r *request) timedOut() *Error {
+	if r.byContext {
+		return contextError(context.DeadlineExceeded)
+	}
+	return &Error{Code: "timeout", Message: "no answer within " + r.timeout().String(), own: true}
+}
+
+// outcome turns the error of the last call into that of the whole request.
+func (r *request) outcome(err *Error) *Error {
+	if err == nil {
+		return nil
+	}
+	err = err.applying(r.mayApply)
+	// The nodes work to the same deadline as the context, so they may notice its end first.
+	if r.byContext && now()+lookEvery >= r.deadline && err.temporary() {
+		err.cause = context.DeadlineExceeded
+	}
+	return err
+}
+
+// do makes one call, with as many attempts as the rules allow.
+func (r *request) do(m *method) (value, *Error) {
+	c := r.client
+	if !r.urgent && r.waitUntil == 0 {
+		if err := r.takeSlot(); err != nil {
+			return nil, err
+		}
+		defer func() { <-c.slots }()
+	}
+	r.tries = tries{method: m}
+	for {
+		k, now, err := r.connect()
+		if err != nil {
+			return nil, err
+		}
+		answer, err := r.attempt(k, now)
+		switch {
+		case err == errExpired:
+			return nil, r.timedOut()
+		case err == nil && !r.asksFitNode():
+			return answer, nil
+		case err != nil && (err.own || !r.repeats(k, err)):
+			return nil, err
+		}
+	}
+}
+
+func (r *request) takeSlot() *Error {
+	select {
+	case r.client.slots <- struct{}{}:
+		return nil
+	default:
+	}
+	timer := time.NewTimer(r.deadline - now())
+	defer timer.Stop()
+	select {
+	case r.client.slots <- struct{}{}: // After Close, the requests before it end at once.
+		return nil
+	case <-r.ctx.Done():
+		return contextError(r.ctx.Err())
+	case <-timer.C:
+		return r.timedOut()
+	}
+}
+
+// connect waits for the connection of the next attempt. If it succeeds, it returns with c.mu held.
+func (r *request) connect() (*conn, moment, *Error) {
+	c, since := r.client, never
+	for {
+		if err := r.ctx.Err(); err != nil {
+			return nil, 0, contextError(err)
+		}
+		c.mu.Lock()
+		now := now()
+		var err *Error
+		var news chan struct{}
+		until := r.resumeAt
+		if c.closed {
+			err = closedError()
+		} else if now >= r.resumeAt {
+			if k := r.pick(now); k != nil {
+				return k, now, nil
+			}
+			since = least(since, now)
+			if err = r.givesUp(since, now); err == nil && now >= r.resumeAt {
+				if c.search(now-since, now); c.news == nil {
+					c.news = make(chan struct{})
+				}
+				news, until = c.news, least(now+searchEvery, r.deadline)
+			} else {
+				since, until = never, r.resumeAt
+			}
+		}
+		c.mu.Unlock()
+		if err == nil {
+			err = c.wait(r.ctx, news, until)
+		}
+		if err != nil {
+			return nil, 0, r.explained(err)
+		}
+	}
+}
+
+// explained adds to the end of a context's time why the request had found no node by then.
+func (r *request) explained(err *Error) *Error {
+	if err.own && err.Code == "timeout" {
+		r.client.mu.Lock()
+		defer r.client.mu.Unlock()
+		if r.failure != nil {
+			err.Message += "; the last attempt failed: " + r.failure.Message
+		} else {
+			err.Message += "; " + r.client.noNode().Message
+		}
+	}
+	return err
+}
+
+// givesUp decides for a request that has found no connection. After a refusal it waits only briefly.
+func (r *request) givesUp(since, now moment) *Error {
+	c := r.client
+	if r.refusal == nil {
+		if c.failingSince() > since || now >= r.deadline {
+			return c.noNode()
+		}
+		return nil
+	}
+	if now < since+least((r.deadline-since)/4, time.Second) {
+		for _, n := range c.nodes {
+			if n.failures == 0 && !contains(r.refusers, n) {
+				return nil
+			}
+		}
+	}
+	if r.beginsAnew(now) {
+		return nil
+	}
+	return r.refusal
+}
+
+// beginsAnew has all nodes asked again after a pause, if their trouble is passing and time is left.
+func (r *request) beginsAnew(now moment) bool {
+	pause := passesSoon + r.client.randomUpTo(passesSoon/2)
+	if !r.passing || r.following || now+2*pause >= r.deadline {
+		return false
+	}
+	r.attempts, r.refusers, r.refusal, r.passing, r.resumeAt = 0, nil, nil, false, now+pause
+	return true
+}
+
+// attempt sends the call once, and waits for its answer. It unlocks c.mu.
+func (r *request) attempt(k *conn, at moment) (value, *Error) {
+	c, m := r.client, r.method
+	if at >= c.refreshAt {
+		c.refresh(k, at)
+	}
+	var err *Error
+	if m.batch && !contains(k.methods, m.name) {
+		err = &Error{Code: "unknown_method", Message: k.node.label + " lacks " + m.name, own: true}
+	} else if m.writes && at < r.deadline && k.clock.tooVague(r.deadline, at) {
+		err, at = r.awaitClock(k, at), now()
+	}
+	if err == nil && at >= r.deadline {
+		if err = r.timedOut(); r.failure != nil {
+			err = r.failure.applying(false)
+			err.own = true
+		}
+	}
+	if err != nil {
+		c.mu.Unlock()
+		return nil, err
+	}
+	a := callPool.Get().(*call)
+	*a = call{done: a.done, endsAt: r.deadline + grace, isWork: m != methodPing,
+		impatient: m.register} // A frozen first owner stops all work on a register.
+	if r.waitUntil == 0 {
+		a.sentAt = at
+	}
+	var o options
+	r.prepare(&o, k, at)
+	id, alone := k.expect(a, at)
+	c.mu.Unlock()
+
+	k.outputMu.Lock()
+	k.output = r.appendTo(k.output, id, &o)
+	k.flush(alone)
+	answer := r.await(k, id, a)
+	if r.unfit = answer.unfit; answer.err != nil && m.writes {
+		r.noteRefusal(answer.err)
+	}
+	return answer.result, answer.err
+}
+
+// awaitClock unlocks c.mu while it waits.
+func (r *request) awaitClock(k *conn, asked moment) *Error {
+	c, question := r.client, k.askClock(asked)
+	c.mu.Unlock()
+	err := c.wait(r.ctx, question.done, r.deadline)
+	c.mu.Lock()
+	switch {
+	case err != nil:
+		return err
+	case question.err != nil:
+		return question.err
+	case k.lost:
+		return newError("unreachable", "%s closed the connection", k.node.label)
+	}
+	return nil
+}
+
+// prepare computes the options of an attempt. From here on, a write may be stored. c.mu is held.
+func (r *request) prepare(o *options, k *conn, now moment) {
+	c, m := r.client, r.method
+	if m.writes && !r.options.has(optRequestID) && !r.increments && !m.batch && !m.paged {
+		if m.register {
+			r.options.putID(r.newRegisterID(now))
+		} else {
+			r.options.putID(c.newID(now))
+		}
+	}
+	*o, r.node = r.options, k.node
+	left := r.deadline - now
+	if r.halved {
+		left /= 2
+	}
+	o.put(optTimeout, most(ceilMS(least(left, r.timeout())), 1))
+	o.spellOutLevel(m, c.layout.replicas)
+	if r.waitUntil != 0 {
+		k.waitsUntil = most(k.waitsUntil, r.waitUntil)
+		o.put(optWait, most(ceilMS(r.waitUntil-now), 0))
+	}
+	if !m.writes {
+		return
+	}
+	if r.appliedOnce, r.mayApply = r.mayApply, true; r.appliedOnce && !m.paged {
+		o.put(optRetry, 1)
+	}
+	if k.clock.known {
+		o.put(optDeadline, k.clock.noLaterThan(r.deadline))
+	}
+	if k.clock.known && m.stamped {
+		o.put(optSent, k.clock.noEarlierThan(r.submitted))
+		if r.fixAfterUS(); r.afterUS > 0 {
+			o.put(optAfterUS, r.afterUS)
+		}
+	}
+}
+
+// fixAfterUS decides once, because a repeat must not overtake writes that came later. c.mu is held.
+func (r *request) fixAfterUS() {
+	if !r.hasAfterUS {
+		r.afterUS, r.hasAfterUS = r.client.time.lastWriteWinsMin, true
+	}
+}
+
+func (r *request) appendTo(b []byte, id uint32, o *options) []byte {
+	m := r.method
+	if m == methodPing {
+		return o.appendTo(appendHeader(b, id, m.name, 1))
+	}
+	count := 2 + r.moreCount
+	if r.key != "" {
+		count++
+	}
+	if m.hasValue {
+		count++
+	}
+	if b = appendBytes(appendHeader(b, id, m.name, count), r.bucket); r.key != "" {
+		b = appendBytes(b, r.key)
+	}
+	if m.hasValue {
+		b = appendBytes(b, r.value)
+	}
+	return o.appendTo(append(b, r.more...))
+}
+
+func (r *request) await(k *conn, id uint32, a *call) reply {
+	if ended := r.ctx.Done(); ended == nil {
+		<-a.done
+	} else {
+		select {
+		case <-a.done:
+		case <-ended:
+			r.client.mu.Lock()
+			if k.calls[id] == a { // Otherwise the answer has just come.
+				k.calls[id] = nil
+				a.end(nil, contextError(r.ctx.Err()), 0)
+			}
+			r.client.mu.Unlock()
+			<-a.done
+		}
+	}
+	answer := a.answer
+	a.answer = reply{}
+	callPool.Put(a)
+	return answer
+}
+
+// noteRefusal notes what the error of an attempt says about the write.
+func (r *request) noteRefusal(err *Error) {
+	switch {
+	case r.method.register && err.Code == "conflict": // This is the outcome of all attempts.
+		r.mayApply = false
+	case err.nothingApplied() || err.Code == "unknown_method":
+		r.mayApply = r.appliedOnce
+	case err.Code == "unreachable":
+		r.unanswered = true
+	}
+}
+
+// asksFitNode reports whether to treat an answer as lost. A node that is cut off reads old values,
+// and the others do not get its writes.
+func (r *request) asksFitNode() bool {
+	m := r.method
+	if r.unfit != "cut_off" && r.unfit != "broken_link" || r.askedAgain || r.waitUntil != 0 ||
+		m.register || m == methodDrop || m == methodPing || m.writes && r.increments {
+		return false
+	}
+	r.client.mu.Lock()
+	defer r.client.mu.Unlock()
+	now := now()
+	if r.askedAgain, r.patientUntil = true, 0; now >= r.submitted+(r.deadline-r.submitted)/2 {
+		return false
+	}
+	other := r.pick(now)
+	return other == nil || other.node.unfit == ""
+}
+
+type trouble int
+
+const (
+	final       trouble = iota // This includes overloaded, because overload must not create more load.
+	transient                  // Any node may be asked again.
+	cannotWrite                // Another node may not have these two.
+	cannotServe
+)
+
+var troubles = map[string]trouble{
+	"unreachable": transient, "not_ready": transient, "unknown": transient,
+	"disk_full": cannotWrite, "disk_failed": cannotWrite, "memory_full": cannotWrite, "clock_skew": cannotWrite,
+	"unavailable": cannotServe, "incomplete": cannotServe, "stale": cannotServe, "refused": cannotServe,
+	"unknown_method": cannotServe,
+}
+
+// repeats reports whether another attempt follows, from r.resumeAt on.
+func (r *request) repeats(k *conn, err *Error) bool {
+	c, n := r.client, k.node
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := now()
+	if err.Code == "not_ready" {
+		if k.clock.doubted = true; c.regions.givesHope() { // The request must last until the failover.
+			r.attempts = least(r.attempts, unreadyAttemptsMax)
+		}
+		if c.isLocal(n) {
+			c.missed(now)
+		}
+	}
+	if r.method.register && r.hasWrongTime(err, now) {
+		if r.mayApply || r.caller == nil && !r.timeDoubted { // It may have been applied, or its id is not ours.
+			return false
+		}
+		r.options.remove(optRequestID)
+		r.failure, r.attempts = nil, 0
+		return true
+	}
+	if r.method.needsAll && (err.Code == "refused" || err.Code == "unknown_method") {
+		return false
+	}
+	return r.repeatsAfter(n, err, now) && !(r.method.writes && r.increments && r.mayApply)
+}
+
+// hasWrongTime reports whether a register has refused the time in the id, and corrects that time.
+func (r *request) hasWrongTime(err *Error, now moment) bool {
+	t := &r.client.time
+	if afterMS, ok := err.Details["after_ms"].(int64); ok {
+		t.noteStale(afterMS, now)
+		return true
+	}
+	if err.Code == "bad_request" && r.caller != nil && r.caller.isAheadOf(t.unixMS(now)) && !r.timeDoubted {
+		// The floor may have come from a node whose clock is far ahead.
+		t.hasFloor, r.caller, r.timeDoubted = false, nil, true
+		return true
+	}
+	return false
+}
+
+func (r *request) repeatsAfter(n *node, err *Error, now moment) bool {
+	_, namesPause := err.Details["retry_after_ms"].(int64)
+	if r.failure = err; err.detail("reason") == "rate_limit" { // This counts as no attempt.
+		r.resumeAt = now + most(err.RetryAfter(), time.Millisecond)
+		return namesPause && r.resumeAt+rateMargin < r.deadline
+	}
+	r.attempts++
+	trouble := troubles[err.Code]
+	switch trouble {
+	case final:
+		return false
+	case transient:
+		r.resumeAt = now + firstPause<<(r.attempts-1)
+	default:
+		r.refusers, r.refusal = append(r.refusers, n), err
+	}
+	if n.writesShunned = now + shunFor; trouble != cannotWrite {
+		n.readsShunned = n.writesShunned
+	}
+	r.client.doubtLayout() // The node may have been removed.
+	r.passing = r.passing || namesPause && err.RetryAfter() <= passesSoon
+	return r.attempts < attemptsMax && len(r.refusers) <= refusalsMax && most(now, r.resumeAt) < r.deadline ||
+		r.beginsAnew(now)
+}
+
+// settings waits until the client knows its cluster, and returns the layout and what the nodes'
+// settings say about the bucket.
+func (r *request) settings() (*layout, bucketSettings, *Error) {
+	c := r.client
+	if c.mu.Lock(); c.buckets == nil {
+		c.mu.Unlock()
+		r.tries = tries{method: methodPut}
+		if _, _, err := r.connect(); err != nil {
+			return nil, bucketSettings{}, err
+		}
+	}
+	defer c.mu.Unlock()
+	r.fixAfterUS()
+	settings := c.buckets[r.bucket]
+	if r.options.has(optLWW) {
+		settings.lww = r.options.on(optLWW)
+	}
+	return c.layout, settings, nil
+}
+
+// parse turns an answer into a result, or the error of its call into that of the request.
+func parse[T any](r *request, answer value, err *Error, read func(*parser, *request, value) T) (result T, _ *Error) {
+	if err == nil {
+		var p parser
+		if parsed := read(&p, r, answer); !p.failed {
+			return parsed, nil
+		}
+		err = malformed()
+	}
+	return result, r.outcome(err)
+}

@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Go client: its own tests with the race detector, its README, and what needs a special cluster.
+The tables that all clients share have a test for Go in their own files."""
+import contextlib
+import os
+import random
+import re
+import select
+import subprocess
+import time
+
+import pytest
+
+from harness.certificates import Authority, replace, use_tls
+from harness.client_rules import LICENCE, execute
+from harness.cluster import SLOW_S, environment, wait_delivered, wait_whole
+from harness.go_client import DRIVER, PACKAGE, driver, go, run_own_tests
+from harness.regions import delaying, found
+from harness.tokens import start_with_tokens
+from harness.ways import Go
+
+pytestmark = pytest.mark.slow
+
+LONG_S = int(os.environ.get('SOAK_SECONDS', 0))  # set by tests/cluster/soak
+
+
+@contextlib.contextmanager
+def opened(url):
+    with contextlib.closing(Go()) as way:
+        way('open', url, '', {})
+        yield way
+
+
+def test_its_own_tests_pass_without_a_race_or_a_leak():
+    assert run_own_tests().endswith('PASS\n')
+
+
+def test_it_is_formatted_and_vetted():
+    assert execute(PACKAGE, 'gofmt', '-l', '.', DRIVER) == ''
+    go(PACKAGE, 'vet', './...')
+    assert (PACKAGE / 'LICENSE').read_text() == LICENCE
+
+
+def test_a_module_outside_the_checkout_follows_the_readme(cluster):
+    node, = cluster.start('a')
+    module, readme = cluster.directory / 'shop', (PACKAGE / 'README.md').read_text()
+    module.mkdir()
+    go(module, 'mod', 'init', 'shop')
+    for command in re.findall(r'^    ((?:mkdir|cp|go) .*)', readme, re.M):
+        execute(module, 'sh', '-c', command.replace('CLONE', str(PACKAGE.parents[2])))
+    program, test = re.findall(r'```go\n(.*?)```', readme, re.S)
+    (module / 'main.go').write_text(program.replace('127.0.0.1:7401', node.address))
+    (module / 'main_test.go').write_text(test)
+    go(module, 'mod', 'tidy')
+    assert go(module, 'run', '.') == re.search(r'// (\[.*\n)', program)[1]
+    go(module, 'test', '-vet=off', '.')
+
+
+def test_tokens_and_the_cluster_id(cluster, monkeypatch):
+    monkeypatch.setattr('harness.ways.environment', lambda: {**environment(), 'SHOAL_TOKEN_FILE': 'missing'})
+    (node,), tokens = start_with_tokens(cluster, 'a')
+    token = tokens.tokens['app']
+    with opened(f'shoal://{token}@{node.address}') as way:
+        assert way('put', 'carts.eu', 'k', {}).code == 'ok'
+        assert way('put', 'other', 'k', {}).code == 'unauthorized'
+        for url, code, words in ((node.address, 'unauthorized', 'SHOAL_TOKEN_FILE: open missing'),
+                                 (f'{token}x@{node.address}', 'unauthorized', 'token'),
+                                 (f'{token}@{node.address}?cluster_id=0', 'unreachable', 'another cluster')):
+            way('open', f'shoal://{url}', '', {})
+            outcome = way('put', 'carts.eu', 'k', {})
+            assert outcome.code == code and words in outcome.message, outcome
+
+
+def test_tls_with_a_name_and_a_renewed_authority(cluster, monkeypatch):
+    authority, trusted = Authority(cluster.directory), cluster.directory / 'trusted.pem'
+    node = use_tls(cluster.add_group('a', **authority.issue().settings)[0], authority.context())
+    node.start()
+    wait_whole([node])
+    replace(trusted, Authority(cluster.directory).file.read_bytes())
+    monkeypatch.setattr('harness.ways.environment', lambda: {**environment(), 'SHOAL_CA_FILE': str(trusted)})
+    with opened(f'shoals://localhost:{node.client_port}?timeout_ms=30000') as way:
+        assert way('put', 'b', 'k', {}).code == 'unreachable'
+        replace(trusted, authority.file.read_bytes())
+        assert way('put', 'b', 'k', {}).code == 'ok'
+        for url, words in (f'shoal://{node.address}', 'TLS'), (f'shoals://{node.address}', 'certificate'):
+            replace(trusted, Authority(cluster.directory).file.read_bytes())
+            way('open', url, '', {})
+            assert words in way('get', 'b', 'k', {}).message
+
+
+def test_a_client_leaves_its_region_only_if_it_may(cluster):
+    with delaying(cluster, 1) as wan:
+        eu, us = (wan.add(region, f'{region}1', loops=1, n_max=1) for region in ('eu', 'us'))
+        found([[eu], [us]])
+        url = f'shoal://{us.address}?region=eu&timeout_ms=30000'
+        with opened(url) as staying, opened(f'{url}&failover=us') as moving:
+            assert staying('put', 'b', 'k', {}).message == moving('put', 'b', 'k', {}).message == 'eu'
+            eu.kill()
+            assert moving('put', 'b', 'k', {}).message == 'us'
+            assert 'no node of region eu answers' in staying('put', 'b', 'k', {}).message
+
+
+def test_nothing_is_lost_or_counted_twice_while_nodes_fail(cluster):
+    def ask(line):
+        print(line, file=service.stdin, flush=True)
+        assert select.select([service.stdout], [], [], 2 * SLOW_S)[0], line
+        assert service.stdout.readline() == 'ok\n'
+
+    nodes = cluster.start('abc', loops=1, partitions=16)
+    command = [driver(), 'soak', f'shoal://{nodes[0].address}']
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+                          env=environment()) as service, contextlib.ExitStack() as stack:
+        stack.callback(service.kill)
+        ask('progress')
+        kinds = ('kill', 'start'), ('pause', 'resume')
+        faults, end = [(node, *kind) for node, kind in zip(nodes, kinds)], time.monotonic() + LONG_S
+        while faults:
+            victim, begin, undo = faults.pop()
+            getattr(victim, begin)()
+            ask('progress')
+            getattr(victim, undo)()
+            wait_whole(nodes)
+            if time.monotonic() < end:
+                faults.append((random.choice(nodes), *random.choice(kinds)))
+        wait_delivered(nodes)
+        ask('check')
