@@ -242,7 +242,8 @@ COMMAND(HEALTH, tool_health, 0, "health", "", 0, 0, "seconds",
     "checks whether the named nodes serve requests",
     "health --node 10.0.0.1:7401",
     "A node is healthy if it serves requests, has reached another member since it\n"
-    "started, and has the sorted indexes that scans use.\n"
+    "started, and has the sorted indexes that scans use. An unfit node, such as one\n"
+    "with a full disk, counts as healthy, and the output names its trouble.\n"
     "Exit code 0: all named nodes are healthy; 2: at least one is not.\n")
 COMMAND(LOCATE, tool_locate, 0, "locate", "BUCKET KEY", 2, 2, "registers",
     "shows which nodes own a key",

@@ -575,7 +575,7 @@ static void print_health(const json_t *health)
             printf(": %s", json_get_string(node, "waiting_for"));
         if (json_get_bool(node, "disk_failed"))
             printf(", but its disk failed");
-        else if (json_get_string(node, "unfit")[0])
+        else if (json_get_string(node, "unfit")[0] && !json_get_string(node, "waiting_for")[0])
             printf(", but is unfit: %s", json_get_string(node, "unfit"));
         else if (json_get_bool(node, "building_indexes"))
             printf(", but still builds sorted indexes for scans");

@@ -201,20 +201,23 @@ static bool has_own_data(struct admin_source *source, char ret_why[static NODE_E
 static bool show_caught_up(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
 {
     struct snapshot *part = CONTAINER_OF(source, struct snapshots, source)->parts[0];
-    bool restores, can_spare;
+    bool has_data, restores, can_spare;
 
-    if (!has_own_data(source, ret_why))
+    if (!show_ready(source, ret_why))
         return false;
+    has_data = has_own_data(source, ret_why);
     (void)pthread_mutex_lock(&part->mutex);
     restores = part->sees_restoration;
     can_spare = part->can_spare;
-    memcpy(ret_why, part->cannot_spare, sizeof(part->cannot_spare));
+    if (!can_spare) /* A node often lacks data because of that member, so it is the better reason.
+                     */
+        memcpy(ret_why, part->cannot_spare, sizeof(part->cannot_spare));
     (void)pthread_mutex_unlock(&part->mutex);
-    if (restores) {
+    if (has_data && restores) {
         (void)snprintf(ret_why, NODE_ERROR_SIZE,
                        "the cluster is restoring a member's replicas; `shoal status` shows whose");
     }
-    return !restores && can_spare;
+    return has_data && !restores && can_spare;
 }
 
 /* A restart within the process makes new snapshots, so the node must then catch up again. */
