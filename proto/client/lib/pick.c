@@ -159,8 +159,9 @@ static struct bytes routing_key(const struct route *route, const struct rpc_requ
 struct owners {
     unsigned count;
     int at[ROUTE_OWNERS_MAX];
-    bool in_turn; /* else the order is the layout's */
-    bool awaited; /* the request waits for one of them */
+    unsigned tried; /* a bit for each */
+    bool in_turn;   /* else the order is the layout's */
+    bool awaited;   /* the request waits for one of them */
 };
 
 static void find_owners(struct client *client, const struct pending *pending, struct owners *ret)
@@ -200,28 +201,36 @@ static struct link *pick_open_batch(const struct client_turn *turn, const struct
     return NULL;
 }
 
+/* The lowest rank among the owners that were not tried, and the first that has it. */
+static uint64_t find_best(const struct client_turn *turn, const struct pending *pending,
+                          const struct owners *owners, enum choice choice, unsigned *ret_best)
+{
+    uint64_t lowest = RANK_NONE;
+
+    for (unsigned i = 0; i < owners->count && lowest > 0; i++) {
+        const uint64_t rank =
+            owners->tried & 1U << i ? RANK_NONE : rank_of(turn, pending, owners->at[i], choice);
+
+        if (rank < lowest) {
+            lowest = rank;
+            *ret_best = i;
+        }
+    }
+    return lowest;
+}
+
 static struct link *pick_owner(struct client_turn *turn, struct pending *pending,
                                struct owners *owners, enum choice choice)
 {
-    unsigned tried = 0; /* a bit for each owner */
-
+    owners->tried = 0;
     for (;;) {
-        uint64_t lowest = RANK_NONE;
         unsigned best = 0, index;
+        const uint64_t lowest = find_best(turn, pending, owners, choice, &best);
         struct link *link = NULL;
 
-        for (unsigned i = 0; i < owners->count && lowest > 0; i++) {
-            const uint64_t rank =
-                tried & 1U << i ? RANK_NONE : rank_of(turn, pending, owners->at[i], choice);
-
-            if (rank < lowest) {
-                lowest = rank;
-                best = i;
-            }
-        }
         if (lowest == RANK_NONE)
             return NULL;
-        tried |= 1U << best;
+        owners->tried |= 1U << best;
         index = (unsigned)owners->at[best];
         if (pending->batched) {
             link = owners->in_turn ? pick_open_batch(turn, pending, owners, choice, lowest)

@@ -12,6 +12,7 @@ from functools import partial
 
 from ._cluster import Cluster, log
 from ._errors import MALFORMED, ShoalError, error_of
+from ._health import LOOK_S
 from ._link import BATCH_KEY_BYTES, Link
 from ._request import Name, Request
 from ._router import TICK_S, Router
@@ -71,7 +72,9 @@ class Engine:
 
     @property
     def wake_at(self) -> float:
-        return min(self._due_at, self.router.tick_at, self.router.look_at)
+        tick_at, look_at = self.router.tick_at, self.router.look_at
+        soonest = look_at if look_at < tick_at else tick_at  # cheaper than min, and every call asks for it
+        return soonest if soonest < self._due_at else self._due_at
 
     def submit(self, request: Request, now: float) -> None:
         self.router.now = now
@@ -341,8 +344,9 @@ class Engine:
             request.refused(answer)
             self._failed(request, link, answer)
             return
-        if request.wait_until is None:
-            self.router.took(link, self.router.now - request.submitted)
+        took = self.router.now - request.submitted
+        if not self._cluster.round_trip <= took <= LOOK_S and request.wait_until is None:
+            self.router.took(link, took)
         if 'unfit' in answer and self._asks_fit_node(request, link, answer):
             return
         layout = self._cluster.layout
