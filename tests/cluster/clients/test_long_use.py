@@ -18,7 +18,8 @@ DEAD_IDS, RECEIPTS = (16, 256), (33, 2000)  # up to 4,250 receipts, which are th
 NOTHING = 0, 0
 PATTERNS = [['overwrite'], ['update'], ['put', 'delete'], ['put_many'], ['add'], ['set_add', 'set_remove'],
             ['map_set'], ['register']]
-ROUNDS = pytest.mark.parametrize('rounds', [20, pytest.param(3000, marks=pytest.mark.long_use)])
+NIGHTLY = pytest.mark.long_use, pytest.mark.timeout(3600)
+ROUNDS = pytest.mark.parametrize('rounds', [20, pytest.param(3000, marks=NIGHTLY)])
 
 
 def start(cluster):
