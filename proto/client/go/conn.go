@@ -4,6 +4,9 @@ package shoal
 
 // This file has the connection to one node. Any number of calls share it, and their answers come in
 // any order.
+//
+// A connection has a goroutine that writes and one that reads. But waking them would cost a lone
+// call more processor time than all its other work, so such a call writes and reads by itself.
 
 import (
 	"context"
@@ -11,6 +14,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"runtime"
 	"strings"
 	"sync"
@@ -19,8 +23,9 @@ import (
 
 const (
 	bufferBytes   = 16 << 10
-	keptBytesMax  = 1 << 20 // a larger buffer is freed after use
-	directBytes   = 2 << 10 // so much always fits into the empty buffer of a socket
+	keptBytesMax  = 1 << 20               // a larger buffer is freed after use
+	directBytes   = 2 << 10               // so much always fits into the empty buffer of a socket
+	ownReadMax    = 10 * time.Millisecond // so long may a call that reads overlook the end of its context
 	bulkBytes     = 16 << 10
 	bulkByteTakes = 100 * time.Nanosecond
 )
@@ -94,6 +99,7 @@ type conn struct {
 
 	// c.mu guards these.
 	calls         map[uint32]*call // nil: nobody waits for that answer any more
+	reading       bool             // the reader or a call has the inbox; otherwise no answer is owed
 	lastID        uint32
 	verified      bool // the node belongs to the cluster, and has accepted the token
 	lost          bool
@@ -115,6 +121,11 @@ type conn struct {
 	recoveryAsked bool     // a ping to an avoided node is unanswered
 	socket        net.Conn // it is set before the first message, and then never changes
 
+	inbox      inbox
+	replies    []reply
+	readUntil  moment // the deadline of the socket, or 0
+	wakeReader chan struct{}
+
 	outputMu   sync.Mutex
 	output     []byte
 	spare      []byte // belongs to whoever is writing
@@ -130,7 +141,7 @@ func (c *Client) dial(n *node, now moment) {
 		return
 	}
 	k := &conn{client: c, node: n, calls: map[uint32]*call{}, roundTrip: roundTripMax, heardAt: now,
-		wakeWriter: make(chan struct{}, 1)}
+		wakeReader: make(chan struct{}, 1), wakeWriter: make(chan struct{}, 1)}
 	k.life, k.end = context.WithCancel(c.life)
 	n.conn, c.conns = k, append(c.conns, k)
 	c.alert()
@@ -172,7 +183,7 @@ func (k *conn) open() error {
 		return err
 	}
 	k.socket = socket
-	c.spawn(func() { k.broke(k.read()) })
+	c.spawn(k.read)
 	c.spawn(k.write)
 	c.spawn(func() {
 		<-k.life.Done()
@@ -242,6 +253,7 @@ func appendHeader(b []byte, id uint32, method string, params int) []byte {
 // post sends one of the client's own calls. c.mu is held, here and when then gets the outcome.
 func (k *conn) post(method string, o *options, now moment, then func(value, *Error, moment)) {
 	id, _ := k.expect(&call{endsAt: now + timeoutMax, then: then}, now)
+	k.startReader()
 	k.outputMu.Lock()
 	k.output = o.appendTo(appendHeader(k.output, id, method, 1))
 	k.flush(false)
@@ -273,9 +285,7 @@ func (k *conn) writeOnce() (more bool) {
 		k.client.mu.Unlock()
 	}
 	if _, err := k.socket.Write(data); err != nil {
-		// The reader gets a moment to find the cause, such as an alert of TLS.
-		k.socket.SetReadDeadline(time.Now().Add(lookEvery))
-		return false
+		return false // Reading fails too, and may find the cause, such as an alert of TLS.
 	}
 	k.outputMu.Lock()
 	defer k.outputMu.Unlock()
@@ -343,28 +353,76 @@ func (in *inbox) fill(from io.Reader, replies []reply) (_ []reply, size int, err
 	return replies, size, err
 }
 
-func (k *conn) read() error {
-	var in inbox
-	var replies []reply
-	for c := k.client; ; {
-		partial, size, err := len(in.buffer), 0, error(nil)
-		replies, size, err = in.fill(k.socket, replies[:0])
-		now := now()
-		c.mu.Lock()
-		if k.heardAt, k.silentTicks = now, 0; partial+size >= bulkBytes {
-			k.moved(size, now)
+// startReader wakes the reader, unless somebody reads already. c.mu is held.
+func (k *conn) startReader() {
+	if !k.reading {
+		k.reading = true
+		signal(k.wakeReader)
+	}
+}
+
+func (k *conn) read() {
+	for {
+		select {
+		case <-k.life.Done():
+			return
+		case <-k.wakeReader:
 		}
-		for i := range replies {
-			if !k.deliver(&replies[i], now) {
-				err = errNotRPC
-			}
-			replies[i] = reply{}
+		if k.readUntil != 0 {
+			k.readUntil = 0
+			k.socket.SetReadDeadline(time.Time{})
 		}
-		c.mu.Unlock()
-		if err != nil {
-			return err
+		for k.readOnce(nil) {
 		}
 	}
+}
+
+// readFor lets a call that has taken the inbox read until it has its answer. If that takes long, the
+// reader takes over.
+func (k *conn) readFor(a *call) {
+	if k.readUntil < a.sentAt+ownReadMax/2 {
+		k.readUntil = a.sentAt + ownReadMax
+		k.socket.SetReadDeadline(time.Now().Add(ownReadMax))
+	}
+	for k.readOnce(a) {
+	}
+}
+
+// readOnce reads for the reader, or for the call own. It reports whether they still have the inbox.
+func (k *conn) readOnce(own *call) bool {
+	c, partial := k.client, len(k.inbox.buffer)
+	replies, size, err := k.inbox.fill(k.socket, k.replies[:0])
+	now := now()
+	c.mu.Lock()
+	if size > 0 {
+		k.heardAt, k.silentTicks = now, 0
+	}
+	if partial+size >= bulkBytes {
+		k.moved(size, now)
+	}
+	for i := range replies {
+		if !k.deliver(&replies[i], now) {
+			err = errNotRPC
+		}
+		replies[i] = reply{}
+	}
+	k.replies = replies
+	late := own != nil && errors.Is(err, os.ErrDeadlineExceeded)
+	if err != nil && !late {
+		c.mu.Unlock()
+		k.broke(err)
+		return false
+	}
+	defer c.mu.Unlock()
+	switch {
+	case len(k.calls) == 0 && (len(replies) > 0 || own != nil):
+		k.reading = false
+	case late || own != nil && len(own.done) > 0:
+		signal(k.wakeReader)
+	default:
+		return true
+	}
+	return false
 }
 
 // deliver ends a call, and notes what its answer says about the node and the cluster. It reports

@@ -32,7 +32,7 @@
 // The client sends each request to an owner of its key, and prefers those that are fit and quick. If
 // a node fails, the client repeats the request at another one where that is safe. All attempts
 // share one [Timeout], which is five seconds by default, or the deadline of the context if that is
-// earlier. A canceled context ends the call at once.
+// earlier. A canceled context ends the call within 10 ms.
 //
 // Check errors with [errors.Is], for example against [ErrUnavailable], and use [errors.As] with an
 // [Error] for the details. A write that has failed may have been stored all the same. Its error

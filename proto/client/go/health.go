@@ -136,7 +136,9 @@ func (c *Client) monitor() {
 		c.looking, c.called = c.called, false
 		owed := false
 		for _, k := range c.conns {
-			owed = owed || k.owes()
+			if owed = owed || k.owes(); k.verified {
+				k.startReader() // It notices when the node closes an idle connection.
+			}
 			c.looking = k.look(now) || c.looking
 		}
 		if tickAt == never && (owed || c.looking) {

@@ -290,11 +290,16 @@ func (r *request) attempt(k *conn, at moment) (value, *Error) {
 	var o options
 	r.prepare(&o, k, at)
 	id, alone := k.expect(a, at)
+	reads := !k.reading && r.waitUntil == 0 && r.deadline > at+ownReadMax
+	k.reading = k.reading || reads
+	k.startReader()
 	c.mu.Unlock()
 
 	k.outputMu.Lock()
 	k.output = r.appendTo(k.output, id, &o)
-	k.flush(alone)
+	if k.flush(alone); reads {
+		k.readFor(a)
+	}
 	answer := r.await(k, id, a)
 	if r.unfit = answer.unfit; answer.err != nil && m.writes {
 		r.noteRefusal(answer.err)
