@@ -38,8 +38,8 @@ void cluster_init(struct cluster *cluster, const struct env *env)
     check_features(cluster);
 }
 
-/* A neighbouring epoch with the same owners needs no waiting, so requests do not notice the step
- * from one stable epoch to the next. */
+/* A request from a neighbouring epoch is served if the owners are the same, so requests do not
+ * notice the step from one stable epoch to the next. */
 struct epoch *cluster_epoch_for(const struct cluster *cluster, const struct message *request)
 {
     const uint64_t number = cluster_stamp_number(request->epoch);
@@ -122,8 +122,8 @@ void cluster_forget(struct cluster *cluster, uint64_t id)
             (size_t)(cluster->members + cluster->member_count - member) * sizeof(*member));
 }
 
-/* A member that has not switched yet leaves a new region out of `each_quorum` reads. So that region
- * takes no write before all have. */
+/* A member that has not switched layouts yet leaves a new region out of `each_quorum` reads. So
+ * that region takes no write until all have switched. */
 static void check_region_serves(struct cluster *cluster)
 {
     const struct epoch *epoch = cluster->epoch;

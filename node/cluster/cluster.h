@@ -10,7 +10,7 @@
 #include "node/env/env.h"
 #include "ring/epoch.h"
 
-/* A node that gossip has shown. */
+/* A node that is known from gossip. */
 struct cluster_member {
     uint64_t id;
     struct address address;
@@ -26,23 +26,24 @@ struct cluster {
     unsigned member_count;
     /* Work that carries records holds a reference to the epoch in which it began. The next epoch
      * is announced only when the last reference is gone and the store is synced. */
-    struct epoch *epoch, *previous; /* NULL: none yet; none in this run */
-    struct layout *layout;          /* of `epoch`: the one that reads ask */
+    struct epoch *epoch, *previous; /* each is NULL until this run has had one */
+    struct layout *layout;          /* the layout of `epoch` that reads use */
     bool all_announced;             /* every member has announced `epoch` */
     struct buffer ignored;          /* ids of the members that this node wants removed */
-    int self_member;                /* index in the layout, or -1 */
-    unsigned region;                /* this node's in `epoch`; 0 while it is no member */
+    int self_member;                /* this node's index in the layout, or -1 */
+    unsigned region;                /* this node's region; 0 while it is no member */
     unsigned home_region;           /* cluster_home_region of `epoch` */
     bool region_serves;             /* see cluster_region_serves */
     struct buffer expect;           /* sorted names of `expect`, each ended by a newline */
     char forming[256];              /* what formation waits for or objects to */
-    bool is_out; /* it has a duplicate, was removed, or its data is outdated: it sends nothing */
+    /* This node has a duplicate, was removed, or has outdated data, so it sends nothing. */
+    bool is_out;
     bool has_duplicate; /* another process had this identity first */
     struct {
-        uint64_t at_ms; /* 0: never */
+        uint64_t at_ms; /* 0: nothing was refused */
         struct address address;
         char why[256];
-    } refused;                          /* the last link or datagram that did not fit */
+    } refused;                          /* the last link or datagram that was refused */
     const char *lacking[FEATURE_COUNT]; /* see cluster_lacks_feature */
 };
 
@@ -66,7 +67,7 @@ struct key_preflist {
  * both, so that the hints and records of a leaving node go there. */
 unsigned cluster_home_region(const struct cluster *cluster, const struct epoch *epoch);
 
-/* False while this node's region is being added, until all members' reads ask it, and once its
+/* False while this node's region is being added, until all members read from it, and again once its
  * removal has begun. */
 static inline bool cluster_region_serves(const struct cluster *cluster)
 {
@@ -94,8 +95,8 @@ bool cluster_prefix_partition(const struct cluster *cluster, struct bytes bucket
 void cluster_preflist_in(const struct cluster *cluster, struct key_preflist *preflist,
                          unsigned region);
 
-/* The owners to which this node's hints and former records go: the new ones in its home region. A
- * region that is being removed has only old ones. */
+/* The owners that get this node's hints and handed-over records: the new owners in its home region,
+ * or the old ones if that region is being removed. */
 void cluster_home_owners(const struct cluster *cluster, const struct epoch *epoch,
                          unsigned partition, struct preflist *ret_list);
 
@@ -118,7 +119,7 @@ static inline const struct layout_member *preflist_member(const struct key_prefl
 /* Whether the node is an owner in either layout, and was not removed. */
 bool preflist_has_owner(const struct key_preflist *preflist, uint64_t id);
 
-/* Sets `layout` and `epoch` of a request to a peer. */
+/* Writes the cluster's id and the epoch into a request to a peer. */
 static inline void cluster_stamp(const struct epoch *epoch, struct message *request)
 {
     request->cluster_id = epoch->cluster;
@@ -134,15 +135,16 @@ static inline uint64_t cluster_stamp_number(uint64_t stamp)
 /* The epoch by whose owners a peer's request is served. NULL: refuse it as stale. */
 struct epoch *cluster_epoch_for(const struct cluster *cluster, const struct message *request);
 
-/* Whether every member has ended what it began before the stage or the members last changed. */
+/* Whether every member has finished the work that it began before the last change of the stage or
+ * the members. */
 static inline bool cluster_settled(const struct cluster *cluster)
 {
     return cluster->all_announced || cluster->epoch->number == 1 ||
            cluster->epoch->changed < cluster->epoch->number;
 }
 
-/* NULL: requests may use the feature. Else the name of a member that is not known to have it. Once
- * the cluster has the feature, only a member that runs an older version again counts. */
+/* Returns NULL if requests may use the feature, or else the name of a member that is not known to
+ * have it. Once the cluster has the feature, only a downgraded member counts. */
 static inline const char *cluster_lacks_feature(const struct cluster *cluster, enum feature feature)
 {
     return cluster->lacking[feature];
@@ -151,16 +153,18 @@ static inline const char *cluster_lacks_feature(const struct cluster *cluster, e
 /* False: the node is no member, or this node wants it removed. */
 bool cluster_listens_to(const struct cluster *cluster, uint64_t id);
 
-/* NULL: gossip has not shown it. */
+/* NULL: gossip has not reported that node. */
 const struct cluster_member *cluster_find(const struct cluster *cluster, uint64_t id);
-bool cluster_is_stray(const struct cluster *cluster, uint64_t id); /* the layout leaves it out */
+/* Whether the node is missing from the layout. */
+bool cluster_is_stray(const struct cluster *cluster, uint64_t id);
 
 void cluster_init(struct cluster *cluster, const struct env *env);
 const struct cluster_member *cluster_update(struct cluster *cluster, const struct note *note,
                                             struct bytes payload);
 void cluster_forget(struct cluster *cluster, uint64_t id);
-void cluster_enter(struct cluster *cluster, struct epoch *epoch); /* takes the reference */
-void cluster_leave(struct cluster *cluster, bool has_duplicate);  /* sets `is_out` */
+/* Takes over the caller's reference to the epoch. */
+void cluster_enter(struct cluster *cluster, struct epoch *epoch);
+void cluster_leave(struct cluster *cluster, bool has_duplicate); /* sets `is_out` */
 void cluster_ignore(struct cluster *cluster, struct bytes ids);
 void cluster_note_announced(struct cluster *cluster, uint64_t number);
 void cluster_note_forming(struct cluster *cluster, struct bytes text);

@@ -114,7 +114,7 @@ static void decode_keys(struct reader *reader, struct member_meta *meta)
         meta->key_ids[meta->key_count++] = reader_u32(reader);
 }
 
-/* A pace of a later version is passed over. */
+/* A pace that only a later version knows is ignored. */
 static void decode_pace(struct reader *reader, struct member_meta *meta)
 {
     const uint64_t serial = reader_u64(reader);
@@ -125,7 +125,8 @@ static void decode_pace(struct reader *reader, struct member_meta *meta)
         meta->pace = (struct member_pace){serial, (enum budget_pace)pace};
 }
 
-/* A verdict that only a later version knows must not get a member given up. */
+/* A state that only a later version knows counts as slow, so that the member is not given up for
+ * it. */
 static enum disk_health decode_disk(struct reader *reader)
 {
     const unsigned health = reader_u8(reader);

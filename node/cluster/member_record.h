@@ -41,15 +41,15 @@ enum member_flag {
     MEMBER_SERVING = 1 << 0,     /* answers requests */
     MEMBER_CATCHING_UP = 1 << 1, /* some of its partitions do not vote */
     MEMBER_STOPPING = 1 << 2,
-    MEMBER_EPOCHS = 1 << 3,     /* it takes announcements */
-    MEMBER_JOIN = 1 << 4,       /* it asks to be added */
-    MEMBER_REMOVED = 1 << 5,    /* it knows that it was removed, and refuses all links */
-    MEMBER_DATES = 1 << 6,      /* its contexts carry an epoch; otherwise it cannot be added */
-    MEMBER_CAPACITY = 1 << 7,   /* it reports its capacity, and knows the marks for full members */
-    MEMBER_REGION = 1 << 8,     /* its settings name a region */
+    MEMBER_EPOCHS = 1 << 3,   /* it understands announcements of epochs */
+    MEMBER_JOIN = 1 << 4,     /* it asks to be added */
+    MEMBER_REMOVED = 1 << 5,  /* it knows that it was removed, and refuses all links */
+    MEMBER_DATES = 1 << 6,    /* its contexts carry an epoch; a node without that cannot be added */
+    MEMBER_CAPACITY = 1 << 7, /* it reports its capacity, and understands which members are full */
+    MEMBER_REGION = 1 << 8,   /* its settings name a region */
     MEMBER_UNCOMPARED = 1 << 9, /* some partitions do not vote on registers, or it has damage */
     MEMBER_ASIDE = 1 << 10,     /* it has a store that was set aside */
-    MEMBER_DEFAULTS = 1 << 11,  /* it has the second digest of its bucket defaults */
+    MEMBER_DEFAULTS = 1 << 11,  /* its record has `defaults_digest` */
 };
 
 /* The upper bits of the flags hold two sets of features: the node's, and its cluster's. */
@@ -57,7 +57,7 @@ enum { MEMBER_FEATURES_SHIFT = 12, MEMBER_CLUSTER_FEATURES_SHIFT = 22 };
 static_assert(FEATURE_COUNT <= MEMBER_CLUSTER_FEATURES_SHIFT - MEMBER_FEATURES_SHIFT, "they fit");
 
 struct member_pace {
-    uint64_t serial; /* the higher one is the later command; 0: there was none */
+    uint64_t serial; /* a later command has a higher serial; 0: no pace was ever set */
     enum budget_pace pace;
 };
 
@@ -66,33 +66,35 @@ struct member_meta {
     char zone[ZONE_SIZE_MAX + 1];
     char region[REGION_NAME_SIZE_MAX + 1];   /* "": the default one */
     char client[MEMBER_CLIENT_SIZE_MAX + 1]; /* where clients reach it */
-    /* Its advertise_internal, or "". MEMBER_CLIENT_SIZE_MAX also limits the two together. */
+    /* Its advertise_internal, or "". This and `client` together are limited to
+     * MEMBER_CLIENT_SIZE_MAX. */
     char internal[MEMBER_CLIENT_SIZE_MAX + 1];
     uint32_t weight;
     uint32_t flags; /* enum member_flag */
     uint64_t store_id;
     uint64_t expect_digest;   /* of its `expect` list; 0: none */
     uint64_t layout_digest;   /* of the first layout of its cluster; 0: none */
-    uint64_t bucket_digest;   /* of its bucket defaults: nodes that differ are shown */
-    uint64_t defaults_digest; /* the same, in any order; 0: it does not say */
+    uint64_t bucket_digest;   /* of its bucket defaults, to detect nodes that differ */
+    uint64_t defaults_digest; /* the same, but independent of their order; 0: not reported */
     uint64_t purge_round;
-    uint32_t partitions, n_max;         /* 0: it does not say */
-    unsigned key_count;                 /* 0: it does not say, or is insecure */
+    uint32_t partitions, n_max;         /* 0: not reported */
+    unsigned key_count;                 /* 0: not reported, or it has no cluster key */
     uint32_t key_ids[CLUSTER_KEYS_MAX]; /* its cluster keys, the primary first */
-    unsigned loops;                     /* that have its data: partition modulo `loops` */
-    uint32_t port_step; /* loop i answers at the node's and the client's port plus i times this */
-    char version[MEMBER_VERSION_SIZE_MAX + 1]; /* of its software; "": it does not say */
-    uint64_t tokens_digest; /* of its client tokens, or MEMBER_NO_TOKENS; 0: it does not say */
-    uint64_t room_bytes;    /* MEMBER_CAPACITY: the free bytes of struct capacity when it started */
-    uint64_t memory_bytes;  /* the limit of its index at that time; 0: it does not say */
+    unsigned loops;                     /* its event loops; partition p is in loop p % `loops` */
+    uint32_t port_step; /* loop i listens on the node port and the client port plus i * port_step */
+    char version[MEMBER_VERSION_SIZE_MAX + 1]; /* of its software; "": not reported */
+    uint64_t tokens_digest; /* of its client tokens, or MEMBER_NO_TOKENS; 0: not reported */
+    uint64_t room_bytes; /* its free bytes (struct capacity) at its start; needs MEMBER_CAPACITY */
+    uint64_t memory_bytes; /* the limit of its index at its start; 0: not reported */
     struct member_pace pace;
-    bool has_pace; /* decoded: its version knows paces */
+    bool has_pace; /* set by the decoder if the record has a known pace */
     enum disk_health disk;
     unsigned unfit; /* bits of enum unfit; of a node before 0.8, only those that `disk` shows */
     struct unreached unreached;
 };
 
-/* The member's address for a client that has come through an internal port, or through another. */
+/* The member's address to give to a client. `internal`: the client came through an internal
+ * port. */
 static inline const char *member_client_address(const struct member_meta *meta, bool internal)
 {
     return internal && meta->internal[0] ? meta->internal : meta->client;
@@ -108,7 +110,8 @@ static inline uint32_t member_cluster_features(const struct member_meta *meta)
     return meta->flags >> MEMBER_CLUSTER_FEATURES_SHIFT & FEATURES_KNOWN;
 }
 
-/* In which settings two nodes differ: bits of enum member_setting. `mine` says everything. */
+/* Returns the settings in which two nodes differ, as bits of enum member_setting. Only `theirs` may
+ * have unreported fields. */
 unsigned member_differs(const struct member_meta *mine, const struct member_meta *theirs);
 
 /* A digest of the tokens and their rights. Comments and the order of lines do not change it. */

@@ -24,7 +24,8 @@ static const struct member_meta *heard_of(const struct cluster *cluster, uint64_
     return member && member->has_meta && member->meta.store_id ? &member->meta : NULL;
 }
 
-/* A new store counts only when it has caught up, because until then it may need this node's. */
+/* A new store counts only when it has caught up, because until then it may need this node's
+ * records. */
 static bool has_caught_up(const struct member_meta *meta)
 {
     return (meta->flags & (MEMBER_SERVING | MEMBER_CATCHING_UP)) == MEMBER_SERVING;
@@ -74,7 +75,8 @@ static bool was_removed_by_operator(const struct epoch *epoch, uint64_t id)
     return !epoch_has_member(epoch, id) && !epoch_awaits_return(epoch, id);
 }
 
-/* One member may have been given up if keys had a third replica, from which they were copied. */
+/* One member that was given up means no loss if keys had at least three replicas, because a
+ * remaining one could restore them. */
 enum member_stores_verdict member_stores_compare(struct bytes list, struct bytes layout,
                                                  const struct cluster *cluster)
 {

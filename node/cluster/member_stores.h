@@ -14,11 +14,11 @@ struct cluster;
 
 enum member_stores_verdict {
     MEMBER_STORES_INTACT,
-    MEMBER_STORES_UNHEARD, /* Gossip has yet to show some member. */
+    MEMBER_STORES_UNHEARD, /* Gossip has not reported some member yet. */
     MEMBER_STORES_LOST,    /* Data was lost, or nothing shows that it was not. */
 };
 
-/* Whether the member has caught up on another store than the list says. */
+/* Whether the member now has a different store from the listed one, and has caught up on it. */
 bool member_stores_is_stale(struct bytes list, const struct cluster *cluster, uint64_t id);
 void member_stores_update(struct buffer *list, const struct cluster *cluster);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A follower subscribes to a *topic*, which stands for a group or a whole bucket, as a waiting get
- * subscribes to a position (node/replica/subscriptions.h). Equal topics only cost a needless round.
- */
+ * subscribes to a position (node/replica/subscriptions.h). If two topics collide, that only costs a
+ * follower a needless round. */
 #pragma once
 
 #include "node/store/log/crc32c.h"
