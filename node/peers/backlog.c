@@ -2,22 +2,22 @@
  *
  * Notices a slow link to one peer in this region. A write needs only a majority, so nothing slows
  * the clients down, and the copies for that peer would queue until all its calls time out. Pings
- * wait in the same queue, but for no disk. While they are slow, the link gets only as many copies
- * as it carries in a moment. Hints and repair bring the rest.
+ * measure that queue, because they wait in it but not for a disk. While they are slow, the link
+ * gets only as many copies as it can carry in a moment. Hints and repair bring the rest.
  *
  * A peer with a slow disk is spared in the same way. Each copy that it has not acknowledged keeps a
  * request in this node's memory, and too many of those would overload a healthy node. */
 #include "node/peers/private.h"
 
 enum {
-    QUEUE_BYTES = 64 << 10, /* fewer are no backlog */
-    BEGINS_MS = 250,        /* a ping that takes so much longer than usual shows a backlog, ... */
-    LASTS_MS = 75,          /* ... and one that takes so much longer shows that it lasts, ... */
-    HOLD_MS = 3000,         /* ... for this time */
-    ALLOWED_MS = 200,       /* of the link's rate may be under way, with a round trip */
+    QUEUE_BYTES = 64 << 10, /* a smaller queue is no backlog */
+    BEGINS_MS = 250,  /* a backlog begins when a ping takes this much longer than usual, ... */
+    LASTS_MS = 75,    /* ... is renewed by a ping that takes this much longer, ... */
+    HOLD_MS = 3000,   /* ... and ends this long after the last such ping */
+    ALLOWED_MS = 200, /* a slow link may hold what it carries in this time plus a round trip */
     SMOOTHING_MS = 250,
-    SICK_DISK_BYTES = 256 << 10, /* may wait for a peer whose disk is slow */
-    STUCK_TIMES = 4,             /* the allowed bytes: no call would be answered soon */
+    SICK_DISK_BYTES = 256 << 10, /* the most that may wait for a peer with a slow disk */
+    STUCK_TIMES = 4,             /* a link with this many times the allowed bytes is stuck */
 };
 
 static uint64_t allowed_bytes(const struct backlog *backlog)
@@ -25,7 +25,8 @@ static uint64_t allowed_bytes(const struct backlog *backlog)
     return QUEUE_BYTES / 2 + backlog->bytes_per_s * (ALLOWED_MS + backlog->round_trip_ms) / 1000;
 }
 
-/* A peer that says nothing at all is paused or cut off, and liveness.c deals with it. */
+/* Whether a ping is overdue although the peer sends other bytes. A peer that is wholly silent is
+ * paused or cut off, and liveness.c deals with it. */
 static bool ping_is_queued(const struct peers *peers, const struct peer *peer)
 {
     const struct lane *lane = &peer->interactive;
@@ -46,7 +47,7 @@ void backlog_tick(struct peers *peers, struct peer *peer, uint64_t passed_ms)
     backlog->bytes_per_s = (backlog->bytes_per_s * SMOOTHING_MS + lane->ended_bytes * 1000) /
                            (SMOOTHING_MS + passed_ms);
     lane->ended_bytes = 0;
-    if (!backlog->slow && !queues) /* queued pings raise the estimate */
+    if (!backlog->slow && !queues) /* queued pings would inflate the round trip */
         backlog->round_trip_ms = peer_round_trip_ms(peer);
     if (!peer->path && (backlog->slow || queues)) {
         if (ping_is_queued(peers, peer))

@@ -7,7 +7,7 @@
 
 enum {
     PEER_CALLS_MAX = 1 << 16,
-    PEER_BYTES_MAX = 48 << 20,   /* below a driver's limit for one link */
+    PEER_BYTES_MAX = 48 << 20,   /* below the driver's limit for one link */
     REPAIR_BYTES_MAX = 12 << 20, /* read repair leaves room for hints */
     CALL_OVERHEAD = 128,
     CALLS_MAX = 1 << 20,
@@ -46,14 +46,15 @@ struct call *call_find(const struct peers *peers, uint64_t id)
     return call && call->kind != CALL_FREE && call->id == id ? call : NULL;
 }
 
-/* Other calls count in the memory of the request or portion that waits for them. */
+/* Nobody waits for these calls. The memory of the others is charged to the request or portion that
+ * waits for them. */
 static bool is_unawaited(enum call_kind kind)
 {
     return kind == CALL_ABANDONED || kind == CALL_REPAIR || kind == CALL_RELAY_ALONE;
 }
 
-/* These take turns in the path to another region. The rest are rare, or have windows of their own.
- */
+/* These calls queue in the path to another region. The rest are rare, or have windows of their
+ * own. */
 static bool takes_path(const struct lane *lane, enum call_kind kind)
 {
     return lane->peer->path &&
@@ -61,8 +62,8 @@ static bool takes_path(const struct lane *lane, enum call_kind kind)
             kind == CALL_JOIN || kind == CALL_HANDOVER || kind == CALL_OFFER);
 }
 
-/* A message larger than the bound may go alone. Copies that nobody waits for must not crowd out
- * other calls. */
+/* A message that exceeds the limit is still sent if the link is empty. Copies that nobody waits for
+ * have lower limits, so that they cannot crowd out other calls. */
 static bool queue_is_full(const struct peers *peers, const struct lane *lane, enum call_kind kind,
                           uint64_t bytes)
 {
@@ -190,7 +191,8 @@ void call_leave_alone(struct call *call)
     call->kind = CALL_RELAY_ALONE;
 }
 
-/* The owner of one call may end others before they are taken, so only ids are queued. */
+/* Queues an arrival for each call on the lane. It has only the call's id, because the owner of one
+ * call may end others before their arrivals are taken. */
 void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kind kind)
 {
     assert(kind == ARRIVAL_LOST || kind == ARRIVAL_DOWN);
@@ -209,7 +211,7 @@ bool call_answered(struct peers *peers, struct lane *lane, const struct message 
         return true;
     if (call->kind != CALL_ABANDONED && message->kind != message_rules[call->asked].reply)
         return false;
-    if (message->kind == MESSAGE_READ_REPLY) /* late ones too */
+    if (message->kind == MESSAGE_READ_REPLY) /* late replies count too */
         latency_add(&lane->peer->latency, peers->env->now_us - call->sent_us);
     if (peers->env->now_us - call->sent_us >= LATE_US && lane == &lane->peer->interactive)
         lane->peer->slowness.suspected = true;

@@ -7,7 +7,7 @@
 #include <inttypes.h>
 
 enum {
-    DIFFERS_MS = 500, /* apart from AGREES_MS, so that the warning does not flap */
+    DIFFERS_MS = 500, /* higher than AGREES_MS, so that the warning does not flap */
     AGREES_MS = 250,
     UNSETTLED_ASK_MS = 1000,
 };
@@ -17,7 +17,7 @@ static void compare_wall(struct peers *peers, struct peer *peer)
     const struct cluster_member *member = cluster_find(peers->cluster, peer->id);
     const struct remote_clock *bounds = &peer->wall.bounds;
     const int64_t own_ms = peers->time.own_offset_us / 1000;
-    /* The least offset that the answers prove, so a slow answer changes nothing. */
+    /* The smallest offset that fits the measured bounds, so that a slow answer raises no alarm. */
     const int64_t offset_ms = MIN(MAX(own_ms, bounds->ahead_min_ms), bounds->ahead_max_ms) - own_ms;
     const bool differs = MAX(offset_ms, -offset_ms) > (peer->wall.differs ? AGREES_MS : DIFFERS_MS);
 
@@ -60,8 +60,8 @@ void peer_clock_sample(struct peers *peers, struct peer *peer, const struct mess
         cluster_time_update(peers);
 }
 
-/* A loop whose own clock is not the cluster's time asks often, because the other clocks may be
- * about to follow. */
+/* A loop whose own clock differs from the cluster's time asks often, because the other clocks may
+ * be about to be set too. */
 bool peer_clock_due(const struct peers *peers, const struct peer *peer)
 {
     const struct cluster_time *time = &peers->time;

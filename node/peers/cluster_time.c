@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 enum {
-    AGREE_US = 500000,    /* clocks that are closer confirm each other */
-    DISPUTE_US = 5000000, /* of two clocks that are further apart, one is surely wrong */
+    AGREE_US = 500000,    /* clocks this close together confirm each other */
+    DISPUTE_US = 5000000, /* if two clocks are further apart, one is surely wrong */
     UPDATE_MS = 1000,
 };
 
@@ -18,7 +18,7 @@ struct clocks {
     bool awaited, some_away;
 };
 
-/* All times on a link are rounded down to milliseconds. */
+/* The bounds are widened by 1 ms, because times in messages are rounded down. */
 static int64_t least_us(const struct peer *peer)
 {
     return (peer->wall.bounds.ahead_min_ms - 1) * 1000;
@@ -83,23 +83,23 @@ static void gather(const struct peers *peers, struct clocks *clocks)
     qsort(clocks->most_us, clocks->count, sizeof(int64_t), compare_offsets);
 }
 
-/* The nearest offset that `needed` clocks are neither all ahead of nor all behind. */
+/* Moves the offset as little as possible, so that fewer than `needed` clocks are surely ahead of
+ * it, and fewer than `needed` surely behind it. */
 static int64_t nearest_allowed(const struct clocks *clocks, unsigned needed, int64_t offset_us)
 {
     return MIN(MAX(offset_us, clocks->least_us[clocks->count - needed]),
                clocks->most_us[needed - 1]);
 }
 
-/* The least distance between the latest of the `needed` earliest clocks, and the earliest of the
- * `needed` latest ones. If `needed` is a majority of the members, the right time lies between. */
+/* A lower bound on the distance between the `needed`-th earliest clock and the `needed`-th latest.
+ * If `needed` is a majority of the members, the right time lies between those two. */
 static int64_t spread_us(const struct clocks *clocks, unsigned needed)
 {
     return clocks->least_us[needed - 1] - clocks->most_us[clocks->count - needed];
 }
 
 /* Another clock is known only within a round trip, which is long between regions. So a loop whose
- * own time is wrong takes the earliest that the median clock may show, by which no value expires
- * too soon. */
+ * own time is wrong takes the median clock's lower bound, and no value expires too soon. */
 static int64_t early_median_us(const struct clocks *clocks)
 {
     return clocks->least_us[(clocks->count - 1) / 2];
@@ -116,7 +116,7 @@ static int64_t told_offset_us(const struct clocks *clocks, int64_t offset_us)
 }
 
 /* Without a majority, a loop that has just started takes the median of the clocks that it has
- * heard. Of two in the middle it takes the earlier one, by which no value expires too soon. */
+ * heard. Of two middle clocks it takes the earlier, so that no value expires too soon. */
 static int64_t guess(struct peers *peers, const struct clocks *clocks)
 {
     struct cluster_time *time = &peers->time;
@@ -186,7 +186,8 @@ void cluster_time_update(struct peers *peers)
     offset_us = was_agreed ? time->offset_us : agree(peers, &clocks, majority);
     if (time->agreed && clocks.count >= majority)
         offset_us = nearest_allowed(&clocks, majority, offset_us);
-    /* Old answers could make a majority of clocks that were never wrong at the same time. */
+    /* Ask again before a step, because old answers could form a majority of clocks that were never
+     * wrong at the same time. */
     if (was_agreed && is_step(time->offset_us, offset_us) &&
         now_ms > time->asked_ms + TIME_ANSWERS_MS)
         time->asked_ms = now_ms;
@@ -199,7 +200,7 @@ void cluster_time_update(struct peers *peers)
 }
 
 /* A hypervisor may stop the monotonic clock, and only a step of the wall clock shows that. The
- * length of a suspension comes from the machine's own clock, which may be the wrong one. */
+ * length of a suspension is uncertain, because only this machine's clock has measured it. */
 void cluster_time_disturbed(struct cluster_time *time, struct env *env, uint64_t now_us,
                             int64_t own_offset_us)
 {

@@ -11,25 +11,25 @@
 struct peers;
 
 enum {
-    TIME_STEP_US = 50000,    /* a clock that changes by more has not merely drifted */
-    TIME_STALL_US = 1000000, /* after so long without an event, the machine may have slept */
-    TIME_ANSWERS_MS = 2000,  /* in which the members that can be reached have answered */
+    TIME_STEP_US = 50000,    /* a larger change of a clock is a step, not drift */
+    TIME_STALL_US = 1000000, /* after this long without an event, the machine may have slept */
+    TIME_ANSWERS_MS = 2000,  /* reachable members answer within this time */
 };
 
 /* Each offset is a Unix time minus the monotonic clock. */
 struct cluster_time {
-    int64_t offset_us, own_offset_us; /* of the cluster's time; of this machine's wall clock */
-    uint64_t asked_ms;                /* answers to earlier questions do not count */
-    uint64_t update_ms;               /* the next update, if no answer comes before */
-    uint64_t
-        disputed_ms; /* no majority decides between clocks that are so far apart; 0: one does */
-    bool known;      /* it was agreed at some moment of this run */
-    bool agreed;     /* and since then the own clocks have neither stepped nor stalled */
-    bool awaited;    /* it is not agreed, but an answer may come soon */
-    bool some_away;  /* a member does not answer */
+    int64_t offset_us, own_offset_us; /* of the cluster's time, and of this machine's wall clock */
+    uint64_t asked_ms;                /* answers to pings from before this time do not count */
+    uint64_t update_ms;               /* the next update, unless an answer comes sooner */
+    /* How far apart the clocks are, if no majority decides between them. Otherwise 0. */
+    uint64_t disputed_ms;
+    bool known;     /* the time was agreed at some moment of this run */
+    bool agreed;    /* and this node's clocks have not stepped or stalled since */
+    bool awaited;   /* the time is not agreed, but an answer may come soon */
+    bool some_away; /* a member does not answer */
 };
 
-/* Asks all members again, because the own clocks have stepped or stalled. */
+/* Asks all members again, because this node's clocks have stepped or stalled. */
 void cluster_time_disturbed(struct cluster_time *time, struct env *env, uint64_t now_us,
                             int64_t own_offset_us);
 
@@ -57,7 +57,7 @@ static inline bool cluster_time_is_awaited(const struct cluster_time *time, cons
     return time->awaited && env->now_ms < time->asked_ms + TIME_ANSWERS_MS;
 }
 
-/* Follows the members' latest answers. */
+/* Recomputes the cluster's time from the members' latest answers. */
 void cluster_time_update(struct peers *peers);
 /* Fills in the clocks of a hello or a pong. */
 void cluster_time_tell(const struct peers *peers, struct message *message);

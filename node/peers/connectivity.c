@@ -12,13 +12,13 @@
 #include "node/peers/private.h"
 
 enum {
-    UNREACHED_MS = 1000, /* By then gossip usually suspects a member that has crashed. */
+    UNREACHED_MS = 1000, /* Gossip usually suspects a crashed member within this time. */
     CUT_OFF_MS = 1000,   /* A lost connection is dialled again much sooner. */
-    BLAMED_MS = 2000,    /* By then all members have said which end they cannot reach. */
+    BLAMED_MS = 2000,    /* All members have reported their broken links within this time. */
     STARTING_MS = 2000,  /* A node that has just started is still finding the members. */
 };
 
-/* Another member of this node's region, which has not been given up. */
+/* Whether it is another member of this node's region, and has not been given up. */
 static bool is_neighbour(const struct cluster *cluster, unsigned index)
 {
     const struct layout_member *member = &cluster->layout->members[index];
@@ -68,8 +68,8 @@ static bool is_to_blame(const struct cluster *cluster, uint64_t self_id, uint64_
     return own > others || (own == others && self_id > other_id);
 }
 
-/* A member that has stopped says nothing about this node's network. Neither does one that has
- * crashed on a machine which still answers, by refusing connections. */
+/* A member that has stopped cleanly is no sign that this node's network is broken. Neither is a
+ * crashed one whose machine still refuses connections. */
 static bool is_beyond_reach(const struct peers *peers, uint64_t id)
 {
     const struct cluster_member *member = cluster_find(peers->cluster, id);
@@ -85,7 +85,8 @@ static bool is_beyond_reach(const struct peers *peers, uint64_t id)
     return member->state <= GOSSIP_DEAD && !peer->interactive.port_closed;
 }
 
-/* An idle link would not show for ten seconds that it is broken. */
+/* Pings the members that another one cannot reach, because an idle link would take ten seconds to
+ * show that it is broken. */
 static void ping_reported(struct peers *peers, const struct unreached *unreached)
 {
     for (unsigned i = 0; i < UNREACHED_MAX && unreached->ids[i]; i++) {
@@ -108,7 +109,7 @@ static void list_unreached(struct peers *peers)
     }
 }
 
-/* Returns whether `holds` has been true for so long. `*denied_ms` is when it was last false. */
+/* Returns whether `holds` has been true for `ms`. `*denied_ms` is when it was last false. */
 static bool lasts(const struct peers *peers, bool holds, uint64_t *denied_ms, uint64_t ms)
 {
     if (!holds)

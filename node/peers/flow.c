@@ -4,13 +4,13 @@
 enum {
     WINDOW_MIN = 2 << 10,
     STEP_BYTES = 1 << 9, /* added in each round, so that small windows catch up with large ones */
-    ROUND_MS_MIN = 50,   /* samples come no faster */
-    CALM_ROUNDS = 5,    /* without a queue; then the window grows faster in each further one, ... */
-    FASTER_PERCENT = 4, /* ... by so much, ... */
-    FAST_PERCENT = 32,  /* ... up to this */
-    SMOOTHING_MS = 100, /* of the rate, with a round trip */
-    PEAK_MS = 2000,     /* in which the peak fades */
-    SERVICE_MS = 200,   /* that the other region may take to answer */
+    ROUND_MS_MIN = 50,   /* the shortest round, because samples come no faster */
+    CALM_ROUNDS = 5,     /* after this many rounds without a queue, growth speeds up ... */
+    FASTER_PERCENT = 4,  /* ... by this much in each further round, ... */
+    FAST_PERCENT = 32,   /* ... up to this much per round */
+    SMOOTHING_MS = 100,  /* the rate is averaged over this time plus a round trip */
+    PEAK_MS = 2000,      /* the time in which the peak rate fades */
+    SERVICE_MS = 200,    /* how long the other region may take to answer */
     PAUSE_MS_MAX = 1000,
 };
 
@@ -25,7 +25,7 @@ uint64_t flow_horizon_ms(uint64_t round_trip_ms)
     return 3 * round_trip_ms + SERVICE_MS;
 }
 
-/* The window with which bytes are under way for so long, at the recent peak rate. */
+/* The initial window, plus the bytes that the recent peak rate delivers in `ms`. */
 static uint64_t window_for(const struct flow *flow, uint64_t ms)
 {
     return flow->first + flow->peak_per_s * ms / 1000;
@@ -47,7 +47,7 @@ static uint64_t round_ms_of(uint64_t round_trip_ms)
     return MAX(round_trip_ms, (uint64_t)ROUND_MS_MIN);
 }
 
-/* By how many percent in a round the window may grow because the network has had no queue. */
+/* The percentage by which the window may grow per round while the network has no queue. */
 static uint64_t calm_percent(const struct flow *flow, uint64_t now_ms, uint64_t round_trip_ms)
 {
     const uint64_t rounds = (now_ms - flow->queued_ms) / round_ms_of(round_trip_ms);
@@ -69,8 +69,8 @@ bool flow_has_kept_up(const struct flow *flow, uint64_t round_trip_ms)
     return flow->window <= window_for(flow, 2 * round_trip_ms + SMOOTHING_MS);
 }
 
-/* The window gives up its unused part at once. In a round, it loses twice the part that queues
- * beyond the target, and a third at most. */
+/* The window drops its unused part at once. In each round it also loses twice the bytes that queue
+ * beyond the target delay, but at most a third. */
 static void shrink(struct flow *flow, struct flow_sample sample, uint64_t round_ms)
 {
     const uint64_t took_ms = round_ms + sample.queue_ms;
@@ -81,7 +81,7 @@ static void shrink(struct flow *flow, struct flow_sample sample, uint64_t round_
                        MAX(flow->least, (uint64_t)WINDOW_MIN));
 }
 
-/* In a round, the window gains half of what the target has room for. */
+/* In each round, the window gains half of the bytes that would bring the delay up to the target. */
 static void grow(struct flow *flow, struct flow_sample sample, uint64_t round_ms)
 {
     const uint64_t most = window_for(flow, flow_horizon_ms(sample.round_trip_ms));

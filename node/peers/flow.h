@@ -12,15 +12,15 @@
 #include "proto/base/base.h"
 
 struct flow {
-    uint64_t first, least; /* the window after a rest; the smallest, if it has a floor */
+    uint64_t first, least; /* the initial window, and an optional floor for it */
     uint64_t window;
     uint64_t delivered;               /* bytes since the last tick */
-    uint64_t bytes_per_s, peak_per_s; /* smoothed; its recent maximum */
+    uint64_t bytes_per_s, peak_per_s; /* the smoothed rate, and its recent maximum */
     uint64_t empty_ms;                /* when a probe last met no queue at all */
     uint64_t queued_ms;               /* when the network last had a queue; 0: never */
 };
 
-/* A measurement of the network's queue. `passed_ms`: since the one before. */
+/* A measurement of the network's queue. `passed_ms` is the time since the previous one. */
 struct flow_sample {
     uint64_t now_ms, passed_ms, round_trip_ms, queue_ms, target_ms;
     bool may_grow; /* the window is in use, and the latest probe alone shows no long queue */
@@ -30,11 +30,11 @@ struct flow flow_new(uint64_t first);
 void flow_tick(struct flow *flow, uint64_t passed_ms, uint64_t round_trip_ms);
 void flow_adjust(struct flow *flow, struct flow_sample sample);
 
-/* The network has had no queue for some round trips, so the window grows fast. */
+/* Whether the network has had no queue for some round trips, so that the window grows fast. */
 bool flow_is_calm(const struct flow *flow, uint64_t now_ms, uint64_t round_trip_ms);
-/* The rate has followed the window. Otherwise the window grows only slowly. */
+/* Whether the rate has risen with the window. Otherwise the window grows only slowly. */
 bool flow_has_kept_up(const struct flow *flow, uint64_t round_trip_ms);
-/* For how long the window lets bytes be under way, at the measured rate. */
+/* The window never exceeds what the measured rate delivers in this time. */
 uint64_t flow_horizon_ms(uint64_t round_trip_ms);
-/* A message that is larger than the window goes alone, and this pause follows it. */
+/* A message that is larger than the window is sent alone. Returns the pause that must follow it. */
 uint64_t flow_pause_ms(const struct flow *flow, uint64_t bytes, uint64_t round_trip_ms);

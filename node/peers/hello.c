@@ -13,7 +13,7 @@
 struct last_hello {
     uint64_t incarnation, store_id;
     bool older;   /* that process runs on an older copy of its data directory */
-    bool forgets; /* it is older and read-only, so it cannot note that for the next process */
+    bool forgets; /* it is also read-only, so it cannot record that for its next start */
 };
 
 static uint64_t known_start(const struct peers *peers, uint64_t id, unsigned loop)
@@ -23,7 +23,8 @@ static uint64_t known_start(const struct peers *peers, uint64_t id, unsigned loo
     return start ? *start : 0;
 }
 
-/* Of two processes with the same count the first is remembered: the second runs on a copy. */
+/* If two processes report the same count of starts, the first is kept, because the second runs on a
+ * copy of the data directory. */
 static void remember_start(struct peers *peers, uint64_t id, unsigned loop, uint64_t start)
 {
     uint64_t *known = map_get(&peers->starts, peer_key(id, loop));
@@ -195,7 +196,7 @@ static bool check_identity(const struct peers *peers, const struct link *link,
 /* Refuses a peer that has restarted with another number of loops, until gossip reports that. */
 static bool check_loop(const struct link *link, const struct message *hello, char *ret_why)
 {
-    unsigned loops = MAX(hello->loops, 1U); /* an older version has one, and does not say so */
+    unsigned loops = MAX(hello->loops, 1U); /* an older version has one loop, and sends 0 */
 
     if (!link->lane || (hello->loop == link->lane->peer->loop && loops == link->lane->peer->loops))
         return true;
@@ -203,7 +204,8 @@ static bool check_loop(const struct link *link, const struct message *hello, cha
                   hello->loop, loops, link->lane->peer->loop, link->lane->peer->loops);
 }
 
-/* Of two processes with one identity, the one with a working link stays. The other is refused. */
+/* If two processes have one identity, the one with a working link stays, and the other is
+ * refused. */
 static bool check_duplicate(const struct peers *peers, const struct link *link,
                             const struct message *hello, char *ret_why)
 {
@@ -288,7 +290,7 @@ void hello_remember(struct peers *peers, const struct link *link, const struct m
     struct last_hello *last = map_get(&peers->last_hellos, hello->node_id);
 
     assert(hello->node_id != peers->env->config.node_id);
-    if (link->lane) /* the peer has had this loop's hello, so it has counted its start */
+    if (link->lane) /* the peer has received our hello, so it has counted its start */
         remember_start(peers, hello->node_id, hello->loop, hello->start);
     if (!member)
         return;

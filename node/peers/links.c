@@ -9,10 +9,10 @@
 #include <stdio.h>
 
 enum {
-    HELLO_MS = 1000, /* from the end of the handshake to the dialler's hello */
-    /* And to the answer. A busy peer is not helped by a second handshake. */
+    HELLO_MS = 1000, /* the limit from the end of the handshake to the dialler's hello */
+    /* The limit for the answer is longer, because a second handshake would not help a busy peer. */
     HELLO_ANSWER_MS = 4000,
-    PING_MS = 300, /* to a peer that is believed down and still has a link */
+    PING_MS = 300, /* the least time between two pings on one link */
     DIAL_MS_MIN = 100,
     DIAL_MS_MAX = 2000,
     DIALS_SILENT = 5, /* failed dials before a warning: a second or two */
@@ -126,7 +126,7 @@ void peers_link_up(struct peers *peers, const struct event *event)
 
     assert(!(event->from & LOCAL_LINK));
     assert(!map_get(&peers->links, event->from));
-    if (lane && !lane->dialling) /* the link is closed below */
+    if (lane && !lane->dialling) /* a TCP check has connected; its link is closed below */
         tcp_check_ended(peers, lane->peer, !event->proven || event->proven == event->peer);
     /* A hello needs this run's incarnation. With an older one the peer would take this process for
      * a duplicate. */
@@ -197,7 +197,7 @@ void peers_link_down(struct peers *peers, const struct event *event)
             log_unreachable(peers, lane, event->error);
             return;
         }
-        /* The driver has logged it. */
+        /* The driver has logged the reason already. */
         (void)snprintf(lane->refusal, sizeof(lane->refusal), "%.*s", (int)event->bytes.size,
                        (const char *)event->bytes.data);
         report_refusal(peers, &event->address, event->bytes);
@@ -285,7 +285,7 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
         link->lane->peer->features = message->features;
         link->lane->peer->clock = (struct remote_clock){0};
         if (link->lane->incarnation != message->incarnation || message->flags & MESSAGE_READ_ONLY)
-            link->lane->peer->bases.period = 0; /* its clock may be another one */
+            link->lane->peer->bases.period = 0; /* a new process may have a different clock */
         peer_clock_sample(peers, link->lane->peer, message, link->opened_ms);
     }
     link->lane->incarnation = message->incarnation;
@@ -319,7 +319,7 @@ void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame)
     struct message *message = &peers->message;
     char why[LINK_REFUSAL_SIZE];
 
-    assert(peers->arrival_count == 0); /* none refers to the last message */
+    assert(peers->arrival_count == 0); /* no arrival may still point into the previous message */
     if (!link)
         return;
     if (link->lane) {
@@ -376,7 +376,7 @@ void peers_close(struct peers *peers)
     }
 }
 
-/* `node_id` 0: the links of all nodes. */
+/* Closes the links to one node, or to all nodes if `node_id` is 0. */
 static void close_links(struct peers *peers, uint64_t node_id)
 {
     CLEANUP(mem_freep) uint64_t *ids = mem_alloc(peers->links.count * sizeof(*ids));
@@ -402,7 +402,8 @@ void peers_close_all(struct peers *peers)
     close_links(peers, 0);
 }
 
-/* Such a node may not have heard of its removal. Without links it knows that it writes alone. */
+/* A member that was given up may not have heard of it. Once its links are closed, it knows that its
+ * writes are solo writes. */
 void peers_close_given_up(struct peers *peers)
 {
     const struct epoch *epoch = peers->cluster->epoch;

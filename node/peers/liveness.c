@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Declares a peer down when it owes an answer and is silent for a second, or longer if it is far.
- * Keeps the links to all peers dialled. Each node decides this alone and only for its own requests.
- * Gossip declares a node dead for the whole cluster (gossip/suspicion.h). */
+ * Declares a peer down when it owes an answer and is silent for a second, or longer if it is
+ * distant. Keeps the links to all peers dialled. Each node decides this alone and only for its own
+ * requests. Gossip declares a node dead for the whole cluster (gossip/suspicion.h). */
 #include "node/peers/private.h"
 
 #include <inttypes.h>
 
 enum {
     TICK_MS = 50,
-    SILENCE_MS = 1000,       /* no byte for so long while a request is outstanding: believed down */
-    LINK_SILENCE_MS = 10000, /* then redial, since TCP may take much longer to retransmit */
-    CALL_AGE_MS = 70000,     /* longer than any request lives */
-    ALONE_MS = 3000,         /* longer than links take to come back, and news that others stop */
-    DIALS_MAX = 8,           /* first dials under way at once */
-    DIAL_COUNTS_MS = 1000,   /* a slower one no longer keeps others waiting */
+    SILENCE_MS = 1000, /* a peer that owes a reply and is silent this long is believed down */
+    /* A link that is silent this long is redialled, because TCP may be slow to retransmit. */
+    LINK_SILENCE_MS = 10000,
+    CALL_AGE_MS = 70000,   /* a call is given up at this age, which no request reaches */
+    ALONE_MS = 3000,       /* longer than it takes to redial, or to hear that others have stopped */
+    DIALS_MAX = 8,         /* the most first dials under way at once */
+    DIAL_COUNTS_MS = 1000, /* a dial that takes longer no longer counts toward DIALS_MAX */
 };
 
 uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer)
@@ -29,8 +30,8 @@ static uint32_t silence_ms(const struct peer *peer)
     return SILENCE_MS + peer_slack_ms(peer);
 }
 
-/* This node may be the one that is cut off. It can rescue its own writes only from the moment at
- * which it knows that (replica_go_solo), and an idle link would not tell it for a long time. */
+/* This node may be the one that is cut off. Its writes can be rescued only from the moment it knows
+ * that (replica_go_solo), and an idle link would take long to show it. */
 static void probe_idle_links(struct peers *peers)
 {
     if (peers->env->config.give_up_after_ms == 0)
@@ -66,7 +67,7 @@ static void check_silence(struct peers *peers, struct peer *peer)
         lane_close(peers, &peer->interactive);
 }
 
-/* A peer that answers other calls may have dropped these. */
+/* Gives up very old calls, because even a peer that answers others may have dropped them. */
 static void check_age(struct peers *peers, const struct lane *lane)
 {
     assert(TAILQ_EMPTY(&lane->calls) == (lane->outstanding == 0));
@@ -86,8 +87,8 @@ static bool is_dialling(const struct peers *peers, const struct lane *lane)
            peers->env->now_ms < lane->dialled_ms + DIAL_COUNTS_MS;
 }
 
-/* When a large cluster starts, hundreds of handshakes at once would make each other time out, and
- * be repeated. So first dials take turns. Repeated ones have their own pauses. */
+/* When a large cluster starts, hundreds of handshakes at once would make each other time out. So
+ * first dials take turns. Redials have their own backoff. */
 static unsigned room_for_dials(const struct peers *peers)
 {
     unsigned count = 0;
@@ -109,9 +110,9 @@ static void keep_dialled(struct peers *peers, struct lane *lane, unsigned *room)
     lane_dial(peers, lane);
 }
 
-/* During a split the peer may have closed the link, and its reset may be lost. A peer answers a
- * ping however slow its disk is. So the link is stuck if the ping has timed out, and the peer has
- * answered on the other link since. */
+/* During a network split the peer may have closed the bulk link, and its TCP reset may be lost. A
+ * peer answers pings however slow its disk is. So the link is stuck if a ping on it has timed out,
+ * and the peer has answered on the other link since. */
 static bool bulk_is_stuck(struct peers *peers, struct peer *peer)
 {
     struct lane *bulk = &peer->bulk;
@@ -126,10 +127,10 @@ static bool bulk_is_stuck(struct peers *peers, struct peer *peer)
            TAILQ_LAST(&bulk->calls, call_queue)->late_awake_ms <= peer->interactive.heard_awake_ms;
 }
 
-/* A peer that receives a large copy says nothing until it has all of it, so only the interactive
- * link shows whether it lives. If that link ended because the peer was silent, the peer may only be
- * paused: the bulk link and the copies on it wait. When the peer is back, the bulk link must answer
- * soon. After a network split TCP could wait for a minute before it sends again. */
+/* A peer that receives a large copy is silent until it has all of it, so only the interactive link
+ * shows whether it lives. If that link was closed for silence, the peer may only be paused, so the
+ * bulk link and its copies stay. Once the peer is back, the bulk link must answer soon, because
+ * after a network split TCP could wait a minute to retransmit. */
 static bool bulk_may_stay(struct peers *peers, struct peer *peer)
 {
     struct lane *bulk = &peer->bulk;
@@ -139,7 +140,7 @@ static bool bulk_may_stay(struct peers *peers, struct peer *peer)
     if (oldest && oldest->late_awake_ms + CALL_AGE_MS <= peers->awake_ms)
         return false;
     if (!peer->interactive.greeted) {
-        bulk->down = true; /* until its next byte */
+        bulk->down = true; /* cleared by its next byte */
         peer->orphaned_awake_ms = peers->awake_ms;
         return peer->interactive.down && bulk->greeted &&
                peers->awake_ms < peer->interactive.heard_awake_ms + CALL_AGE_MS;

@@ -5,32 +5,33 @@
 #include "proto/base/memory.h"
 
 enum {
-    AWAITED_FIRST = 128 << 10, /* the windows after a rest, of all loops together */
+    AWAITED_FIRST = 128 << 10, /* the initial windows, of all loops together */
     ALONE_FIRST = 48 << 10,
     REPAIR_FIRST = 32 << 10,
     FIRST_MIN = 16 << 10,
-    LONG_WAIT_MS = 200,  /* with two round trips: after such a wait the path counts as full, ... */
-    FULL_MS = 2000,      /* ... for so long, ... */
+    LONG_WAIT_MS = 200, /* after a wait of this plus two round trips, the path counts as full ... */
+    FULL_MS = 2000,     /* ... for this long, ... */
     SHORT_WAIT_MS = 250, /* ... and refuses requests that would wait longer than this */
-    PATIENCE_MS = 1000,  /* beyond the horizon: then a call is late, or is left to repair */
-    LATE_BYTES_MAX = 64 << 10, /* a link with more gets no further calls */
-    REPEAT_PART = 10,          /* of the bytes that are sent may be repeats */
-    REPEAT_BYTES = 64 << 10,   /* that the budget can save, with a quarter second of traffic */
-    REPEAT_BYTES_PER_MS = 4,   /* that it gains without traffic */
-    UNPACED_QUESTIONS = 32,    /* that a partner without a window has under way */
-    QUEUED_PAUSE_MS = 300, /* at most; a longer pause would outlast the queue and idle the link */
+    PATIENCE_MS = 1000,  /* this long after flow_horizon_ms, a call is late or is left to repair */
+    LATE_BYTES_MAX = 64 << 10, /* a link with more overdue bytes gets no further calls */
+    REPEAT_PART = 10,          /* one in this many sent bytes may be a repeat */
+    REPEAT_BYTES = 64 << 10,   /* the budget for repeats holds this, plus 250 ms of traffic */
+    REPEAT_BYTES_PER_MS = 4,   /* that budget's growth without traffic */
+    UNPACED_QUESTIONS = 32,    /* how many requests a partner without a window has under way */
+    /* The longest pause for a partner. A longer one would outlast the queue and idle the link. */
+    QUEUED_PAUSE_MS = 300,
 };
 
 /* A call on its way through a path: it waits, is under way, or is late. */
 struct passage {
     struct call *call;
     struct path *path;
-    struct passages *in; /* NULL: it is late, or was given up */
+    struct passages *in; /* its list; NULL: it is late, or was given up */
     struct flow *flow;   /* NULL: it was not sent */
-    uint64_t bytes;      /* with those of the expected reply */
-    uint64_t since_ms;   /* in its list */
+    uint64_t bytes;      /* including the expected reply */
+    uint64_t since_ms;   /* when it entered its list */
     uint64_t patience_ms;
-    struct buffer frame; /* while it waits */
+    struct buffer frame; /* the encoded message, while it waits */
     struct after after;
     TAILQ_ENTRY(passage) in_list;
 };
@@ -55,7 +56,7 @@ void paths_init(struct peers *peers)
 
 /* --- lists --- */
 
-/* `to` NULL: into no list. */
+/* Moves the passage to the end of `to`, or out of all lists if that is NULL. */
 static void move(const struct peers *peers, struct passage *passage, struct passages *to)
 {
     if (passage->in) {
@@ -110,7 +111,7 @@ static enum path_class awaited_class(uint64_t bytes)
     return bytes <= PATH_SMALL_BYTES ? PATH_SMALL : PATH_LARGE;
 }
 
-/* A call fits if half of it does. A larger one than the window goes alone. */
+/* A call may go if half of it fits into the window. With nothing under way, any size may go. */
 static bool has_room(const struct peers *peers, const struct path *path, enum path_class class,
                      uint64_t bytes)
 {
@@ -153,7 +154,8 @@ bool lane_is_late(const struct lane *lane)
     return lane->late_bytes > LATE_BYTES_MAX;
 }
 
-/* False: the class has no call that can move now. */
+/* Sends, requeues or gives up the first call of the class. False: there is none, or it must
+ * wait. */
 static bool move_first(struct peers *peers, struct path *path, enum path_class class)
 {
     struct passage *first = TAILQ_FIRST(&path->waiting[class].list);
@@ -246,7 +248,7 @@ void path_answered(struct peers *peers, struct call *call, const struct message 
 
 /* --- time --- */
 
-/* A peer that is stuck must not hold the window of its whole region. */
+/* Takes overdue calls out of the window, so that one stuck peer cannot block its whole region. */
 static void find_late(const struct peers *peers, const struct path *path, struct passages *sent)
 {
     while (oldest_age_ms(peers, sent) > patience_ms(path)) {
@@ -257,8 +259,8 @@ static void find_late(const struct peers *peers, const struct path *path, struct
     }
 }
 
-/* A window that is still growing fast explains a wait. Once refusals keep the waits short, a short
- * one is enough. */
+/* A wait does not count while the window is still growing fast. Once the path is full, refusals
+ * keep the waits short, so a short wait then keeps it full. */
 static bool shows_full(const struct peers *peers, const struct path *path)
 {
     const uint64_t wait_ms = longest_wait_ms(peers, path, PATH_LARGE);
@@ -299,7 +301,7 @@ void paths_tick(struct peers *peers, uint64_t passed_ms)
 
 /* --- requests --- */
 
-/* A path that delivers nothing is cut, and not full. */
+/* A path that delivers nothing is broken rather than full. */
 bool path_is_full(const struct peers *peers, unsigned region, uint64_t bytes, bool reads)
 {
     const struct path *path = &peers->paths[region];
@@ -351,7 +353,8 @@ uint32_t path_unpaced_bytes(const struct peer *partner)
     return (uint32_t)MIN(partner->path->served.window / UNPACED_QUESTIONS, (uint64_t)UINT32_MAX);
 }
 
-/* The partner lacks the writes that wait here, and would fetch them a second time. */
+/* The partner is asked to pause while writes for its region queue here, because it would fetch
+ * those too. */
 unsigned path_note_served(const struct peers *peers, const struct peer *partner, uint64_t bytes,
                           bool paced)
 {

@@ -15,7 +15,7 @@
 struct peer;
 struct peers;
 
-/* In the order in which they are sent. A client waits for the first two. */
+/* The classes of calls, in the order in which they are sent. A client waits for the first two. */
 enum path_class { PATH_SMALL, PATH_LARGE, PATH_ALONE, PATH_CLASSES };
 
 enum path_direction { PATH_OUT, PATH_IN, PATH_BOTH };
@@ -24,14 +24,14 @@ enum { PATH_SMALL_BYTES = 1 << 10, PATH_SAMPLES = 3, PATH_PROBED = 3, PATH_PERIO
 
 TAILQ_HEAD(passage_list, passage);
 
-/* The calls of one class that wait, or those of one flow that are under way. Oldest first. */
+/* A queue of calls, oldest first: the waiting ones of a class, or the sent ones of a flow. */
 struct passages {
     struct passage_list list;
     uint64_t bytes;
 };
 
-/* The shortest times of probes to one peer, by direction. Those of one direction include the
- * difference of the clocks. */
+/* The shortest times of probes to one peer, by direction. A one-way time includes the offset
+ * between the two clocks. */
 struct probe_bases {
     int64_t ms[PATH_BOTH + 1][PATH_PERIODS]; /* the present period first */
     uint64_t period;                         /* 0: this process of the peer has answered no probe */
@@ -39,25 +39,26 @@ struct probe_bases {
 };
 
 struct path {
-    struct flow awaited, alone, repair; /* repair flows from the region to this loop */
+    struct flow awaited, alone, repair; /* `repair` flows from the region to this loop */
     struct flow served; /* repair in the other direction, for partners that keep no window */
     struct passages waiting[PATH_CLASSES], awaited_sent, alone_sent;
-    uint64_t alone_ms;      /* no write without a request leaves earlier */
+    uint64_t alone_ms;      /* no PATH_ALONE call is sent before this time */
     uint64_t delivered_ms;  /* when a call that a client waits for was last answered */
-    uint64_t full_until_ms; /* such calls have lately waited too long */
-    uint64_t reply_bytes;   /* of a read, smoothed */
+    uint64_t full_until_ms; /* until then the path counts as full, after long waits */
+    uint64_t reply_bytes;   /* the smoothed size of a read's reply */
     int64_t repeat_bytes;   /* the budget for sending a request again */
 
     uint64_t round_trip_ms;
     uint32_t queue_ms[PATH_BOTH + 1][PATH_SAMPLES]; /* the last samples, by direction */
     unsigned samples, probes;
     uint64_t sampled_ms, probed_ms;
-    uint64_t unprobed_bytes; /* that have crossed since the last probe */
+    uint64_t unprobed_bytes; /* bytes that have crossed since the last probe */
 };
 
 /* --- requests --- */
 
-/* Whether a request that a client would wait for must be refused. `bytes`: of its value. */
+/* Whether a request that a client would wait for must be refused. `bytes` is the size of its
+ * value. */
 bool path_is_full(const struct peers *peers, unsigned region, uint64_t bytes, bool reads);
 /* Whether the budget and the queues allow sending a request to a second owner. */
 bool path_may_repeat(const struct peers *peers, unsigned region);
@@ -65,13 +66,15 @@ void path_note_repeat(struct peers *peers, unsigned region, uint64_t bytes);
 
 /* --- repair --- */
 
-/* How much this loop may have asked for; 0: the partner is in this region. */
+/* How many bytes of repair this loop may have outstanding. 0: the partner is in this region. */
 uint64_t path_repair_window(const struct peers *peers, const struct peer *partner);
-/* Counts an answer. Returns the pause before the next question. */
+/* Counts a fetched answer. Returns the pause before the next request, in ms. */
 unsigned path_note_fetched(const struct peer *partner, uint64_t bytes);
-/* The size of an answer for a partner before 0.4, which names none; 0: it is near. */
+/* The size of an answer for a partner before 0.4, which asks for no size. 0: it is in this
+ * region. */
 uint32_t path_unpaced_bytes(const struct peer *partner);
-/* Counts an answer for a partner. Returns the pause to ask of it. `paced`: it keeps a window. */
+/* Counts an answer to a partner. Returns the pause that the partner should make, in ms. `paced`:
+ * the partner keeps a window of its own. */
 unsigned path_note_served(const struct peers *peers, const struct peer *partner, uint64_t bytes,
                           bool paced);
 
@@ -80,11 +83,11 @@ unsigned path_note_served(const struct peers *peers, const struct peer *partner,
 /* Rates and bytes are this loop's own, so those of loops and nodes add up. Times do not. */
 struct path_figures {
     uint64_t round_trip_ms;       /* without queues; 0: no member there answers */
-    uint64_t sent_bytes_per_s;    /* of requests, which the region has confirmed */
+    uint64_t sent_bytes_per_s;    /* the requests that the region has confirmed */
     uint64_t fetched_bytes_per_s; /* by repair */
-    uint64_t queue_ms;            /* that a write for the region waits, here and in the network */
-    uint64_t queued_bytes;        /* that wait in this loop */
+    uint64_t queue_ms;     /* how long a write for the region waits, here and in the network */
+    uint64_t queued_bytes; /* the bytes that wait in this loop */
 };
 
-/* All zeroes for the own region. */
+/* All zeroes for this node's region. */
 struct path_figures path_figures(const struct peers *peers, unsigned region);

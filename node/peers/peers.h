@@ -15,7 +15,8 @@
 
 #include <sys/queue.h>
 
-/* Plus a loop's number: the link to that local loop. No driver uses such a number. */
+/* LOCAL_LINK plus a loop's number names the link to that local loop. No driver uses such a
+ * number. */
 #define LOCAL_LINK (UINT64_C(1) << 63)
 
 /* A call on a bulk link times out after 5 s plus its transfer time at 1 Mbit/s. */
@@ -23,57 +24,57 @@ enum { CALL_TIMEOUT_MS = 5000, SLOWEST_BYTES_PER_MS = 128 };
 
 /* A peer's wall clock. */
 struct peer_wall {
-    struct remote_clock bounds; /* against this node's monotonic clock */
-    uint64_t asked_ms;          /* for its last answer */
-    int64_t time_ahead_ms;      /* with `has_time`: the cluster's time there, minus its clock */
-    int64_t offset_ms;          /* against this node's wall clock; positive: the peer's is ahead */
+    struct remote_clock bounds; /* relative to this node's monotonic clock */
+    uint64_t asked_ms;          /* when the last answered ping or hello was sent */
+    int64_t time_ahead_ms;      /* with `has_time`: the peer's cluster time minus its wall clock */
+    int64_t offset_ms; /* relative to this node's wall clock; positive: the peer's is ahead */
     bool has_time;
-    bool differs; /* so much that an operator should act */
+    bool differs; /* the offset is so large that an operator should act */
 };
 
 /* One of the two links that this loop dials to a peer, and the calls that are under way on it. */
 struct lane {
     struct peer *peer;
-    uint64_t link;          /* 0: none */
-    bool dialling, greeted; /* greeted: the peer's hello fits ours */
+    uint64_t link;          /* 0: not connected */
+    bool dialling, greeted; /* greeted: the peer's hello was accepted */
     bool down;              /* it was silent while it owed a reply; the next byte clears this */
     bool pinging;
     bool port_closed; /* the peer's machine has refused the last dial */
     unsigned dial_failures;
-    uint64_t dial_ms, ping_ms; /* not before */
+    uint64_t dial_ms, ping_ms; /* the earliest times for the next dial and ping */
     uint64_t dialled_ms;       /* when the last dial began */
-    uint64_t incarnation;      /* of the process that said hello */
-    uint64_t heard_awake_ms;   /* of the last byte */
+    uint64_t incarnation;      /* of the process that said hello on this link */
+    uint64_t heard_awake_ms;   /* when the last byte arrived */
     uint64_t pinged_awake_ms;
-    uint64_t ended_bytes;               /* of calls, since the last tick */
+    uint64_t ended_bytes;               /* of the calls that have ended since the last tick */
     TAILQ_HEAD(call_queue, call) calls; /* oldest first */
     unsigned outstanding;
     uint64_t outstanding_bytes;
-    uint64_t unawaited_bytes; /* of these: abandoned calls and read repair */
-    uint64_t late_bytes;      /* of these: calls to another region that are overdue */
-    char refusal[256];        /* why either side refused the link; "": neither did */
+    uint64_t unawaited_bytes; /* the part that nobody waits for, such as read repair */
+    uint64_t late_bytes;      /* the part that is overdue in another region */
+    char refusal[256];        /* why either side refused the link, or "" */
 };
 
-/* Of the interactive link to a peer in this region. */
+/* The backlog on the interactive link to a peer in this region (backlog.c). */
 struct backlog {
     uint64_t bytes_per_s, round_trip_ms;
     uint64_t until_awake_ms;
-    bool slow; /* until then: the link carries less than is sent */
+    bool slow; /* the link carries less than is sent; holds until `until_awake_ms` */
 };
 
-/* Of a peer in this region (slowness.c). Times are in `awake_ms`. */
+/* Whether a peer in this region answers late (slowness.c). Times are in `awake_ms`. */
 struct slowness {
-    uint64_t mean_us;            /* of its recent pongs */
+    uint64_t mean_us;            /* the mean round trip of its recent pings */
     uint64_t since_ms, until_ms; /* it counts as slow between these */
-    uint64_t complains_until_ms; /* its pings say that this node is slow */
+    uint64_t complains_until_ms; /* until then, its pings say that this node is slow */
     bool suspected;              /* a reply was late, and no pong has been prompt since */
     bool slow;                   /* it answers far later than the quickest peer */
 };
 
-/* Of a peer that gossip calls dead (tcp_check.c). */
+/* Checks by TCP on a peer that gossip calls dead (tcp_check.c). */
 struct tcp_check {
-    uint64_t next_ms; /* 0: it is not dead */
-    unsigned answers; /* in a row */
+    uint64_t next_ms; /* the next check; 0: the peer is not dead */
+    unsigned answers; /* successful checks in a row */
     bool dialling;
 };
 
@@ -81,19 +82,19 @@ struct tcp_check {
 struct peer {
     uint64_t id;
     unsigned loop, loops; /* which of the node's loops this is, and how many it has */
-    bool needed;          /* it has partitions that this loop has, too */
+    bool needed;          /* it shares partitions with this loop */
     bool local;           /* needs no connection, and is never down */
     bool gone;            /* gossip says dead, left or removed */
     bool ignored;         /* it is being removed: no request goes to it */
     bool behind;          /* it may have missed writes, and has not compared since */
     unsigned unfit;       /* its own verdict, as bits of enum unfit; 0: it is fit */
     struct address address;
-    uint64_t features; /* of its hello */
+    uint64_t features; /* as its hello has named them */
     struct latency latency;
     struct round_trip round_trip; /* from hellos and pings */
     struct lane interactive;      /* for calls that a client waits for */
     struct lane bulk;             /* for hints, repair, and relays without a request */
-    struct path *path;            /* to its region; NULL: it is in this one */
+    struct path *path;            /* the path to its region; NULL: it is in this one */
     struct probe_bases bases;
     struct backlog backlog;
     struct slowness slowness;
@@ -102,7 +103,8 @@ struct peer {
     uint64_t reached_awake_ms;  /* when it was last usable, or not expected to be */
     struct remote_clock clock;
     struct peer_wall wall;
-    uint64_t compared_ms; /* in another region: it has fetched all that this loop had by then */
+    /* For a peer in another region: it has fetched all that this loop had at this time. */
+    uint64_t compared_ms;
 };
 
 /* The purpose of a call, where its message does not say enough. */
@@ -117,12 +119,12 @@ enum call_kind {
     CALL_FORWARD,
     CALL_JOIN,
     CALL_RELAY,       /* a write for another region, which a request waits for */
-    CALL_RELAY_ALONE, /* the same without a request */
+    CALL_RELAY_ALONE, /* the same, but no request waits for it */
     CALL_RELAY_READ,
-    CALL_LIST_PAGE, /* for a merged slice */
-    CALL_SCAN_PAGE, /* for the merged part of a local loop */
-    CALL_PROBE,     /* for the empty partitions of a local loop */
-    CALL_GATHER,    /* for one owner's slice or part */
+    CALL_LIST_PAGE, /* asks a local loop for a merged slice */
+    CALL_SCAN_PAGE, /* asks a local loop for its merged part of a scan */
+    CALL_PROBE,     /* asks a local loop which partitions are empty */
+    CALL_GATHER,    /* asks one owner for its slice or part */
     CALL_DROP,      /* a delete for `drop` */
     CALL_WAIT,      /* a read for requests that wait for a change */
     CALL_FOLLOW,    /* for a round of `follow` */
@@ -133,26 +135,27 @@ enum call_kind {
     CALL_ABANDONED, /* its owner has given up; its bytes may still be queued */
 };
 
-/* What a call is for, and which owner is told of its end. */
+/* What a call is for. Its `owner` is the object that is told when the call ends. */
 struct call_for {
     enum call_kind kind;
-    void *owner;     /* struct request, struct handoff_item; NULL: none */
-    unsigned target; /* index in the owner's preference list */
+    void *owner;     /* such as a struct request or handoff_item, or NULL */
+    unsigned target; /* the peer's index in the owner's preference list */
 };
 
-/* A request to a peer that has no answer yet. `id` names it on the wire: slot and generation. */
+/* A request to a peer that has no answer yet. Its `id` on the wire consists of its slot in
+ * peers->calls and a generation. */
 struct call {
     uint64_t id;
     enum call_kind kind;
     enum message_kind asked;
     struct lane *lane;
-    void *owner;     /* struct request, struct handoff_item */
-    unsigned target; /* index in the owner's preference list */
-    uint64_t bytes;  /* about, of the frame */
+    void *owner; /* as in struct call_for */
+    unsigned target;
+    uint64_t bytes; /* the approximate size of its frame */
     uint64_t sent_awake_ms, sent_us;
-    uint64_t late_awake_ms;    /* on a bulk link: its timeout */
-    struct passage *passage;   /* through the path to another region; NULL: none */
-    TAILQ_ENTRY(call) in_lane; /* a free call uses only the link to the next one */
+    uint64_t late_awake_ms;    /* when it times out on a bulk link */
+    struct passage *passage;   /* its entry in the path to another region, or NULL */
+    TAILQ_ENTRY(call) in_lane; /* also links the free calls */
 };
 
 enum arrival_kind {
@@ -163,16 +166,16 @@ enum arrival_kind {
     ARRIVAL_NOTICE,      /* link, message, asked: the reply to a subscription */
     ARRIVAL_GREETED,     /* link, message: a hello was accepted */
     ARRIVAL_LINK_GONE,   /* link */
-    ARRIVAL_FORGOTTEN,   /* peer: never returned; frees it after its lost calls were taken */
+    ARRIVAL_FORGOTTEN,   /* peer: peers_next frees it, and never returns this kind */
 };
 
 struct arrival {
     enum arrival_kind kind;
     uint8_t outcome;
     uint8_t asked;    /* with `call`: the enum message_kind of its request */
-    bool from_member; /* cluster_listens_to its sender */
+    bool from_member; /* its sender is a member (cluster_listens_to) */
     uint64_t link, call_id;
-    uint64_t sent_us;              /* with `call` */
+    uint64_t sent_us;              /* with `call`: when that was sent */
     const struct message *message; /* lives until the step ends */
     struct peer *peer;
     struct call_for call;
@@ -180,26 +183,27 @@ struct arrival {
 
 struct member_peers {
     unsigned loops;
-    struct peer *at[LOOPS_MAX]; /* NULL: not needed here, or this node */
+    struct peer *at[LOOPS_MAX]; /* by loop; NULL: it shares no partitions, or is this node */
 };
 
 /* This loop's links to the members of its region (connectivity.c). */
 struct connectivity {
     unsigned unfit; /* UNFIT_CUT_OFF, UNFIT_BROKEN_LINK or 0 */
     struct unreached unreached;
-    uint64_t serves_awake_ms;                        /* when it began to serve */
-    uint64_t connected_awake_ms, blameless_awake_ms; /* when each was last true */
+    uint64_t serves_awake_ms; /* when this node began to serve */
+    /* When this node was last not cut off, and when it was last not to blame for a broken link. */
+    uint64_t connected_awake_ms, blameless_awake_ms;
 };
 
 struct peers {
     struct env *env;
     const struct cluster *cluster;
-    struct map table;               /* peer_key: struct peer */
+    struct map table;               /* struct peer, by peer_key */
     struct member_peers *by_member; /* by index in the layout */
-    struct map links;               /* the driver's number: struct link */
+    struct map links;               /* struct link, by the driver's number */
     struct map last_hellos;         /* by node id */
-    struct map starts;              /* peer_key: uint64_t, the latest start of that loop */
-    uint64_t link_refused_log_ms;   /* not before */
+    struct map starts;              /* the latest start of each peer, a uint64_t by peer_key */
+    uint64_t link_refused_log_ms;   /* no refusal of an accepted link is logged before this time */
 
     struct call **calls; /* by slot */
     unsigned call_count, call_capacity, calls_open;
@@ -207,21 +211,21 @@ struct peers {
 
     struct arrival *arrivals;
     unsigned arrival_count, arrival_capacity, arrivals_taken;
-    struct message message; /* of the present event */
+    struct message message; /* the message of the present event */
 
     uint64_t ticked_ms;
-    uint64_t awake_ms; /* time in which this loop was not stalled: silence is measured in it */
+    uint64_t awake_ms; /* a clock that stops while this loop is stalled; it measures silence */
     uint64_t heard_awake_ms; /* when some peer was last usable */
-    bool reached;            /* some other node, since this one started */
-    bool alone;              /* for a while no peer was usable, of two or more */
-    bool some_slow;          /* the link to some peer is slow, or its disk */
+    bool reached;            /* some other node has been reached since this one started */
+    bool alone;              /* none of two or more other members has been usable for a while */
+    bool some_slow;          /* some peer has a slow link or disk */
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
     struct connectivity connectivity;
     bool is_called_slow;     /* a peer finds that this node answers far later than the others */
-    uint64_t called_slow_ms; /* since when, in `awake_ms` */
-    uint64_t slow_limit_us;  /* for the mean of a peer's pongs */
+    uint64_t called_slow_ms; /* when that began, in `awake_ms` */
+    uint64_t slow_limit_us;  /* a peer whose pings take longer on average is slow */
     struct cluster_time time;
-    struct peer local_loops[LOOPS_MAX]; /* this loop too: it may have hints for itself */
+    struct peer local_loops[LOOPS_MAX]; /* includes this loop, which may have hints for itself */
     struct path paths[REGIONS_MAX];
 };
 
@@ -233,7 +237,7 @@ struct peer *peer_find(const struct peers *peers, uint64_t id, unsigned loop);
 struct peer *peer_of(const struct peers *peers, uint64_t id);
 /* The node at the other end; 0: the link is gone. */
 uint64_t peers_link_node(const struct peers *peers, uint64_t link);
-uint64_t peers_link_features(const struct peers *peers, uint64_t link); /* of its hello */
+uint64_t peers_link_features(const struct peers *peers, uint64_t link); /* from its hello */
 /* The local loop that has this partition; NULL: this loop has it. */
 struct peer *other_loop_for(struct peers *peers, unsigned partition);
 /* The same, but never NULL: a loop can send messages to itself. */
@@ -253,13 +257,14 @@ static inline bool peer_usable(const struct peer *peer)
     return peer && peer->interactive.greeted && !peer->interactive.down && !peer->ignored;
 }
 
-/* Whether the peer's version has this request. */
+/* Whether the peer's version understands this kind of request. */
 static inline bool peer_serves(const struct peer *peer, enum message_kind kind)
 {
     return !(message_rules[kind].feature & ~peer->features) || peer->local;
 }
 
-/* No attempt to connect has succeeded or failed yet. NULL: gossip has not shown the peer. */
+/* Whether no attempt to connect has ended yet. That includes a peer that gossip has not reported
+ * (NULL). */
 static inline bool peer_untried(const struct peer *peer)
 {
     return !peer || (peer->interactive.incarnation == 0 && peer->interactive.dial_failures == 0 &&
@@ -273,7 +278,8 @@ static inline void peer_set_behind(struct peer *peer, bool behind)
     peer->behind = behind;
 }
 
-/* The network's share of a call to the peer, without queues and disks. 0: not known, or NULL. */
+/* The network's round trip to the peer, without queues and disks. 0 if it is unknown or `peer` is
+ * NULL. */
 static inline uint64_t peer_round_trip_ms(const struct peer *peer)
 {
     return peer ? peer->round_trip.ms : 0;
@@ -281,20 +287,23 @@ static inline uint64_t peer_round_trip_ms(const struct peer *peer)
 
 /* The peer's recent read latency, or the age of its oldest call if that is more; 0: not known. */
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
-uint64_t peer_cost(const struct peers *peers, const struct peer *peer); /* for ranking */
+/* Ranks peers: the one with the lowest cost is asked first. */
+uint64_t peer_cost(const struct peers *peers, const struct peer *peer);
 /* What being unfit adds to the cost of a node, so that it is asked after all others. */
 enum { UNFIT_COST = 1 << 29 };
 enum { SLOW_COST = UNFIT_COST / 2 }; /* the same for a peer that answers late */
-/* Its link or its disk is slow, and has enough to do. A write that can do without it should. */
+/* Whether the peer's link or disk is slow, and has enough queued already. A write should skip such
+ * a peer if it can. */
 bool peer_is_backlogged(const struct peer *peer);
-bool peer_is_stuck(const struct peer *peer); /* the same, with a queue of seconds */
-/* Gossip calls it dead, but it answers by TCP. So the network probably drops UDP. */
+bool peer_is_stuck(const struct peer *peer); /* its slow link has a queue of seconds */
+/* Whether gossip calls the peer dead although it answers by TCP. Then the network probably drops
+ * UDP. */
 bool peer_lacks_udp(const struct peer *peer);
-/* Since when it owes a reply and has sent no byte, in `awake_ms`. */
+/* Since when the peer has owed a reply and sent no byte, in `awake_ms`. */
 uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer);
 struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */
 
-/* Both members serve, and the record of one says that it cannot reach the other. */
+/* Whether both members serve, and one reports that it cannot reach the other. */
 bool connectivity_link_is_broken(const struct cluster *cluster, uint64_t one_id, uint64_t other_id);
 bool peers_reach_member(const struct peers *peers); /* some other member is usable */
 
@@ -306,7 +315,8 @@ bool peers_reach_member(const struct peers *peers); /* some other member is usab
  * requests, or too much waits for it. */
 struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for what,
                         struct message *message, struct after after);
-/* The owner is told nothing more. Until the reply comes, the call still counts as outstanding. */
+/* The call's owner is told nothing more. Until the reply comes, the call still counts as
+ * outstanding. */
 void call_abandon(struct call *call);
 void peers_abandon(struct peers *peers, uint64_t call_id); /* the same for an ARRIVAL_DOWN */
 /* Turns a CALL_RELAY into a CALL_RELAY_ALONE. */
@@ -328,15 +338,15 @@ void peers_load_starts(struct peers *peers, struct bytes saved);
 bool peers_next(struct peers *peers, struct arrival *ret_arrival);
 void peers_init(struct peers *peers, struct env *env, const struct cluster *cluster);
 void peers_member(struct peers *peers, const struct cluster_member *member);
-void peers_forget(struct peers *peers, uint64_t id); /* of a node outside the layout */
+void peers_forget(struct peers *peers, uint64_t id); /* drops a node outside the layout */
 void peers_follow_layout(struct peers *peers);       /* after any change of the cluster */
 void peers_redial_refused(struct peers *peers);      /* after a change of members */
 void peers_link_up(struct peers *peers, const struct event *event);
 void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame);
 void peers_link_down(struct peers *peers, const struct event *event);
 void peers_close_given_up(struct peers *peers); /* the links of members that were given up */
-void peers_close(struct peers *peers);          /* the links that this loop has dialled */
-void peers_close_all(struct peers *peers);      /* accepted ones too */
+void peers_close(struct peers *peers);          /* closes the links that this loop has dialled */
+void peers_close_all(struct peers *peers);      /* closes the accepted links too */
 void peers_note_called_slow(struct peers *peers, uint64_t link); /* a ping had MESSAGE_SLOW */
 void peers_tick(struct peers *peers);
 uint64_t peers_wake_ms(const struct peers *peers);

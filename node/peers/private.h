@@ -11,18 +11,18 @@ struct link {
     uint64_t id;
     struct lane *lane; /* NULL: the other side has dialled */
     bool greeted;
-    bool of_member;    /* cluster_listens_to the other side */
-    uint64_t node_id;  /* of its hello */
-    uint64_t features; /* of its hello, too */
-    uint64_t proven;   /* the id that the other side's key proves; 0: nothing does */
+    bool of_member;    /* the other side is a member (cluster_listens_to) */
+    uint64_t node_id;  /* from its hello */
+    uint64_t features; /* from its hello */
+    uint64_t proven;   /* the id that the other side's key proves, or 0 */
     uint64_t opened_ms;
     struct address address;
 };
 
-enum { TICK_LATE_MS = 100 }; /* a tick that comes later was held up */
+enum { TICK_LATE_MS = 100 }; /* a longer gap between ticks means that the loop was stalled */
 
-/* What the timeouts of a link add for a peer at another site: the time to repeat a few lost
- * packets. 0 for a near peer, and for NULL. */
+/* Extra time in the timeouts of a link to a distant peer, enough to retransmit a few lost packets.
+ * 0 for a near peer, and for NULL. */
 static inline uint32_t peer_slack_ms(const struct peer *peer)
 {
     return peer ? 8 * round_trip_far_ms(&peer->round_trip) : 0;
@@ -32,7 +32,7 @@ static inline uint32_t peer_slack_ms(const struct peer *peer)
 void peers_queue(struct peers *peers, struct arrival arrival);
 void local_loops_init(struct peers *peers);
 
-/* table.c: for a peer whose link has outlived the news of its death. */
+/* table.c: closes the link to a peer that gossip calls dead, once that link is silent too. */
 void peer_check_gone(struct peers *peers, struct peer *peer);
 
 /* calls.c */
@@ -49,11 +49,11 @@ MUST_CHECK bool call_answered(struct peers *peers, struct lane *lane,
 void backlog_tick(struct peers *peers, struct peer *peer, uint64_t passed_ms);
 
 /* slowness.c */
-enum { LATE_US = 20000 }; /* no peer that answers sooner is slow, however quick the others are */
-void slowness_sample(const struct peers *peers, struct peer *peer, uint64_t took_us); /* a pong */
+enum { LATE_US = 20000 }; /* a peer that answers within this time is never slow */
+void slowness_sample(const struct peers *peers, struct peer *peer, uint64_t took_us);
 void slowness_tick(struct peers *peers);
 
-/* tcp_check.c. The second takes the end of a dial that no lane waits for. */
+/* tcp_check.c. tcp_check_ended takes the result of a check's dial. */
 void tcp_check_tick(struct peers *peers, struct peer *peer);
 void tcp_check_ended(struct peers *peers, struct peer *peer, bool answered);
 
@@ -64,14 +64,15 @@ void path_send(struct peers *peers, struct call *call, const struct message *mes
                struct after after);
 void path_answered(struct peers *peers, struct call *call, const struct message *reply);
 void path_forget(const struct peers *peers, struct call *call);
-bool lane_is_late(const struct lane *lane); /* so much is overdue that it gets no more */
+bool lane_is_late(const struct lane *lane); /* too much is overdue for further calls */
 
 /* probes.c */
 void probes_tick(struct peers *peers, unsigned region);
 /* `told_ms`: the peer's clock when it answered. */
 void probe_answered(struct peers *peers, struct peer *peer, uint64_t asked_ms, uint64_t told_ms);
 uint64_t path_queue_ms(const struct path *path, enum path_direction direction);
-uint64_t path_target_ms(const struct path *path, const struct flow *flow); /* of the queue */
+/* The queueing delay that the flow aims for. */
+uint64_t path_target_ms(const struct path *path, const struct flow *flow);
 uint64_t path_window(const struct peers *peers, const struct path *path, const struct flow *flow);
 
 /* connectivity.c */
@@ -79,21 +80,22 @@ void connectivity_tick(struct peers *peers);
 
 /* links.c */
 const char *peer_name(const struct peers *peers, const struct peer *peer);
-void lane_open(struct peers *peers, const struct lane *lane); /* only asks the driver */
+void lane_open(struct peers *peers, const struct lane *lane); /* only asks the driver to connect */
 void lane_dial(struct peers *peers, struct lane *lane);
 void lane_close(struct peers *peers, struct lane *lane); /* its calls are lost */
 void links_check_hellos(struct peers *peers);
 
-/* hello.c. `greeting`: the hello that this one answers, or NULL. */
+/* hello.c. `greeting` is the hello that this one answers, or NULL. */
 void hello_send(struct peers *peers, const struct link *link, const struct message *greeting);
 /* False: `ret_why` names the field that differs, and both values. */
 MUST_CHECK bool hello_check(const struct peers *peers, const struct link *link,
                             const struct message *hello, char ret_why[static LINK_REFUSAL_SIZE]);
 void hello_remember(struct peers *peers, const struct link *link, const struct message *hello);
 
-/* clocks.c. `answer`: a hello or pong, to a message that was sent at `asked_ms`. */
+/* clocks.c. `answer` is a hello or a pong that answers a message sent at `asked_ms`. */
 void peer_clock_sample(struct peers *peers, struct peer *peer, const struct message *answer,
                        uint64_t asked_ms);
-/* Whether its last answer counts toward the cluster's time. */
+/* Whether the peer's last answer counts toward the cluster's time. */
 bool peer_wall_is_fresh(const struct peers *peers, const struct peer *peer);
-bool peer_clock_due(const struct peers *peers, const struct peer *peer); /* for another sample */
+/* Whether the peer's clocks should be sampled again. */
+bool peer_clock_due(const struct peers *peers, const struct peer *peer);

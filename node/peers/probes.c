@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Measures the network's queue to and from each other region. A pong tells the peer's clock, so a
- * probe has a time for each direction. What that exceeds its recent minimum by was spent in a
- * queue. The clocks need not agree for that. */
+ * Measures the network's queue to and from each other region. A pong carries the peer's clock, so a
+ * probe yields a time for each direction. Its excess over the recent minimum was spent in a queue.
+ * The clocks need not agree for that. */
 #include "node/peers/private.h"
 
 enum {
-    BUSY_BYTES = 16 << 10, /* a probe follows so many bytes, at most one in each tick */
-    USED_MS = 150,         /* between probes while fewer bytes cross */
+    BUSY_BYTES = 16 << 10, /* after this many bytes, the next tick sends a probe */
+    USED_MS = 150,         /* the time between probes while fewer bytes cross */
     IDLE_MS = 1000,
-    OPEN_MAX = 8, /* probes that one peer may owe */
-    PERIOD_MS =
-        10000, /* a minimum is kept for some periods, because routes change and clocks drift */
+    OPEN_MAX = 8, /* the most unanswered probes to one peer */
+    /* A minimum is kept for PATH_PERIODS of these, because routes change and clocks drift. */
+    PERIOD_MS = 10000,
     TARGET_MS_MIN = 15,
-    EMPTY_MS = 1,   /* the clocks count whole milliseconds */
-    DRAIN_MS = 100, /* with two round trips */
+    EMPTY_MS = 1,   /* a delay this short is no queue, because clocks count whole milliseconds */
+    DRAIN_MS = 100, /* a drain lasts this long, plus two round trips */
 };
 
-/* One busy peer or one lost packet is no queue, so the least of the last samples counts. */
+/* One busy peer or one lost packet is no queue, so the smallest of the last samples counts. */
 uint64_t path_queue_ms(const struct path *path, enum path_direction direction)
 {
     uint32_t least_ms = UINT32_MAX;
@@ -34,8 +34,8 @@ uint64_t path_target_ms(const struct path *path, const struct flow *flow)
     return repair_ms * (flow == &path->awaited ? 5 : flow == &path->alone ? 4 : 2) / 2;
 }
 
-/* A queue that never empties would become part of the minimum, and then grow in each period. So all
- * nodes that have not seen it empty hold back for a moment, at the same Unix time. */
+/* A queue that never empties would become part of the minimum delay, and then grow in each period.
+ * So all nodes that have not seen it empty send less for a moment, at the same Unix time. */
 static bool drains(const struct peers *peers, const struct path *path, const struct flow *flow)
 {
     return peers->env->wall_ms % PERIOD_MS < 2 * path->round_trip_ms + DRAIN_MS &&
@@ -86,7 +86,8 @@ void probes_tick(struct peers *peers, unsigned region)
         peer->bases.open++;
 }
 
-/* Replaces each time by what it exceeds its minimum by. Returns the shortest round trip. */
+/* Subtracts from each time its recent minimum, which leaves the time spent in queues. Returns the
+ * shortest round trip. */
 static uint64_t subtract_bases(struct probe_bases *bases, uint64_t now_ms,
                                int64_t took_ms[static PATH_BOTH + 1])
 {
@@ -107,7 +108,7 @@ static uint64_t subtract_bases(struct probe_bases *bases, uint64_t now_ms,
     return MIN((uint64_t)base_ms, (uint64_t)ROUND_TRIP_MS_MAX);
 }
 
-/* `sent` NULL: repair, whose window is taken to be in use. */
+/* `sent` is NULL for repair, whose window always counts as in use. */
 static void adjust(const struct path *path, struct flow *flow, const struct passages *sent,
                    enum path_direction direction, struct flow_sample sample)
 {

@@ -11,10 +11,13 @@
 #include "node/peers/private.h"
 
 enum {
-    FACTOR = 3,     /* times the mean of the quickest peer, on top of LATE_US */
-    SAMPLE_MAX = 6, /* times the limit, so that a single pause does not lift the mean above it */
-    HOLD_MS = 5000, /* a peer that pauses now and then also has good moments */
-    TOLD_MS = 2000, /* a slow peer is pinged several times in this period */
+    FACTOR = 3, /* the limit is LATE_US plus this many times the quickest peer's mean */
+    /* Samples are capped at this many times the limit, so that one pause does not make a peer
+     * slow. */
+    SAMPLE_MAX = 6,
+    /* A peer stays slow this long, because one that keeps pausing also has good moments. */
+    HOLD_MS = 5000,
+    TOLD_MS = 2000, /* a complaint lasts this long; a slow peer is pinged several times meanwhile */
 };
 
 static bool is_compared(const struct peer *peer)

@@ -6,7 +6,7 @@
 #include "node/peers/private.h"
 #include "proto/base/memory.h"
 
-enum { HEARD_MS = 1500 }; /* gossip needs longer to declare a silent node dead */
+enum { HEARD_MS = 1500 }; /* a peer heard within this time outweighs gossip that calls it dead */
 
 /* Ids are digests, so no two of them differ only in the loop's bits. */
 uint64_t peer_key(uint64_t id, unsigned loop)
@@ -32,13 +32,13 @@ struct peer *peer_of(const struct peers *peers, uint64_t id)
     return found;
 }
 
-/* Whether some partition is both this loop's here and that loop's there. */
+/* Whether this loop shares a partition with loop `loop` of a node that has `loops` of them. */
 static bool loops_meet(const struct peers *peers, unsigned loop, unsigned loops)
 {
     unsigned a = peers->env->config.loops, b = loops;
 
     assert(loop < loops);
-    while (b > 0) { /* Euclid */
+    while (b > 0) { /* Euclid's greatest common divisor */
         unsigned rest = a % b;
 
         a = b;
@@ -74,10 +74,10 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
     if ((!address_equal(&peer->address, &address) || peer->loops != member->meta.loops) &&
         peer->interactive.link)
         lane_close(peers, &peer->interactive);
-    if (peer->loops != member->meta.loops) { /* it has restarted, and this loop may be gone */
+    if (peer->loops != member->meta.loops) { /* it has restarted, and may lack this loop now */
         peer->interactive.dial_failures = 0;
         lane_close(peers, &peer->bulk);
-        peer->compared_ms = 0; /* that was about other partitions */
+        peer->compared_ms = 0; /* that comparison covered other partitions */
     }
     peer->address = address;
     peer->unfit = member->meta.unfit;
@@ -93,8 +93,8 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
     peer->gone = gone;
 }
 
-/* After a split, the other side says that nodes are dead which have answered here all along. Their
- * links stay until they fall silent, or refute that. */
+/* After a network split heals, gossip from the other side declares nodes dead that have answered
+ * here all along. Their links stay open for as long as they answer. */
 static bool is_gone(const struct peers *peers, const struct cluster_member *member,
                     const struct peer *peer)
 {
@@ -170,7 +170,8 @@ static void follow_removals(struct peers *peers)
     }
 }
 
-/* A replacement and the members have refused each other for its name, with growing pauses. */
+/* A replacement node and the members have refused each other because its name was taken. They
+ * should not have to wait out the backoff. */
 void peers_redial_refused(struct peers *peers)
 {
     assert(peers->cluster->epoch);

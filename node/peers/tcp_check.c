@@ -11,7 +11,7 @@
 #include <inttypes.h>
 
 enum {
-    FIRST_CHECK_MS = 10000, /* most members that are declared dead are back by then */
+    FIRST_CHECK_MS = 10000, /* most members that are declared dead are back within this time */
     CHECK_MS = 3000,
     ANSWERS_NEEDED = 2, /* a member that has just started answers by TCP before gossip finds it */
 };
