@@ -38,8 +38,8 @@ static void find_slow(struct replica *replica, enum disk_work work, uint64_t too
     watch->slow_until_ms = env->now_ms + SLOW_HOLD_MS;
 }
 
-/* A sample counts as twice the limit at most. So it takes three slow ones in a row, or more than
- * half of many, and one pause of the whole machine proves nothing. */
+/* A sample is capped at twice the limit. So the mean passes the limit only after three slow samples
+ * in a row, or more than half of many, and not after one pause of the whole machine. */
 void disk_watch_finished(struct replica *replica, enum disk_work work, uint64_t took_us)
 {
     const uint64_t slow_us = limits[work].slow_ms * 1000;
@@ -51,7 +51,8 @@ void disk_watch_finished(struct replica *replica, enum disk_work work, uint64_t 
         find_slow(replica, work, took_us / 1000);
 }
 
-/* A write that waits for space is not the disk's fault, and has an alarm of its own. */
+/* A write that waits for disk space does not count. It is not the disk's fault, and has an alarm of
+ * its own. */
 static bool is_under_way(const struct replica *replica, enum disk_work work)
 {
     if (work == DISK_WRITES)

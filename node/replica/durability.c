@@ -7,14 +7,14 @@
 
 #include <inttypes.h>
 
-enum { NOTE_MS = 10000 }; /* between two attempts to save store/state on a disk that failed */
+enum { NOTE_MS = 10000 }; /* the time between attempts to save store/state on a failed disk */
 
 struct after replica_after(const struct replica *replica, bool synced)
 {
     uint64_t done = synced ? replica->synced : replica->written;
 
     if (replica->disk_failed)
-        return (struct after){0}; /* no write will finish, and none that is unwritten was shown */
+        return (struct after){0}; /* no write will finish, and reads show no unwritten record */
     if (replica->disk_stalled && !synced)
         return (struct after){0}; /* the store shows only what is written */
     return (struct after){.write = replica->appended > done ? replica->appended : 0,
@@ -27,7 +27,7 @@ static void store_has_opened(struct replica *replica)
 
     assert(!replica->open);
     store_status(replica->store, &status);
-    if (replica->files.outdated_below > status.next_sequence) { /* new records are not in doubt */
+    if (replica->files.outdated_below > status.next_sequence) { /* new records are not outdated */
         replica->files.outdated_below = status.next_sequence;
         replica_save_state(replica, false);
     }
@@ -77,7 +77,8 @@ static void note_writes_at_risk(struct replica *replica)
     replica_save_state(replica, false);
 }
 
-/* Takes over what the store reached: written, synced, open, failed. */
+/* Takes over the store's progress: what is written and synced, and whether it is open or has
+ * failed. */
 static void follow_store(struct replica *replica)
 {
     struct store_status status;
@@ -128,7 +129,7 @@ void replica_disk_event(struct replica *replica, const struct event *event)
         disk_watch_finished(replica, DISK_READS, event->took_us);
         if (event->took_us > 0)
             latency_add(&replica->disk_latency, event->took_us);
-        else /* from memory: else one slow read would send gets to other owners for ever */
+        else /* A cached read lowers the mean, or one slow read would divert gets for ever. */
             replica->disk_latency.mean_us = replica->disk_latency.mean_us * 7 / 8;
         replica_read_done(replica, &result);
     }
@@ -217,7 +218,8 @@ static void log_copying(struct replica *replica, bool stopped)
         stopped ? " refuses=\"hints, new partitions\" hint=\"make room, or add a node\"" : "");
 }
 
-/* After a comparison that could store nothing, anti-entropy rests for up to ten minutes. */
+/* Tells anti-entropy when the disk has room again. After a comparison that could store nothing, it
+ * would otherwise rest for up to ten minutes. */
 static void follow_room(struct replica *replica)
 {
     const bool no_copies = !store_may_copy(replica->store);

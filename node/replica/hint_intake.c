@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Hints that arrive: an owner gives their senders credit, and a fallback limits and counts them. */
+ * Takes in hints. An owner grants credit to the nodes that deliver them, and a fallback limits and
+ * counts the ones that it stores. */
 #include "node/replica/private.h"
 
 #include <inttypes.h>
 
 enum {
     REFUSED_LOG_MS = 10000,
-    SPARE_PART = 16, /* of the keys' memory, which hints may take that no quorum needs */
+    SPARE_PART = 16, /* hints that no quorum needs may take 1/16 of the keys' memory */
 };
 
 void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes object,

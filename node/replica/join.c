@@ -43,8 +43,8 @@ int replica_write_register(struct replica *replica, const struct store_key *key,
     return replica_write(replica, &stored);
 }
 
-/* The index answers a read. An accept needs no disk read either if this owner has the record that
- * the proposal was made from, because the proposal replaces that record. */
+/* A read is answered from the index. An accept needs no disk read either if this owner has the
+ * record that the proposal was made from, because the proposal replaces that record. */
 bool join_skips_read(const struct replica_op *op, uint64_t predecessor, struct bytes sent)
 {
     struct register_record record;
@@ -101,6 +101,7 @@ struct after join_serve(struct replica *replica, const struct replica_op *op, in
         reply->flags |= MESSAGE_CAUGHT_UP;
     if (join.record.size == 0)
         reply->incarnation = replica_ballot_run(replica);
-    /* Also in a read: a power loss must not take back what a client has seen. */
+    /* Even a read waits for the sync, so that a power loss cannot take back what a client has
+     * seen. */
     return replica_after_register(replica, &op->key);
 }

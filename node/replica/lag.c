@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 
-enum { ASK_MS = 250, ASK_MS_MAX = 500, ASK_PART = 16 }; /* the pause grows with the lag */
+/* The pause between two COMPAREs, which grows with the lag. */
+enum { ASK_MS = 250, ASK_MS_MAX = 500, ASK_PART = 16 };
 
 static void note_drop(struct drops *drops, uint64_t at_ms)
 {
@@ -10,7 +11,7 @@ static void note_drop(struct drops *drops, uint64_t at_ms)
     drops->last_ms = MAX(drops->last_ms, at_ms);
 }
 
-/* The regions may have other indexes now, so all get the oldest drop. */
+/* The regions may have been renumbered, so each gets the oldest drop of any. */
 void lag_start(struct replica *replica)
 {
     const struct cluster *cluster = replica->cluster;
@@ -64,7 +65,8 @@ void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms)
     }
 }
 
-/* The time until which a majority of the region's owners has this loop's writes. */
+/* A majority of the partition's owners in the region has this loop's writes up to the returned
+ * time. */
 static uint64_t partition_reached_ms(const struct replica *replica, unsigned region,
                                      unsigned partition)
 {

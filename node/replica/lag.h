@@ -6,14 +6,14 @@
  * the link, so the clocks need not agree.
  *
  * The times of drops are neither stored nor passed on. So the lag is unknown while this loop has
- * writes from an earlier run, from former owners or from fallbacks that may not have crossed. */
+ * writes that may not have crossed, from an earlier run, from former owners or from fallbacks. */
 #pragma once
 
 #include "node/peers/peers.h"
 
 struct replica;
 
-/* The writes of this loop that one region may lack, by the times of the first and the last. */
+/* The times of the first and the last write of this loop that one region may lack. */
 struct drops {
     uint64_t first_ms, last_ms; /* 0: there are none */
     uint64_t ask_ms;            /* when the region's owners are next asked to compare */
@@ -22,16 +22,16 @@ struct drops {
 
 struct lag {
     struct drops drops[REGIONS_MAX];
-    uint64_t owners_since_ms; /* a comparison before then was about other partitions */
+    uint64_t owners_since_ms; /* earlier comparisons covered other partitions */
     bool hints_unrelayed;     /* the hints may have writes that other regions lack */
-    bool started_behind;      /* and has not caught up in its region yet */
+    bool started_behind;      /* the loop started behind, and has not caught up in its region yet */
 };
 
-/* A write that was made at that time has not reached the region of this member. */
+/* A write made at `written_ms` has not reached this member's region. */
 void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms);
 /* This loop has got writes of unknown age that the other regions may lack. */
 void lag_inherit(struct replica *replica);
-/* This fallback has coordinated a write, so the other regions may lack what its hints have. */
+/* This fallback has coordinated a write, so its hints may hold writes that other regions lack. */
 void lag_note_unrelayed_hint(struct replica *replica);
 void lag_tick(struct replica *replica);
 void lag_serve_compare(struct replica *replica, uint64_t link, const struct message *message);
@@ -39,4 +39,4 @@ void lag_compared(struct replica *replica, struct peer *peer, uint64_t asked_ms,
                   const struct message *reply);
 /* The age of this loop's oldest write that the region may lack. */
 uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region);
-bool lag_is_known(const struct replica *replica, unsigned region); /* else it may be more */
+bool lag_is_known(const struct replica *replica, unsigned region); /* false: it may be longer */

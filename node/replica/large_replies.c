@@ -5,7 +5,7 @@
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 
-enum { UNSENT_MAX = 4 << 20 }; /* with more under way, no further one is begun for the link */
+enum { UNSENT_MAX = 4 << 20 }; /* no large record is read for a link that has this much unsent */
 
 static bool has_room(const struct replica *replica, const struct reply_link *link)
 {
@@ -56,7 +56,7 @@ void replica_link_sent(struct replica *replica, const struct event *event)
     assert(link->unsent >= event->write && replica->unsent >= event->write);
     link->unsent -= event->write;
     replica->unsent -= event->write;
-    if (has_room(replica, link)) /* they are looked at again, in their order */
+    if (has_room(replica, link)) /* the waiting reads start again, in their order */
         replica_list_move(&replica->starting, &link->waiting);
 }
 

@@ -31,8 +31,9 @@ static void replica_new_run(struct replica *replica)
         draw_run(replica);
 }
 
-/* A cluster of two cannot give a member up. Silent links are closed: when the network heals, their
- * delayed bytes would look like contact with a member, although the node was given up meanwhile. */
+/* A cluster of two cannot give a member up, so it needs no solo runs. Silent links are closed,
+ * because their delayed bytes could later look like contact with a member, although this node was
+ * given up meanwhile. */
 bool replica_go_solo(struct replica *replica)
 {
     if (replica->cluster->layout->member_count < 3 || replica->env->config.give_up_after_ms == 0 ||
@@ -45,7 +46,7 @@ bool replica_go_solo(struct replica *replica)
     return true;
 }
 
-/* The file is replaced before any later message leaves (node/base/effect.h). */
+/* The driver replaces the file before any later message leaves (node/base/effect.h). */
 void replica_end_solo(struct replica *replica)
 {
     buffer_fini(&replica->solo_runs);

@@ -5,26 +5,28 @@
 
 #include "node/replica/replica.h"
 
-/* replica.c: divides anew the memory that the keys leave */
+/* replica.c: shares out the memory that the keys leave free */
 void replica_limit_memory(struct replica *replica);
 
-/* The store has failed, and writes that it has acknowledged are safe only in its memory. */
+/* Whether the store has failed while some writes that it has acknowledged are safe only in its
+ * memory. */
 static inline bool replica_writes_at_risk(const struct replica *replica)
 {
     return replica->disk_failed && replica->synced < replica->doubted_write;
 }
 
-/* What the replica keeps for a link on which a peer asks. */
+/* What the replica keeps for a link on which a peer sends requests. */
 struct reply_link {
-    uint64_t unsent; /* bytes of large records that were read for it and have not left */
+    uint64_t unsent; /* bytes of large records that were read for it and are not sent yet */
     struct replica_list waiting; /* reads of large records that it has no room for */
     uint64_t handoff_period;     /* for handoff_grant */
 };
 
 /* records.c */
 void replica_list_add(struct replica_list *list, struct replica_op *op);
-struct replica_op *replica_list_take(struct replica_list *list);            /* the first */
-void replica_list_move(struct replica_list *to, struct replica_list *from); /* all, behind `to` */
+struct replica_op *replica_list_take(struct replica_list *list); /* removes the first */
+/* Moves all of `from` to the end of `to`. */
+void replica_list_move(struct replica_list *to, struct replica_list *from);
 void replica_read_done(struct replica *replica, const struct store_result *result);
 
 /* large_replies.c. NULL: the link is gone, or leads to a local loop. */
@@ -33,7 +35,7 @@ struct reply_link *reply_link_of(struct replica *replica, uint64_t id);
 bool replica_waits_for_link(struct replica *replica, struct replica_op *op);
 void replica_count_unsent(struct replica *replica, struct replica_op *op, uint64_t size);
 
-/* serve.c: frees those of the chain that are peers' operations. */
+/* serve.c: frees the peers' operations in a chain. */
 void serve_free_ops(struct replica_op *op);
 
 /* What a proposer has sent. */
@@ -42,8 +44,8 @@ struct join_request {
     struct bytes record; /* empty for a read */
 };
 
-/* join.c. The first is a `skips_read`. The second completes the reply, and returns what that must
- * wait for. */
+/* join.c. join_skips_read implements `skips_read`. join_serve completes the reply, and returns what
+ * the reply must wait for. */
 bool join_skips_read(const struct replica_op *op, uint64_t predecessor, struct bytes sent);
 struct after join_serve(struct replica *replica, const struct replica_op *op, int outcome,
                         const struct store_record *found, struct join_request join,
@@ -56,12 +58,13 @@ void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes 
 /* write.c, markers.c: store a damage marker, unless the key has a record. */
 MUST_CHECK int replica_put_damage_marker(struct replica *replica, const struct store_key *key);
 void markers_put_nameless(struct replica *replica, uint64_t position);
-/* If this store has lost unknown keys, marks each partition whose other owners have lost data, too.
- */
+/* If this store has lost unknown keys, stores a damage marker in each partition whose other owners
+ * have lost data too. */
 void markers_check_partitions(struct replica *replica);
 
-/* mint.c: which of the record's actor and its twins are in the clock, by bit. If one of them
- * leaves, the record must not mint any more: that one's counter would begin at 1 again. */
+/* mint.c: returns a bit each for the record's actor and its twins, set if it is in the version
+ * vector. If one leaves the vector, the record needs a new actor, or that counter would begin at 1
+ * again. */
 unsigned replica_minters(const struct object *object, struct actor mint);
 
 /* damaged_names.c */
@@ -69,12 +72,12 @@ void damaged_names_tick(struct replica *replica);
 void damaged_names_fini(struct damaged_names *names);
 
 /* sorted.c */
-void sorted_opened(struct replica *replica); /* the store */
+void sorted_opened(struct replica *replica); /* the store has opened */
 void sorted_tick(struct replica *replica);
 void sorted_make_room(struct replica *replica);
 /* Appends the indexes that are in use, for store/state and for peers. */
 void sorted_list(const struct replica *replica, struct buffer *list);
-/* Adds those of such a list. `awaited`: the loop is behind until it has built them. */
+/* Adds the indexes of such a list. `awaited`: the loop counts as behind until it has built them. */
 void sorted_adopt(struct replica *replica, struct bytes list, bool awaited);
 void sorted_save(struct replica *replica, struct buffer *saved);
 void sorted_load(struct replica *replica, struct bytes saved);
@@ -86,7 +89,7 @@ void sorted_begin_pass(struct replica *replica, struct sorted_index *index);
 /* A damage marker without a name was stored. It may stand for a key of any bucket. */
 void sorted_note_nameless(struct replica *replica, unsigned partition);
 bool sorted_is_idle(const struct replica *replica, const struct sorted_index *index);
-/* The reads under way no longer concern this index. */
+/* Detaches the index from the reads that are under way. */
 void sorted_abandon(struct replica *replica, const struct sorted_index *index);
 
 /* horizon.c */
@@ -105,12 +108,12 @@ void trust_tick(struct replica *replica);
 
 /* late_retries.c */
 void late_retries_enter_epoch(struct replica *replica);
-void late_retries_tick(struct replica *replica); /* fills in the times that were not known then */
+void late_retries_tick(struct replica *replica); /* fills in the times once the clock is known */
 
 /* store_files.c */
 void store_files_begin(struct replica *replica, const struct note *note);
-/* Call it before the store hears of the settings. If they switch compression on, store/FORMAT says
- * so from now on, because a node before 0.5 would take compressed records for damage. */
+/* Call it before the store gets new settings. If they switch compression on, store/FORMAT says so
+ * from now on, because a node before 0.5 would take compressed records for damage. */
 void store_files_note_settings(struct replica *replica);
-/* A record that needs the feature was appended in this turn: store/FORMAT names it first. */
+/* Names the feature in store/FORMAT, before the records of this turn that need it are written. */
 void replica_need_feature(struct replica *replica, enum feature feature);

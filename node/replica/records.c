@@ -101,7 +101,7 @@ static void start_first(struct replica *replica)
     struct store_record record;
     int r;
 
-    if (op->exclusive || op->skips_read) /* These look the key up more than once. */
+    if (op->exclusive || op->skips_read) /* They look the key up more than once. */
         store_expect(replica->store, &op->key);
     op->tag = ++replica->next_tag;
     if (op->deadline_ms > 0 && replica->env->now_ms >= op->deadline_ms) {

@@ -17,17 +17,18 @@ struct replica_op {
      * is exclusive, so that any write replaces the marker. Otherwise it is STORE_E_UNREADABLE. */
     bool has_damage_marker;
     void (*run)(void *owner, struct replica_op *op, int outcome, const struct store_record *record);
-    /* May be NULL. True: `item_hash` tells enough, so `run` follows at once with REPLICA_UNREAD. */
+    /* Optional. If it returns true, `item_hash` is enough, and `run` is called at once with
+     * REPLICA_UNREAD. */
     bool (*skips_read)(void *owner, struct replica_op *op);
     uint64_t item_hash; /* set for skips_read */
     void *owner;        /* the module that began it */
     uint64_t tag;
-    uint64_t link;             /* a peer's read: where the record goes */
-    uint64_t deadline_ms;      /* the same: when the peer stops waiting; 0: none */
-    uint64_t large;            /* counted in the link's `unsent` */
-    struct replica_op *next;   /* waiting for the same key */
-    struct replica_op *last;   /* of those that wait, for the one that has the key; or itself */
-    struct replica_op *behind; /* in the list of those to start */
+    uint64_t link;             /* for a peer's read: the link of the reply */
+    uint64_t deadline_ms;      /* for a peer's read: when the peer stops waiting, or 0 */
+    uint64_t large;            /* its bytes in the link's `unsent` */
+    struct replica_op *next;   /* the next operation that waits for the same key */
+    struct replica_op *last;   /* in the holder of the key's lock: the last waiter, or itself */
+    struct replica_op *behind; /* the next in a struct replica_list */
 };
 
 struct replica_list {
@@ -35,7 +36,7 @@ struct replica_list {
     unsigned count;
 };
 
-/* Beside enum store_outcome. */
+/* Outcomes in addition to enum store_outcome. */
 enum replica_outcome { REPLICA_E_OVERLOADED = 100, REPLICA_E_MEMORY, REPLICA_UNREAD };
 
 /* An owner has a record of its own. Any other node can only have a hint. */
@@ -49,8 +50,8 @@ static inline struct store_key replica_key(const struct key_preflist *preflist, 
                               .key = key};
 }
 
-/* Chooses the record that a read gets: a former owner without a hint shows the one that it has not
- * handed over yet. True: this node also has a record of the other kind. */
+/* Chooses between the hint and the own record for a read. A former owner without a hint reads the
+ * record that it has not handed over yet. Returns true if this node has both. */
 bool replica_aim_read(const struct replica *replica, struct store_key *key);
 
 void replica_begin(struct replica *replica, struct replica_op *op);
@@ -58,5 +59,6 @@ bool replica_locked(const struct replica *replica, const struct store_key *key);
 /* The last exclusive operation of this position that has not run yet, or NULL. */
 struct replica_op *replica_last_in_line(const struct replica *replica, const struct store_key *key);
 void replica_turn_begin(struct replica *replica);
-/* Looks up what was begun: `all` of it, or only when enough have gathered. */
+/* Starts the operations that were begun. Without `all`, it waits until enough have gathered to
+ * prefetch them together. */
 void replica_start(struct replica *replica, bool all);

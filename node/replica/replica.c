@@ -92,7 +92,7 @@ void replica_report_damaged(struct replica *replica, const struct store_key *key
     assert(hint_for == 0 || key->space == STORE_HINT);
     assert(!is_register_bucket(key->bucket));
     if (damaged->bucket_size > 0)
-        return; /* the next write or delivery of this key reports it again */
+        return; /* only one fits; the next write or delivery of this key reports it again */
     buffer_clear(&damaged->names);
     buffer_append(&damaged->names, key->bucket.data, key->bucket.size);
     buffer_append(&damaged->names, key->key.data, key->key.size);

@@ -36,48 +36,49 @@ struct replica {
     struct peers *peers;
 
     /* durability.c */
-    struct store *store;                /* NULL until the control has told the incarnation */
+    struct store *store;                /* NULL until the control has sent the incarnation */
     bool open;                          /* the store has read its log */
-    uint64_t appended, written, synced; /* write numbers */
-    bool disk_failed;       /* the store has failed, which lasts until the node restarts */
-    bool disk_mended;       /* it has saved all its writes since, so a restart loses nothing */
-    bool disk_stalled;      /* store_stalled: no answer may wait for the disk */
-    uint64_t doubted_write; /* a sync has failed for the writes up to this one */
+    uint64_t appended, written, synced; /* the numbers of the last write that has come this far */
+    bool disk_failed;  /* the store has failed, which lasts until the node restarts */
+    bool disk_mended;  /* the failed store has saved all its writes, so a restart loses nothing */
+    bool disk_stalled; /* store_stalled: no answer may wait for the disk */
+    uint64_t doubted_write;           /* a sync has failed for the writes up to this one */
     uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
     enum store_space_limit logged_space_limit;
-    bool no_copies, no_repair; /* there was no room for them when the disk was last measured */
+    bool no_copies, no_repair; /* the disk last had no room for copies, or for repair */
     bool holds_copies; /* the index of an old store takes the memory that new partitions need */
 
     /* records.c */
-    struct map locks;             /* position and space: the operation that has the key */
+    struct map locks; /* the operation that holds each key's lock, by position and space */
     struct replica_list starting; /* begun, and not looked up yet */
-    struct replica_list large;    /* for the next turn: others come first */
+    struct replica_list large;    /* reads of large records, put off to the next turn */
     struct replica_list crowded;  /* writes that wait until a sync has freed memory */
-    struct map reads;             /* by tag: an operation that waits for the disk */
+    struct map reads;             /* the operations that wait for the disk, by tag */
     uint64_t next_tag;
     struct latency disk_latency;
 
     /* kinds/, retries/news.c, mint.c */
     struct recent *recent;
-    struct buffer news;            /* struct recent_put: what the present write brings */
-    struct object local, incoming; /* a record, and what a peer sent for it */
+    struct buffer news; /* the request ids that the present write brings, as struct recent_put */
+    struct object local, incoming; /* a decoded record, and the peer's object to merge into it */
     uint64_t run;
-    struct buffer solo_runs; /* as in proto/model/solo.h; store/state has the same */
-    uint32_t next_e;         /* the next actor of this run */
-    uint64_t register_writes[REGISTER_WRITE_SLOTS]; /* by position: the last write of a register */
-    uint64_t unfolded_in; /* the last epoch in which a counter had too many shares; it should end */
-    uint64_t unshed_in;   /* the last in which a written key had a removed counter; it should end */
-    uint64_t crowded_in; /* the last in which a key had many removed counters; it should end soon */
+    struct buffer solo_runs; /* as in proto/model/solo.h; also saved in store/state */
+    uint32_t next_e;         /* the number of the last actor that this run has created */
+    uint64_t register_writes[REGISTER_WRITE_SLOTS]; /* the last write to a register, by position */
+    /* The last epoch in which each condition arose; see replica_note_unfolded. It should end. */
+    uint64_t unfolded_in;
+    uint64_t unshed_in;
+    uint64_t crowded_in;
 
     /* serve.c, large_replies.c, hint_intake.c */
-    struct replica_op *free_op; /* chained by `next` */
+    struct replica_op *free_op; /* unused operations, chained by `next` */
     unsigned free_op_count;
-    unsigned late_ops;      /* under way by the owners of the epoch before */
+    unsigned late_ops;      /* operations under way that began in the previous epoch */
     uint64_t peer_requests; /* since the start, without background work */
-    struct map reply_links; /* link: struct reply_link */
-    uint64_t unsent;        /* bytes of large replies on all links */
+    struct map reply_links; /* struct reply_link, by link */
+    uint64_t unsent;        /* the unsent bytes of large replies, on all links */
     struct handoff_receiver hint_receiver;
-    uint64_t hint_log_ms; /* not before */
+    uint64_t hint_log_ms; /* no refused hint is logged before this time */
 
     struct disk_watch disk;
     struct bucket_search bucket_search;
@@ -104,7 +105,7 @@ static inline bool replica_is_solo(const struct replica *replica)
 
 /* --- answering other nodes --- */
 
-/* A READ, APPLY or JOIN. Link 0: it is this node's own repair, and gets no reply. */
+/* Serves a READ, APPLY or JOIN. Link 0 stands for this node's own repair, which gets no reply. */
 void replica_serve(struct replica *replica, uint64_t link, const struct message *message);
 /* What a message must wait for if it shows or acknowledges what was appended up to now. */
 struct after replica_after(const struct replica *replica, bool synced);
@@ -115,8 +116,8 @@ void hint_intake_count(struct replica *replica, enum message_outcome outcome);
 /* Whether this fallback has no memory to spare for a hint that no quorum needs. */
 bool hint_intake_declines(const struct replica *replica, const struct store_key *key);
 
-/* For the requests of peers that node/requests serves. A late operation is one under the epoch
- * before. Handover and purging wait until all of those have ended. */
+/* These count the peers' requests that node/requests serves. A late operation began in the previous
+ * epoch. Handover and purging wait until all late ones have ended. */
 void replica_count_peer_request(struct replica *replica);
 void replica_begin_late_op(struct replica *replica);
 void replica_end_late_op(struct replica *replica);
@@ -134,7 +135,7 @@ static inline uint64_t replica_key_memory(const struct replica *replica)
            sorted_memory(&replica->sorted);
 }
 
-uint64_t replica_memory(const struct replica *replica); /* index, ids and buffers, about */
+uint64_t replica_memory(const struct replica *replica); /* approximate: index, ids and buffers */
 
 static inline unsigned replica_idle_max(const struct replica *replica)
 {
@@ -155,7 +156,7 @@ void replica_link_sent(struct replica *replica, const struct event *event);
 void replica_link_gone(struct replica *replica, uint64_t id);
 void replica_tick(struct replica *replica);
 bool replica_idle(const struct replica *replica);
-/* The keys have used up their share of memory_max, so new ones are refused. */
+/* Whether the keys have used up their share of memory_max, so that new ones are refused. */
 bool replica_memory_is_full(const struct replica *replica);
 void replica_take_settings(struct replica *replica); /* after a reload */
 void replica_fini(struct replica *replica);

@@ -5,8 +5,8 @@
 #include "proto/base/memory.h"
 
 enum {
-    FREE_OPS_MAX = 4096,          /* operations of peers kept for reuse, */
-    OP_BLOCK_SIZE = 512,          /* with this room for bucket, key and object */
+    FREE_OPS_MAX = 4096,          /* peers' operations that are kept for reuse */
+    OP_BLOCK_SIZE = 512,          /* the room in each of them for bucket, key and object */
     DIGEST_NOT_WORTH_SIZE = 1024, /* smaller objects are sent even where a digest would do */
 };
 
@@ -17,18 +17,20 @@ struct peer_op {
     bool late, partial;
     uint64_t link, id;
     uint32_t flags;
-    size_t size; /* of this, with the block */
+    size_t size; /* of this struct and its block */
     uint64_t begun_us;
     uint64_t target, predecessor;
     uint64_t asked_in; /* the epoch in which the request began */
-    uint64_t horizon;  /* before the read began, if the peer asks for it */
+    uint64_t horizon;  /* this loop's horizon before the read began, if the peer asks for it */
     struct bytes object;
     struct request_id request_id;
-    bool took_before; /* that request, before the read began: else the record read may lack it */
+    /* The key had taken `request_id` before the read began. A later attempt does not count, because
+     * the record that was read may lack it. */
+    bool took_before;
     uint8_t block[];
 };
 
-/* With a block of `size` bytes; nothing is set. */
+/* Returns an uninitialised operation with a block of `size` bytes. */
 static struct peer_op *peer_op_new(struct replica *replica, size_t size)
 {
     struct replica_op *reused = replica->free_op;
@@ -84,12 +86,12 @@ static bool hash_is_enough(void *owner, struct replica_op *op)
     return op->item_hash == asked->predecessor && replica_may_replace(owner, asked->object);
 }
 
-/* Whether the peer's object may take the place of a record that is damaged here.
+/* Whether the peer's object may replace a record that is damaged here.
  *
  * An ordinary write may not: the damaged record could have held a sibling that the write lacks, and
- * this owner would then vote without it. A repair has been merged from the other owners. A hint has
- * no vote, and a damage marker changes no record. Only anti-entropy replaces a damaged register,
- * because it takes the partition's vote first. */
+ * this owner would then vote without it. A repair may, because it was merged from the other owners.
+ * So may a hint, which has no vote, and a damage marker, which changes no record. Only anti-entropy
+ * replaces a damaged register, because it first takes the partition's vote away. */
 static bool replaces_damaged(const struct replica_op *op, const struct replica_copy *copy,
                              int outcome)
 {
@@ -199,8 +201,7 @@ static uint32_t retry_flags(struct replica *replica, const struct peer_op *read,
     return flags;
 }
 
-/* How far the peer can trust this copy: whose it is, whether it votes, and whether it is damaged.
- */
+/* How far the peer can trust this copy: whether it is an owner's, votes, or is damaged. */
 static uint32_t standing_flags(const struct replica *replica, const struct peer_op *read,
                                int outcome)
 {
@@ -231,7 +232,7 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
 
     assert(!op->exclusive);
     if (replica->disk_failed || replica->env->now_ms >= op->deadline_ms) {
-        record = NULL; /* it may be unwritten, or the peer has timed out */
+        record = NULL; /* the record may be unwritten, or the peer has timed out */
         outcome = replica->disk_failed ? (int)STORE_E_FAILED : (int)REPLICA_E_OVERLOADED;
     }
     object_clear(object);
@@ -293,7 +294,7 @@ static enum message_outcome check_request(const struct replica *replica,
         return MESSAGE_OVERLOADED;
     if (replica->disk_failed)
         return MESSAGE_DISK_FAILED;
-    /* A delete, or a smaller value, takes the place of a hint and makes room. */
+    /* A delete or a smaller value is accepted, because it replaces a larger hint. */
     if (message->kind == MESSAGE_APPLY && message->target != 0 && !store_may_hint(replica->store) &&
         message->object.size > store_size(replica->store, key))
         return MESSAGE_DISK_FULL;
@@ -307,7 +308,7 @@ static enum message_outcome check_request(const struct replica *replica,
     return MESSAGE_DONE;
 }
 
-/* This node's own repairs come without a link. */
+/* Without a link, the request is this node's own repair, and gets no reply. */
 static void send_refusal(struct replica *replica, uint64_t link, const struct message *request,
                          enum message_outcome outcome, uint64_t cluster_id)
 {
@@ -325,7 +326,7 @@ static void send_refusal(struct replica *replica, uint64_t link, const struct me
     peers_send(replica->peers, link, &reply, (struct after){0});
 }
 
-/* The message as an operation that outlives it. */
+/* Copies the message into an operation that outlives it. */
 static struct peer_op *keep_message(struct replica *replica, uint64_t link,
                                     const struct message *message, const struct store_key *key)
 {
@@ -408,9 +409,9 @@ void replica_serve(struct replica *replica, uint64_t link, const struct message 
     }
     cluster_preflist(replica->cluster, epoch, message->bucket, message->key, &preflist);
     key = replica_key(&preflist, message->bucket, message->key);
-    if (message->target != 0) /* an owner has hints from before it became one */
+    if (message->target != 0) /* even an owner may have hints, from before it became one */
         key.space = STORE_HINT;
-    if (!other_loop_for(replica->peers, key.partition)) /* else it is for another loop */
+    if (!other_loop_for(replica->peers, key.partition)) /* another loop's key is refused */
         outcome = check_request(replica, message, &preflist, &key);
     if (outcome != MESSAGE_DONE) {
         if (message->target != 0)

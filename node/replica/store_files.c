@@ -56,14 +56,14 @@ void replica_save_state(struct replica *replica, bool clean)
     }
     file.epoch = buffer_bytes(&epoch);
     file.layout = buffer_bytes(&layout);
-    if (!replica->files.crash_unnoted) /* without a boot id the next start sees the crash too */
+    if (!replica->files.crash_unnoted) /* without a boot id, the next start sees the crash too */
         (void)snprintf(file.boot_id, sizeof(file.boot_id), "%s", replica->env->config.boot_id);
     state_file_encode(&file, &buffer);
     small_file_replace(replica->env->effects, NODE_FILE_STATE, &buffer);
 }
 
-/* A new epoch proves that the others still count this node as a member. The epoch with which
- * it has started may be long over. */
+/* A new epoch proves that the others still count this node as a member. The epoch in which the node
+ * started proves nothing, because it may be long over. */
 void replica_save_epoch(struct replica *replica)
 {
     if (replica->cluster->previous && !replica->cluster->is_out) {
@@ -73,8 +73,9 @@ void replica_save_epoch(struct replica *replica)
     replica_save_state(replica, false);
 }
 
-/* A link proves it too, because members refuse those of a node that they have given up. The state
- * also names the epoch, so it is saved only once all members have confirmed that. */
+/* A link to a member also proves that this node is still one, because members refuse the links of a
+ * node that they have given up. The state names the epoch too, so it is saved only once all members
+ * have confirmed that epoch. */
 void replica_note_member(struct replica *replica, uint64_t id)
 {
     const struct cluster *cluster = replica->cluster;
@@ -222,7 +223,7 @@ static int load_state(struct replica *replica, char *ret_error)
     sorted_load(replica, file.sorted);
     buffer_append(&replica->files.member_stores, file.member_stores.data, file.member_stores.size);
     buffer_append(&replica->files.withheld_runs, file.withheld_runs.data, file.withheld_runs.size);
-    /* The original of a copy may have passed its solo writes on. */
+    /* If this store is a copy, the original may have passed its solo writes on already. */
     buffer_append(replica->env->config.state_copied ? &replica->files.withheld_runs
                                                     : &replica->solo_runs,
                   file.solo_runs.data, file.solo_runs.size);
@@ -235,7 +236,7 @@ int replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE]
     return load_format(replica, ret_error) != 0 ? NODE_E_CONFIG : load_state(replica, ret_error);
 }
 
-/* So old a store is kept only for partitions that have no newer copy (control/outdated.c). In its
+/* A store this old is kept only for partitions that have no newer copy (control/outdated.c). In its
  * other partitions, the owners may have purged its keys. */
 static bool is_kept_backup(const struct replica *replica)
 {
@@ -252,7 +253,7 @@ void store_files_begin(struct replica *replica, const struct note *note)
         replica->files.lost_history = true; /* an older copy of the store was put back */
     if (is_kept_backup(replica)) {
         replica->files.lost_history = true;
-        replica->files.outdated_below = UINT64_MAX; /* until the store is open */
+        replica->files.outdated_below = UINT64_MAX; /* lowered when the store has opened */
     }
 
     if (!replica->files.has_state && note->store_id)

@@ -10,16 +10,16 @@
 struct replica;
 
 struct store_files {
-    uint32_t features;           /* that store/FORMAT names */
+    uint32_t features;           /* the features that store/FORMAT names */
     bool has_state;              /* the store is not new */
     bool has_served;             /* store/state has the layout */
     bool recovered;              /* the store has caught up once */
     bool lost_history;           /* records are gone that peers may know */
     bool machine_crashed;        /* the boot id changed without a clean stop */
-    bool crash_unnoted;          /* and the log has no record of that yet (store_options) */
+    bool crash_unnoted;          /* the log does not record that crash yet (store_options) */
     bool log_noted;              /* store/state names a segment of this run */
-    uint64_t note_ms;            /* a failed store saves store/state again then */
-    uint64_t stored_incarnation; /* at the start, like the next */
+    uint64_t note_ms;            /* when a failed store next tries to save store/state */
+    uint64_t stored_incarnation; /* this and `log_end` are from store/state at the start */
     struct store_log_end log_end;
     uint64_t stored_epoch;                      /* in store/state at the start */
     uint64_t purged_below, outdated_below;      /* as in struct store_options */
@@ -34,5 +34,5 @@ void replica_save_state(struct replica *replica, bool clean);
 void replica_save_epoch(struct replica *replica);
 /* Saves the state if gossip shows that this member has refilled a new store. */
 void replica_note_member(struct replica *replica, uint64_t id);
-/* Stores that the keys of records below this sequence may be purged from now on. */
+/* Saves that the keys of records below this sequence number may be purged from now on. */
 void replica_note_purge_mark(struct replica *replica, uint64_t mark);

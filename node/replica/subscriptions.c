@@ -3,11 +3,11 @@
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 
-enum { LIFE_MS = 10000, ENTRY_BYTES = 128 /* with its slot in the table */ };
+enum { LIFE_MS = 10000, ENTRY_BYTES = 128 /* a subscription and its slot in the table */ };
 
 struct subscription {
     uint64_t slot, link, until_ms;
-    struct subscription *next; /* of the same position */
+    struct subscription *next; /* the next one for the same position */
     TAILQ_ENTRY(subscription) in_age;
 };
 

@@ -13,19 +13,19 @@ struct store_key;
 
 /* The loops that want to hear of the next change of a record. */
 struct subscriptions {
-    struct map table;                  /* by position: a chain of struct subscription */
+    struct map table;                  /* chains of struct subscription, by position */
     TAILQ_HEAD(, subscription) by_age; /* oldest first */
     unsigned count;
-    uint64_t topics_until_ms; /* After this time, none of them is for a topic. */
+    uint64_t topics_until_ms; /* After this time, no subscription is for a topic. */
     struct buffer changed;    /* u64: the subscribed positions that were written in this turn */
 };
 
-/* Takes a WATCH. That of a local loop is also passed on to the other owners. */
+/* Serves a WATCH. One from a local loop is also passed on to the other owners. */
 void subscriptions_add(struct replica *replica, uint64_t link, const struct message *request);
-/* Subscribes the link to a topic (node/cluster/topic.h), which takes the place of a position. */
+/* Subscribes the link to a topic (node/cluster/topic.h) instead of a position. */
 void subscriptions_follow(struct replica *replica, uint64_t link, uint64_t topic);
 void subscriptions_note_write(struct replica *replica, const struct store_key *key);
-void subscriptions_notify(struct replica *replica); /* of the writes of this turn */
+void subscriptions_notify(struct replica *replica); /* sends the notices for this turn's writes */
 /* Another owner has written: tells the local loops. */
 void subscriptions_relay(struct replica *replica, uint64_t position);
 void subscriptions_tick(struct replica *replica);

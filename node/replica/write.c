@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/kinds/kinds.h"
 
-enum { GROWTH_FREE = 1024 }; /* a clock and request ids may add so much to a record */
+enum { GROWTH_FREE = 1024 }; /* the version vector and request ids may add this much to a record */
 
 /* --- changing the store --- */
 
@@ -109,9 +109,9 @@ bool replica_no_room(const struct replica *replica, const struct store_key *key,
            store_size(replica->store, key) == 0;
 }
 
-/* The node would hold the keys of its own partitions anyway, had it never been away. So it repairs
- * them even while it forwards puts. A newer version of about the same size needs room only until
- * compaction has freed the old one. */
+/* A node repairs its own partitions even while it is too full to coordinate puts, because it would
+ * hold those keys had it never been away. A newer version of about the same size needs room only
+ * until compaction has freed the old one. */
 bool replica_may_fetch(const struct replica *replica, const struct replica_merge *merge,
                        const struct store_record *found)
 {

@@ -14,11 +14,12 @@ struct replica_op;
 /* The only way in which a record changes. A hint without targets is removed. */
 MUST_CHECK int replica_write(struct replica *replica, const struct store_record *record);
 
-/* Removes the own records that still have the hashes of these items. */
+/* Removes this owner's records that still have the hashes of these items. */
 MUST_CHECK int replica_erase(struct replica *replica, const struct merkle_item *items,
                              unsigned count);
 
-/* For purging: writes an own record again without old clock entries, ids and expired siblings. */
+/* For purging: rewrites an owner's record without old version vector entries, request ids and
+ * expired siblings. */
 MUST_CHECK int replica_strip(struct replica *replica, const struct store_record *found,
                              uint64_t wall_ms);
 /* Writes a record or a hint again without the values that had expired by `wall_ms`.
@@ -28,7 +29,8 @@ MUST_CHECK int replica_reclaim(struct replica *replica, const struct store_recor
 /* Call it before a typed object is written: store/FORMAT must name the feature first. */
 void replica_note_typed(struct replica *replica, const struct object *object);
 /* A write in this epoch has left metadata that only a later epoch can remove, so node/epochs.c asks
- * for one. In order: a counter has too many shares, a key has a removed counter, or it has many. */
+ * for one. Unfolded: a counter has too many shares. Unshed: a key has a removed counter. Crowded:
+ * it has many. */
 void replica_note_unfolded(struct replica *replica, uint64_t epoch);
 void replica_note_unshed(struct replica *replica, uint64_t epoch);
 void replica_note_crowded(struct replica *replica, uint64_t epoch);
@@ -36,8 +38,8 @@ void replica_note_crowded(struct replica *replica, uint64_t epoch);
 struct replica_merge {
     const struct store_key *key;
     struct bytes object; /* encoded */
-    uint64_t target;     /* a hint for this owner; 0: none */
-    bool replaces;       /* replica_may_replace has just agreed; nothing is `found` */
+    uint64_t target;     /* the owner for which it is a hint, or 0 */
+    bool replaces;       /* replica_may_replace has agreed, so the record was not read */
     bool is_handoff;     /* a member delivers it as a hint, or hands it over */
     bool changed;        /* set if the record was written */
 };
@@ -46,7 +48,7 @@ struct replica_merge {
  * for replica_merge. */
 bool replica_may_fetch(const struct replica *replica, const struct replica_merge *merge,
                        const struct store_record *found);
-/* An object that was made elsewhere. The members are those of a MESSAGE_APPLY. */
+/* An object from another node. The fields are those of a MESSAGE_APPLY. */
 struct replica_copy {
     struct bytes object;
     uint64_t target;
@@ -58,18 +60,21 @@ struct replica_copy {
 MUST_CHECK int replica_apply(struct replica *replica, const struct replica_op *op,
                              const struct replica_copy *copy, int outcome,
                              const struct store_record *record);
-/* Whether a successor of an own record may replace it unread. Decodes it into replica->incoming. */
+/* Whether an object that was derived from this owner's record may replace it without a read.
+ * Decodes the object into replica->incoming. */
 bool replica_may_replace(struct replica *replica, struct bytes successor);
-/* Joins the object with what was `found` (NULL: nothing readable). Fills replica->news. For a
- * register both are its records. The object must not lie in env->scratch. */
+/* Merges the object into the record that was `found` (NULL: nothing readable), and fills
+ * replica->news. For a register, both are register records. The object must not lie in
+ * env->scratch. */
 MUST_CHECK int replica_merge(struct replica *replica, struct replica_merge *merge,
                              const struct store_record *found);
 
-bool replica_makes_room(const struct object *object); /* it has no live value */
+bool replica_makes_room(const struct object *object); /* true if it has no live value */
 /* Whether memory_max forbids this object. Tombstones and keys that exist are always let in. */
 bool replica_no_room(const struct replica *replica, const struct store_key *key,
                      const struct object *object);
-bool object_fits(const struct object *object); /* in a frame, so that it may be stored and sent */
+/* Whether the object fits in a frame, so that it may be stored and sent. */
+bool object_fits(const struct object *object);
 
 /* --- new dots (mint.c) --- */
 

@@ -6,7 +6,7 @@
 
 enum {
     ENTRIES_PER_TICK = 1 << 16,
-    REST_MS = 500, /* after a search of the whole index */
+    REST_MS = 500, /* the pause after a search of the whole index */
 };
 
 static void add_name(void *owner, struct replica_op *op, int outcome,
@@ -41,7 +41,7 @@ static void drop_repaired(struct replica *replica)
         if (store_is_damaged(replica->store, &name.item))
             continue;
         names->at[i] = names->at[--names->count];
-        names->at[names->count] = name; /* keeps its memory */
+        names->at[names->count] = name; /* its buffer is reused */
     }
 }
 

@@ -2,7 +2,7 @@
 #include "node/replica/private.h"
 
 enum {
-    GIVE_UP_MS = 10000, /* by then the other members have removed their markers, too */
+    GIVE_UP_MS = 10000, /* the other members remove their markers within this time */
     LATELY_MS = 10000,  /* an owner that helped in a recovery asks within this time */
     ERASED_TOGETHER = 256,
 };
@@ -48,8 +48,9 @@ static bool another_member_lost_data(const struct replica *replica)
     return false;
 }
 
-/* A purged record stays behind if its store has missed the commit, or was copied before it. But a
- * member that has lost data may have had the only other copy of a write that the asker missed. */
+/* A store can keep a purged record if it missed the purge's commit, or was copied before it. But
+ * once a member has lost data, no damaged record counts as old: that member may have had the only
+ * other copy of a write that the asker missed. */
 bool replica_damage_is_old(struct replica *replica, const struct replica_op *op)
 {
     const bool restored =
@@ -61,7 +62,7 @@ bool replica_damage_is_old(struct replica *replica, const struct replica_op *op)
                MAX(replica->files.purged_below, restored ? replica->trust.first_sequence : 0);
 }
 
-/* The tombstone covers no value, so a whole copy on another owner survives the merge. */
+/* The tombstone covers no value, so an intact copy on another owner survives the merge. */
 struct bytes replica_answer_old_marker(const struct replica *replica, const struct store_key *key,
                                        struct bytes object, struct buffer *tombstone)
 {
@@ -101,7 +102,8 @@ bool replica_take_nameless_marker(struct replica *replica, const struct exchange
     return true;
 }
 
-/* A recovery that ended while the asker's store was whole has fetched all that it lost later. */
+/* If this loop finished its recovery before the asker lost data, it has already fetched those
+ * keys. */
 bool replica_may_share_loss(const struct replica *replica, uint64_t asker)
 {
     if (replica->votes.catching_up)
@@ -146,7 +148,7 @@ void replica_note_recovering_peer(struct replica *replica, uint64_t id)
     markers_check_partitions(replica);
 }
 
-/* Another owner may have a whole copy, so the partitions are compared before they vote again. */
+/* Another owner may have an intact copy, so the partitions are compared before they vote again. */
 static unsigned give_up_items(struct replica *replica, const struct merkle_item *items,
                               unsigned count)
 {

@@ -11,8 +11,8 @@
 /* A record that cannot be read, and that a read of the other owners should replace. */
 struct damaged_key {
     struct buffer names; /* bucket, then key */
-    size_t bucket_size;  /* 0: there is none */
-    uint64_t hint_for;   /* the record is a hint for this owner; 0: an own record */
+    size_t bucket_size;  /* 0: no key is reported */
+    uint64_t hint_for;   /* the owner for which the record is a hint, or 0 */
 };
 
 enum { DAMAGED_NAMES_MAX = 32 };
@@ -21,7 +21,7 @@ enum { DAMAGED_NAMES_MAX = 32 };
 struct damaged_names {
     struct damaged_name {
         struct merkle_item item;
-        struct buffer names; /* bucket, then key; empty: they are destroyed */
+        struct buffer names; /* bucket, then key; empty if the damage has destroyed them */
         size_t bucket_size;  /* 0 for a register */
     } at[DAMAGED_NAMES_MAX];
     unsigned count;
@@ -33,42 +33,44 @@ struct damaged_names {
 struct damage {
     struct damaged_key reported;
     struct damaged_names names;
-    /* During a `run` with STORE_E_UNREADABLE: the record's name; the key is empty if it is
-     * destroyed. */
+    /* The record's name, during a `run` with STORE_E_UNREADABLE. The key is empty if the damage has
+     * destroyed it. */
     struct bytes unreadable_bucket, unreadable_key;
-    uint64_t unmarked_until_ms;  /* an operator has given damaged keys up */
-    bool lost_unknown_keys;      /* until the store has caught up */
-    struct map recovering_peers; /* by id: they had lost data while this loop caught up */
+    /* No markers are stored until then, because an operator has given up the damaged keys. */
+    uint64_t unmarked_until_ms;
+    bool lost_unknown_keys; /* damage has destroyed unknown keys, and the store is catching up */
+    struct map recovering_peers; /* by id: members that had lost data while this loop caught up */
     bool met_loss; /* a damaged record was asked for while another member had lost data */
 };
 
 /* Stands for the unknown versions of a damaged key, so that a delete has something to cover and
- * leaves a tombstone. It names no value: no run is 0. */
+ * leaves a tombstone. No real dot equals it, because no run is 0. */
 #define DAMAGE_DOT ((struct dot){.actor = {.run = 0, .e = 1}, .counter = 1})
 
-/* Between nodes, the empty object stands for a damaged record. */
+/* Whether the object is a damage marker. Between nodes, that is the empty object. */
 bool replica_is_marker(struct bytes object);
 /* During a `run` with STORE_E_UNREADABLE. */
 static inline bool damage_is_in_register(const struct damage *damage)
 {
     return is_register_bucket(damage->unreadable_bucket) && damage->unreadable_key.size > 0;
 }
-/* During a `run` with STORE_E_UNREADABLE: what to send in place of the record. */
+/* During a `run` with STORE_E_UNREADABLE: appends a damage marker to send instead of the record. */
 void replica_append_marker(const struct replica *replica, uint64_t position, struct buffer *answer);
 /* During a `run` with STORE_E_UNREADABLE: whether the other owners may have purged the key. */
 bool replica_damage_is_old(struct replica *replica, const struct replica_op *op);
-/* For a marker of such a record: a tombstone to merge in its place if this owner knows that the key
- * is gone, and otherwise `object` itself. */
+/* For the damage marker of such a record: returns a tombstone to merge instead if this owner knows
+ * that the key is gone. Otherwise returns `object`. */
 struct bytes replica_answer_old_marker(const struct replica *replica, const struct store_key *key,
                                        struct bytes object, struct buffer *tombstone);
 /* Stores a fetched record if it is a marker without a name. False: it is something else. */
 bool replica_take_nameless_marker(struct replica *replica, const struct exchange_record *record);
-/* Whether this loop may lack the keys that the asker has lost: it is catching up, or has just done
- * so while the asker was catching up too. Its answers tell the asker. */
+/* Whether this loop may lack the keys that the asker has lost. That is so while it is catching up,
+ * or has just caught up at the same time as the asker. Its answers tell the asker so. */
 bool replica_may_share_loss(const struct replica *replica, uint64_t asker);
 void replica_note_recovering_peer(struct replica *replica, uint64_t id);
 /* Removes all own damaged records and markers, so that their keys count as absent. */
 void replica_give_up_damaged(struct replica *replica);
 void replica_report_damaged(struct replica *replica, const struct store_key *key,
                             uint64_t hint_for);
-struct damaged_key replica_take_damaged(struct replica *replica); /* borrowed */
+/* Takes the reported key. Its names are borrowed. */
+struct damaged_key replica_take_damaged(struct replica *replica);

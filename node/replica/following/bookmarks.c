@@ -20,7 +20,7 @@ static bool is_of_this_history(const struct replica *replica, uint64_t run, uint
 }
 
 /* A purge may take the records below this number. A tombstone from before a reset may go
- * unreported, because the follower doubts that key anyway. */
+ * unreported, because the follower drops every key that the new copy lacks. */
 static uint64_t reached_by(struct bookmark bookmark)
 {
     return MAX(bookmark.next, bookmark.reset);
@@ -100,7 +100,7 @@ void bookmarks_note_follower(struct replica *replica, unsigned tag)
 }
 
 /* A purge voids only the bookmarks that have not reported the delete or the expiry. Any other
- * removal takes away what a follower may have, and leaves no tombstone. */
+ * removal voids all of the partition's, because it leaves no tombstone for followers to see. */
 void bookmarks_note_erased(struct replica *replica, const struct merkle_item *items, unsigned count)
 {
     uint64_t *floors = replica->bookmarks.bucket_floors;
@@ -172,9 +172,9 @@ void bookmarks_load(struct replica *replica, struct bytes saved)
         bookmarks_void_all(replica);
 }
 
-/* The log does not show the numbers that the last run has skipped, and bookmarks may have them. If
- * they were used again, a new record could lie below a bookmark, and would never be reported. After
- * a crash or a loss the last numbers are unknown, so all former runs are forgotten. */
+/* The log does not show the sequence numbers that the last run skipped, but bookmarks may hold
+ * them. If they were reused, a new record could lie below a bookmark, and would never be reported.
+ * After a crash or a loss the last numbers are unknown, so all former runs are forgotten. */
 void bookmarks_store_opened(struct replica *replica, bool is_whole)
 {
     struct bookmarks *bookmarks = &replica->bookmarks;

@@ -14,7 +14,7 @@ enum { FORMER_RUNS_MAX = 16 };
 
 /* How far a follower has read one owner's copy of one partition. */
 struct bookmark {
-    uint64_t run;  /* The start of the owner that made it. 0: there is no bookmark. */
+    uint64_t run;  /* The owner's run that made it. 0: there is no bookmark. */
     uint64_t next; /* The records below this sequence number have been reported. */
     /* During a copy: a purge may take the records below this number. They are from before the
      * reset, or were reported out of turn. It is 0 once `next` has reached it. */
@@ -24,8 +24,9 @@ struct bookmark {
 /* A bookmark is void if both its numbers lie below one of the floors that apply to it. */
 struct bookmarks {
     uint64_t *partition_floors;
-    uint64_t bucket_floors[STORE_TAGS]; /* By tag. The first applies to all buckets. */
-    /* The runs that led to this one by clean stops, latest first, and their last numbers. */
+    uint64_t bucket_floors[STORE_TAGS]; /* By the bucket's tag. The first applies to all buckets. */
+    /* The runs that led to this one by clean stops, latest first, with their last sequence
+     * numbers. */
     struct bookmark former[FORMER_RUNS_MAX];
     /* The buckets that followers have asked for, in this run and in the one before it. */
     struct store_tags asked, asked_before;

@@ -37,7 +37,7 @@ static void add_moment(struct buffer *moments, uint64_t wall_ms, uint64_t sequen
     assert(time_at(moments, size - MOMENT_SIZE) == wall_ms); /* Thinning keeps the newest. */
 }
 
-/* All records that are younger than this age have at least the returned sequence number. */
+/* Every record younger than `age_ms` has at least the returned sequence number. */
 static uint64_t first_younger(const struct buffer *moments, uint64_t wall_ms, uint64_t age_ms)
 {
     uint64_t sequence = 0;
@@ -48,8 +48,8 @@ static uint64_t first_younger(const struct buffer *moments, uint64_t wall_ms, ui
     return sequence;
 }
 
-/* Returns NULL if no bucket has the setting. One that has it counts as followed, because its
- * followers may be away for long. */
+/* Returns the lowest sequence number to keep for each tag, or NULL if no bucket has `keep_deletes`.
+ * Such a bucket counts as followed, because its followers may be away for long. */
 static uint64_t *sequences_to_keep(const struct replica *replica)
 {
     const struct env *env = replica->env;

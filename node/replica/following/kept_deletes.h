@@ -18,6 +18,7 @@ struct kept_deletes {
 
 /* Tells the store what to keep. `compacts`: `shoal compact` waits for a purge. */
 void kept_deletes_tick(struct replica *replica, bool compacts);
-/* Another owner has no room for this loop's tombstones. */
+/* Call it when another owner has no room for this loop's tombstones. It suspends `keep_deletes` for
+ * a while. */
 void kept_deletes_crowd_peer(struct replica *replica);
 void kept_deletes_store_opened(struct replica *replica);

@@ -8,7 +8,7 @@
 
 enum {
     SLOTS_PER_TICK = 1 << 20,
-    HINTS_MAX = 1 << 16, /* Hints are searched in one step, so more must be delivered first. */
+    HINTS_MAX = 1 << 16, /* Hints are searched in one step, so it waits if there are more. */
 };
 
 static struct bytes searched_bucket(const struct replica *replica)
@@ -16,7 +16,7 @@ static struct bytes searched_bucket(const struct replica *replica)
     return grouped_bucket_name(&replica->cluster->epoch->declaration.bucket);
 }
 
-/* A record that cannot be read may be of the bucket. */
+/* A record that cannot be read might belong to the bucket, so it counts as found. */
 static void look_at_record(void *owner, struct replica_op *op, int outcome,
                            const struct store_record *found)
 {
@@ -48,7 +48,7 @@ static void begin_reads(struct replica *replica, const struct merkle_item *items
     }
 }
 
-/* A bucket that is in use shows that with its first record, so the search begins with few reads. */
+/* One record proves that a bucket is in use, so the search begins with few reads. */
 static void search_records(struct replica *replica)
 {
     struct bucket_search *search = &replica->bucket_search;

@@ -73,7 +73,8 @@ static struct large_group *find_or_add(struct replica *replica, struct bytes buc
     return group;
 }
 
-/* The status does not name a group. Every token may read it, and the name is a part of keys. */
+/* Only the log names a group. The status must not, because every token may read it, and the name is
+ * a part of keys. */
 static void log_group(struct replica *replica, const char *event, struct bytes bucket,
                       struct bytes name, struct group_size size)
 {
@@ -113,7 +114,8 @@ static void name_group(void *owner, struct replica_op *op, int outcome,
     group->round = groups->round;
 }
 
-/* Returns false if no large class is left in the partition. */
+/* Reads one record of the next large class, to learn its group's name. False: none is left in the
+ * partition. */
 static bool read_next_sample(struct replica *replica)
 {
     struct large_groups *groups = &replica->large_groups;

@@ -15,17 +15,17 @@ struct large_group {
     uint64_t hash; /* the ring_position of its name */
     struct group_size size;
     uint64_t round;            /* The round in which it was last counted. */
-    struct bytes bucket, name; /* They look into `names`. */
+    struct bytes bucket, name; /* They point into `names`. */
     uint8_t names[];
 };
 
 struct large_groups {
     struct map found; /* by hash: struct large_group */
     uint64_t round;
-    unsigned partition;        /* The round has come this far. */
-    struct group_count *count; /* of that partition; NULL: it is not being counted */
+    unsigned partition;        /* The partition that the round has reached. */
+    struct group_count *count; /* the count of that partition, or NULL */
     bool counted, reading;
-    unsigned next_class; /* Once it is counted, the classes before this one have been named. */
+    unsigned next_class; /* After the count: the next class whose group must be named. */
     struct replica_op read;
 };
 
@@ -36,7 +36,7 @@ struct group_size group_limit(const struct node_config *config);
 /* Returns NULL unless the group has reached GROUP_WARNING_PERCENT of a limit. */
 const struct large_group *large_group_of(const struct replica *replica, struct bytes bucket,
                                          struct bytes key);
-/* The share of the nearer limit that the group has reached. */
+/* How full the group is, as a percentage of the nearer limit. */
 unsigned large_group_percent(const struct replica *replica, const struct large_group *group);
 /* How full the fullest of those groups is, or 0 if there is none. */
 unsigned large_groups_fill_percent(const struct replica *replica);

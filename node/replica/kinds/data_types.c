@@ -25,15 +25,15 @@ void replica_note_crowded(struct replica *replica, uint64_t epoch)
     replica->crowded_in = epoch;
 }
 
-/* The index behind the versions of this actor. */
+/* The index just past this actor's versions. */
 static unsigned versions_end(const struct object *object, struct actor actor)
 {
     return LOWER_BOUND(i, object->version_count,
                        actor_compare(object->versions[i].dot.actor, actor) <= 0);
 }
 
-/* The successor comes of one change, so the version with its name is the latest of an actor. Fills
- * replica->news with all of those. */
+/* The object results from a single change, so the version with that change's request id is the
+ * latest of some actor. Fills replica->news with all such candidates. */
 bool data_types_may_replace(struct replica *replica, const struct object *object)
 {
     unsigned first = 0;
@@ -55,14 +55,15 @@ bool data_types_may_replace(struct replica *replica, const struct object *object
     return true;
 }
 
-/* Takes idle twins out of the merged clock, also if the peer has brought nothing new: otherwise a
- * copy that has them would differ for ever from one that has not. True: it has taken some. */
+/* Removes idle twins from the merged version vector, and returns true if it did. It does so even if
+ * the peer has brought nothing new, or else a copy with them would differ for ever from one
+ * without. */
 bool data_types_trim(struct replica *replica, struct object *merged, struct store_record *record)
 {
     const struct object *other = merged == &replica->local ? &replica->incoming : &replica->local;
     const unsigned minted = replica_minters(merged, record->mint);
 
-    /* Otherwise the owners would reclaim expired windows and fetch them back in turns. */
+    /* Otherwise the owners would take turns reclaiming expired windows and fetching them back. */
     if (merged->clock.count > replica_idle_max(replica) && typed_trim_revives(merged, other))
         return false;
     if (!typed_trim(merged, replica_idle_max(replica)))

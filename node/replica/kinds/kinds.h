@@ -6,7 +6,8 @@
 
 #include "node/replica/private.h"
 
-/* Of an encoded object. The rest of a frame is for the bucket, the key and the message's head. */
+/* The limit for an encoded object. The rest of a frame is for the bucket, the key and the message's
+ * head. */
 enum { OBJECT_SIZE_MAX = FRAME_SIZE_MAX - (64 << 10) };
 
 /* plain_keys.c: replica_merge, replica_strip and replica_reclaim for all but registers. */
@@ -21,7 +22,7 @@ MUST_CHECK int plain_keys_reclaim(struct replica *replica, const struct store_re
 bool data_types_may_replace(struct replica *replica, const struct object *object);
 bool data_types_trim(struct replica *replica, struct object *merged, struct store_record *record);
 
-/* register_records.c. Call the first after the record was appended. */
+/* register_records.c. Call register_records_note_write after the record was appended. */
 void register_records_note_write(struct replica *replica, const struct store_record *record);
 MUST_CHECK int register_records_merge(struct replica *replica, struct replica_merge *merge,
                                       const struct store_record *found);

@@ -27,12 +27,13 @@ bool replica_may_replace(struct replica *replica, struct bytes successor)
         return false;
     if (object->typed)
         return data_types_may_replace(replica, object);
-    /* Only the record tells which siblings are new, and whether a retry was replaced. */
+    /* Without the stored record, we cannot tell which siblings are new, or whether a retry was
+     * replaced. */
     if (object->version_count > 1)
         return false;
     if (object->version_count == 1 && (object->versions[0].flags & VERSION_RETRY))
         return false;
-    /* Only the record names this run's actor, and has the counter that shows lost history. */
+    /* An actor of this run needs the stored record, whose counter would reveal lost history. */
     for (unsigned i = 0; i < object->clock.count; i++)
         if (object->clock.at[i].actor.run == replica->run)
             return false;
@@ -48,7 +49,7 @@ static bool has_target(const struct store_record *record, uint64_t target)
     return false;
 }
 
-/* What the record holds, and what the peer sent for it: replica->local, replica->incoming. */
+/* Decodes the stored object into replica->local, and the peer's into replica->incoming. */
 static bool decode_both(struct replica *replica, const struct store_record *found,
                         const struct replica_merge *merge)
 {
@@ -63,10 +64,11 @@ struct merge_result {
     struct store_record record; /* the record to write, still without its object */
     struct object *merged;      /* replica->local or replica->incoming */
     bool is_incoming; /* `merged` is just what the peer sent, so its bytes can be reused */
-    bool differs;     /* from what is stored, so it must be written */
+    bool differs;     /* `merged` differs from what is stored, so it must be written */
 };
 
-/* Joins replica->incoming with replica->local, and says how the local object stood to the other. */
+/* Joins replica->incoming with replica->local. Returns how the local object compared with the
+ * incoming one. */
 static enum object_order join_objects(struct replica *replica, const struct replica_merge *merge,
                                       struct merge_result *result)
 {
@@ -137,7 +139,7 @@ static int store_merged(struct replica *replica, struct replica_merge *merge,
         !(merge->is_handoff && headroom_takes_handoff(replica, &record->key)))
         return REPLICA_E_MEMORY;
     if (!object_fits(result->merged))
-        return REPLICA_E_OVERLOADED; /* until its siblings are resolved, where they are */
+        return REPLICA_E_OVERLOADED; /* refused until a client resolves its siblings */
     record->essential = replica_makes_room(result->merged);
     record->object = result->is_incoming ? merge->object : encode(replica, result->merged);
     r = replica_write(replica, record);
@@ -174,7 +176,8 @@ int plain_keys_strip(struct replica *replica, const struct store_record *found, 
     if (!object_decode(object, found->object) || object->version_count == 0)
         return STORE_E_UNREADABLE;
     minted = replica_minters(object, record.mint);
-    /* In this order: the clock must cover an expired sibling until all owners have dropped it. */
+    /* Strip first, because the version vector must cover an expired sibling until all owners have
+     * dropped it. */
     object_strip(object);
     (void)object_expire(object, wall_ms);
     (void)object_expire_last_writes(object, wall_ms);
@@ -205,6 +208,6 @@ int plain_keys_reclaim(struct replica *replica, const struct store_record *found
     record.object = encode_local(replica);
     if (!store_has_room_to_reclaim(replica->store, record.object.size))
         return STORE_E_FULL;
-    record.essential = true; /* even with live siblings, it takes the place of a larger one */
+    record.essential = true; /* even with live siblings, it replaces a larger record */
     return replica_write(replica, &record);
 }

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 
-/* A node that starts on a restored directory can be so many epochs behind, and keep its writes. */
+/* A node that starts on a restored directory may be this many epochs behind and still keep its
+ * writes. */
 enum { RESTORED_LAG_MAX = 2 };
 
-/* A node that runs longer has time for an audit at the usual pace. */
+/* A node that has run longer than this has time for an audit at the usual pace. */
 enum { URGENT_MS = 15000 };
 
 static_assert(1 + RESTORED_LAG_MAX == CONTEXT_EPOCH_MIN, "versions without epochs get no date");
@@ -51,8 +52,8 @@ bool horizon_is_urgent(const struct replica *replica)
     return replica->unfolded_in != 0 && replica->env->now_ms < replica->env->started_ms + URGENT_MS;
 }
 
-/* What was lost comes back from the owners in this region, and their horizons may be earlier.
- * The audit that is under way may have fetched the lost record already, so it no longer counts. */
+/* Lost records come back from the owners in this region, whose horizons may be earlier. A running
+ * audit no longer counts, because it may have fetched the lost record already. */
 void horizon_forget(struct replica *replica)
 {
     const struct layout *layout = replica->cluster->layout;

@@ -10,20 +10,23 @@
 struct replica;
 
 struct horizon {
-    uint64_t epoch; /* all records from before it have reached this loop; 0: not known */
-    uint64_t next;  /* the same once the audit is done; 0: none is under way */
-    /* Each member has had all records from before `common` for so long that no valid backup lacks
-     * them, and all that members wrote without them has reached this loop. 0: not known. */
+    uint64_t epoch; /* all records from before this epoch have reached this loop; 0: unknown */
+    uint64_t next;  /* the horizon after the running audit; 0: no audit runs */
+    /* Every member has had all records from before the epoch `common` for so long that no valid
+     * backup lacks them. Everything that a member wrote without knowing them has reached this loop.
+     * 0: unknown. */
     uint64_t common, next_common;
     bool syncs; /* the audit is done, and waits until `write` is synced */
     uint64_t write;
-    uint64_t date_min;   /* of records, in this run */
-    uint64_t entered[4]; /* marks of the log, by the epoch's number */
+    uint64_t date_min;   /* the earliest date that this run gives a record */
+    uint64_t entered[4]; /* the log's sequence number at the start of each recent epoch */
 };
 
-/* The record was stored in this epoch or earlier. NULL: any record that exists now. */
+/* Returns an epoch by which the record had been stored. With NULL, it holds for every record that
+ * exists now. */
 uint64_t replica_date(const struct replica *replica, const struct store_record *record);
-/* No member has a hint from before this epoch: begins the audit that makes it the horizon. */
+/* Begins the audit that makes `epoch` the horizon. No member may have a hint from before it. */
 void horizon_advance(struct replica *replica, uint64_t epoch, uint64_t common);
-/* A counter waits to be folded, and the horizon should move before this node restarts again. */
+/* Whether a counter waits to be folded, so that the horizon should move before this node restarts
+ * again. */
 bool horizon_is_urgent(const struct replica *replica);

@@ -8,7 +8,7 @@
 
 enum { SLOTS = 1 << 16 };
 
-/* An id that seems older does not begin with a time. */
+/* An id that seems older than this does not really begin with a timestamp. */
 #define AGE_MS_MAX (UINT64_C(365) * 24 * 3600 * 1000)
 
 void late_retries_enter_epoch(struct replica *replica)
@@ -36,7 +36,7 @@ void late_retries_tick(struct replica *replica)
         times->since_wall_ms = times->entered_wall_ms;
 }
 
-/* The keys of a group share the lowest bits of their positions. */
+/* Skips the lowest bits of the position, which all keys of a group share. */
 static unsigned slot_of(uint64_t position)
 {
     return position / GROUP_CLASSES % SLOTS;

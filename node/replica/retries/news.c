@@ -4,8 +4,9 @@
  * remembers them so that a retry of the same request is recognised (node/RETRIES.md). */
 #include "node/replica/private.h"
 
-/* Whether the record has all that the recent ids say it took. A hint has not, as it is removed once
- * it is delivered. A partition that is being copied may have been here before, and was dropped. */
+/* Whether the record still reflects every request that the recent ids list for it. A hint does not,
+ * because it is removed on delivery. Nor does a partition that is being copied: it may have been
+ * here before, and been dropped. */
 static bool keeps_what_it_took(const struct replica *replica, const struct store_key *key)
 {
     const struct cluster *cluster = replica->cluster;
@@ -16,8 +17,9 @@ static bool keeps_what_it_took(const struct replica *replica, const struct store
                                        layout_owns(cluster->epoch->from, key->partition, self));
 }
 
-/* Whether the attempt that this owner took of the same put is gone, or goes in the very merge that
- * brings the retry. With last write wins, the retry itself may have displaced it in that merge. */
+/* Whether this owner's attempt of the same put has been replaced, or will be by the merge that
+ * brings the retry. With last write wins, the retry itself may be what replaces it in that
+ * merge. */
 static bool own_attempt_is_replaced(const struct object *local, const struct object *incoming,
                                     const struct version *retry)
 {
@@ -47,7 +49,7 @@ void replica_find_news(struct replica *replica, const struct store_key *key, str
 
         if (version_vector_covers(&local->clock, version->dot))
             continue;
-        /* One item of a change has its name. Increments are never repeated. */
+        /* Only one item of a change carries its request id. Increments are never repeated. */
         if (version_is_item(version) && !(version->flags & VERSION_NAMED))
             continue;
         if ((version->flags & VERSION_RETRY) && !object_empty(local) &&
@@ -75,7 +77,8 @@ void replica_remember_news(struct replica *replica, const struct store_key *key,
 {
     const struct recent_put *news = (const struct recent_put *)replica->news.data;
 
-    /* If this node becomes an owner, the id of a hint would make its value look replaced. */
+    /* A hint's ids are not remembered. If this node became an owner, they would make the hint's
+     * values look replaced. */
     if (key->space == STORE_HINT)
         return;
     for (size_t i = 0; i < replica->news.size / sizeof(*news); i++)
@@ -83,7 +86,7 @@ void replica_remember_news(struct replica *replica, const struct store_key *key,
             recent_add(replica->recent, key->position, &news[i], replica->env->now_ms);
 }
 
-/* A record that was damaged and replaced has lost its ids, too (recent_forget). */
+/* It is false for a record that was damaged and replaced (recent_forget). */
 bool replica_took(const struct replica *replica, const struct store_key *key,
                   const struct request_id *id)
 {

@@ -23,18 +23,19 @@ struct table {
     struct slot slots[SLOTS];
 };
 
-/* Tables are filled one after the other and never rearranged: growing costs no pause, and what is
- * written lies in one table. Only a retry looks at all of them. */
+/* Tables are filled one after the other and never rehashed. So growing causes no pause, and all
+ * inserts go to one table. Only a retry searches them all. */
 struct recent {
     uint8_t key[HASH_KEY_SIZE];
-    uint64_t lost_ms; /* the newest id that is in no table any more */
+    uint64_t lost_ms; /* when the last dropped table took its last id */
     unsigned count, count_max, newest_count;
-    struct slot newest[NEWEST_MAX];          /* counted in tables[0], and not yet placed there */
-    struct table *tables[RECENT_TABLES_MAX]; /* the newest first: it is being filled */
-    uint16_t handovers[1 << RANGE_BITS];     /* counts them, by the first bits of the position */
+    struct slot newest[NEWEST_MAX];          /* counted in tables[0], but not inserted yet */
+    struct table *tables[RECENT_TABLES_MAX]; /* newest first; tables[0] is being filled */
+    uint16_t handovers[1 << RANGE_BITS];     /* how often each range of positions was handed over */
 };
 
-/* Ids cannot be removed from the tables. But after a handover they are looked up elsewhere. */
+/* Ids cannot be removed from the tables. So each handover changes the salt, and the old ids are no
+ * longer found. */
 static uint64_t salted(const struct recent *recent, uint64_t position)
 {
     return position + recent->handovers[position >> (64 - RANGE_BITS)];
@@ -45,7 +46,8 @@ void recent_hand_over(struct recent *recent, uint64_t position)
     recent->handovers[position >> (64 - RANGE_BITS)]++;
 }
 
-/* Clients choose the id: without a secret, theirs could take the hash of another key's. */
+/* The hash is keyed, because clients choose their ids, and could otherwise make one collide with
+ * another key's. */
 static uint64_t hash_of(const struct recent *recent, uint64_t position, const struct request_id *id)
 {
     uint8_t bytes[sizeof(position) + REQUEST_ID_SIZE];
@@ -62,7 +64,7 @@ static uint32_t home_slot(uint64_t hash)
     return (uint32_t)(hash >> (64 - SLOT_BITS));
 }
 
-/* Where `hash` lies, or would. */
+/* The slot that holds `hash`, or the free one where it would go. */
 static uint32_t slot_of(const struct table *table, uint64_t hash)
 {
     uint32_t slot = home_slot(hash);
@@ -102,7 +104,8 @@ void recent_limit_memory(struct recent *recent, uint64_t bytes)
     recent->count_max = (unsigned)MIN(tables, (uint64_t)RECENT_TABLES_MAX);
 }
 
-/* The first table is full: puts an empty one before it, the last one if that is old enough. */
+/* Puts an empty table in front of the full one. It reuses the oldest table if that has expired, or
+ * if no more are allowed. */
 static void turn_over(struct recent *recent, uint64_t now_ms)
 {
     struct table *table = NULL;

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The ids of the requests that this replica applied last, so that it recognises a retry. The set
- * reaches back for as long as a request and its repetition can last, and grows with the load of
- * that time, 13 bytes an id, up to some 70,000 a second over a minute. Ids are kept as 64-bit
- * hashes of (position, id); a collision makes a retry believe it was done, once in 2^42 retries at
- * the worst. */
+ * reaches back for as long as a request and its retry can last. It takes 13 bytes for each id, and
+ * holds up to a minute of about 70,000 ids per second. Ids are kept as 64-bit hashes of (position,
+ * id). A collision makes a retry look applied, at worst once in 2^42 retries. */
 #pragma once
 
 #include "proto/base/hash.h"
@@ -13,36 +12,36 @@
 
 enum {
     RECENT_MS = 2 * TIMEOUT_MS_MAX,
-    RECENT_TABLE_IDS = 98304, /* of the 131,072 slots of a table, which has 1.25 MiB */
+    RECENT_TABLE_IDS = 98304, /* ids in one table, which has 131,072 slots and 1.25 MiB */
     RECENT_TABLES_MAX = 45,
 };
 
 struct recent;
 
-/* A put as it is remembered. The id of a named one has variant 0, so that every attempt finds it.
- */
+/* A put as it is remembered. A named put's variant is kept apart from its id, so that every attempt
+ * finds the same entry. */
 struct recent_put {
     struct request_id id;
     uint16_t variant;
 };
 struct recent_put recent_put_of(const struct version *version);
 
-struct recent *recent_new(const uint8_t key[static HASH_KEY_SIZE]); /* a secret */
+struct recent *recent_new(const uint8_t key[static HASH_KEY_SIZE]); /* the key must be secret */
 void recent_free(struct recent *recent);
 uint64_t recent_memory(const struct recent *recent); /* bytes */
-/* Past so many bytes it forgets the oldest ids early, and recent_forgot says so. */
+/* Beyond this many bytes the set forgets its oldest ids early, which recent_forgot reports. */
 void recent_limit_memory(struct recent *recent, uint64_t bytes);
 void recent_add(struct recent *recent, uint64_t position, const struct recent_put *put,
                 uint64_t now_ms);
 /* The record at this position was lost. Its ids no longer count, nor do new ones for a while. At
  * worst a retry is applied again. */
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms);
-/* The record at this position has gone to other owners, like the rest of its partition. Its ids so
- * far no longer count: should the key return, a value that it lacks would look replaced. */
+/* The record at this position has been handed over with its partition. Its ids so far no longer
+ * count, because if the key returned, a value that it lacks would look replaced. */
 void recent_hand_over(struct recent *recent, uint64_t position);
 bool recent_has(const struct recent *recent, uint64_t position, const struct request_id *id);
-/* The same for one variant. */
+/* Like recent_has, but the variant must match too. */
 bool recent_has_put(const struct recent *recent, uint64_t position, const struct recent_put *put);
-/* Whether the id was drawn so long ago that it may have been applied and is not known any more. */
+/* Whether the id is so old that it may have been applied and forgotten since. */
 bool recent_forgot(const struct recent *recent, const struct request_id *id, uint64_t now_ms,
                    uint64_t wall_ms);

@@ -11,22 +11,24 @@ struct replica;
 
 /* When this loop last agreed to purge a key. A Unix time is 0 until the cluster's time is known. */
 struct purge_times {
-    uint32_t *slots_s;        /* monotonic seconds, by the last bits of the position; 0: never */
-    uint64_t since_wall_ms;   /* the slots do not tell about puts from before this Unix time */
+    uint32_t *slots_s;        /* monotonic seconds, in a slot chosen by the position; 0: never */
+    uint64_t since_wall_ms;   /* the slots say nothing about puts from before this Unix time */
     uint64_t entered_wall_ms; /* when the present epoch began here; kept in store/state */
 };
 
-/* Whether the record took the request lately. That counts only together with the record. */
+/* Whether the record took the request lately. The answer is valid only together with the record as
+ * it is now. */
 bool replica_took(const struct replica *replica, const struct store_key *key,
                   const struct request_id *id);
 /* Fills replica->news with the ids of the versions that `local` has not seen. If the record took
  * such a request under another dot and has replaced it since, the id becomes a dead one. */
 void replica_find_news(struct replica *replica, const struct store_key *key, struct object *local,
                        const struct object *incoming);
-/* For a coordinator: it empties replica->news, and adds the version that it has created. */
+/* A coordinator first empties replica->news, and then adds the version that it has created. */
 void replica_clear_news(struct replica *replica);
 void replica_add_news(struct replica *replica, const struct version *version);
-/* Call it only after the write was accepted: a retry must not take a refused write for done. */
+/* Remembers the ids in replica->news. Call it only after the write was accepted, or a retry would
+ * take a refused write for done. */
 void replica_remember_news(struct replica *replica, const struct store_key *key,
                            uint64_t since_unix_ms);
 

@@ -7,13 +7,13 @@
 #include <inttypes.h>
 
 enum {
-    UNUSED_MS = 24 * 3600 * 1000, /* then an index is dropped */
-    IDLE_MS = 600 * 1000,         /* then it gives way to indexes in use */
-    RESAVE_MS = 3600 * 1000,      /* store/state may be so far behind an index's last use */
+    UNUSED_MS = 24 * 3600 * 1000, /* an index unused for this long is dropped */
+    IDLE_MS = 600 * 1000,         /* an index unused for this long gives way to others */
+    RESAVE_MS = 3600 * 1000,      /* how far store/state may lag behind an index's last use */
     SAVE_PAUSE_MS = 5000,
     CHECK_MS = 250,
     GREEDY_TIMES = 4,
-    TOO_LARGE_MS = 60000, /* then the bucket may have shrunk, and a scan builds it again */
+    TOO_LARGE_MS = 60000, /* after this, a scan tries again: the bucket may have shrunk */
 };
 
 static uint64_t fixed_bytes(const struct replica *replica, const struct sorted_index *index)
@@ -21,7 +21,8 @@ static uint64_t fixed_bytes(const struct replica *replica, const struct sorted_i
     return sizeof(*index) + index->set.bucket.size + replica->env->config.partitions;
 }
 
-/* The last sixteenth of the keys' memory is left to new keys. Negative: indexes take too much. */
+/* The memory left for indexes, or less than 0 if they take too much. A sixteenth of the keys'
+ * memory is reserved for new keys. */
 static int64_t spare_bytes(const struct replica *replica)
 {
     const uint64_t limit = replica->env->limits.key_bytes;
@@ -64,7 +65,7 @@ static void log_drop(struct replica *replica, const struct sorted_index *index, 
                 (const char *)bucket.data, bytes, hint);
 }
 
-/* Those that the settings ask for go last. */
+/* Indexes that the settings ask for are dropped last. */
 static uint64_t last_use_ms(const struct sorted_index *index)
 {
     return index->configured ? UINT64_MAX : index->used_wall_ms;
@@ -91,8 +92,9 @@ struct holding {
     unsigned oldest; /* the number of its least recently used index */
 };
 
-/* The index with keys that gives way first: an idle one, else the oldest of the tenant that has the
- * most indexes, or with `by_bytes` the most memory. Returns what that tenant has; 0: it is idle. */
+/* Finds the non-empty index to drop first, and returns 0 if that is an idle one. Otherwise it is
+ * the oldest of the tenant with the most indexes (with `by_bytes`, the most memory), and the result
+ * is that tenant's amount. */
 static uint64_t find_dispensable(const struct replica *replica, bool by_bytes, unsigned *ret_number)
 {
     const struct sorted_indexes *sorted = &replica->sorted;
@@ -225,7 +227,7 @@ struct store_key sorted_key(const struct replica *replica, const struct sorted_i
                               .key = key};
 }
 
-/* The part that was built tells the whole size. */
+/* Drops an index that does not fit, and estimates its full size from the part that was built. */
 static void give_up(struct replica *replica, struct sorted_index *index)
 {
     const unsigned progress = sorted_progress(replica, index);
@@ -241,7 +243,7 @@ static void give_up(struct replica *replica, struct sorted_index *index)
              "it does not fit into memory_max, so this node serves no scans of the bucket");
 }
 
-/* NULL: no build has keys. */
+/* Returns NULL if no index that is being built has keys. */
 static struct sorted_index *largest_build(const struct sorted_indexes *sorted)
 {
     struct sorted_index *largest = NULL;
@@ -267,8 +269,8 @@ static uint64_t bytes_of_tenant(const struct sorted_indexes *sorted, uint64_t te
     return bytes;
 }
 
-/* A build displaces only idle indexes, and those of a tenant that has several times as much as its
- * own. Two large ones in use would evict each other in turn. */
+/* A build displaces only idle indexes, and those of a tenant that uses several times as much memory
+ * as its own. Otherwise two large indexes in use would keep evicting each other. */
 void sorted_make_room(struct replica *replica)
 {
     struct sorted_indexes *sorted = &replica->sorted;
@@ -306,7 +308,7 @@ void sorted_opened(struct replica *replica)
     sorted_make_room(replica);
 }
 
-/* A build that a scan has begun may be of an absent bucket, until it finds a key. */
+/* An empty index does not count, because a scan may have named a bucket that does not exist. */
 static bool is_in_use(const struct sorted_index *index)
 {
     return index->set.names.count > 0 || index->awaited;
@@ -325,7 +327,7 @@ static void check_index(struct replica *replica, struct sorted_index *index, boo
         is_in_use(index) ? !index->listed || index->used_wall_ms >= index->saved_wall_ms + RESAVE_MS
                          : index->listed && index->set.off;
     if (index->in_pass || index->sweep_key.size > 0) {
-        sorted->busy = true; /* the work rests until the node serves */
+        sorted->busy = true; /* the work resumes once the node serves */
         return;
     }
     if (index->state != SORTED_READY)

@@ -13,7 +13,7 @@
 
 #include "node/store/sorted/sets.h"
 
-/* A loop keeps so many indexes with keys, and as many without. */
+/* A loop keeps at most this many indexes with keys, and as many empty ones. */
 enum { SORTED_INDEXES_MAX = 1024 };
 
 struct arrival;
@@ -28,17 +28,17 @@ struct sorted_index {
     enum sorted_state state;
     bool configured;                      /* the bucket's settings ask for it */
     bool awaited;                         /* it was in use before this loop began to build it */
-    bool listed;                          /* in store/state */
-    uint64_t used_wall_ms, saved_wall_ms; /* the last scan; that time as store/state has it */
+    bool listed;                          /* store/state lists it */
+    uint64_t used_wall_ms, saved_wall_ms; /* its last scan, and that time as saved in store/state */
     uint64_t tenant;                      /* equal for the buckets of one token; 0: not known yet */
-    uint64_t needed_bytes;                /* SORTED_TOO_LARGE: about */
-    uint64_t retry_ms, pause_ms;          /* of the next pass or build; 0: none is planned */
+    uint64_t needed_bytes;                /* with SORTED_TOO_LARGE: its estimated size */
+    uint64_t retry_ms, pause_ms; /* the time of the next pass or build (or 0), and its backoff */
 
     /* A pass over the ring reads the partitions that are not complete. */
     bool in_pass;
     bool flawed;       /* the present partition has a record whose name cannot be read */
-    uint64_t position; /* the next to read */
-    uint64_t selected; /* records, by this build */
+    uint64_t position; /* where the pass goes on */
+    uint64_t selected; /* the records that this build has read */
     bool *complete;    /* by partition: the set has all its keys */
 
     uint64_t swept_erasures; /* `erasures` when the last sweep began */
@@ -50,17 +50,17 @@ struct sorted_index {
 struct sorted_indexes {
     struct sorted_sets sets;
     unsigned turn;        /* the index that did the last step */
-    uint64_t fixed_bytes; /* beside the keys */
-    uint64_t erasures;    /* of records, in any bucket */
-    uint64_t check_ms;    /* of the next look at the timers of all indexes */
-    uint64_t save_ms;     /* store/state is not written before */
-    uint64_t step_ms;     /* the budget allows the next step */
-    uint64_t sweep_ms;    /* when the indexes that the start has loaded are swept; 0: never */
+    uint64_t fixed_bytes; /* the memory apart from the keys */
+    uint64_t erasures;    /* how many records were erased, in any bucket */
+    uint64_t check_ms;    /* when the timers of all indexes are next checked */
+    uint64_t save_ms;     /* store/state is not saved before this time */
+    uint64_t step_ms;     /* when the budget allows the next step */
+    uint64_t sweep_ms;    /* when the indexes loaded at the start are swept; 0: not planned */
     bool unsaved;
     bool busy;                      /* an index may have a pass or a sweep under way */
     struct sorted_portion *portion; /* the reads under way; NULL: none */
-    struct map asked, answered;     /* by peer_key: which peers have named their indexes */
-    bool informed;                  /* all that could be reached after the start have answered */
+    struct map asked, answered;     /* the peers asked for their indexes, and those that answered */
+    bool informed; /* all peers that were reachable after the start have answered */
 };
 
 static inline struct sorted_index *sorted_at(const struct sorted_indexes *sorted, unsigned number)
@@ -73,20 +73,20 @@ static inline uint64_t sorted_memory(const struct sorted_indexes *sorted)
     return sorted->sets.bytes + sorted->fixed_bytes;
 }
 
-/* For a scan: the bucket's index, in any state. It is valid until the step ends. */
+/* Returns the bucket's index for a scan, in any state. The pointer is valid until the step ends. */
 struct sorted_index *sorted_use(struct replica *replica, struct bytes bucket);
 /* How much of the build is done, in 65,536ths. */
 unsigned sorted_progress(const struct replica *replica, const struct sorted_index *index);
-/* The record of a key in the index, without its fingerprint. */
+/* The store key for a key in the index, without its fingerprint. */
 struct store_key sorted_key(const struct replica *replica, const struct sorted_index *index,
                             struct bytes key);
-/* Removes a key whose record is gone. Returns the place where it was. */
+/* Removes a key whose record is gone. Returns a cursor to where it was. */
 struct names_cursor sorted_forget(struct replica *replica, struct sorted_index *index,
                                   struct bytes key);
 
-/* For `shoal compact`: the first sweeps all indexes. The second returns false until that is done,
- * and then drops the empty ones, so that neither store/state nor a later checkpoint names a key
- * that is gone, or its bucket. */
+/* For `shoal compact`. sorted_begin_erasing sweeps all indexes. sorted_end_erasing returns false
+ * until that is done, and then drops the empty ones. So neither store/state nor a later checkpoint
+ * names a key that is gone, or its bucket. */
 void sorted_begin_erasing(struct replica *replica);
 bool sorted_end_erasing(struct replica *replica);
 
@@ -100,5 +100,6 @@ static inline uint64_t sorted_wake_ms(const struct sorted_indexes *sorted)
 void sorted_ask_peers(struct replica *replica);
 void sorted_serve_peer(struct replica *replica, uint64_t link, const struct message *request);
 void sorted_peer_answered(struct replica *replica, const struct arrival *end);
-/* Whether the loop cannot serve the scans that are in use yet, or does not know them. */
+/* Whether the loop has yet to build an index that is in use, or to hear from its peers which ones
+ * are. */
 bool sorted_is_behind(const struct replica *replica);

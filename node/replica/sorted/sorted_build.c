@@ -14,19 +14,19 @@
 
 enum {
     PORTION_RECORDS = 128,
-    RANDOM_READ_BYTES =
-        16 << 10,         /* reading so much in order takes as long as one record elsewhere */
-    RANDOM_READ_COST = 8, /* in records of the budget */
-    SAMPLE_RECORDS = 4,   /* from which the size of a bucket is estimated, at least */
+    /* Reading this many bytes in order takes as long as one random read. */
+    RANDOM_READ_BYTES = 16 << 10,
+    RANDOM_READ_COST = 8, /* the budget counts a random read as this many records */
+    SAMPLE_RECORDS = 4,   /* the fewest records from which a bucket's size is estimated */
     LOG_READ_BYTES_MIN = 8 << 10,
     SWEEP_KEYS = 256,
-    PAUSE_MS_MIN = 250, /* between two passes; it doubles */
+    PAUSE_MS_MIN = 250, /* the first pause between two passes; it doubles each time */
     PAUSE_MS_MAX = 60000,
 };
 
 struct sorted_portion {
     struct sorted_index *index; /* NULL: it was dropped */
-    uint64_t last;              /* position */
+    uint64_t last;              /* the last position that it covers */
     unsigned waiting;
     struct replica_op reads[];
 };
@@ -110,7 +110,7 @@ void sorted_begin_pass(struct replica *replica, struct sorted_index *index)
     seek_partition(replica, index, 0);
 }
 
-/* The records up to this position were read. */
+/* Moves the pass beyond `last`, up to which the records have been read. */
 static void pass_over(struct replica *replica, struct sorted_index *index, uint64_t last)
 {
     const unsigned partition = present_partition(replica, index);
@@ -153,7 +153,7 @@ static void take_name(void *owner, struct replica_op *op, int outcome,
     mem_free(TAKE(replica->sorted.portion));
 }
 
-/* Reads the first of the items. Those of one position stay together. */
+/* Reads as many of the items as the budget allows. Items with the same position stay together. */
 static void begin_portion(struct replica *replica, struct sorted_index *index,
                           const struct merkle_item *items, unsigned found, uint64_t last)
 {
@@ -186,7 +186,8 @@ static void begin_portion(struct replica *replica, struct sorted_index *index,
     }
 }
 
-/* Positions are uniform, so the records up to `last` tell how many lie behind it. */
+/* Whether reading the log in order is quicker. Positions are uniform, so the records up to `last`
+ * show how many are still to come. */
 static bool prefers_log(const struct replica *replica, const struct sorted_index *index,
                         unsigned found, uint64_t last)
 {
@@ -225,7 +226,7 @@ static void step_ring(struct replica *replica, struct sorted_index *index)
         begin_portion(replica, index, items, found, selection.last);
 }
 
-/* The budget learns of a read's records one step later. */
+/* The records of each read are charged to the budget one step later. */
 static void step_log(struct replica *replica)
 {
     struct env *env = replica->env;

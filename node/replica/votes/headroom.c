@@ -3,11 +3,12 @@
 #include "ring/capacity.h"
 
 enum {
-    HEADROOM_PART = 6,    /* of the keys' memory; the index grows by an eighth at a time */
-    ALLOWANCE_PART = 128, /* of the keys: so many may be fetched into the headroom in an epoch */
-    GROWTH_PART = 32,     /* but none if so few more would make the index grow */
-    NEAR_PART = 4,        /* with less than this left of memory or disk, the limit is near */
-    CLOGGED_MS = 2000,    /* beyond purge_delay: compaction gets this long to make room */
+    /* The headroom is 1/6 of the keys' memory; the index grows in steps of 1/8. */
+    HEADROOM_PART = 6,
+    ALLOWANCE_PART = 128, /* per epoch, 1/128 more keys may be fetched into the headroom, ... */
+    GROWTH_PART = 32,     /* ... unless 1/32 more keys would make the index grow */
+    NEAR_PART = 4,        /* a limit is near when less than 1/4 of the memory or disk is left */
+    CLOGGED_MS = 2000,    /* how long compaction gets to make room, after purge_delay */
     PURGE_KEYS_MIN = 100, /* fewer tombstones free too little to be worth an epoch */
     TOLD_MS = 30000,      /* longer than the pause between two comparisons with one partner */
 };
@@ -39,8 +40,8 @@ static bool purge_will_free_headroom(const struct replica *replica,
            (store->keys - store->dead_keys) * bytes_each < fetch_limit(replica);
 }
 
-/* Purging waits for a partition that is being refilled or copied, so that one cannot wait for it.
- */
+/* A partition that is being refilled or copied is never held back, because the purge that would
+ * make room waits for it. */
 bool headroom_holds_back(struct replica *replica, const struct replica_merge *merge)
 {
     const uint64_t used = store_key_memory(replica->store);
@@ -80,9 +81,9 @@ bool headroom_wants_purge(const struct replica *replica)
                                                  store_kept_bytes(replica->store) / (NEAR_PART - 1);
 }
 
-/* Owners that tombstones have filled are a little over their limit, so a replacement of the same
- * size reaches its own before it has their last keys. The purge that would make room waits for
- * that copy. So it may use some of the buffers' memory, if its live keys alone would fit. */
+/* Owners that are full of tombstones are a little over their limit, so a replacement of the same
+ * size fills up before it has their last keys. The purge that would make room waits for that copy.
+ * So the replacement may borrow some of the buffers' memory, if its live keys alone would fit. */
 static bool has_overdraft(const struct replica *replica)
 {
     const uint64_t used = store_key_memory(replica->store), limit = replica->env->limits.key_bytes;
@@ -145,7 +146,8 @@ bool headroom_has_held_back(const struct replica *replica)
     return last_ms != 0 && replica->env->now_ms < last_ms + TOLD_MS;
 }
 
-/* After a comparison that could store nothing, anti-entropy rests for up to ten minutes. */
+/* Tells anti-entropy when there is room again. After a comparison that could store nothing, it
+ * would otherwise rest for up to ten minutes. */
 void headroom_tick(struct replica *replica)
 {
     if (!tombstones_stop_move(replica))

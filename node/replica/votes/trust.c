@@ -43,8 +43,9 @@ void trust_begin(struct replica *replica)
     }
 }
 
-/* Damage to the last synced write looks the same, and a reply may have relied on that write. But
- * most power losses of a busy node leave an unfinished write, so assume_no_rollback accepts it. */
+/* Damage to the last synced write looks like an unfinished write, and a reply may have relied on
+ * it. But most power losses of a busy node leave an unfinished write, so assume_no_rollback accepts
+ * it. */
 void trust_log_was_cut(struct replica *replica)
 {
     assert(!replica->votes.repair);

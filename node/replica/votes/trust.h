@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whether a start may be a restore. An owner that has gone back to a backup and one that lags would
- * be a majority without a write that was acknowledged. So an untrusted store votes on registers
- * only where it was compared with all other owners. repair/README.md lists the evidence. */
+ * Decides whether a start may be a restore. A restored owner and a lagging one could form a
+ * majority that lacks an acknowledged write. So an untrusted store votes on registers only where it
+ * was compared with all other owners. repair/README.md lists the evidence. */
 #pragma once
 
 #include "proto/wire/message.h"
 
 struct replica;
 
-/* Why partitions must be compared before they vote on registers. A later one is graver. */
+/* Why partitions must be compared before they vote on registers, from the mildest reason to the
+ * gravest. */
 enum distrust {
     DISTRUST_NONE,
     DISTRUST_EARLIER,
@@ -22,14 +23,14 @@ enum distrust {
 
 struct trust {
     enum distrust distrust;  /* never DISTRUST_LOST: `catching_up` says that */
-    uint64_t starts;         /* as in store/state */
+    uint64_t starts;         /* the count of starts, as in store/state */
     bool objected;           /* a member knew a later start than this one */
     uint64_t first_sequence; /* records below it are from before this run */
 };
 
-void trust_log_was_cut(struct replica *replica); /* recovery has found an unfinished write */
+void trust_log_was_cut(struct replica *replica); /* call it if the log ends in a torn write */
 void trust_greeted(struct replica *replica, const struct message *hello);
 /* How many partitions do not vote on registers yet, and why. */
 unsigned trust_waiting(const struct replica *replica, enum distrust *ret_why);
-const char *
-trust_explain(enum distrust distrust); /* the cause and the remedy; "" for DISTRUST_NONE */
+/* The cause and the remedy, or "" for DISTRUST_NONE. */
+const char *trust_explain(enum distrust distrust);

@@ -4,15 +4,15 @@
 
 #include <stdio.h>
 
-/* With one copy of each key, a new member has no other owner to wait for. An added one copies
- * before reads ask it, and the operator who forced a replacement has accepted the loss. */
+/* With one copy of each key, a new member has no other owner to wait for. An added member copies
+ * its data before reads ask it, and an operator who forced a replacement has accepted the loss. */
 static bool starts_as_only_copy(const struct epoch *epoch, const struct layout_member *self)
 {
     return epoch->to->owner_count == 1 && epoch->from->owner_count == 1 && epoch->number > 1 &&
            self->rev == epoch->number;
 }
 
-/* An operator has just given up all other owners by force, and so accepted the loss. */
+/* Whether an operator has just given up all other owners by force, and so accepted the loss. */
 static bool is_last_owner(const struct epoch *epoch, unsigned self)
 {
     bool forced = false;
@@ -51,7 +51,7 @@ void votes_check(struct replica *replica)
                    why);
 }
 
-/* Hints belong to no own partition: they count when all of these do. */
+/* Hints belong to none of this loop's partitions, so they count only when all partitions vote. */
 bool replica_votes(const struct replica *replica, const struct store_key *key)
 {
     return !replica->votes.catching_up || (replica->votes.repair && key->space == STORE_OWN &&
@@ -81,9 +81,9 @@ static bool has_room_to_recover(const struct replica *replica)
     return has_memory && store_may_repair(replica->store);
 }
 
-/* A loop without room cannot finish a recovery, and the change may be what makes room. Its old
- * partitions then stay without a vote, and later recover from the new owners. These have copied
- * from all old owners, unless the number of copies falls. */
+/* A loop without room cannot finish a recovery, and the change of members may be what makes room.
+ * So it does not hold the change up. Its old partitions stay without a vote, and later recover from
+ * the new owners, which have copied from all old owners unless the number of replicas falls. */
 bool votes_copied(const struct replica *replica)
 {
     const struct epoch *epoch = replica->cluster->epoch;
@@ -239,7 +239,8 @@ static void note_position(void *positions, uint64_t position)
     buffer_append_u64(positions, position);
 }
 
-/* The records are destroyed with their names, and no other owner had a copy. */
+/* Stores damage markers for the records that were destroyed with their names, and of which no other
+ * owner had a copy. */
 static void mark_lost_keys(struct replica *replica)
 {
     CLEANUP(buffer_fini) struct buffer positions = {0};

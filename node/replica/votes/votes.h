@@ -13,12 +13,12 @@ struct replica;
 
 struct votes {
     struct repair *repair; /* NULL until the node serves; anti_entropy.c carries out its effects */
-    uint8_t *good_copies;  /* by partition, for `repair`; background/repair_status.c counts them */
+    uint8_t *good_copies;  /* counts by partition, for `repair`; from background/repair_status.c */
     bool catching_up;      /* some partition does not vote */
     char catching_up_why[96];
-    uint64_t losses;     /* of votes, and changes of owners; each ends this loop's ballots */
-    bool told_older;     /* by a peer, in this run */
-    bool recovery_syncs; /* all vote again: waits until `recovery_write` is synced */
+    uint64_t losses;     /* lost votes and changes of owners; each ends this loop's ballots */
+    bool told_older;     /* a peer has said in this run that the store is an older copy */
+    bool recovery_syncs; /* all partitions vote again, once `recovery_write` is synced */
     uint64_t recovery_write;
     uint64_t recovered_ms; /* when it last caught up; 0: not in this run */
 };
@@ -27,10 +27,11 @@ bool replica_votes(const struct replica *replica, const struct store_key *key);
 bool replica_votes_on_registers(const struct replica *replica, const struct store_key *key);
 struct merkle_owner replica_merkle_owner(const struct replica *replica);
 void votes_check(struct replica *replica); /* sets `catching_up`, and why */
-void votes_start(
-    struct replica *replica); /* makes replica->votes.repair, also when owners change */
-void votes_note(struct replica *replica, struct repair_event event); /* an event without effects */
-void votes_lose(struct replica *replica, unsigned partition);        /* the store has lost data */
+/* Creates replica->votes.repair, and renews it when the owners change. */
+void votes_start(struct replica *replica);
+/* Passes repair an event that has no effects. */
+void votes_note(struct replica *replica, struct repair_event event);
+void votes_lose(struct replica *replica, unsigned partition); /* the store has lost data */
 /* Repair begins with the partitions that have the fewest good copies in the cluster. */
 void votes_note_good_copies(struct replica *replica, unsigned partition, unsigned count);
 void votes_lose_key(struct replica *replica, uint64_t position);
