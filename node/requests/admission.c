@@ -12,13 +12,15 @@ enum {
     SELF_REPAIR_MS = 10,     /* the least time between two reads that heal damaged keys */
     FORWARDED_TIMES = 2,     /* forwarded requests get twice the limit: work was spent on them */
     MODEST_BYTES = 64 << 10, /* smaller requests are never queued */
-    MODEST_TIMES = 2,        /* clients with fewer than MODEST requests get twice the limit */
+    MODEST_TIMES = 2, /* clients with fewer than MODEST requests under way get twice the limit */
     MODEST = 64,
     FORCED_VALUE_SIZE_MAX = 8 << 20, /* the most that value_bytes_max may be */
-    ANSWERS_WAIT_MS = 2000, /* for earlier answers to leave; then the driver closes slow readers */
+    /* The longest wait for earlier answers to leave. By then the driver closes slow readers. */
+    ANSWERS_WAIT_MS = 2000,
 };
 
-/* A single request may pass the limit, because waiting would not make more room. */
+/* A request is admitted beyond the limit if it is the only one, because waiting would not make more
+ * room. */
 static bool is_full(const struct requests *requests, const struct client *client, uint64_t charge)
 {
     const uint64_t used = requests->env->request_bytes,
@@ -26,22 +28,24 @@ static bool is_full(const struct requests *requests, const struct client *client
 
     if (used + charge <= max || used == 0)
         return false;
-    /* A token that holds little may pass it by an eighth, so that another cannot lock it out. */
+    /* A token that uses little memory may exceed the limit by an eighth, so that another token
+     * cannot lock it out. */
     return !client || requests->clients->auth.count < 2 ||
            client->tenant->bytes + charge > max / 16 || used + charge > max + max / 8;
 }
 
-/* By how much the limit of overload is multiplied. NULL: a peer or another loop has the client. */
+/* The factor on the overload limit for this client. `client` is NULL for a request from a peer or
+ * another loop. */
 static unsigned overload_times(const struct requests *requests, const struct client *client)
 {
     if (!client)
         return FORWARDED_TIMES;
     if (requests->clients->auth.count > 1 && client->tenant->requests >= requests->overload.least)
-        return 1; /* however many connections the token has */
+        return 1; /* a busy token gains nothing by opening more connections */
     return client->requests < MODEST ? MODEST_TIMES : 1;
 }
 
-/* Why a request is refused. A text with numbers lies in `room`. */
+/* Why a request is refused. A formatted text is kept in `room`. */
 struct why {
     const char *text;
     char room[RPC_MESSAGE_SIZE_MAX];
@@ -57,7 +61,8 @@ static enum rpc_error refuse_full(const struct requests *requests, struct why *r
     return RPC_OVERLOADED;
 }
 
-/* A member that restarts gets here too, so only `forming` can tell that a cluster is missing. */
+/* A restarting member gets here too, so the message speaks of forming a cluster only if `forming`
+ * is set. */
 static enum rpc_error refuse_starting(const struct requests *requests, struct why *ret_why)
 {
     if (requests->env->phase == NODE_OPENING && !requests->cluster->forming[0]) {
@@ -216,7 +221,7 @@ bool request_outgrows_answers(const struct requests *requests, const struct requ
            size > (request->admission.first ? 0 : request->admission.expected) + MODEST_BYTES;
 }
 
-/* The first attempt may still wait for the disk, so the second one is a request of its own. */
+/* The first attempt may still wait for the disk, so the second one gets a new struct request. */
 bool request_queue_again(struct requests *requests, struct request *first, uint64_t size)
 {
     struct client *client = map_get(&requests->clients->connections, first->answer.client);
@@ -235,7 +240,7 @@ bool request_queue_again(struct requests *requests, struct request *first, uint6
     request->sent_ms = first->sent_ms;
     request->half_ms = first->half_ms;
     request->deadline_ms = first->deadline_ms;
-    request->admission.expected = 2 * size; /* the object, and the answer */
+    request->admission.expected = 2 * size; /* once for the object, and once for the answer */
     client_charge(requests->clients, client,
                   request->admission.charged + request->admission.expected);
     enqueue(requests, request);
@@ -244,8 +249,8 @@ bool request_queue_again(struct requests *requests, struct request *first, uint6
     return true;
 }
 
-/* The sender of `deadline_ms` may have misjudged this node's clock, and still wait: `not_ready`
- * makes it try again. */
+/* A sender of `deadline_ms` may have misjudged this node's clock and still be waiting, so it gets
+ * `not_ready`, which makes it try again. */
 static void refuse_late(struct requests *requests, struct request *request)
 {
     assert(!request->admission.begun);
@@ -347,12 +352,12 @@ void requests_begin(struct requests *requests, struct client *client,
         MAX(client->expected[request->admission.blind], event->bytes.size);
     client_charge(requests->clients, client, charge + request->admission.expected);
     timeout_ms = request->options.timeout_ms;
-    if (batch) /* the time of all its keys began when it arrived */
+    if (batch) /* each key's timeout began when the batch arrived */
         timeout_ms -= (uint32_t)MIN(key_batch_age_ms(requests, batch), (uint64_t)timeout_ms);
     start_request(requests, request, timeout_ms, event->waited_ms);
 }
 
-/* A get without a client, for the read repair that follows it. */
+/* Starts a get without a client, so that its read repair replaces the damaged record. */
 void requests_heal(struct requests *requests, struct damaged_key damaged)
 {
     const struct bytes raw = buffer_bytes(&damaged.names);
@@ -373,7 +378,8 @@ void requests_heal(struct requests *requests, struct damaged_key damaged)
     start_request(requests, request, TIMEOUT_MS_DEFAULT, 0);
 }
 
-/* A request of another local loop's client. It is answered as if the client were connected here. */
+/* Takes a request from a client of another local loop, and answers it as if the client were
+ * connected here. */
 static void take_hop(struct requests *requests, uint64_t link, const struct message *message)
 {
     CLEANUP(buffer_fini) struct buffer answer = {0};
@@ -407,7 +413,8 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
                   requests->env->now_ms - MIN(requests->env->now_ms, message->clock_ms));
 }
 
-/* Only the node that has the client's connection limits the size of a value. */
+/* A value that is too large passes here, because only the node with the client's connection limits
+ * its size. */
 static enum message_outcome outcome_of(enum rpc_error error)
 {
     if (error == RPC_OK || error == RPC_TOO_LARGE)
@@ -439,7 +446,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
         take_hop(requests, link, message);
         return;
     }
-    fits = fits && !hop_target(requests, &decoded); /* else it is for another loop */
+    fits = fits && !hop_target(requests, &decoded); /* another loop's key is refused */
     if (fits && requests->cluster->layout && !cluster_epoch_for(requests->cluster, message))
         reply.outcome = MESSAGE_STALE;
     else if (fits)

@@ -12,9 +12,9 @@
 
 enum {
     ANSWER_KEPT_MAX = 256 << 10,
-    ANSWER_LARGE_SIZE = 16 << 10,            /* is not copied into the effects */
-    ANSWER_SIZE_MAX = FRAME_SIZE_MAX - 1024, /* so that any node may hand it on */
-    FEW_VERSIONS = 16,                       /* so many fit in an array on the stack */
+    ANSWER_LARGE_SIZE = 16 << 10, /* an answer this large is handed to the driver without a copy */
+    ANSWER_SIZE_MAX = FRAME_SIZE_MAX - 1024, /* so that a forwarding node can wrap it */
+    FEW_VERSIONS = 16,                       /* this many fit in an array on the stack */
 };
 
 static void discharge(struct requests *requests, struct request *request, size_t answer_size,
@@ -25,7 +25,7 @@ static void discharge(struct requests *requests, struct request *request, size_t
 
     assert(request->held >= request->admission.charged);
     if (client) {
-        if (request->admission.begun) /* else it says nothing about its size */
+        if (request->admission.begun) /* a request that never began says nothing about sizes */
             client_measure(client, request->admission.blind, taken, done);
         client_discharge(requests->clients, client,
                          request->admission.charged + request->admission.expected);
@@ -103,8 +103,8 @@ static enum rpc_error note_answer(struct requests *requests, const struct reques
 }
 
 /* An answer may show a record that is not written yet, so it normally waits for all writes. That
- * costs nothing unless the disk is slow. Then an answer that only other nodes have made leaves at
- * once. */
+ * costs nothing unless the disk is slow. With a slow disk, an answer that uses only other nodes'
+ * data leaves at once. */
 static struct after disk_wait_of(const struct requests *requests, const struct request *request)
 {
     struct after after = replica_after(requests->replica, false);
@@ -122,7 +122,7 @@ void request_answer(struct requests *requests, struct request *request, const st
 {
     enum rpc_error error = RPC_OK;
 
-    if (buffer->size > ANSWER_SIZE_MAX) { /* if the request is a write, it was applied */
+    if (buffer->size > ANSWER_SIZE_MAX) { /* a write has been applied nevertheless */
         request_fail(
             requests, request, RPC_TOO_LARGE, &RPC_MAY_APPLY(true),
             "the values of this key are together larger than an answer may be (32 MiB); a get with "
@@ -135,7 +135,7 @@ void request_answer(struct requests *requests, struct request *request, const st
     send_answer(requests, request, buffer, true, disk_wait_of(requests, request));
 }
 
-/* Sets `may_apply`: although this attempt fails, an earlier one may be applied. */
+/* Sets `may_apply` if an earlier attempt may take effect although this one fails. */
 static struct rpc_details tell_of_attempts(const struct request *request,
                                            const struct rpc_details *details)
 {
@@ -149,8 +149,9 @@ static struct rpc_details tell_of_attempts(const struct request *request,
     return told;
 }
 
-/* The refusal of a retry says `may_apply`, because of the attempts before it. The gateway marks
- * even first attempts as retries, so it needs to know that this attempt itself has done nothing. */
+/* The refusal of a retry says `may_apply`, because of the attempts before it. The gateway flags
+ * even first attempts as retries, so `outright` tells it that this attempt itself has done
+ * nothing. */
 void answer_note_outright(enum rpc_error error, struct rpc_details *details)
 {
     if (details->may_apply == 1 && !details->name &&
@@ -281,7 +282,8 @@ void answer_pack_typed(struct requests *requests, const struct request *request,
     answer_pack_values(requests, request, object, map);
 }
 
-/* An empty object gets a context, too: a delete would take nil for "remove what is there". */
+/* Even an empty object gets a context, because a delete would take nil to mean "remove what is
+ * there". */
 struct context *answer_context(struct requests *requests, const struct object *object)
 {
     if (!object_within_limits(object))
@@ -291,7 +293,8 @@ struct context *answer_context(struct requests *requests, const struct object *o
     return &requests->shown;
 }
 
-/* A client that waits for changes sends each context back, and needs only its clock. */
+/* A client that waits for changes sends each context back, and needs only its version vector, so it
+ * gets the smaller limit. */
 static size_t context_size_max(const struct requests *requests, const struct request *request)
 {
     if (requests->env->config.context_bytes_max)

@@ -54,9 +54,9 @@ void change_take_read_context(struct requests *requests, struct request *request
     request->has_context = true;
 }
 
-/* The client read the key after a retry of this name, so it uses the id for a new write. Its
- * context has only the newest dead ids, but if it covers the whole object, it covers that retry
- * too. */
+/* Whether the client has read the key since a retry with this id, and so is reusing the id for a
+ * new write. A context has only the newest dead ids, but if it covers the whole object, it covers
+ * that retry too. */
 static bool follows_retry(const struct request *request, const struct object *object)
 {
     const struct context *context = &request->context;
@@ -120,16 +120,18 @@ static uint16_t variant_of(const struct context *replaced)
     return (uint16_t)prng_next(&mixer);
 }
 
-/* Adds the request's version in place of what `replaced` (may be NULL) covers. */
+/* Adds the request's version, and removes the values that `replaced` (may be NULL) covers. */
 static void mint(struct requests *requests, struct request *request, struct object *object,
                  const struct context *replaced, struct version *version)
 {
-    assert(version->dot.actor.run == requests->replica->run); /* no other run mints under it */
-    /* Once a hint is delivered, only its object still shows that the request was applied. */
+    assert(version->dot.actor.run == requests->replica->run); /* actors belong to one run */
+    /* A hint is flagged like a retry, because after its delivery only the object shows that the
+     * request was applied. */
     if (request->options.retry || request->writing.op.key.space == STORE_HINT)
         version->flags |= VERSION_RETRY;
     version->dot.counter = object_next_counter(object, replaced, version->dot.actor);
-    /* That fails if the id is used again after its first use was replaced. */
+    /* object_put fails if the id is reused after its first use was replaced, so try the next
+     * variant. */
     while (!object_put(object, replaced, version)) {
         request_id_set_variant(&version->request_id,
                                (uint16_t)(request_id_variant(&version->request_id) + 1));
@@ -159,7 +161,8 @@ static bool make_last_write(struct requests *requests, const struct request *req
     return version->stamp != 0;
 }
 
-/* For a last write that has lost. The winner may not know the values that its client has read. */
+/* A last-write-wins write that comes too late still removes the values that its client has read,
+ * because the newer write may not have seen them. */
 static void replace_what_was_read(const struct requests *requests, struct request *request,
                                   struct object *object)
 {
@@ -184,13 +187,13 @@ void change_add_version(struct requests *requests, struct request *request,
         }
         replaced = &requests->replaced;
     }
-    if (replaced && replaced->typed) /* a plain value replaces no item */
+    if (replaced && replaced->typed) /* a plain value replaces no item of a data type */
         context_keep_plain(replaced);
     if (change_is_named(request)) {
         version->flags |= VERSION_NAMED;
         request_id_set_variant(&version->request_id, variant_of(replaced));
     }
-    if (change->minted.e == 0) /* else the write has changed a counter, too */
+    if (change->minted.e == 0) /* a write that has changed a counter has its actor already */
         change->minted = replica_actor_for(requests->replica, change->record);
     version->dot.actor = change->minted;
     mint(requests, request, change->object, replaced, version);

@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The peer's state tells a broken link from a refusal. */
+/* The peer's state distinguishes a broken link from a refusal. */
 static const char *failure(const struct requests *requests, const struct request *request,
                            unsigned target, bool no_answer)
 {
@@ -16,7 +16,8 @@ static const char *failure(const struct requests *requests, const struct request
     return no_answer ? "no_answer" : "refused";
 }
 
-/* Whether what the target answered with is less than the answer; `merged` is that, encoded. */
+/* Whether the target's reply was older than the client's answer, which `merged` has in encoded
+ * form. */
 static bool is_behind(const struct read_quorum *read, const struct read_target *target,
                       struct bytes merged)
 {
@@ -77,7 +78,7 @@ struct line {
     uint64_t asked_us, answered_us;
 };
 
-/* Of the write quorum, or of the read quorum. Returns how many there are. */
+/* Fills a line for each target of the write or read quorum, and returns their number. */
 static unsigned find_lines(const struct requests *requests, const struct request *request,
                            bool write, struct line lines[static PREFLIST_MAX])
 {

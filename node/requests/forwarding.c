@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Forwards a write to an owner, which coordinates it. If no owner can be
- * reached, the first live fallback gets it. A fallback that reaches an owner forwards it once more.
- * Otherwise its hint would be delivered at once, it would lose the right to mint, and the clock
- * would grow with every put. */
+ * Forwards a write to an owner, which coordinates it. If no owner can be reached, the first live
+ * fallback gets it. A fallback that can reach an owner forwards it once more. If it coordinated,
+ * its hint would be delivered at once, so each put would need a new actor, and the version vector
+ * would keep growing. */
 #include "node/requests/private.h"
 
 #include <inttypes.h>
@@ -42,8 +42,8 @@ static int first_fallback(const struct requests *requests, const struct request 
     return -1;
 }
 
-/* States the request's times on the receiver's clock. A node that does not tell its
- * clock runs a release before 0.2, and would refuse these options. */
+/* Translates the request's times to the receiver's clock. A node that does not report its clock
+ * runs a release before 0.2, and would refuse these options. */
 static void translate_times(const struct request *request, const struct remote_clock *clock,
                             struct rpc_options *onward)
 {
@@ -57,7 +57,8 @@ static void translate_times(const struct request *request, const struct remote_c
     onward->sent_ms = remote_clock_latest(clock, request->sent_ms);
 }
 
-/* The request as it is handed on: with a request id, so that it can be tried again elsewhere. */
+/* Encodes the request for forwarding. A repeatable write gets a request id, so that it can be
+ * retried elsewhere. */
 static void encode_for_owner(struct requests *requests, struct request *request, unsigned target,
                              struct buffer *ret_raw)
 {
@@ -135,7 +136,7 @@ static bool is_too_old(const struct request *request, const struct peer *peer)
            !(peer->features & MESSAGE_FEATURE_LEVELS);
 }
 
-/* False: there was no way to send it. */
+/* Returns false if the request could not be sent. */
 static bool forward_to(struct requests *requests, struct request *request, unsigned target)
 {
     CLEANUP(buffer_fini) struct buffer raw = {0};
@@ -144,7 +145,8 @@ static bool forward_to(struct requests *requests, struct request *request, unsig
 
     assert(!request->forwarding.call);
     assert(!(request->forwarding.tried & (1U << target)));
-    /* The coordinator's own answer, with its counts, should be here in time. */
+    /* The coordinator gets a shorter timeout, so that its own error, with its counts, arrives here
+     * in time. */
     message.timeout_ms -= MIN(message.timeout_ms / 10, (uint32_t)FORWARD_MARGIN_MS);
     request->stage = REQUEST_FORWARDED;
     request->forwarding.tried |= 1U << target;
@@ -195,7 +197,7 @@ static bool is_hopeless_here(const struct request *request)
            !preflist_is_own(&request->preflist);
 }
 
-/* An owner that is still copying may lack the key's siblings, so it prefers to forward. */
+/* A new owner that is still copying may lack the key's siblings, so it prefers to forward. */
 static bool coordinates(const struct request *request)
 {
     const struct key_preflist *preflist = &request->preflist;
@@ -211,8 +213,8 @@ static bool has_fit_owner(const struct requests *requests, const struct request 
     return owner >= 0 && !request_peer(requests, request, (unsigned)owner)->unfit;
 }
 
-/* A coordinator writes its own copy before it sends any other, so its slow disk would delay the
- * whole write. As one of the other owners it delays nothing. */
+/* A coordinator writes its own copy before it sends any other, so a slow disk there would delay the
+ * whole write. An owner with a slow disk therefore lets another one coordinate. */
 enum request_next forwarding_route(struct requests *requests, struct request *request)
 {
     request_arm(requests, request);
@@ -249,7 +251,8 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
 enum request_next forwarding_decline(struct requests *requests, struct request *request)
 {
     assert(request->forwarding.refusal != MESSAGE_DONE);
-    /* A refusal says that nothing was done. That is not known if this node lost a forward. */
+    /* A refusal says that nothing was done, which is not certain if this node has lost a forwarded
+     * attempt. */
     if (request->forwarded_here && request->in_doubt)
         return request->operation->fail_unreachable(requests, request);
     if (request->forwarded_here)
@@ -296,7 +299,7 @@ enum request_next forwarding_reply(struct requests *requests, struct request *re
     assert(!request->forwarding.hop || message->outcome == MESSAGE_DONE);
     if (message->outcome != MESSAGE_DONE || message->payload.size == 0) {
         request->forwarding.refusal = message->outcome;
-        return REQUEST_FORWARDS; /* it did nothing: another may */
+        return REQUEST_FORWARDS; /* that node did nothing, so another may try */
     }
     if (request_outgrows_answers(requests, request, message->payload.size) &&
         request_queue_again(requests, request, message->payload.size))

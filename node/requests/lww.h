@@ -8,15 +8,15 @@
 #include "proto/base/base.h"
 
 enum {
-    LWW_SKEW_US = 500000,        /* clocks that are set right differ by less */
+    LWW_SKEW_US = 500000,        /* correct clocks differ by less than this */
     LWW_AFTER_US_MAX = 60000000, /* an `after_us` further ahead comes from a wrong clock */
 };
 
 struct lww_write {
     uint64_t now_us;   /* Unix time */
-    uint64_t age_us;   /* since the client sent the first attempt */
-    uint64_t key_us;   /* the highest timestamp of the key; 0: none */
-    uint64_t after_us; /* the highest that the client has seen of any key; 0: none */
+    uint64_t age_us;   /* the time since the client sent the first attempt */
+    uint64_t key_us;   /* the key's highest timestamp, or 0 */
+    uint64_t after_us; /* the highest timestamp that the client has seen on any key, or 0 */
 };
 
 /* The timestamp of the write. 0: it is a late attempt, and a newer write has replaced it. */

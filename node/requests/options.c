@@ -16,7 +16,7 @@ void options_apply_defaults(const struct requests *requests, struct request *req
         quorums_take_defaults(&request->options, of_bucket, request->operation->no_defaults);
 }
 
-/* A relay does not know where its quorums came from. Its coordinator adds that to the error. */
+/* A relay does not know where its quorums came from, so its coordinator adds that to the error. */
 struct quorum_origin options_origin(const struct requests *requests, const struct request *request,
                                     enum rpc_option option)
 {
@@ -36,8 +36,9 @@ static bool fits_whole_cluster(const struct request *request, int32_t value)
            (request->options.n == 0 || value <= rpc_quorum_of(request->options.n, copies));
 }
 
-/* A default that exceeds `n` is lowered to it. A level is not, because it promises a number of
- * owners, but it stands in the way only of the requests that use that half of it. */
+/* A default that exceeds `n` is lowered to it. A consistency level is not, because it promises a
+ * number of owners. But a level's read quorums cannot fail a write, nor its write quorums a
+ * read. */
 static bool is_lowered(const struct request *request, enum rpc_option option)
 {
     const uint64_t used =
@@ -91,7 +92,8 @@ bool options_resolve(struct requests *requests, struct request *request)
 
     assert(owners > 0);
     request->n = owners;
-    /* An owner before 0.3 would not know these words. */
+    /* With one region, a wide quorum is a plain majority. An owner before 0.3 would not understand
+     * the wide ones. */
     if (rpc_quorum_is_wide(MIN(options->r, options->w)) &&
         request->preflist.epoch->from->region_count == 1) {
         request->options.r = rpc_quorum_is_wide(options->r) ? RPC_QUORUM_MAJORITY : options->r;
@@ -105,7 +107,7 @@ bool options_resolve(struct requests *requests, struct request *request)
         quorums_expand_level(&request->options, request->n,
                              request->preflist.epoch->from->region_count > 1);
     }
-    if (!request->writes && !request->operation->choose_owner) { /* It has no use for the others. */
+    if (!request->writes && !request->operation->choose_owner) { /* A get needs no write quorums. */
         return resolve_option(requests, request, RPC_OPTION_R, options->r, &request->r) &&
                resolve_option(requests, request, RPC_OPTION_PR, options->pr, &request->pr);
     }

@@ -11,26 +11,26 @@
 #include "proto/base/base.h"
 
 enum overload_limits {
-    OVERLOAD_BUSY_US = 20000,    /* a shorter busy period is a burst */
-    OVERLOAD_DELAY_MS = 50,      /* what requests under way may take to be answered, about */
-    OVERLOAD_WINDOW_US = 100000, /* in which answers are counted */
+    OVERLOAD_BUSY_US = 20000, /* a shorter busy period is only a burst */
+    OVERLOAD_DELAY_MS = 50,   /* roughly how long the requests under way may take to be answered */
+    OVERLOAD_WINDOW_US = 100000, /* the period over which answers are counted */
 };
 
-/* All zeroes, but for `least`, is ready. */
+/* To initialise it, zero it and set `least`. */
 struct overload {
-    unsigned least;     /* so many may be under way however slow the node is */
+    unsigned least;     /* this many requests may be under way, however slow the node is */
     unsigned under_way; /* begun and not answered */
     unsigned far_away;  /* requests that wait for other regions: they take long without any load */
-    unsigned answered;  /* in this window */
-    uint64_t window_us; /* when it began */
-    uint64_t per_s;     /* answers, smoothed */
+    unsigned answered;  /* the answers in this window */
+    uint64_t window_us; /* when the window began */
+    uint64_t per_s;     /* answers per second, smoothed */
 };
 
 void overload_began(struct overload *overload);
 /* `done`: it did not fail. Failures are cheap, and would inflate the rate. */
 void overload_answered(struct overload *overload, bool done, uint64_t now_us);
 
-/* `busy_us`: since the driver was last idle. `times` multiplies the limit, for preferred
+/* `busy_us` is the time since the driver was last idle. `times` multiplies the limit, for preferred
  * requests. */
 bool overload_refuses(const struct overload *overload, uint64_t busy_us, unsigned times);
 /* `refused_us`: when a client was last told `overloaded`; 0: never. */

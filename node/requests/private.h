@@ -10,19 +10,20 @@
 void request_begin(struct requests *requests, struct request *request);
 void request_advance(struct requests *requests, struct request *request, enum request_next next);
 void request_arm(struct requests *requests, struct request *request); /* sets its timer */
-/* Ends an answered request. It is freed as soon as the store has no operation of it. */
+/* Ends an answered request. It is freed as soon as no replica operation refers to it. */
 void request_release(struct requests *requests, struct request *request);
 
-/* admission.c: requests_refuse, also for a key of a batch. */
+/* admission.c: like requests_refuse, but also for a key of a batch. */
 void request_refuse_client(struct requests *requests, struct request_answer to,
                            const struct rpc_request *request, enum rpc_error error,
                            const char *why);
 enum request_next admission_fail_late(struct requests *requests, struct request *request);
-/* For a get that has turned out to have `size` bytes. Whether that is more than was
- * expected, and its answer would have to wait behind too many others. */
+/* Whether a get has turned out larger than expected, at `size` bytes, and its answer would have to
+ * wait behind too many others. */
 bool request_outgrows_answers(const struct requests *requests, const struct request *request,
                               uint64_t size);
-/* Queues it again, and withdraws this attempt. False: it has no client here. */
+/* Withdraws this attempt, and queues the request again. False: its client is not connected to this
+ * loop. */
 MUST_CHECK bool request_queue_again(struct requests *requests, struct request *first,
                                     uint64_t size);
 
@@ -30,15 +31,17 @@ MUST_CHECK bool request_queue_again(struct requests *requests, struct request *f
 struct request *request_new(struct requests *requests, const struct rpc_request *decoded,
                             struct bytes message, uint64_t charge);
 void request_free(struct requests *requests, struct request *request);
-/* Hundreds of requests do not fit the processor's cache, so this fetches the next one (or NULL). */
+/* Prefetches a request that will be needed soon (may be NULL), because hundreds of them do not fit
+ * the processor's cache. */
 void request_prefetch(const struct request *request, bool writes);
 void request_memory_free(struct request *request);
 void request_charge(struct requests *requests, struct request *request, uint64_t bytes);
-/* Routes the request again at that time. It returns REQUEST_WAITS. */
+/* Pauses the request until `at_ms`, when it is routed again. Returns REQUEST_WAITS. */
 enum request_next request_pause(struct requests *requests, struct request *request, uint64_t at_ms);
 void request_unqueue(struct requests *requests, struct request *request);
 void request_wait_for_disk(struct requests *requests, struct request *request, bool synced);
-void request_stop_asking(struct requests *requests, struct request *request); /* all its calls */
+/* Abandons all of the request's calls. */
+void request_stop_asking(struct requests *requests, struct request *request);
 void request_stop_waiting(struct requests *requests, struct request *request);
 uint32_t request_remaining_ms(const struct requests *requests, const struct request *request);
 /* NULL: the target is this node, or is not known. */
@@ -84,7 +87,7 @@ void options_apply_defaults(const struct requests *requests, struct request *req
 MUST_CHECK bool options_resolve(struct requests *requests, struct request *request);
 void options_for_other_owners(const struct request *request, struct write_options *options);
 MUST_CHECK bool options_open_context(struct requests *requests, struct request *request);
-/* The end of an error message, which says where the value of this quorum comes from. */
+/* Returns the end of an error message, which says where the value of this quorum comes from. */
 struct quorum_origin options_origin(const struct requests *requests, const struct request *request,
                                     enum rpc_option option);
 
@@ -106,7 +109,7 @@ enum request_next forwarding_wake(struct requests *requests, struct request *req
 
 /* answer.c */
 struct buffer *answer_buffer(struct requests *requests); /* empty, for the next answer */
-/* The same, with the head of a successful answer. The caller packs the result. */
+/* Like answer_buffer, but with the head of a successful answer. The caller packs the result. */
 struct buffer *answer_begin(struct requests *requests, const struct request *request);
 /* Packs "values", or with `head` "siblings" and "sizes". */
 void answer_pack_values(struct requests *requests, const struct request *request,
@@ -121,7 +124,7 @@ void answer_pack_context(const struct requests *requests, const struct request *
                          struct context *context, struct map_writer *map);
 void request_answer(struct requests *requests, struct request *request,
                     const struct buffer *buffer);
-/* It counts as answered, but nothing is sent. */
+/* The request counts as answered, but nothing is sent. */
 void request_withdraw(struct requests *requests, struct request *request);
 /* Answers with an error. Like the next function, it returns REQUEST_ENDS. */
 __attribute__((format(printf, 5, 6))) enum request_next
@@ -130,19 +133,21 @@ request_fail(struct requests *requests, struct request *request, enum rpc_error 
 /* The same for RPC_MEMORY_FULL or RPC_DISK_FULL, with a message that names the cause. */
 enum request_next request_fail_for_room(struct requests *requests, struct request *request,
                                         enum rpc_error error, const struct rpc_details *details);
-/* Tells the peer that forwarded it that nothing was done here, so that it may ask another node. */
+/* Tells the peer that forwarded the request that nothing was done here, so that it may ask another
+ * node. */
 enum request_next request_refuse(struct requests *requests, struct request *request,
                                  enum message_outcome outcome);
-/* For an attempt that has certainly changed nothing. */
+/* Call it only for an attempt that has certainly changed nothing. */
 void answer_note_outright(enum rpc_error error, struct rpc_details *details);
-/* The member `old` lacks the feature that offers `what`. `may_refuse`: as by request_refuse. */
+/* Fails the request because the member `old` lacks the feature `what`. With `may_refuse`, it calls
+ * request_refuse instead. */
 enum request_next request_lack_feature(struct requests *requests, struct request *request,
                                        const char *what, const char *old, bool may_refuse);
 
 /* explain.c: packs an entry of the answer's map. */
 void explain_pack(const struct requests *requests, const struct request *request,
                   struct map_writer *map);
-/* name:role:verdict:us of each node that was asked, for the log */
+/* Appends name:role:verdict:us for each node that was asked, for the log. */
 void explain_text(const struct requests *requests, const struct request *request,
                   struct buffer *text);
 

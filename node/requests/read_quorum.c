@@ -49,7 +49,7 @@ static struct answer_counts count_answers(const struct read_quorum *read)
             unasked_owners += target->state == READ_UNASKED && !target->down;
         } else {
             /* A fallback that has lost hints does not count. A new owner that is still copying
-             * does, because writes count it in the place of an absent owner too. */
+             * does, because writes also count it as the stand-in for an absent owner. */
             bool votes = is_answer(target) && (target->caught_up || i < read->options.writers);
 
             answered_fallbacks += votes;
@@ -512,7 +512,7 @@ static void ask_remaining_owners(struct read_quorum *read, uint64_t now_us,
             ask_replica(read, i, now_us, effects);
 }
 
-/* Adds to the asks that `ret_effects` has already. */
+/* The general step. It appends to the asks that `ret_effects` has already. */
 static void step_generally(struct read_quorum *read, const struct read_event *event,
                            struct read_effects *ret_effects)
 {

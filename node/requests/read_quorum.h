@@ -80,7 +80,7 @@ struct read_options {
     const uint8_t *tree_key;
     uint64_t position; /* The key's position on the ring. */
     unsigned n, r, pr; /* While a member is given up, `r` and `pr` may exceed `n`. */
-    unsigned writers;  /* So many entries of the list are owners in the old or the new layout. */
+    unsigned writers;  /* This many entries of the list are owners in the old or the new layout. */
     bool sloppy, notfound_ok;
     bool ask_all;   /* Ask n owners at once, instead of only as many as the quorum needs. */
     bool want_full; /* Ask every node for its object, and none for a digest. */
@@ -174,7 +174,7 @@ struct read_event {
     } kind;
     unsigned target;
     bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, unpurged, partial;
-    bool damaged;        /* This and the flags above are explained in the structs above. */
+    bool damaged; /* These flags are explained in struct read_target and struct read_quorum. */
     struct bytes object; /* The encoded object of a reply, which need only live during the step. */
     /* The object need not be copied, because the caller will end the read or call read_quorum_keep
      * while it lives. */

@@ -5,7 +5,7 @@
 #include "proto/base/memory.h"
 #include "proto/wire/message.h"
 
-enum { REPLY_KEPT_MAX = 4096 }; /* bytes of which the memory is kept */
+enum { REPLY_KEPT_MAX = 4096 }; /* a reply buffer up to this size is kept for the next read */
 
 static struct bytes copy_first_reply(struct read_quorum *read, struct bytes encoded)
 {
@@ -14,7 +14,7 @@ static struct bytes copy_first_reply(struct read_quorum *read, struct bytes enco
     return buffer_bytes(&read->first_reply);
 }
 
-/* A copy that lives as long as the coordinator, unless it is borrowed. */
+/* Keeps a reply until the read is cleared. It is copied unless the read borrows it. */
 static struct bytes keep_reply(struct read_quorum *read, struct bytes encoded)
 {
     assert(read->reply_count < ARRAY_SIZE(read->replies));
@@ -97,7 +97,7 @@ void read_replies_merge(struct read_quorum *read, struct read_target *target,
         merge(read, target, event->object);
         return;
     }
-    /* The object is not copied yet if it is likely to finish the read, or is large and may. */
+    /* The object is borrowed, not copied, if it probably finishes the read, or if it is large. */
     read->borrows =
         event->lent && (read->unanimous.awaited == 1 || event->object.size > REPLY_KEPT_MAX);
     merge(read, target, event->object);

@@ -12,10 +12,10 @@
 
 enum {
     HEDGE_MS_MIN = 2,
-    HEDGE_COST = 1000,          /* of requests->hedge_credit */
-    HEDGE_CREDIT_PER_READ = 30, /* so 3 % of them may ask one more */
+    HEDGE_COST = 1000,          /* what a hedge takes from requests->hedge_credit */
+    HEDGE_CREDIT_PER_READ = 30, /* so 3 % of the reads may hedge */
     HEDGE_CREDIT_MAX = 20000,
-    DELIVERY_MS = 50,       /* hints that can be delivered wait about so long */
+    DELIVERY_MS = 50,       /* roughly how long a deliverable hint waits */
     BEHIND_COST = 1 << 30,  /* an owner that may have missed writes is asked last */
     LARGE_BYTES = 64 << 10, /* smaller gets are never given up for their size */
 };
@@ -33,8 +33,9 @@ static void read_here(struct requests *requests, struct request *request, unsign
     replica_begin(requests->replica, &read->op);
 }
 
-/* A peer that is told the hash of the own copy sends its object at once if that differs, which
- * saves the round trip for fetching it. Without an own record, any object of the peer differs. */
+/* A peer that is told the hash of this node's copy sends its object at once if that differs, which
+ * saves the round trip for fetching it. If this node has no record, any object of the peer
+ * differs. */
 static void ask_for_digest(const struct requests *requests, const struct request *request,
                            struct message *message)
 {
@@ -46,7 +47,7 @@ static void ask_for_digest(const struct requests *requests, const struct request
             return;
     }
     message->flags |= MESSAGE_DIGEST;
-    if (request->r < request->preflist.list.owner_count) /* `r: all` checks every copy */
+    if (request->r < request->preflist.list.owner_count) /* `r: all` reads and checks every copy */
         message->flags |= MESSAGE_ITEM_HASH;
 }
 
@@ -92,7 +93,8 @@ static bool is_outgrown(const struct requests *requests, const struct request *r
            request_outgrows_answers(requests, request, request->held - request->admission.charged);
 }
 
-/* Where only its share of memory_max is full, the get waits for room instead. */
+/* If the limit comes from memory_max or from unread answers, the get is queued again instead of
+ * failing. */
 static enum request_next fail_outgrown(struct requests *requests, struct request *request)
 {
     const struct rpc_details details = RPC_RETRY_AFTER(RETRY_SOON_MS, RPC_UNSAID);
@@ -102,7 +104,7 @@ static enum request_next fail_outgrown(struct requests *requests, struct request
     if (waits && !request->answered &&
         request_queue_again(requests, request, request->held - request->admission.charged))
         return REQUEST_ENDS;
-    if (!request->answered) { /* else it only waits for others, to repair them */
+    if (!request->answered) { /* an answered get was only waiting to do read repair */
         request_fail(requests, request, RPC_OVERLOADED, &details,
                      "this node has too much under way for a value of this size "
                      "(inflight_bytes_max allows %" PRIu64
@@ -120,8 +122,8 @@ static bool is_leaver(const struct request *request, const struct read_options *
            preflist_member(&request->preflist, target)->weight == 0;
 }
 
-/* A drained member may leave a moment before this loop hears of it. Once it has left, it has no
- * record. True: decide at half of the timeout. */
+/* A drained member may leave a moment before this loop hears of it. Once it has left, it counts as
+ * having no record. Returns true to put the decision off until half of the timeout. */
 static bool waits_for_leaver(const struct requests *requests, struct request *request,
                              struct read_event *event)
 {
@@ -137,9 +139,9 @@ static bool waits_for_leaver(const struct requests *requests, struct request *re
     return !request->half_told;
 }
 
-/* A node that has both a hint and a record of the key shows only one, so the search for the context
- * proves nothing. The hint is usually delivered in a moment. True: the request begins again then.
- */
+/* A node that has both a hint and a record of the key shows only one, so a failed search for the
+ * context proves nothing. The hint is usually delivered in a moment. Returns true if the request
+ * will start again then. */
 static bool waits_for_delivery(struct requests *requests, struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
@@ -158,7 +160,7 @@ static bool waits_for_delivery(struct requests *requests, struct request *reques
     return true;
 }
 
-/* REQUEST_WAITS: the request goes on as a read. */
+/* Acts on the read's outcome. After REQUEST_WAITS, the request stays in the reading stage. */
 static enum request_next take_outcome(struct requests *requests, struct request *request)
 {
     if (request->read_quorum.outcome == READ_E_TOO_LARGE) {
@@ -210,8 +212,8 @@ static bool may_hedge(const struct requests *requests, const struct request *req
     return requests->hedge_credit >= HEDGE_COST && !(least & UNFIT_COST);
 }
 
-/* A peer's silence is reported once, to the calls of that moment. A later call would wait for it
- * until the deadline. */
+/* A peer's silence is reported only once, to the calls that are open then. A later call would wait
+ * until the deadline, so none is made. */
 static bool has_fallen_silent(const struct requests *requests, const struct request *request,
                               unsigned target)
 {
@@ -244,14 +246,14 @@ static enum request_next read_step(struct requests *requests, struct request *re
 {
     struct read_effects effects;
 
-    if (request->read_quorum.finished) /* it waits only for other regions */
+    if (request->read_quorum.finished) /* the read waits only for other regions */
         return reading_go_on(requests, request, false);
     if (event->kind == READ_HEDGE && !may_hedge(requests, request))
         return REQUEST_WAITS;
     if (event->kind == READ_FAILED && waits_for_leaver(requests, request, event))
         return REQUEST_WAITS;
     event->now_us = requests->env->now_us;
-    request_charge(requests, request, event->object.size); /* it is kept */
+    request_charge(requests, request, event->object.size); /* the read keeps the reply */
     if (is_outgrown(requests, request))
         return fail_outgrown(requests, request);
     read_quorum_step(&request->read_quorum, event, &effects);
@@ -291,7 +293,7 @@ enum request_next reading_step(struct requests *requests, struct request *reques
     return report_failed(requests, request, next, failed);
 }
 
-/* While this holds, no get is given up for its size. */
+/* While there is room, no get is given up for its size. */
 static bool has_room_for(const struct env *env, uint64_t size)
 {
     return !env->answers_pile_up && env->request_bytes + size <= env->config.inflight_bytes_max;
@@ -384,9 +386,9 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
     return take_reply(requests, request, &event);
 }
 
-/* A get turns to further owners at half time, when the read before a write must already be over. So
- * that read gives the first `n` owners only half of its own time. UINT64_MAX: it is no such read.
- */
+/* When the read before a write stops waiting for the first `n` owners. A get does so at half of the
+ * timeout, but this read must be over by then, so it waits a quarter. UINT64_MAX: no such limit
+ * applies. */
 static uint64_t patience_ms(const struct request *request)
 {
     if (!request->writes || request->n == request->preflist.list.owner_count ||
@@ -402,7 +404,7 @@ uint64_t reading_wake_ms(const struct requests *requests, const struct request *
     if (request->reading.hedged)
         return MAX(patience_ms(request), requests->env->now_ms + 1);
     if (request->read_quorum.unanimous.asked == 1 && request_reads_own_copy(request))
-        return requests->env->now_ms + HEDGE_MS_MIN; /* It has asked no peer. */
+        return requests->env->now_ms + HEDGE_MS_MIN; /* No peer was asked, so there is no p95. */
     for (unsigned i = 0; i < request->preflist.list.count; i++)
         if (request->read_calls[i])
             p95_us = MAX(p95_us, request->read_calls[i]->lane->peer->latency.p95_us);
@@ -416,7 +418,7 @@ enum request_next reading_wake(struct requests *requests, struct request *reques
 
     assert(request->reading.started);
     request->reading.hedged |= event.kind == READ_HEDGE;
-    if (event.kind == READ_HALF && request->writes) /* it must leave time for the write */
+    if (event.kind == READ_HALF && request->writes) /* the read must leave time for the write */
         event.kind = READ_DEADLINE;
     if (event.kind == READ_HEDGE && requests->env->now_ms >= patience_ms(request)) {
         event.kind = READ_HALF;
@@ -453,7 +455,8 @@ static void prefer_staying_owners(const struct request *request,
     }
 }
 
-/* How long a reply of this node is expected to take. `peer` NULL: of the own store. */
+/* How long a reply from the peer is expected to take, or from this node's store if `peer` is
+ * NULL. */
 static uint32_t cost_of(const struct requests *requests, const struct peer *peer,
                         unsigned partition)
 {

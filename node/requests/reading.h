@@ -8,7 +8,7 @@
 enum request_next reading_start(struct requests *requests, struct request *request);
 enum request_next reading_step(struct requests *requests, struct request *request,
                                struct read_event *event);
-/* After news of any kind. `answer`: this region's read quorum has just decided. */
+/* Continues the read after any event. `answer`: this region's read quorum has just decided. */
 enum request_next reading_go_on(struct requests *requests, struct request *request, bool answer);
 enum request_next reading_reply(struct requests *requests, struct request *request, unsigned target,
                                 const struct message *message);

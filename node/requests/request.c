@@ -7,7 +7,7 @@ enum {
     FREE_BUFFER_MAX = 2048,   /* bytes that each of their buffers may keep */
 };
 
-/* The same view, in a copy of the bytes that it looks into. */
+/* Turns a view into `from` into the same view into its copy `to`. */
 static struct bytes move_view(struct bytes view, struct bytes from, const struct buffer *to)
 {
     if (!view.data)

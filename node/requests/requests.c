@@ -18,7 +18,7 @@ enum {
 
 /* A stage has either `wake` or `fail_late`. Its other members are optional. */
 static const struct stage {
-    /* When it needs its timer, besides at half of the timeout and at the deadline. */
+    /* When the stage needs the timer, apart from half of the timeout and the deadline. */
     uint64_t (*wake_ms)(const struct requests *requests, const struct request *request);
     /* Sets the timer again. `over`: the deadline has passed. `half`: half the time has just passed.
      */
@@ -90,7 +90,7 @@ void request_advance(struct requests *requests, struct request *request, enum re
     }
 }
 
-/* News of a copy that a write or a write-back has sent, or has stored here. */
+/* Passes an event about one copy to the write or the write-back. */
 static enum request_next take_copy_event(struct requests *requests, struct request *request,
                                          struct write_event *event)
 {
@@ -165,7 +165,8 @@ void requests_start_serving(struct requests *requests)
     requests->linking_until_ms = requests->env->now_ms + LINKING_MS;
 }
 
-/* `owners`: bits of the preference list. */
+/* Whether fewer than `needed` of the `owners` (bits of the preference list) are usable, while some
+ * have not been dialled yet. */
 static bool lacks_links(const struct requests *requests, const struct request *request,
                         uint32_t owners, unsigned needed)
 {
@@ -189,7 +190,7 @@ static bool stores_time(const struct request *request)
 }
 
 /* A node serves before it has connected to its peers. A request that needs them waits, for up to a
- * quarter of its timeout. So does one that needs the time while the node asks its peers for it. */
+ * quarter of its timeout. So does one that needs the cluster's time while that is being agreed. */
 static bool needs_first_links(const struct requests *requests, const struct request *request)
 {
     const bool asks_time = cluster_time_is_awaited(&requests->peers->time, requests->env);
@@ -243,7 +244,7 @@ static enum request_next route(struct requests *requests, struct request *reques
         return await_groups(requests, request);
     if (needs_first_links(requests, request))
         return request_pause(requests, request, requests->env->now_ms + LINKING_CHECK_MS);
-    if (time->disputed_ms && stores_time(request)) { /* a wrong time would outlast the dispute */
+    if (time->disputed_ms && stores_time(request)) { /* a wrong time would stay in the record */
         return request_fail(
             requests, request, RPC_NOT_READY, &RPC_NOT_APPLIED,
             "this write needs the time, but the members' clocks are %" PRIu64
@@ -289,7 +290,8 @@ void requests_reply(struct requests *requests, const struct call_for *call,
     assert(!request->done);
     __builtin_prefetch(request->writes ? request->body.data
                                        : request->read_quorum.first_reply.data);
-    request_prefetch(TAILQ_NEXT(request, in_all), request->writes); /* it began next */
+    /* The request that began next will probably get the next reply. */
+    request_prefetch(TAILQ_NEXT(request, in_all), request->writes);
     if (call->kind == CALL_FORWARD) {
         request->forwarding.call = NULL;
         request->forwarding.refusals[call->target] = (uint8_t)message->outcome;
@@ -360,14 +362,15 @@ void request_arm(struct requests *requests, struct request *request)
     timers_set(&requests->timers, &request->timer, at_ms);
 }
 
-/* Meanwhile the node may have been paused, or have learned that it was removed. */
+/* During the request's pause, the process may have been suspended, or have learned that it was
+ * removed. */
 static enum request_next route_again(struct requests *requests, struct request *request, bool over)
 {
     const struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, request->options.retry);
 
     assert(request->paused);
     if (!over && !requests->cluster->is_out) {
-        request->forwarding.too_old = NULL; /* it points into the epoch */
+        request->forwarding.too_old = NULL; /* it points into the epoch that is released */
         epoch_free(TAKE(request->preflist.epoch));
         return route(requests, request);
     }
@@ -432,7 +435,6 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
     TAILQ_INIT(&requests->proposers.unsynced);
     TAILQ_INIT(&requests->batches.beginning);
     TAILQ_INIT(&requests->batches.begun);
-    /* Room for all requests of one client, and for some of others. */
     requests_take_settings(requests);
 }
 
@@ -442,7 +444,7 @@ void requests_fini(struct requests *requests)
 
     proposers_fini(requests);
     key_batches_fini(requests);
-    TAILQ_FOREACH(request, &requests->all, in_all) /* so that no rider goes on alone */
+    TAILQ_FOREACH(request, &requests->all, in_all) /* first, so that no rider goes on alone */
     {
         if (stages[request->stage].leave)
             stages[request->stage].leave(requests, request);

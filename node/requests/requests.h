@@ -25,10 +25,10 @@ struct proposers {
     struct map table; /* by position: struct proposer */
     struct timers timers;
     TAILQ_HEAD(, proposer) unsynced; /* they wait until their own record is synced */
-    uint64_t synced;                 /* the write at which that list was last looked through */
-    uint64_t held;                   /* their part of env->request_bytes */
+    uint64_t synced;                 /* replica->synced when that list was last checked */
+    uint64_t held;                   /* the proposers' part of env->request_bytes */
 
-    /* Memory that each step uses anew. */
+    /* Scratch memory, which each step reuses. */
     struct register_state state;
     struct buffer proposal;
 };
@@ -43,7 +43,7 @@ struct requests {
     struct request_queue all; /* oldest first */
     struct request *free_request;
     unsigned count, free_count;
-    struct request_queue queued; /* not begun: others must be answered first */
+    struct request_queue queued; /* they cannot begin until others are answered */
     unsigned queued_count;
     struct request_queue unwritten; /* they wait until the own copy is written */
     struct request_queue unsynced;  /* they wait until it is synced */
@@ -51,25 +51,25 @@ struct requests {
     struct overload overload;
     struct proposers proposers;
     struct {
-        struct key_batch_list beginning, begun; /* some keys have not begun; all have */
+        struct key_batch_list beginning, begun; /* with keys still to begin, and without */
     } batches;
     bool leaving;              /* the node is about to leave the cluster, and admits no more */
     uint64_t expected_bytes;   /* memory reserved for the requests that have begun */
     uint64_t hedge_credit;     /* in thousandths of a request */
-    uint64_t checks_until_ms;  /* the end of the second in which `checks` counts */
+    uint64_t checks_until_ms;  /* the end of the second that `checks` counts */
     unsigned checks;           /* gets that read_repair_chance has chosen */
-    uint64_t linking_until_ms; /* so long after the start, requests wait for first links */
-    uint64_t short_gets;       /* answered after short steps only (read_quorum.h) */
+    uint64_t linking_until_ms; /* until then, requests wait for the first links after a start */
+    uint64_t short_gets;       /* gets that were answered after short steps only (read_quorum.h) */
     bool never_short;          /* only tests set it, to compare the two kinds of step */
     uint64_t heal_ms;          /* requests_heal does nothing before this time */
 
-    /* Memory that each step uses anew. */
+    /* Scratch memory, which each step reuses. */
     struct buffer answer, relay_payload;
-    struct object changed;          /* what a request makes of a record */
+    struct object changed;          /* the object that a write is changing */
     struct editor editor;           /* for counters, sets and maps */
     struct editor tidier;           /* removes their dead parts, before `editor` works */
     struct editor spare_editor;     /* for a write that edits twice */
-    struct context shown, replaced; /* by an answer; by an `lww` write */
+    struct context shown, replaced; /* the context of an answer, and what an `lww` write replaces */
 };
 
 void requests_init(struct requests *requests, struct replica *replica, struct clients *clients);
@@ -81,15 +81,15 @@ void requests_fini(struct requests *requests);
 void requests_begin(struct requests *requests, struct client *client,
                     const struct rpc_request *decoded, const struct event *event,
                     struct key_batch *batch);
-/* A client's batch. Its keys begin in requests_continue_batches, one with each call. False: none
- * can begin now. */
+/* Takes a client's batch. Each call of requests_continue_batches then begins one key, or returns
+ * false if none can begin now. */
 void requests_begin_batch(struct requests *requests, struct client *client,
                           const struct rpc_request *decoded, const struct event *event);
 bool requests_continue_batches(struct requests *requests);
 /* A FORWARD or a RELAY. */
 void requests_begin_forwarded(struct requests *requests, uint64_t link,
                               const struct message *message);
-void requests_begin_queued(struct requests *requests); /* as far as there is room */
+void requests_begin_queued(struct requests *requests); /* as many as there is room for */
 /* Tells the client why its request is not begun. */
 void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,
                      enum rpc_error error, const char *why);
@@ -100,14 +100,16 @@ void requests_reply(struct requests *requests, const struct call_for *call,
                     const struct message *message);
 void requests_failed(struct requests *requests, const struct call_for *call, unsigned outcome);
 void requests_down(struct requests *requests, const struct call_for *call);
-/* The same for a CALL_JOIN. `reply` NULL: none will come. */
+/* The same for a CALL_JOIN. `reply` is NULL if none will come. */
 void requests_joined(struct requests *requests, const struct call_for *call,
                      const struct message *reply);
 void requests_join_down(struct requests *requests, const struct call_for *call);
-void requests_relayed(struct requests *requests, const struct arrival *end); /* and for a relay */
+/* The same for a relay. */
+void requests_relayed(struct requests *requests, const struct arrival *end);
 void requests_durable(struct requests *requests); /* the disk has written or synced more */
-/* At the end of a turn: a write that has changed nothing may have no disk event to wait for. */
+/* Call it at the end of a turn, because a write that has changed nothing may get no disk event. */
 void requests_written(struct requests *requests);
 void requests_wake(struct requests *requests); /* timers are due */
 uint64_t requests_wake_ms(const struct requests *requests);
-uint64_t requests_oldest_us(const struct requests *requests); /* its start; UINT64_MAX: none */
+/* When the oldest request began, or UINT64_MAX if there is none. */
+uint64_t requests_oldest_us(const struct requests *requests);

@@ -19,7 +19,7 @@ static const char *stage_text(const struct request *request)
                                     : names[request->paused ? REQUEST_QUEUED : request->stage];
 }
 
-/* The nodes that were asked to coordinate; the last one answered, or was waited for. */
+/* Appends the nodes that were asked to coordinate. */
 static void append_coordinators(const struct request *request, struct buffer *text)
 {
     assert(request->stage == REQUEST_FORWARDED);
@@ -47,7 +47,7 @@ static void consider(struct held_up *longest, const char *name, uint64_t from_us
         *longest = (struct held_up){name, until_us - from_us};
 }
 
-/* When the next one was asked to coordinate, or now. */
+/* When the next node after `after_us` was asked to coordinate, or now if none was. */
 static uint64_t next_forward_us(const struct requests *requests, const struct request *request,
                                 uint64_t after_us)
 {

@@ -5,9 +5,9 @@
 #include "node/requests/writing.h"
 #include "proto/model/solo.h"
 
-/* Any other write would fail after it was stored. It could then replace a solo value, which would
- * be lost with it. Or it would be rescued, although its client has repeated it elsewhere, and has
- * perhaps deleted it since. */
+/* Refuses a write that needs more than this node, which would otherwise fail after it was stored.
+ * It could then replace a solo value, which would be lost with it. Or it would be rescued, although
+ * its client has repeated it elsewhere, and has perhaps deleted it since. */
 enum request_next solo_refuse(struct requests *requests, struct request *request)
 {
     const unsigned needed = MAX(MAX(request->w, request->pw), MAX(request->dw, 2U));
@@ -27,7 +27,7 @@ void solo_mark(struct requests *requests, struct object_change *change)
     struct replica *replica = requests->replica;
     CLEANUP(object_fini) struct object before = {0};
 
-    /* The rescue finds a record by its actor, also if a delete has issued no dot. */
+    /* The rescue finds records by their actor, so even a delete that issues no dot needs one. */
     if (change->minted.e == 0)
         change->minted = replica_actor_for(replica, change->record);
     if (change->record && object_decode(&before, change->record->object))

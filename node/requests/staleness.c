@@ -24,7 +24,7 @@ static void decode_reply(struct bytes reply, struct object *ret_object)
     assert(decoded);
 }
 
-/* The read has merged the later replies too, so the answer is joined once more. */
+/* Rebuilds the answer from its replies, because `merged` includes the later replies too. */
 static void join_answer(const struct request *request, struct object *answer)
 {
     CLEANUP(object_fini) struct object reply = {0};
@@ -35,7 +35,8 @@ static void join_answer(const struct request *request, struct object *answer)
     }
 }
 
-/* An owner without `reply` has only sent a digest that was equal to the merge at that time. */
+/* Whether the owner has something that the answer lacks. If it has sent only a digest, that was
+ * equal to the merge at the time. */
 static bool has_more(const struct read_quorum *read, const struct read_target *owner,
                      const struct object *answer)
 {

@@ -28,7 +28,7 @@ bool write_back_is_settled(const struct request *request, struct bytes merged)
     return are_enough(request, read_quorum_holders(&request->read_quorum, merged));
 }
 
-/* No owner has room for an object that is beyond the limits. */
+/* An object beyond the limits needs no write-back, because no owner could store it. */
 bool write_back_is_needed(const struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
@@ -54,13 +54,14 @@ static void take_refusal(struct request *request, unsigned target, uint32_t outc
     back->overloaded |= outcome == MESSAGE_OVERLOADED;
 }
 
-/* A repair may replace a damaged record, so only the owners that the read has named get one. */
+/* MESSAGE_REPAIR may replace a damaged record, so only the owners that the read found behind get
+ * that flag. */
 static uint32_t flags_for(const struct request *request, unsigned target)
 {
     return request->write_back.behind >> target & 1 ? MESSAGE_REPAIR : 0;
 }
 
-/* The own copy is repaired even if the other owners have been quicker. */
+/* This node's copy is repaired even if the other owners have been quicker. */
 static void own_copy_run(void *owner, struct replica_op *op, int outcome,
                          const struct store_record *record)
 {
@@ -173,7 +174,7 @@ static enum request_next fail(struct requests *requests, struct request *request
                                 : read_owners(request);
     const struct rpc_details details = {.needed = __builtin_popcount(owners) / 2 + 1,
                                         .got = __builtin_popcount(possible & owners),
-                                        .may_apply = true, /* for a relay; a get does not say it */
+                                        .may_apply = true, /* only a relay reports this */
                                         .retry_after_ms = RETRY_LATER_MS};
     const enum rpc_error error = request->write_back.overloaded ? RPC_OVERLOADED : RPC_UNAVAILABLE;
 
@@ -186,7 +187,8 @@ static enum request_next fail(struct requests *requests, struct request *request
                         options_origin(requests, request, RPC_OPTION_PR).text);
 }
 
-/* The own copy needs no round trip. If another owner is needed, the quickest one will do. */
+/* Whether to ask all owners. This node's copy is tried first, because it needs no round trip. If
+ * another owner is needed, the quickest one will do. */
 static bool needs_all_asked(const struct request *request)
 {
     const struct request_write_back *back = &request->write_back;
@@ -195,7 +197,8 @@ static bool needs_all_asked(const struct request *request)
     return !are_enough(request, back->holders | (request->half_told ? 0 : back->awaited & self));
 }
 
-/* An owner with room is awaited for half of the timeout. */
+/* Whether owners without room may count as holders. An owner with room is awaited first, for up to
+ * half of the timeout. */
 static bool is_excused(const struct request *request)
 {
     const struct request_write_back *back = &request->write_back;

@@ -346,8 +346,8 @@ static unsigned owners_without(const struct owner_set *quorum, const struct copi
     return (unsigned)__builtin_popcount(quorum->owners) - copies->owners;
 }
 
-/* Whether the quorum still lacks acks from the first `preferred` owners that are up. Other owners
- * take their place at half time, so this never makes a write fail. */
+/* Whether the quorum still lacks acks from the first `preferred` owners that are up. After half of
+ * the timeout any owner will do, so this never makes a write fail. */
 static bool awaits_preferred(const struct write_quorum *write)
 {
     const struct owner_set *quorum = &write->quorum;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes at their coordinator: the read that some need first, the read-modify-write of the own
- * copy (mint, merge, write), the copies for the others, the answer. */
+ * Coordinates a write. It reads from a quorum if the write needs that, changes and stores this
+ * node's copy, sends the result to the other nodes, and answers the client. */
 #include "node/requests/writing.h"
 
 #include "node/requests/lww.h"
@@ -10,7 +10,7 @@
 
 #include <inttypes.h>
 
-/* By how much a value must have expired before a write gives it up: clocks differ. */
+/* A write drops a value only this long after its expiry, because clocks differ. */
 enum { EXPIRED_MS = 60000 };
 
 /* --- answers --- */
@@ -57,7 +57,7 @@ static unsigned plain_count(const struct object *object)
     return count;
 }
 
-/* The object has grown past a limit of the settings. True: the request was failed. */
+/* Fails the request and returns true if the object has grown past a limit of the settings. */
 static bool fail_over_limit(struct requests *requests, struct request *request,
                             const struct object *object, unsigned count_before, size_t bytes_before)
 {
@@ -71,7 +71,8 @@ static bool fail_over_limit(struct requests *requests, struct request *request,
                      plain_count(object), config->siblings_max);
         return true;
     }
-    /* Removing a counter makes it larger. */
+    /* Only a write that `grows` is refused, because even removing a counter makes the object
+     * larger. */
     if (object_value_bytes(object) > config->object_bytes_max &&
         object_value_bytes(object) > bytes_before && request->operation->grows &&
         request->operation->grows(request)) {
@@ -137,7 +138,8 @@ static enum request_next change_object(struct requests *requests, struct request
                                                                                   : REQUEST_WRITES;
 }
 
-/* The store did not take the write. Another node may, but overload must not create load. */
+/* The store has refused the write. Another node is tried, except after an overload, which must not
+ * create more load. */
 static enum request_next fail_store(struct requests *requests, struct request *request, int outcome)
 {
     const struct store_options *options = &requests->env->config.store;
@@ -186,7 +188,8 @@ static int store_object(struct requests *requests, struct request *request,
         request->writing.written = requests->replica->appended;
         return 0;
     }
-    /* After a read, the object may bring the others more than this one change. */
+    /* `predecessor` lets the other owners skip their read. A typed object that was joined with a
+     * read gets none, because it may bring more than this one change. */
     if (found && (object->version_count <= 1 || (object->typed && !request->reading.started)))
         request->writing.predecessor = store_record_hash(requests->replica->store, found);
     if (object->typed)
@@ -200,7 +203,8 @@ static int store_object(struct requests *requests, struct request *request,
     return r;
 }
 
-/* With `lww`, a timestamp in the future defeats the clock. So the write reads the key first. */
+/* With `lww`, a key whose timestamp is in the future cannot be ordered by the clock. So the write
+ * reads the other owners' timestamps first. */
 static bool must_read_timestamps(const struct requests *requests, const struct request *request,
                                  const struct object *object)
 {
@@ -208,7 +212,8 @@ static bool must_read_timestamps(const struct requests *requests, const struct r
            lww_us_of_stamp(object_stamp(object)) > requests->env->wall_us + LWW_SKEW_US;
 }
 
-/* A small write to a large key holds the whole object until the other owners have it. */
+/* Whether the key is too large for the free memory. Even a small write holds the whole object until
+ * the other owners have it. */
 static bool outgrows(const struct requests *requests, const struct request *request,
                      const struct store_record *record)
 {
@@ -320,7 +325,8 @@ static enum request_next write_local(struct requests *requests, struct request *
         writing_answer_nothing_stored(requests, request);
         return REQUEST_ENDS;
     }
-    /* A write that is stored spreads even after it has failed, and a repeat would count again. */
+    /* Refuse before storing, because a stored write spreads even after it has failed, and a repeat
+     * would count again. */
     writing_plan(requests, request);
     if (!write_quorum_is_in_reach(&request->write_quorum))
         return writing_refuse(requests, request);
@@ -332,8 +338,9 @@ static enum request_next write_local(struct requests *requests, struct request *
     return writing_spread(requests, request);
 }
 
-/* A damaged record may have had writes that another owner still has. So a write replaces it only
- * if all owners say that they have no readable copy. A marker never had any. */
+/* A damaged record may have had writes that another owner still has. So a write replaces it only if
+ * all owners say that they have no readable copy. A damage marker holds no writes, and can always
+ * be replaced. */
 static enum request_next write_over_damage(struct requests *requests, struct request *request)
 {
     request->writing.found_damage = true;
@@ -352,8 +359,9 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
                                    const struct store_record *record)
 {
     if (request->stage != REQUEST_WRITING)
-        return REQUEST_WAITS; /* another owner got it before the disk answered */
-    if (requests->env->now_ms >= request->deadline_ms) /* after a pause its timer may fire later */
+        return REQUEST_WAITS; /* the write was forwarded before the disk answered */
+    /* After a pause of the process, the timer may not have fired yet. */
+    if (requests->env->now_ms >= request->deadline_ms)
         return fail_local(requests, request, RPC_TIMEOUT,
                           "the timeout passed before this node could write");
     if (request->writing.op.key.space == STORE_OWN &&
@@ -371,7 +379,7 @@ enum request_next writing_lock(struct requests *requests, struct request *reques
     request->writing.begun_us = requests->env->now_us;
     request->writing.op.key = replica_key(&request->preflist, request->bucket, request->key);
     request->writing.op.exclusive = true;
-    if (request->half_told) { /* the read took the first half: halve the rest for slow owners */
+    if (request->half_told) { /* the read took the first half, so halve the rest */
         request->half_told = false;
         request->half_ms = requests->env->now_ms + request_remaining_ms(requests, request) / 2;
         request_arm(requests, request);
@@ -383,8 +391,8 @@ enum request_next writing_lock(struct requests *requests, struct request *reques
 
 /* --- steps --- */
 
-/* A replacement is an owner from its first moment. The members have refused it for its name until
- * then, so its own links to them may still be missing. */
+/* A replacement node is an owner from its first moment. Until then the members have refused it
+ * because its name was taken, so its links to them may still be missing. */
 static bool is_new_and_unlinked(const struct requests *requests, const struct request *request)
 {
     const struct key_preflist *preflist = &request->preflist;
@@ -433,14 +441,14 @@ void writing_plan_read(struct requests *requests, struct request *request,
     if (options->ask_all) /* any owner may have the first attempt, or a readable copy */
         options->n = request->preflist.list.owner_count;
     options->notfound_ok = request->operation->mints(request);
-    if (!options->notfound_ok && !request->change.counts) { /* it may have nothing to store */
+    if (!options->notfound_ok && !request->change.counts) { /* a removal may store nothing */
         options->acks.nodes = (uint8_t)MAX(request->w, request->dw);
         options->acks.owners = (uint8_t)request->pw;
         options->acks.always = context_token_is_empty(request->options.context);
     }
 }
 
-/* The version of the first attempt may have been deleted, and every trace of it purged. */
+/* The first attempt's version may have been deleted, and all evidence of it purged. */
 static bool retry_is_forgotten(struct requests *requests, const struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
@@ -482,7 +490,8 @@ static bool write_there(struct requests *requests, struct request *request, unsi
                               .timeout_ms = request_remaining_ms(requests, request)};
 
     assert(!request->write_calls[target]);
-    /* It may have fallen silent since the write began, and that is not reported a second time. */
+    /* The fallback may have fallen silent since the write began, which is not reported a second
+     * time. */
     if (stands_for >= 0 && request_target_down(requests, request, target))
         return false;
     cluster_stamp(request->preflist.epoch, &message);
@@ -568,5 +577,5 @@ enum request_next writing_wake(struct requests *requests, struct request *reques
     if (!half || !request->operation->choose_owner ||
         request->operation->choose_owner(requests, request) < 0)
         return REQUEST_WAITS;
-    return decline(request, MESSAGE_OVERLOADED); /* the own disk has not read the record yet */
+    return decline(request, MESSAGE_OVERLOADED); /* this node's disk has not read the record yet */
 }

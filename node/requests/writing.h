@@ -16,10 +16,12 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
                                    const struct store_record *record);
 enum request_next writing_step(struct requests *requests, struct request *request,
                                struct write_event *event);
-enum request_next writing_lock(struct requests *requests, struct request *request); /* own copy */
+/* Locks and reads this node's copy. */
+enum request_next writing_lock(struct requests *requests, struct request *request);
 /* Prepares request->write_quorum, with the nodes that are believed down at this moment. */
 void writing_plan(struct requests *requests, struct request *request);
-/* The write is planned, and the own copy is changed: sends request->object to the other nodes. */
+/* Sends request->object to the other nodes. Call it after writing_plan, once this node's copy is
+ * changed. */
 enum request_next writing_spread(struct requests *requests, struct request *request);
 /* A quorum has made progress or failed: answers the client if the outcome is now known. */
 enum request_next writing_go_on(struct requests *requests, struct request *request);
@@ -38,8 +40,8 @@ bool change_was_applied(const struct request *request, const struct object *obje
 /* Fails a write because its read has missed its quorum. `what` names the write. */
 void change_fail_read(struct requests *requests, struct request *request, enum rpc_error error,
                       const char *what);
-/* For a write that only removes: whether it will store nothing, and has not read yet. The nodes
- * that answer a read then take the place of its acknowledgements. */
+/* Whether a write that only removes must read first because it will store nothing. The replies to
+ * that read then count as its acknowledgements. */
 bool change_must_read_for_acks(const struct request *request, const struct object *object);
 /* Makes the write replace all that its read has found. */
 void change_take_read_context(struct requests *requests, struct request *request);
@@ -47,8 +49,8 @@ void change_take_read_context(struct requests *requests, struct request *request
  * it: to spread another attempt, or to order a last-write-wins write. */
 bool change_find_attempt(struct requests *requests, struct request *request,
                          struct object_change *change);
-/* Adds `version` in place of what the request's context covers. The caller sets its value, type,
- * expiry and VERSION_DELETED. */
+/* Adds `version`, and removes the values that the request's context covers. The caller sets its
+ * value, type, expiry and VERSION_DELETED. */
 void change_add_version(struct requests *requests, struct request *request,
                         struct object_change *change, struct version *version);
 
@@ -65,4 +67,5 @@ static inline bool solo_is_enough(const struct request *request)
 }
 
 enum request_next solo_refuse(struct requests *requests, struct request *request);
-void solo_mark(struct requests *requests, struct object_change *change); /* after the change */
+/* Call it after the change. It prepares the record for a rescue. */
+void solo_mark(struct requests *requests, struct object_change *change);

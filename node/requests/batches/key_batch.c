@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 struct key_batch {
-    TAILQ_ENTRY(key_batch) in_list; /* `beginning` or `begun` */
+    TAILQ_ENTRY(key_batch) in_list; /* in batches.beginning or batches.begun */
     struct key_batch_list *list;
     struct rpc_batch keys;
     uint64_t client;
@@ -18,18 +18,18 @@ struct key_batch {
     size_t bucket_size;
     unsigned under_way;
     uint64_t held;         /* bytes counted in env->request_bytes */
-    uint64_t shown_write;  /* the results may show what the own store has appended up to this */
+    uint64_t shown_write;  /* the answer must wait for this write, which the results may show */
     uint32_t due_ms;       /* as in struct after */
-    struct buffer message; /* of the key that began last */
+    struct buffer message; /* the request of the key that began last */
     struct map written;    /* hashes of the registers whose writes may be under way */
 
     struct buffer results; /* packed, in the order of their arrival */
-    size_t counted_size;   /* so many bytes of `results`... */
-    size_t counted_values; /* ... have so many MessagePack values */
+    size_t counted_size;   /* this many bytes of `results` ... */
+    size_t counted_values; /* ... hold this many MessagePack values */
     bool full;             /* a result had no room */
     struct {
         uint32_t at, size;
-    } spans[]; /* in `results`, by key */
+    } spans[]; /* where each key's result lies in `results` */
 };
 
 static void hold(struct requests *requests, struct key_batch *batch, uint64_t bytes)
@@ -94,7 +94,7 @@ static void end_if_done(struct requests *requests, struct key_batch *batch)
         client_answered(requests->clients, client);
 }
 
-/* A value has a byte at least, so most answers need no counting. */
+/* Each MessagePack value has at least one byte, so most answers are too short to need counting. */
 static bool has_too_many_values(struct key_batch *batch)
 {
     struct reader reader = {.rest = bytes_of(batch->results.data + batch->counted_size,
@@ -212,8 +212,8 @@ static void begin_key(struct requests *requests, struct key_batch *batch, struct
     }
 }
 
-/* A key waits where a single request would be left unread or refused, but only for keys of its own
- * batch, which end within the same timeout. */
+/* A key waits where a single request would be left unread or refused. It does so only while other
+ * keys of its batch are under way, because those end within the same timeout. */
 static bool must_wait(const struct requests *requests, const struct key_batch *batch,
                       const struct client *client)
 {

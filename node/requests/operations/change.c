@@ -21,7 +21,7 @@ static enum request_next change_start(struct requests *requests, struct request 
         return request_lack_feature(requests, request, "changes with `key_ttl_ms`", old,
                                     request->forwarded_here);
     }
-    request->options.lww = false; /* a bucket's default */
+    request->options.lww = false; /* ignore a bucket's default */
     if (request->change.counts)
         request->options.set &= ~RPC_OPTION_REQUEST_ID;
     next = forwarding_route(requests, request);
@@ -31,7 +31,8 @@ static enum request_next change_start(struct requests *requests, struct request 
     return next;
 }
 
-/* A second attempt would count again, or would remove what it finds later. */
+/* A repeated increment would count again, and a repeated remove without a context would remove
+ * newer items. */
 static bool change_repeatable(const struct request *request)
 {
     return !request->change.counts && (!request->change.removes || request->options.context.data);
@@ -94,7 +95,7 @@ static enum request_next fail_wrong_kind(struct requests *requests, struct reque
                         sets ? "value" : "counter");
 }
 
-/* A change without the option renews the lifetime that the key has. */
+/* A change without `key_ttl_ms` renews the lifetime that the key has. */
 static void set_lifetime(const struct request *request, const struct object *object,
                          struct edit_rules *rules)
 {
@@ -145,7 +146,8 @@ static bool list_changes(struct requests *requests, struct request *request,
     return !twice;
 }
 
-/* Most changes meet a key of their own type, which its first version tells. */
+/* Returns the key's types if `type` is not among them, and otherwise 0. Usually the first version
+ * settles that. */
 static unsigned other_types(const struct object *object, enum data_type type, uint64_t wall_ms)
 {
     unsigned types;

@@ -50,7 +50,8 @@ static bool delete_after_read(struct requests *requests, struct request *request
     return true;
 }
 
-/* A delete without a context leaves its id, so that its other attempts remove nothing newer. */
+/* A delete without a context leaves its id in the object, so that its other attempts remove nothing
+ * newer. */
 static void delete_found(struct request *request, struct object *object)
 {
     assert(request->reading.started);
@@ -61,8 +62,8 @@ static void delete_found(struct request *request, struct object *object)
     object_delete(object, &request->context);
 }
 
-/* Removes the items that the context saw, and leaves a context for the plain values. A last write
- * without a context sees the coordinator's copy. */
+/* Removes the items that the context covers, and leaves a context for the plain values. An `lww`
+ * delete without a context removes the items of the coordinator's copy. */
 static enum request_next delete_items(struct requests *requests, struct request *request,
                                       struct object_change *change)
 {
@@ -109,7 +110,8 @@ static enum request_next delete_apply(struct requests *requests, struct request 
         delete_found(request, change->object);
     if (!request->writing.was_applied || request->options.retry)
         return REQUEST_WRITES;
-    /* A late first attempt has no client any more. A new delete must not seem to succeed. */
+    /* This is a late first attempt, whose client is gone, or a new delete that reuses an id. The
+     * latter must not seem to succeed. */
     return request_fail(
         requests, request, RPC_BAD_REQUEST, &RPC_MAY_APPLY(true),
         "a delete with this 'request_id' was applied before; give each write its own id");

@@ -41,14 +41,14 @@ static void get_plan_read(struct requests *requests, struct request *request,
         options->context = &request->context;
     }
     options->sampled = checks_all_owners(requests);
-    if (request->reading.hint_for) { /* the new hint must have all that any owner has */
+    if (request->reading.hint_for) { /* the new hint must hold everything that any owner has */
         options->want_full = options->ask_all = true;
         options->n = request->preflist.list.owner_count;
     }
     options->may_step_short = !rpc_quorum_is_wide(request->options.r) && !requests->never_short;
 }
 
-/* The key must not look absent. */
+/* A damaged key is shown with one empty value, so that it does not look absent. */
 static void pack_damaged_head(struct map_writer *map)
 {
     pack_uint(pack_key(map, "siblings"), 1);
@@ -100,7 +100,8 @@ static void answer_values(struct requests *requests, struct request *request)
     request_answer(requests, request, answer);
 }
 
-/* Names what failed: r, else pr, else the fetch of the values behind a digest. */
+/* The error names what has failed: `r`, or else `pr`, or else the fetch of the values behind a
+ * digest. */
 static void fail_quorum(struct requests *requests, struct request *request,
                         struct rpc_details *details, const char *lacking)
 {
@@ -124,7 +125,8 @@ static void fail_quorum(struct requests *requests, struct request *request,
         options_origin(requests, request, owners ? RPC_OPTION_PR : RPC_OPTION_R).text, lacking);
 }
 
-/* An operator should not have to guess why nodes that answer are not enough. */
+/* Names the owners that are catching up, so that an operator need not guess why their answers were
+ * not enough. */
 static void name_catching_up(const struct request *request, struct buffer *ret_words)
 {
     const char *before = "; catching up, so that they do not count as owners: ";

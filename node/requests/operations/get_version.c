@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The version of a key: a digest of what a get shows. A context cannot serve as one, because a
- * delete and an expiry leave the clock as it was. All nodes must compute the same number, so the
- * digest may never change. */
+ * delete and an expiry leave the version vector as it was. All nodes must compute the same number,
+ * so the digest may never change. */
 #include "node/requests/reading.h"
 #include "proto/base/memory.h"
 #include "proto/model/expiry.h"
@@ -46,8 +46,8 @@ static uint64_t version_of(const struct requests *requests, const struct request
            1;
 }
 
-/* A context does not say whether its reader saw values. So a key without any counts as changed,
- * unless it had never been written. */
+/* A context does not say whether its reader saw values. So a key without values counts as changed,
+ * unless the context is empty. */
 static bool outdates_context(const struct request *request, uint64_t version)
 {
     const struct version_vector *seen = &request->context.clock;

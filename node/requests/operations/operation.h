@@ -45,8 +45,8 @@ struct object_change {
 struct operation {
     /* --- for admission, deadlines and answers --- */
 
-    size_t counter;       /* the offset in struct counters of the field that counts its requests */
-    bool judges_expiry;   /* writes: its result depends on which values have expired */
+    size_t counter;       /* the offset of its request count in struct counters */
+    bool judges_expiry;   /* for a write: its result depends on which values have expired */
     uint64_t no_defaults; /* options for which the defaults of a bucket do not count */
     void (*preflist)(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
                      struct bytes key, struct key_preflist *ret_preflist);
@@ -54,20 +54,23 @@ struct operation {
     struct epoch *(*epoch)(const struct requests *requests, const struct request *request);
     /* Chooses the first stage, once the key's owners and the quorums are known. */
     enum request_next (*start)(struct requests *requests, struct request *request);
-    /* Writes: whether its coordinator must read from a quorum first. */
+    /* For a write: whether its coordinator must read from a quorum first. */
     bool (*needs_read)(const struct rpc_options *options);
-    void (*leave)(struct requests *requests,
-                  struct request *request); /* optional: it is done here */
+    /* Optional: is called when the request is released, or when this node declines it. */
+    void (*leave)(struct requests *requests, struct request *request);
 
     /* --- for forwarding.c --- */
 
-    /* The target that is to coordinate it, or -1. NULL: it is never forwarded. */
+    /* Returns the target that should coordinate the request, or -1. NULL if requests are never
+     * forwarded. */
     int (*choose_owner)(const struct requests *requests, const struct request *request);
-    enum request_next here; /* what follows if that is this node */
+    enum request_next here; /* the next step if that target is this node */
     enum request_next (*fail_unreachable)(struct requests *requests, struct request *request);
     /* Whether a second coordinator may be asked while the first may still apply it. */
     bool (*repeatable)(const struct request *request);
-    bool outwaits_lost; /* if not, the error still waits for the deadline */
+    /* If a request cannot be repeated and its coordinator is lost, the error waits for the
+     * deadline. */
+    bool outwaits_lost;
     /* Optional: is called regularly while another node has the request. */
     enum request_next (*watch)(struct requests *requests, struct request *request);
     uint64_t unforwarded; /* options that an owner is not sent */
@@ -80,14 +83,14 @@ struct operation {
     /* Completes the options of the read quorum. Writes use writing_plan_read. */
     void (*plan_read)(struct requests *requests, struct request *request,
                       struct read_options *options);
-    /* Reads: answers the client, also if the read quorum has failed. */
+    /* For a read: answers the client, also if the read quorum has failed. */
     void (*answer_read)(struct requests *requests, struct request *request);
 
     /* --- for writing.c, in the order of their use --- */
 
-    bool needs_space;                             /* it is refused when the disk is nearly full */
-    bool edits_items;                             /* of a data type, which has its own limits */
-    bool (*grows)(const struct request *request); /* optional: object_bytes_max applies */
+    bool needs_space; /* it is refused when the disk is nearly full */
+    bool edits_items; /* it edits a data type, which has its own limits */
+    bool (*grows)(const struct request *request); /* optional: whether object_bytes_max applies */
     /* Whether it adds a version, which its request id names. */
     bool (*mints)(const struct request *request);
     /* Tells apart different writes that a client gave the same request id. */
@@ -101,7 +104,7 @@ struct operation {
     /* Packs its own entries of the answer's map, given the changed object. */
     void (*describe)(struct requests *requests, struct request *request,
                      const struct object *object, struct map_writer *map);
-    /* Optional: answers in place of writing_answer. */
+    /* Optional: answers instead of writing_answer. */
     void (*answer_write)(struct requests *requests, struct request *request);
 };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `put`: adds a value in place of those that its context covers. With `overwrite` it reads first,
+ * `put`: adds a value, and removes those that its context covers. With `overwrite` it reads first,
  * and replaces what it has found. */
 #include "node/requests/writing.h"
 #include "proto/model/context_token.h"
@@ -23,8 +23,9 @@ static bool put_needs_read(const struct rpc_options *options)
     return options->retry || options->overwrite;
 }
 
-/* An overwrite goes on with the context of the read that was done here, so that all its
- * attempts replace the same values. After an incomplete read the owner may see more. */
+/* An overwrite is forwarded with the context of the read that was done here, so that all its
+ * attempts replace the same values. After an incomplete read it stays an overwrite, because the
+ * owner may see more. */
 static void put_prepare_forward(const struct requests *requests, const struct request *request,
                                 struct buffer *scratch, struct rpc_options *onward)
 {
@@ -40,14 +41,14 @@ static void put_prepare_forward(const struct requests *requests, const struct re
     onward->context = buffer_bytes(scratch);
 }
 
-/* Not a CRC: all values that end in their own CRC would be equal. */
+/* This must not be a CRC, because all values that end in their own CRC have the same one. */
 static uint64_t put_hash_content(const struct request *request)
 {
     return merkle_hash(0, request->value);
 }
 
-/* With `r` and `pr`, an overwrite replaces whatever it could read. A consistency level promises
- * that it has seen the earlier writes of that level. */
+/* With plain `r` and `pr`, an overwrite replaces whatever it could read. But a consistency level
+ * promises that it has seen the earlier writes of that level, so it fails if its read does. */
 static bool misses_level(const struct request *request)
 {
     const enum consistency level = quorums_read_level(&request->options);
@@ -103,8 +104,8 @@ static enum request_next put_apply(struct requests *requests, struct request *re
     return REQUEST_WRITES;
 }
 
-/* The client gets a context only if it knows all that the context covers. A retry may find its
- * version replaced by others. */
+/* The client gets a context only if it has seen all values that the context covers. A retry may
+ * find its version replaced by others. */
 static void put_describe(struct requests *requests, struct request *request,
                          const struct object *object, struct map_writer *map)
 {

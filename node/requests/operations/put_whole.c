@@ -2,7 +2,7 @@
  *
  * `put` with `whole`: stores all values and items of a key in one write, for imports and restores.
  * It reads first. Without `overwrite` it stores only a key that is absent. So a client that is
- * interrupted leaves no key in part, and a second attempt finds the first under the key's lock. */
+ * interrupted leaves no partial key, and a second attempt finds the first under the key's lock. */
 #include "node/requests/lww.h"
 #include "node/requests/types/types.h"
 #include "node/requests/writing.h"
@@ -46,7 +46,8 @@ static bool whole_after_read(struct requests *requests, struct request *request)
 
 /* --- comparing --- */
 
-/* As in a listing, the key and its bucket decide. */
+/* Whether readers see only the last write. As in a listing, that is so in an `lww` bucket, or if
+ * all versions are `lww`. */
 static bool shows_last_write(const struct request *request, const struct object *object)
 {
     for (unsigned i = 0; !request->options.lww && i < object->version_count; i++) {
@@ -106,7 +107,7 @@ static bool same_items(const struct object *object, const struct whole_key *key,
                                  key->lifetime.expires_ms == typed_lifetime(object)->expires_ms));
 }
 
-/* What readers see of the key, compared with the request. */
+/* Compares what readers see of the key with the request's content. */
 static enum rpc_reason compare(const struct requests *requests, const struct request *request,
                                const struct object *object, struct whole_key *key)
 {
@@ -139,7 +140,7 @@ static enum request_next fail_conflict(struct requests *requests, struct request
 
 /* --- changing --- */
 
-/* The result is as for `apply`. The stages check the other limits once the key has changed. */
+/* Returns as `apply` does. The stages check the other limits once the key has changed. */
 static enum request_next check_limits(struct requests *requests, struct request *request,
                                       const struct whole_key *key)
 {
@@ -166,7 +167,7 @@ static enum request_next check_limits(struct requests *requests, struct request 
     return REQUEST_WRITES;
 }
 
-/* Leaves a context of the object as it was. The result is as for `apply`. */
+/* Sets request->context to cover the object as it was. Returns as `apply` does. */
 static enum request_next replace_items(struct requests *requests, struct request *request,
                                        struct object_change *change, const struct whole_key *key,
                                        uint64_t stamp)
@@ -183,7 +184,7 @@ static enum request_next replace_items(struct requests *requests, struct request
     next = typed_end(requests, request, change, &rules);
     if (next != REQUEST_WRITES || key->items.count == 0)
         return next;
-    /* The removed counters look into the first editor's memory. */
+    /* Swap editors, because the removed counters point into the first one's memory. */
     requests->spare_editor = requests->editor;
     requests->editor = spare;
     rules.seen = NULL;
@@ -196,15 +197,15 @@ static enum request_next replace_items(struct requests *requests, struct request
     return typed_check_limits(requests, request, change->object, before);
 }
 
-/* Each value needs a name of its own, or readers would take them for attempts of one write. The
- * last has the request's name, unless an item has it. */
+/* Each value needs a request id of its own, or readers would take them for attempts of one write.
+ * The last value gets the request's id, unless an item has it. */
 static void add_values(struct requests *requests, struct request *request,
                        struct object_change *change, const struct whole_key *key, uint64_t stamp)
 {
     const struct request_id name = request->writing.name;
     const bool lww = request->options.lww;
 
-    request->options.lww = false; /* a bucket's default */
+    request->options.lww = false; /* ignore a bucket's default */
     for (unsigned i = 0; i < key->values.count; i++) {
         const struct item *value = &key->values.at[i];
         const unsigned preflist = key->values.count - 1 - i + (key->items.count > 0);
@@ -272,8 +273,8 @@ static enum request_next whole_apply(struct requests *requests, struct request *
     if (next != REQUEST_WRITES)
         return next;
     found = compare(requests, request, change->object, &key);
-    /* Counters do not show which request wrote them. The first attempt may still lack its quorum.
-     */
+    /* A retry that finds equal items counts as applied, because counters do not show which request
+     * wrote them. It still spreads them, because the first attempt may lack its quorum. */
     if (found == REASON_EQUAL && request->options.retry && !request->options.plan &&
         key.items.count > 0) {
         request->writing.was_applied = true;

@@ -13,12 +13,13 @@ enum { OWNERS_CHANGE_MS = 2, FROZEN_MS = 400 };
 static enum request_next register_start(struct requests *requests, struct request *request)
 {
     const char *old = cluster_lacks_feature(requests->cluster, FEATURE_REGISTERS);
-    /* A refusal means that nothing was done, so a write that was proposed here is forwarded. */
+    /* A write that was already proposed here must be forwarded and not refused, because a refusal
+     * means that nothing was done. */
     const bool is_handed_over = request->forwarded_here && !request->in_doubt;
 
     if (old)
         return request_lack_feature(requests, request, "registers", old, is_handed_over);
-    /* The option came with the same release as this feature. */
+    /* `keep_ttl` came in the same release as FEATURE_RECEIPTS. */
     if (request->options.keep_ttl &&
         (old = cluster_lacks_feature(requests->cluster, FEATURE_RECEIPTS)))
         return request_lack_feature(requests, request, "puts with `keep_ttl`", old, is_handed_over);
@@ -154,7 +155,7 @@ enum request_next register_answer(struct requests *requests, struct request *req
 
 /* --- missing owners --- */
 
-/* NULL: nothing is known against this owner. */
+/* Says why this owner is missing from the quorum, or returns NULL if no reason is known. */
 static const char *why_missing(const struct requests *requests, const struct request *request,
                                unsigned owner, bool silent)
 {
@@ -282,8 +283,9 @@ static bool never(const struct rpc_options *options)
     return false;
 }
 
-/* Only the proposer can draw an id that is not too old for the register. So a write without one is
- * not repeated. Its client reads the register after an error, so it must be over by then. */
+/* Only the proposer can draw an id that is not too old for the register, so a write without an id
+ * is not repeated. Its client reads the register after an error, so the error waits for the
+ * deadline, when the write is over. */
 #define REGISTER_OPERATION(...)                                                                    \
     {                                                                                              \
         .counter = offsetof(struct counters, register_requests), .judges_expiry = true,            \

@@ -52,8 +52,8 @@ bool relay_result_decode(struct bytes packed, struct relay_result *ret_result)
     return !reader.failed;
 }
 
-/* The coordinator counts by the owners of its own epoch. In the next one, this region may have
- * none. */
+/* A relay uses the coordinator's epoch, whose owners the coordinator counts. In the next epoch,
+ * this region may have none. */
 static struct epoch *relayed_epoch(const struct requests *requests, const struct request *request)
 {
     struct epoch *present = requests->cluster->epoch;
@@ -90,8 +90,8 @@ static bool replaces_unread(void *owner, struct replica_op *op)
            replica_may_replace(requests->replica, buffer_bytes(&request->object));
 }
 
-/* The own copy is written first, as at any coordinator. An owner that acknowledges the write and
- * then loses its disk finds it here. */
+/* This node's copy is written first, as at any coordinator. So an owner that acknowledges the write
+ * and then loses its disk can get it back from here. */
 static enum request_next merge_and_spread(struct requests *requests, struct request *request,
                                           int outcome, const struct store_record *record)
 {
@@ -120,7 +120,7 @@ static void own_merge_run(void *owner, struct replica_op *op, int outcome,
                                   : merge_and_spread(owner, request, outcome, record));
 }
 
-/* False: it has refused the request. */
+/* Returns false if it has refused the request. */
 static bool begins_to_store(struct requests *requests, struct request *request)
 {
     if (!preflist_is_own(&request->preflist)) {
@@ -152,7 +152,7 @@ static const struct operation relayed_write_operation = {
     .answer_write = relayed_answer_write,
 };
 
-/* The coordinator reports the counts of its read, so it needs none of these. */
+/* The answer has no counts, because the coordinator reports those of its read. */
 static void relayed_answer_write_back(struct requests *requests, struct request *request)
 {
     relayed_answer(requests, request, &(struct relay_result){.flags = RELAY_MET});
@@ -222,8 +222,8 @@ static const struct operation relayed_read_operation = {
     .answer_read = relayed_answer_read,
 };
 
-/* The coordinator has applied the bucket's defaults. Like defaults, its numbers are lowered to the
- * copies that this region has. */
+/* The coordinator has applied the bucket's defaults. Its quorums count as defaults here, so they
+ * are lowered to the replicas that this region has. */
 void relayed_init(struct requests *requests, struct request *request,
                   const struct rpc_options *options, const struct message *message)
 {

@@ -11,8 +11,8 @@
 
 #include "node/requests/writing.h"
 
-/* What a relay answers: a MessagePack-RPC result that is one byte string. It has the first four
- * members as u8. For a read the date follows as u64, and then the object. */
+/* A relay's answer, which is one byte string in a MessagePack-RPC result. It has the first four
+ * fields as u8. For a read the date follows as u64, and then the object. */
 struct relay_result {
     uint8_t flags; /* enum relay_flag */
     uint8_t owners, fallbacks, durable;
@@ -22,7 +22,7 @@ struct relay_result {
 
 enum relay_flag {
     RELAY_MET = 1 << 0,         /* the quorum of that region holds */
-    RELAY_SEARCHED = 1 << 1,    /* no node of that region has more */
+    RELAY_SEARCHED = 1 << 1,    /* that region was searched completely */
     RELAY_HAD_CONTEXT = 1 << 2, /* an owner there has received all that the context covers */
     /* Too few owners there have the object for a monotonic read. A node before 0.8 never says so.
      */
@@ -32,16 +32,16 @@ enum relay_flag {
 /* One other region. */
 struct relay {
     struct call *calls[LAYOUT_OWNERS_MAX]; /* by owner */
-    unsigned asked;                        /* so many owners were asked or passed over */
-    uint64_t silent_ms;                    /* then the next owner is asked, too; 0: never */
+    unsigned asked;                        /* how many owners were asked or passed over */
+    uint64_t silent_ms;                    /* when the next owner is asked too, or 0 */
     struct relay_result result;            /* its object points into read_quorum.replies */
-    char refusal[RPC_MESSAGE_SIZE_MAX];    /* of the last owner; "": none has answered */
+    char refusal[RPC_MESSAGE_SIZE_MAX];    /* the last owner's reason for failing, or "" */
 };
 
 /* The regions that must agree. Sets of regions have a bit for each. */
 struct region_quorum {
-    int32_t word;       /* RPC_QUORUM_GLOBAL, RPC_QUORUM_EACH; 0: a search, which needs no quorum */
-    unsigned voters[2]; /* the quorum must hold among both: the regions of the two layouts */
+    int32_t word; /* RPC_QUORUM_GLOBAL or RPC_QUORUM_EACH; 0 for a search, which needs no quorum */
+    unsigned voters[2]; /* the regions of each layout; the quorum must hold in both */
     unsigned others;    /* the regions that are asked, which need not all be voters */
 };
 
@@ -50,14 +50,14 @@ struct relays {
     bool writes;
     struct region_quorum quorum;
     unsigned open, met, searched, late;
-    struct relays *of_read; /* in a write-back: those of its read, which the answer reports */
+    struct relays *of_read; /* in a write-back: the relays of its read, which the answer reports */
     struct relay at[REGIONS_MAX];
 };
 
 /* relays.c */
-/* True: it has refused the request, because the path to a region that it needs is full. */
+/* Refuses the request and returns true if the path to a region that it needs is full. */
 bool relays_refuse(struct requests *requests, struct request *request);
-/* True: it has refused a wide write, because too few regions can take it. */
+/* Refuses a wide write and returns true if too few regions can take it. */
 bool relays_refuse_write(struct requests *requests, struct request *request);
 enum request_next relays_spread(struct requests *requests, struct request *request,
                                 struct write_event *start);
@@ -66,11 +66,11 @@ void relays_ask(struct requests *requests, struct request *request, bool writes,
 bool relays_hold(const struct request *request, struct bytes merged);
 /* Ends the read. Unless enough regions have `merged`, it sends request->object to the others. */
 void relays_write_back(struct requests *requests, struct request *request, struct bytes merged);
-bool relays_agree(const struct request *request); /* the quorum holds */
+bool relays_agree(const struct request *request); /* whether the quorum holds */
 bool relays_may_agree(const struct request *request);
 uint64_t relays_wake_ms(const struct request *request);
 enum request_next relays_wake(struct requests *requests, struct request *request);
-void relays_expire(struct request *request); /* the time is over */
+void relays_expire(struct request *request); /* stops waiting for the open regions */
 /* The first region of the set that has failed; -1: none has. */
 int relays_failed(const struct request *request, unsigned regions);
 /* Answers with the error `stale`, which begins with `what`, and says why that region has failed. */
@@ -78,21 +78,22 @@ void relays_fail_stale(struct requests *requests, struct request *request, const
                        unsigned region);
 void relays_fail_quorum(struct requests *requests, struct request *request,
                         const struct request *leader);
-void relays_pack(const struct request *request, struct map_writer *map); /* the entry "regions" */
+void relays_pack(const struct request *request, struct map_writer *map); /* packs "regions" */
 void relays_end(struct requests *requests, struct request *request);
 
 /* wide_read.c */
 void wide_read_start(struct requests *requests, struct request *request);
-/* Merges the result's object, and replaces it with the read's copy. False: it is malformed. */
+/* Merges the result's object into the read, and points the result at the read's copy. False: the
+ * object is malformed. */
 MUST_CHECK bool wide_read_take(struct requests *requests, struct request *request, unsigned region,
                                struct relay_result *result);
-/* True once: when this region's read quorum and the relays have together decided. */
+/* Returns true once, when this region's read quorum and the relays have together decided. */
 bool wide_read_decides(struct requests *requests, struct request *request);
-/* True: it has answered with an error that names a region. */
+/* Returns true if it has failed the request with an error that names a region. */
 bool wide_read_fails(struct requests *requests, struct request *request);
 
 /* operations/relayed.c */
-enum rpc_method relayed_method(bool writes); /* of the request in a RELAY */
+enum rpc_method relayed_method(bool writes); /* the method of the request in a RELAY */
 bool relayed_fits(const struct rpc_request *decoded, const struct message *message);
 void relayed_init(struct requests *requests, struct request *request,
                   const struct rpc_options *options, const struct message *message);

@@ -9,8 +9,10 @@
 #include <stdio.h>
 
 enum {
-    SILENT_MS = 100, /* after this and two round trips, the region's next owner is asked, too */
-    MARGIN_MS = 100, /* with a round trip, so that a relay's own error arrives in time */
+    SILENT_MS = 100, /* after this plus two round trips, the region's next owner is asked too */
+    /* A relay's timeout is shorter by this plus a round trip, so that its own error arrives in
+     * time. */
+    MARGIN_MS = 100,
 };
 
 #define WRITE_OPTIONS (RPC_OPTION_PW | RPC_OPTION_DW | RPC_OPTION_SLOPPY)
@@ -89,7 +91,8 @@ bool relays_may_agree(const struct request *request)
 
 /* --- admission --- */
 
-/* The quorum that the request waits for; 0: a local one. A register needs most regions. */
+/* The wide quorum that the request waits for, or 0 if it is local. A register needs most
+ * regions. */
 static int32_t wide_quorum_of(const struct request *request)
 {
     const int32_t quorum = request->writes ? request->options.w : request->options.r;
@@ -133,8 +136,8 @@ static struct key_preflist preflist_in(const struct requests *requests,
     return preflist;
 }
 
-/* Why a relay could not reach its quorum in that region, or NULL if it may. A node to which only
- * this one has no link may still answer the relay, so it counts until gossip finds it dead. */
+/* Why a relay could not reach its quorum in that region, or NULL if it might. A node that is
+ * unreachable from here may still answer the relay, so it counts until gossip finds it dead. */
 static const char *why_out_of_reach(const struct requests *requests, const struct request *request,
                                     unsigned region)
 {
@@ -268,7 +271,8 @@ static void note_full_link(struct relay *relay)
     (void)snprintf(relay->refusal, sizeof(relay->refusal), "the link to it is full");
 }
 
-/* The region has failed when no owner is left to ask, and none can still answer. */
+/* Asks the region's next owner. The region has failed when none is left to ask, and none can still
+ * answer. */
 static void ask_next_owner(struct requests *requests, struct request *request, unsigned region)
 {
     struct relays *relays = request->regions.relays;
@@ -381,15 +385,15 @@ enum request_next relays_spread(struct requests *requests, struct request *reque
         relays_ask(requests, request, true, request->options.w);
         return writing_step(requests, request, start);
     }
-    next = writing_step(requests, request,
-                        start); /* the copies that the client waits for leave first */
+    /* The copies that the client waits for leave first. */
+    next = writing_step(requests, request, start);
     write_alone(requests, request);
     return next;
 }
 
 /* --- answers of relays --- */
 
-/* A write that is still on its way goes on counting toward the region's lag. */
+/* A write that is still on its way keeps counting toward the region's lag. */
 static void stop_waiting_for(struct relays *relays, unsigned region)
 {
     struct relay *relay = &relays->at[region];
@@ -434,7 +438,8 @@ static enum request_next go_on(struct requests *requests, struct request *reques
                                            : reading_go_on(requests, request, false);
 }
 
-/* Overload must not create load. Other failures are an owner's own, so the next one is asked. */
+/* After an overload, the next owner is asked only if the path allows a repeat. Any other failure
+ * concerns only that owner. */
 static bool may_ask_next(const struct requests *requests, const struct arrival *end,
                          unsigned region)
 {
@@ -442,7 +447,7 @@ static bool may_ask_next(const struct requests *requests, const struct arrival *
            path_may_repeat(requests->peers, region);
 }
 
-/* `result` NULL: this owner has failed. */
+/* `result` is NULL if this owner has failed. */
 static void take_answer(struct requests *requests, struct request *request,
                         const struct arrival *end, struct relay_result *result)
 {
@@ -546,7 +551,7 @@ int relays_failed(const struct request *request, unsigned regions)
 
 struct relay_failure {
     enum rpc_error error;
-    const char *before, *after; /* the sentence that says why the region has failed */
+    const char *before, *after; /* the text around the reason why the region has failed */
 };
 
 static void fail_for_region(struct requests *requests, struct request *request,

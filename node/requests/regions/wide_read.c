@@ -16,7 +16,7 @@ static bool uses_what_it_reads(const struct request *request)
            (request->change.removes && !request->options.context.data);
 }
 
-/* Its addition was cancelled, and its members have not left yet. */
+/* True for a region whose addition was cancelled, and whose members have not left yet. */
 static bool has_never_served(const struct epoch *epoch, unsigned region)
 {
     for (unsigned i = 0; i < epoch->from->member_count; i++) {
@@ -26,8 +26,9 @@ static bool has_never_served(const struct epoch *epoch, unsigned region)
     return true;
 }
 
-/* Whether a region that was not searched may have more. No read has shown the records of a region
- * that is being added. A removed one may still have hints, and no relay asks it. */
+/* Whether a region that was not searched may have more. A region that is being added does not
+ * count, because no read has shown its records. A removed one does: it may still have hints, and no
+ * relay asks it. */
 static bool may_be_elsewhere(const struct request *request, unsigned searched)
 {
     const struct epoch *epoch = request->preflist.epoch;

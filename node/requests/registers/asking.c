@@ -16,7 +16,8 @@ static void ask(struct requests *requests, struct proposer *proposer, owner_bits
                            .key = proposer->op.key.key,
                            .object = record,
                            .predecessor = proposer->predecessor};
-    /* A proposal must not outlive a killed process that has not written it. */
+    /* An accept waits until the own record is written, or a killed process could forget a proposal
+     * that others have. */
     const struct after written = proposer->round.kind == ROUND_ACCEPT
                                      ? replica_after(requests->replica, false)
                                      : (struct after){0};
@@ -85,7 +86,7 @@ unsigned proposing_missing_regions(const struct requests *requests,
     return regions;
 }
 
-/* Takes and returns owners by bit. */
+/* Returns the bit of the cheapest of `owners`. */
 static owner_bits cheapest_owner(const struct requests *requests,
                                  const struct key_preflist *preflist, owner_bits owners)
 {

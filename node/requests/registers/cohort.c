@@ -7,10 +7,11 @@
 
 enum {
     COHORT_REQUESTS_MAX = 512,  /* each write searches the receipts of those before it */
-    COHORT_SHOWN_MAX = 4 << 20, /* bytes in the answers to the gets of one cohort */
+    COHORT_SHOWN_MAX = 4 << 20, /* the most bytes in the answers to one cohort's gets */
 };
 
-/* A request that arrives later must wait for a round that begins after it. */
+/* Makes the waiting requests the cohort. One that arrives later must wait for a round that begins
+ * after it. */
 void cohort_take(struct proposer *proposer)
 {
     struct request *request;
@@ -85,8 +86,8 @@ static struct register_rules rules_of(const struct requests *requests,
             config->register_receipts_max ? config->register_receipts_max : receipts_max};
 }
 
-/* A write without an id needs one, in case its round must be repeated. Each `struct request`
- * is reused for one request at a time, so it acts as one caller with growing ids. */
+/* A write without an id needs one, in case its round must be repeated. A `struct request` serves
+ * one request at a time, so it can act as one caller whose ids only grow. */
 static void draw_id(struct requests *requests, struct request *request, uint64_t forgotten_ms)
 {
     const uint64_t id_ms = MAX(requests->env->wall_ms, forgotten_ms + 1);
@@ -101,7 +102,7 @@ static void draw_id(struct requests *requests, struct request *request, uint64_t
     request->options.request_id = request->proposing.drawn;
 }
 
-/* A loser's `if_match` is outdated. It can never succeed, and leaves no receipt. */
+/* A loser is a write whose `if_match` is outdated. It can never succeed, and leaves no receipt. */
 static bool is_loser(const struct request *request)
 {
     const struct register_outcome *outcome = &request->proposing.outcome;
@@ -168,8 +169,9 @@ void cohort_mark_proposed(struct proposer *proposer)
 
 /* --- losers --- */
 
-/* If all losers were answered at once, they would all return for each version. Their conflicts
- * would then cost more than the one write that wins. */
+/* Whether the answer to a loser may be delayed. If all losers were answered at once, they would all
+ * compete for each new version, and their conflicts would cost more than the one write that
+ * wins. */
 static bool may_hold(const struct requests *requests, const struct proposer *proposer,
                      const struct request *request)
 {
@@ -206,8 +208,9 @@ void cohort_note_wait(const struct requests *requests, const struct proposer *pr
     }
 }
 
-/* Each answer to a get is a copy of the value. Past the limit, gets stay for the next cohort. So do
- * recent losers, except the oldest: it competes for the next version, so that all get a turn. */
+/* Each answer to a get copies the value, so past COHORT_SHOWN_MAX gets stay for the next cohort.
+ * Recent losers stay too, except the oldest, which may then compete for the next version. So all
+ * get a turn. */
 void cohort_answer(struct requests *requests, struct proposer *proposer)
 {
     const struct bytes shown = buffer_bytes(&proposer->shown);

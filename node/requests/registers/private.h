@@ -44,19 +44,19 @@ enum proposer_phase {
 
 /* A proposer exists only while it has requests. Its lasting state is this node's own record. */
 struct proposer {
-    struct proposer *next; /* of another register at the same position */
+    struct proposer *next; /* the proposer of another register at the same position */
     struct request_queue waiting, cohort;
     enum proposer_phase phase;
     struct replica_op op; /* its key has the register's stored name */
     struct timer timer;
-    unsigned failures;        /* of turns in a row */
+    unsigned failures;        /* failed turns in a row */
     uint64_t turn_ms;         /* how long the last turn took */
     uint64_t no_quorum_ms;    /* when turns began to lack a quorum; 0: the last one had one */
-    uint64_t busy_until_ms;   /* the writer of the last accepted state may be back by then */
+    uint64_t busy_until_ms;   /* the last successful writer may send its next write by then */
     bool has_led;             /* the last turn ended with an accepted proposal */
     bool outbid;              /* an owner has promised a higher ballot than the own record shows */
-    struct ballot highest;    /* of the promises in replies */
-    struct ballot yielded_to; /* the last promise of another region that it has waited for */
+    struct ballot highest;    /* the highest promise in any reply */
+    struct ballot yielded_to; /* the last promise of another region that it has yielded to */
     uint64_t yields_until_ms;
 
     /* The present turn. */
@@ -64,7 +64,7 @@ struct proposer {
     struct voters voters;
     uint64_t far_ms; /* the longest round trip to an owner in another region */
     uint64_t began_ms;
-    uint64_t vote_losses; /* of the replica, when the turn began */
+    uint64_t vote_losses; /* replica->votes.losses when the turn began */
     struct ballot ballot;
     struct buffer promised; /* the newest record among the replies to a prepare */
     struct buffer shown;    /* the packed value for the cohort's gets */
@@ -76,13 +76,13 @@ struct proposer {
     uint64_t predecessor; /* the item hash of the own record before the round; 0: none */
     owner_bits unasked;   /* a read asks these owners only if the others do not suffice */
     struct call *calls[VOTERS_MAX];
-    uint64_t own_write; /* this node agrees when that write is synced; 0: it does not wait */
+    uint64_t own_write; /* this node's agreement counts once this write is synced; 0: no wait */
     TAILQ_ENTRY(proposer) in_unsynced;
 
     uint8_t name[];
 };
 
-/* proposer.c: the round has had a reply. */
+/* proposer.c: call it when the round has had a reply. */
 void proposer_step(struct requests *requests, struct proposer *proposer);
 
 /* cohort.c */
@@ -93,9 +93,10 @@ void cohort_fail_late(struct requests *requests, struct proposer *proposer);
 /* Sets the outcomes. True: the cohort changes the state, which is then in `proposers.state`. */
 bool cohort_apply(struct requests *requests, struct proposer *proposer,
                   const struct register_record *record);
-/* After cohort_apply: the register is busy, and all requests of the cohort have lost a race. */
+/* After cohort_apply: whether the register is busy, and all requests of the cohort have lost a
+ * race. */
 bool cohort_has_only_losers(const struct requests *requests, const struct proposer *proposer);
-/* Appends that state. */
+/* Appends the state that cohort_apply has made. */
 void cohort_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer);
 void cohort_mark_proposed(struct proposer *proposer);
 /* For the slow log: the request has waited for this owner since the round began. */
@@ -108,7 +109,8 @@ void cohort_fail_without_quorum(struct requests *requests, struct proposer *prop
 /* asking.c */
 void asking_find_voters(const struct requests *requests, struct proposer *proposer);
 bool asking_reaches_quorum(const struct requests *requests, const struct proposer *proposer);
-/* After round_init. This node has stored `record` already. It is empty for a read. */
+/* Call it after round_init, and after this node has stored `record`, which is empty for a read. */
 void asking_begin(struct requests *requests, struct proposer *proposer, struct bytes record);
-void asking_widen(struct requests *requests, struct proposer *proposer); /* to all owners */
+/* Asks the owners that a read round has left out. */
+void asking_widen(struct requests *requests, struct proposer *proposer);
 void asking_end(struct requests *requests, struct proposer *proposer);

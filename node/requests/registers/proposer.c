@@ -12,15 +12,15 @@
 #include "proto/base/memory.h"
 
 enum {
-    WIDEN_MS = 10,      /* then a read asks all owners */
-    OBJECTION_MS = 20,  /* once a round is in doubt, the other replies may take this long */
-    NO_QUORUM_MS = 200, /* an owner that has just started or entered an epoch is ready by then */
+    WIDEN_MS = 10,      /* after this time a read asks all owners */
+    OBJECTION_MS = 20,  /* how long to wait for more replies once round_is_in_doubt holds */
+    NO_QUORUM_MS = 200, /* time for owners that have just started or changed epochs to get ready */
     PAUSE_MS_MAX = 250,
-    SENIORITIES = 1 << 20, /* milliseconds; far more than any timeout */
-    YIELD_CHECKS = 4,      /* of the own record, in a round trip */
+    SENIORITIES = 1 << 20, /* seniority wraps after this many ms, far more than any timeout */
+    YIELD_CHECKS = 4,      /* how often a yielding proposer checks its record in one round trip */
     LEAP_STEP_MS = 32,
     LEAP_STEPS_MAX = 64,
-    RETURN_MS = 3, /* a nearby client sends its next request by then */
+    RETURN_MS = 3, /* a nearby client sends its next request within this time */
     PROPOSAL_KEPT_MAX = 64 << 10,
     MODEST_BYTES = 64 << 10, /* a smaller record is never refused for lack of memory */
 };
@@ -133,8 +133,9 @@ static void end_turn(struct requests *requests, struct proposer *proposer, uint6
     }
 }
 
-/* The pause is random and grows, so that one of two proposers gets through. Between regions that
- * would starve the one that has lost most often, so should_yield decides there. */
+/* The pause is a random, growing backoff, so that one of two competing proposers gets through.
+ * Between regions that would starve the one that has lost most often, so should_yield decides
+ * there. */
 static void fail_turn(struct requests *requests, struct proposer *proposer)
 {
     const uint64_t longest_ms = proposer->far_ms > 0 && proposer->outbid
@@ -155,7 +156,8 @@ static void decline_turn(struct requests *requests, struct proposer *proposer,
     end_turn(requests, proposer, 0);
 }
 
-/* A round for losers alone would delay the next write, whose round can answer them too. */
+/* Waits for the next write, whose round can answer the losers too. A round for them alone would
+ * delay it. */
 static void linger(struct requests *requests, struct proposer *proposer)
 {
     end_turn(requests, proposer, proposer->busy_until_ms - requests->env->now_ms);
@@ -167,8 +169,8 @@ static uint64_t waited_ms(const struct requests *requests, const struct proposer
     return requests->env->now_ms - TAILQ_FIRST(&proposer->cohort)->begun_us / 1000;
 }
 
-/* The low bits of a round. They fall with the Unix time at which the cohort's first request
- * arrived, and wrap. */
+/* The low bits of a ballot's round. They are higher the earlier the cohort's first request arrived,
+ * and wrap around. */
 static uint64_t seniority(const struct requests *requests, const struct proposer *proposer)
 {
     return (waited_ms(requests, proposer) - requests->env->wall_ms) % SENIORITIES;
@@ -180,9 +182,9 @@ static struct ballot highest_promise(const struct proposer *proposer,
     return ballot_compare(proposer->highest, own->promised) > 0 ? proposer->highest : own->promised;
 }
 
-/* Between a prepare and its accept lies a long round trip, in which any other region could outbid
- * the proposer. So a proposer waits for each promise to requests that are older than its own.
- * The oldest request waits for nobody, and all others wait for it. */
+/* Between regions, a long round trip lies between a prepare and its accept, in which any other
+ * region could outbid the proposer. So a proposer yields to a promise that was made for older
+ * requests than its own. The oldest request yields to nobody. */
 static bool should_yield(const struct requests *requests, const struct proposer *proposer,
                          const struct register_record *own)
 {
@@ -221,8 +223,9 @@ static struct buffer *encode_proposal(struct requests *requests,
     return buffer;
 }
 
-/* The own record changes before any other. Else an owner could agree, lose its store, and refill it
- * while nobody has the record; its reply would still count. False: the turn has ended. */
+/* The own record changes before any other. Otherwise an owner could agree, lose its store, and
+ * refill it while nobody has the record, and its reply would still count. False: the turn has
+ * ended. */
 static bool write_own(struct requests *requests, struct proposer *proposer, struct bytes record)
 {
     const int r = replica_write_register(requests->replica, &proposer->op.key, record);
@@ -260,9 +263,9 @@ static void begin_read(struct requests *requests, struct proposer *proposer,
     proposer_step(requests, proposer);
 }
 
-/* The ballot is unique: `run` names this process, and the own record has its earlier rounds. While
- * a prepare travels far, nearby proposers may use many rounds. So a round leaps ahead by the square
- * of the time that the cohort has waited. */
+/* The ballot is unique, because `run` names this process, and the own record shows its earlier
+ * rounds. While a prepare travels a long way, proposers nearer to the owners may use up many
+ * rounds. So the round leaps ahead by the square of the time that the cohort has waited. */
 static void prepare(struct requests *requests, struct proposer *proposer,
                     struct register_record *own)
 {
@@ -277,7 +280,7 @@ static void prepare(struct requests *requests, struct proposer *proposer,
                                        .run = replica_ballot_run(requests->replica)};
     proposer->outbid = false;
     promise = (struct register_record){.promised = proposer->ballot};
-    if (!register_join(own, &promise)) { /* its promise is of an epoch that has not begun here */
+    if (!register_join(own, &promise)) { /* the record's promise is from a later epoch */
         fail_turn(requests, proposer);
         return;
     }
@@ -326,7 +329,8 @@ static bool holds_ballot(const struct requests *requests, const struct proposer 
            !proposer->outbid;
 }
 
-/* A copy with a higher promise may have come by anti-entropy, and so proves no acceptance. */
+/* A read round needs a settled record. One with a higher promise may have come by anti-entropy, and
+ * so does not prove that its state was accepted. */
 static bool may_read(const struct proposer *proposer, const struct register_record *own, bool found)
 {
     return register_settled(own) && found == (proposer->predecessor != 0);
@@ -361,7 +365,7 @@ static void seek_accept(struct requests *requests, struct proposer *proposer,
         propose(requests, proposer, own);
     else if (should_yield(requests, proposer, own))
         yield(requests, proposer, highest_promise(proposer, own));
-    else if (proposer->has_led) /* another proposer has just prepared: it goes first */
+    else if (proposer->has_led) /* another proposer has just prepared, so let it go first */
         fail_turn(requests, proposer);
     else
         prepare(requests, proposer, own);

@@ -13,7 +13,8 @@
 
 enum request_next proposing_start(struct requests *requests, struct request *request);
 enum request_next proposing_fail_late(struct requests *requests, struct request *request);
-void proposing_leave(struct requests *requests, struct request *request); /* it is released */
+/* Takes a released request out of its proposer. */
+void proposing_leave(struct requests *requests, struct request *request);
 /* The other regions in which most owners cannot be reached, by bit. */
 unsigned proposing_missing_regions(const struct requests *requests,
                                    const struct key_preflist *preflist);
@@ -26,9 +27,10 @@ void proposers_fini(struct requests *requests);
 void register_request_of(const struct request *request, struct register_request *ret_request);
 /* Packs the value and its expiry, for the answers to gets. */
 void register_describe(const struct register_state *state, struct buffer *entries);
-/* Answers with the request's outcome. `shown`: from register_describe. */
+/* Answers with the request's outcome. `shown` comes from register_describe. */
 enum request_next register_answer(struct requests *requests, struct request *request,
                                   struct bytes shown);
-/* Answers with an error that names the missing owners. `silent`: they have not replied, by bit. */
+/* Answers with an error that names the missing owners. `silent` has a bit for each that has not
+ * replied. */
 enum request_next register_fail_missing(struct requests *requests, struct request *request,
                                         enum rpc_error error, uint32_t silent);

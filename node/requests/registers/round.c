@@ -94,7 +94,7 @@ bool voters_miss_region(const struct voters *voters, owner_bits owners, unsigned
            (voters->other[region] && !is_majority(owners, voters->other[region]));
 }
 
-/* Two such sets have a region in common, and an owner in it. */
+/* Whether `some` has a majority of the owners in most regions. Any two such sets share an owner. */
 static bool is_majority_in_most(owner_bits some, const owner_bits *regions, unsigned region_count)
 {
     unsigned carried = 0, all = 0;
@@ -106,7 +106,8 @@ static bool is_majority_in_most(owner_bits some, const owner_bits *regions, unsi
     return 2 * carried > all;
 }
 
-/* The owners of the other layout need no vote: those that are still copying have none. */
+/* The owners of the other layout count even without a vote, because those that are still copying
+ * have none. */
 bool round_is_quorum(const struct round *round, owner_bits owners)
 {
     const struct voters *voters = round->voters;

@@ -20,8 +20,8 @@ static inline unsigned owner_first(owner_bits owners)
                             : 64U + (unsigned)__builtin_ctzll((uint64_t)(owners >> 64));
 }
 
-/* A register's owners in all regions and both layouts. Those of `preflist` come first, with the
- * same indexes. */
+/* A register's owners in all regions and both layouts. The owners in the preference list come
+ * first, with the same indexes. */
 struct voters {
     unsigned count, region_count;
     bool moves;
@@ -31,7 +31,8 @@ struct voters {
 };
 
 void voters_init(struct voters *voters, const struct key_preflist *preflist);
-/* Whether these are not most of the region's owners, in a layout in which it has some. */
+/* Whether `owners` lacks a majority of the region's owners in either layout. A layout without
+ * owners there does not count. */
 bool voters_miss_region(const struct voters *voters, owner_bits owners, unsigned region);
 
 enum round_kind { ROUND_READ, ROUND_PREPARE, ROUND_ACCEPT };
@@ -39,35 +40,37 @@ enum round_kind { ROUND_READ, ROUND_PREPARE, ROUND_ACCEPT };
 enum round_result {
     ROUND_OPEN,
     ROUND_AGREED,
-    ROUND_REJECTED,  /* a quorum may be there, but it does not agree */
+    ROUND_REJECTED,  /* a quorum may be reachable, but it does not agree */
     ROUND_NO_QUORUM, /* too many owners are down, have refused, or do not vote */
 };
 
 struct round {
     enum round_kind kind;
     const struct voters *voters; /* borrowed */
-    owner_bits open;             /* they may still reply */
+    owner_bits open;             /* the owners that may still reply */
     owner_bits agreed, objected;
     owner_bits without_vote;
     bool awaits_holder; /* see round_await_holder */
     bool all_suffice, holder_objects;
     uint64_t holder_run;
     unsigned last;                /* the owner that has replied last */
-    uint8_t refusals[VOTERS_MAX]; /* enum message_outcome; MESSAGE_ABSENT: it does not vote */
+    uint8_t refusals[VOTERS_MAX]; /* by owner: its message_outcome; MESSAGE_ABSENT: no vote */
 };
 
 void round_init(struct round *round, enum round_kind kind, const struct voters *voters);
-/* The read also needs the agreement of the process with this `run`, which has all that it has
- * proposed. With `all_suffice`, only the present owners can have its proposals, so the agreement of
- * all of them will do instead. */
+/* Makes the read also wait for the ballot's holder, the process with this `run`, because only it
+ * knows all that it has proposed. With `all_suffice`, only the present owners can have its
+ * proposals, so the agreement of all of them will do instead. */
 void round_await_holder(struct round *round, uint64_t run, bool all_suffice);
-/* After round_reply: the `run` of the ballots that this owner holds; 0: it has not told. */
+/* Call it after round_reply, with the `run` of the ballots that this owner holds, or 0 if it has
+ * not said. */
 void round_note_run(struct round *round, unsigned owner, uint64_t run);
 void round_reply(struct round *round, unsigned owner, bool agrees, bool votes);
-/* MESSAGE_DONE: the owner cannot be reached. */
+/* The outcome MESSAGE_DONE means that the owner cannot be reached. */
 void round_refusal(struct round *round, unsigned owner, enum message_outcome outcome);
 /* Whether these owners are enough, unless more of them turn out to have no vote. */
 bool round_is_quorum(const struct round *round, owner_bits owners);
-/* For an open round: it depends on owners that a quorum would not have to wait for. */
+/* Whether an open round depends on owners that a plain quorum would not need, because a voter has
+ * objected or the holder has not replied. */
 bool round_is_in_doubt(const struct round *round);
 enum round_result round_result(const struct round *round);

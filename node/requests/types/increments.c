@@ -9,7 +9,7 @@
 
 enum {
     JOINED_MAX = 1024,
-    DEADLINE_SLACK_MS = 50, /* a rider may lose so much of its time */
+    DEADLINE_SLACK_MS = 50, /* a rider's deadline may be this much later than its leader's */
 };
 
 static bool is_simple(const struct request *request)
@@ -51,7 +51,7 @@ bool increments_ride(struct requests *requests, struct request *request)
     struct replica_op *last = replica_last_in_line(requests->replica, &key);
     struct request *leader;
 
-    if (!last || last->run != request->writing.op.run) /* it is no client's write */
+    if (!last || last->run != request->writing.op.run) /* no client's write is last in line */
         return false;
     leader = CONTAINER_OF(last, struct request, writing.op);
     if (!may_ride(requests, request, leader))
@@ -93,7 +93,7 @@ int64_t increments_sum(struct requests *requests, struct request *leader)
 
     for (struct request *rider; (rider = next);) {
         next = TAILQ_NEXT(rider, writing.in_queue);
-        if (requests->env->now_ms >= rider->deadline_ms) /* after a pause its timer is late */
+        if (requests->env->now_ms >= rider->deadline_ms) /* after a pause, timers fire late */
             request_advance(requests, rider, increments_fail_late(requests, rider));
         else
             sum += (uint64_t)rider->amount;

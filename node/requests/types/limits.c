@@ -5,8 +5,8 @@
 #include "node/requests/types/types.h"
 
 enum {
-    REMOVED_TIMES = 4,        /* times the limit of items */
-    REMOVED_BYTES_TIMES = 16, /* times that of bytes */
+    REMOVED_TIMES = 4, /* removed counters may reach this many times the limit on items, ... */
+    REMOVED_BYTES_TIMES = 16, /* ... and this many times the limit on bytes */
     AMOUNT_SIZE = 8,
 };
 
@@ -28,7 +28,8 @@ bool typed_may_pass_limits(const struct requests *requests, const struct request
                 TYPED_BYTES_MAX);
 }
 
-/* A key that joins have taken past a limit can still shrink, and its counters can count on. */
+/* A key that merges have taken past a limit can still shrink, and its counters can still be
+ * incremented. */
 enum request_next typed_check_limits(struct requests *requests, struct request *request,
                                      const struct object *object, struct typed_usage before)
 {

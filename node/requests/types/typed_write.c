@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A write to items never joins its context's clock, which also covers items that the write leaves
- * alone. So the coordinator must have all that the context saw, and reads until it does. */
+ * A write to items never joins its context's version vector, because that also covers items that
+ * the write leaves alone. So the coordinator must have all that the context saw, and reads until it
+ * does. */
 #include "node/requests/lww.h"
 #include "node/requests/types/types.h"
 #include "node/requests/writing.h"
 
-/* A node that was restored may write so many epochs before a horizon, and one more. */
+/* Folding stays this many epochs behind the horizon, because a restored node can be two epochs
+ * behind and still add shares. */
 enum { FOLD_LAG = 3 };
 
-enum { CROWDED_PART = 16 }; /* of the limit of items: more removed counters shorten the epochs */
+/* A key shortens the epochs if its removed counters exceed the item limit divided by this. */
+enum { CROWDED_PART = 16 };
 
 void typed_plan_read(struct requests *requests, struct request *request,
                      struct read_options *options)
@@ -23,7 +26,7 @@ void typed_plan_read(struct requests *requests, struct request *request,
     options->notfound_ok = true;
 }
 
-/* The former owners that the read has asked take no writes. */
+/* Drops the former owners that the read has added to the list, because they take no writes. */
 void typed_after_read(struct request *request)
 {
     struct preflist *list = &request->preflist.list;
@@ -52,7 +55,7 @@ enum request_next typed_cover(struct requests *requests, struct request *request
     if (!request->reading.started)
         return REQUEST_READS;
     typed_join_read(requests, request, change->object);
-    /* After a read that succeeded, the rest was purged. */
+    /* If the read succeeded, whatever is still missing was purged. */
     if (read->outcome == READ_OK || context_covered(&request->context, change->object))
         return REQUEST_WRITES;
     return request_fail(requests, request, RPC_STALE, &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
@@ -72,8 +75,8 @@ static bool read_another_owner(const struct request *request)
     return read->owner_count == 1;
 }
 
-/* A copy that may lack writes would give a wrong answer. One whose lifetime has ended may have
- * missed the renewal, and the change would then delete live items. */
+/* A copy that may lack writes would give a wrong answer. A copy that seems expired may have missed
+ * a renewal, and the change would then delete live items. */
 enum request_next typed_catch_up(struct requests *requests, struct request *request,
                                  struct object_change *change)
 {
@@ -108,7 +111,7 @@ enum request_next typed_catch_up(struct requests *requests, struct request *requ
     return REQUEST_WRITES;
 }
 
-/* The last epoch of which the coordinator's copy has every write. */
+/* The last epoch of which the coordinator's copy has every write, or 0 if none is known. */
 static uint64_t complete_epoch(const struct requests *requests, const struct request *request)
 {
     const struct replica *replica = requests->replica;
@@ -146,7 +149,8 @@ static void delete_dead(struct requests *requests, struct object_change *change,
     note_edit(requests, &requests->tidier, change, &rules);
 }
 
-/* A removed counter may go when no node can write it any more without its reset. */
+/* A removed counter may be dropped once no node can still write it without having seen its
+ * reset. */
 static void shed(struct requests *requests, struct object_change *change,
                  const struct edit_rules *rules)
 {
@@ -171,7 +175,7 @@ static void shed(struct requests *requests, struct object_change *change,
         delete_dead(requests, change, *rules, &scattered);
 }
 
-/* A change of a key that has expired begins with an empty one. */
+/* Removes the key's dead parts. If the whole key has expired, a change begins with an empty one. */
 static void tidy(struct requests *requests, const struct request *request,
                  struct object_change *change, const struct edit_rules *rules)
 {
@@ -190,7 +194,8 @@ uint8_t typed_item_flags(const struct request *request)
 {
     if (!change_is_named(request))
         return 0;
-    /* Once a hint is delivered, only its object still shows that the request was applied. */
+    /* A hint is flagged like a retry, because after its delivery only the object shows that the
+     * request was applied. */
     if (request->options.retry || request->writing.op.key.space == STORE_HINT)
         return VERSION_NAMED | VERSION_RETRY;
     return VERSION_NAMED;
@@ -199,7 +204,7 @@ uint8_t typed_item_flags(const struct request *request)
 void typed_begin(struct requests *requests, struct request *request, struct object_change *change,
                  struct edit_rules *ret_rules)
 {
-    /* Before the edit, so that typed_end sees the twins that this makes idle. */
+    /* Expired values go before the edit, so that typed_end sees the twins that become idle. */
     writing_drop_expired(requests, change->object);
     if (change->object->version_count >= typed_items_max(requests) ||
         object_value_bytes(change->object) >= TYPED_BYTES_MAX)

@@ -6,21 +6,22 @@
 
 #include "node/requests/private.h"
 
-/* typed_write.c. The first is a `plan_read` that searches for what the request's context saw. */
+/* typed_write.c. typed_plan_read is a `plan_read` that searches for what the request's context
+ * covers. */
 void typed_plan_read(struct requests *requests, struct request *request,
                      struct read_options *options);
 void typed_after_read(struct request *request);
 /* Merges all that the request has read into the coordinator's copy. */
 void typed_join_read(struct requests *requests, struct request *request, struct object *object);
 uint8_t typed_item_flags(const struct request *request); /* for struct edit_rules */
-/* Makes the object cover the request's context. The result is as for `apply`. */
+/* Makes the object cover the request's context. Returns as `apply` does. */
 enum request_next typed_cover(struct requests *requests, struct request *request,
                               struct object_change *change);
-/* Reads first if the coordinator's copy may be outdated. The result is as for `apply`. */
+/* Reads first if the coordinator's copy may be outdated. Returns as `apply` does. */
 enum request_next typed_catch_up(struct requests *requests, struct request *request,
                                  struct object_change *change);
-/* Around each edit of requests->editor. The first removes the key's dead parts, and the second
- * returns as `apply` does. */
+/* Call these around each edit of requests->editor. typed_begin removes the key's dead parts, and
+ * typed_end returns as `apply` does. */
 void typed_begin(struct requests *requests, struct request *request, struct object_change *change,
                  struct edit_rules *ret_rules);
 enum request_next typed_end(struct requests *requests, struct request *request,
@@ -28,17 +29,19 @@ enum request_next typed_end(struct requests *requests, struct request *request,
 
 /* limits.c */
 unsigned typed_items_max(const struct requests *requests);
-/* Before the edit. Nearly all keys are too small for any limit, and need not be measured. */
+/* Call it before the edit. Nearly all keys are too small for any limit, and need not be
+ * measured. */
 bool typed_may_pass_limits(const struct requests *requests, const struct request *request,
                            const struct object *object);
 enum request_next typed_check_limits(struct requests *requests, struct request *request,
                                      const struct object *object, struct typed_usage before);
 
-/* increments.c. True: the request is now a rider of another. */
+/* increments.c. Returns true if the request has become a rider of another. */
 bool increments_ride(struct requests *requests, struct request *request);
-/* Of the leader and its riders, when they are applied. Fails the riders that are late. */
+/* Returns the sum of the leader's and the riders' amounts, after failing the riders that are
+ * late. */
 int64_t increments_sum(struct requests *requests, struct request *leader);
-/* A `describe`, given the counter's value after all joined increments. */
+/* Implements `describe`. `value` is the counter's value after all joined increments. */
 void increments_describe(struct request *leader, int64_t value, struct map_writer *map);
 /* Answers the leader and its riders. */
 void increments_answer(struct requests *requests, struct request *leader);
