@@ -72,6 +72,7 @@ static void check_age(struct peers *peers, const struct lane *lane)
 {
     assert(TAILQ_EMPTY(&lane->calls) == (lane->outstanding == 0));
     assert(lane->outstanding <= peers->calls_open);
+    assert(lane->unawaited_bytes <= lane->outstanding_bytes);
     for (const struct call *call = TAILQ_FIRST(&lane->calls);
          call && call->sent_awake_ms + CALL_AGE_MS <= peers->awake_ms;
          call = TAILQ_NEXT(call, in_lane)) {

@@ -223,8 +223,10 @@ void path_forget(const struct peers *peers, struct call *call)
 {
     struct passage *passage = TAKE(call->passage);
 
-    if (passage->flow && !passage->in)
+    if (passage->flow && !passage->in) {
+        assert(call->lane->late_bytes >= passage->bytes);
         call->lane->late_bytes -= passage->bytes;
+    }
     move(peers, passage, NULL);
     buffer_fini(&passage->frame);
     mem_free(passage);

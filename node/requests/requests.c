@@ -388,6 +388,7 @@ static enum request_next on_request_timer(struct requests *requests, struct requ
     bool half = requests->env->now_ms >= request->half_ms && !request->half_told;
 
     assert(!request->done);
+    assert((stage->wake == NULL) != (stage->fail_late == NULL));
     if (request->paused)
         return route_again(requests, request, over);
     if (!over && !half && requests->env->now_ms >= relays_wake_ms(request))

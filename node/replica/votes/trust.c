@@ -104,6 +104,7 @@ unsigned trust_waiting(const struct replica *replica, enum distrust *ret_why)
         replica->votes.repair && cluster->layout->members[cluster->self_member].weight;
     unsigned count = 0;
 
+    assert(replica->trust.distrust != DISTRUST_LOST);
     /* This includes partitions that were compared, but whose fetched records are not synced yet. */
     for (unsigned p = 0; is_asked && p < cluster->layout->parameters.partitions; p++)
         count += !repair_trusts(replica->votes.repair, p, replica->synced);

@@ -130,6 +130,7 @@ void asking_begin(struct requests *requests, struct proposer *proposer, struct b
     const bool few_suffice = kind == ROUND_READ && !proposer->round.awaits_holder;
     const struct after own = replica_after_register(requests->replica, &proposer->op.key);
 
+    assert((kind == ROUND_READ) == (record.size == 0));
     proposer->phase = PROPOSER_ASKS;
     proposer->round_us = requests->env->now_us;
     requests->env->counters.register_rounds[kind]++;
