@@ -7,43 +7,35 @@
 A request may choose its consistency level, as in /carts/ann?consistency=one, or else its quorums, as
 in /carts/ann/milk/2?r=2&w=all."""
 import json
+from datetime import timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 import shoal
 
-# Each product has a revision and a quantity. A removed product stays, with the quantity 0, because
-# otherwise a merge with an older sibling would bring it back.
-Cart = dict[str, tuple[int, int]]
-
-carts = shoal.Client().bucket('example-carts', codec=json)  # the nodes are in SHOAL_NODES
-
-
-def merge(siblings: list[Cart]) -> Cart:
-    """Concurrent writes leave several carts. For each product, the highest revision wins, and among
-    equal revisions the larger quantity."""
-    merged: Cart = {}
-    for sibling in siblings:
-        for product, (revision, quantity) in sibling.items():
-            merged[product] = max(merged.get(product, (0, 0)), (revision, quantity))
-    return merged
+# A cart is a map from products to quantities, so the nodes merge concurrent changes. At the level
+# `quorum`, every read sees the last write, and one of three replicas may be down. A cart expires 30 days
+# after its last change. The nodes are in SHOAL_NODES.
+carts = shoal.Client().bucket('example-cart-maps', consistency='quorum', key_ttl_ms=timedelta(days=30))
 
 
 def options(query: dict[str, str], quorum: str) -> dict[str, Any]:
-    """At the level `quorum`, every read sees the last write, and one of three replicas may be down."""
-    chosen = {name: query[name] for name in ('consistency', quorum) if name in query}
-    return chosen or {'consistency': 'quorum'}
+    return {name: query[name] for name in ('consistency', quorum) if name in query}
 
 
-def set_quantity(user: str, product: str, quantity: int, query: dict[str, str]) -> Cart:
-    seen = carts.get(user, **options(query, 'r'))
-    cart = merge(seen.values)
-    revision, _ = cart.get(product, (0, 0))
-    cart[product] = revision + 1, quantity
-    # The context replaces the siblings that were merged. One that was written meanwhile stays.
-    carts.put(user, cart, context=seen.context, **options(query, 'w'))
-    return cart
+def products(user: str, query: dict[str, str]) -> dict[str, int]:
+    cart = carts.read(user, **options(query, 'r'))
+    fields = cart.value if cart.type == 'map' else {}
+    return {product.decode(): int(quantity) for product, quantity in sorted(fields.items())}
+
+
+def set_quantity(user: str, product: str, quantity: int, query: dict[str, str]) -> None:
+    """Sets a value instead of adding to a counter, because that is safe to repeat, as a PUT must be."""
+    if quantity:
+        carts.change_map(user, set={product: str(quantity)}, **options(query, 'w'))
+    else:
+        carts.change_map(user, remove=product, **options(query, 'w'))
 
 
 def serve(method: str, target: str) -> tuple[int, object]:
@@ -51,12 +43,11 @@ def serve(method: str, target: str) -> tuple[int, object]:
     query = dict(parse_qsl(url.query))
     match [method, *map(unquote, url.path.strip('/').split('/'))]:
         case ['GET', 'carts', user]:
-            cart = merge(carts.get(user, **options(query, 'r')).values)
+            return 200, products(user, query)
         case ['PUT', 'carts', user, product, wanted] if wanted.isdecimal():
-            cart = set_quantity(user, product, int(wanted), query)
-        case _:
-            return 404, {'error': 'use GET /carts/USER or PUT /carts/USER/PRODUCT/QUANTITY'}
-    return 200, {product: quantity for product, (_, quantity) in sorted(cart.items()) if quantity}
+            set_quantity(user, product, int(wanted), query)
+            return 200, products(user, query)
+    return 404, {'error': 'use GET /carts/USER or PUT /carts/USER/PRODUCT/QUANTITY'}
 
 
 class Handler(BaseHTTPRequestHandler):

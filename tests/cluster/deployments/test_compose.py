@@ -320,7 +320,7 @@ def test_the_nodes_share_the_memory_of_the_machine(composed):
 
 
 class Shopper:
-    """Changes one product of a cart that it shares with others, so that siblings arise."""
+    """Changes one product of a cart that it shares with others, so that their changes must be merged."""
 
     def __init__(self, product, pool, over):
         self.product, self.quantity = product, 0
@@ -343,9 +343,9 @@ class Shopper:
 def test_no_request_of_the_example_fails_while_each_node_stops_in_turn(composed):
     # It is given only one node, and must learn the addresses of the others.
     composed.compose('run', '-d', '--no-deps', '--service-ports', '-e', 'SHOAL_NODES=node1:7401', 'cart')
-    for sibling in '{"tea": [1, 1], "jam": [1, 2]}', '{"tea": [2, 0], "milk": [1, 1]}':
-        composed.nodes[0].call('put', 'example-carts', 'ann', sibling)
     wait_until('it is healthy', lambda: composed.inspect('cart')[0]['State']['Health']['Status'] == 'healthy')
+    for change in 'tea/1', 'jam/2', 'tea/0', 'milk/1':
+        fetch(7470, 'PUT', f'/carts/ann/{change}')
     for query in 'r=3', 'r=all', 'consistency=all':
         assert json.loads(fetch(7470, 'GET', f'/carts/ann?{query}')) == {'jam': 2, 'milk': 1}
     cart, *containers = composed.ids_of(['cart', *NAMES])
