@@ -208,15 +208,15 @@ static void add_values(struct requests *requests, struct request *request,
     request->options.lww = false; /* ignore a bucket's default */
     for (unsigned i = 0; i < key->values.count; i++) {
         const struct item *value = &key->values.at[i];
-        const unsigned preflist = key->values.count - 1 - i + (key->items.count > 0);
+        const unsigned ordinal = key->values.count - 1 - i + (key->items.count > 0);
         struct version version = {.value = value->value, .expires_ms = value->expires_ms};
 
         if ((unsigned)value->kind == WHOLE_LAST_WRITE) {
             version.flags = VERSION_LWW;
             version.stamp = stamp;
         }
-        request->writing.name.bytes[9] ^= (uint8_t)preflist;
-        request->writing.name.bytes[10] ^= (uint8_t)(preflist >> 8);
+        request->writing.name.bytes[9] ^= (uint8_t)ordinal;
+        request->writing.name.bytes[10] ^= (uint8_t)(ordinal >> 8);
         change_add_version(requests, request, change, &version);
         request->writing.name = name;
     }

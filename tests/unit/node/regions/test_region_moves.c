@@ -32,14 +32,14 @@ static struct fixture *formed(void **state, const char *letters)
 }
 
 /* Place 0 is the key's owner in the region, and place 1 its fallback. */
-static unsigned machine_at(struct fixture *f, unsigned region, unsigned preflist)
+static unsigned machine_at(struct fixture *f, unsigned region, unsigned nth)
 {
     const struct layout *layout = epoch_of(f, 0)->from;
     const uint64_t position = ring_position(layout->parameters.ring_seed, text("b"), text(key));
     struct preflist list;
 
     layout_preflist(layout, region, layout_partition(layout, position), &list);
-    return (unsigned)(layout->members[list.member[preflist]].id - node_rig_id(0));
+    return (unsigned)(layout->members[list.member[nth]].id - node_rig_id(0));
 }
 
 static void put(struct fixture *f)
