@@ -34,7 +34,6 @@ void broadcast_put(struct broadcast *broadcast, struct broadcast_item *item)
     list_insert(broadcast, item, 0);
 }
 
-/* Returns the next item to send, or NULL. */
 static struct broadcast_item *next_item(const struct broadcast *broadcast)
 {
     if (broadcast->urgent != NULL && broadcast->urgent->queued)

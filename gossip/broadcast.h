@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The queue of rumours that are piggybacked on outgoing datagrams. Each member embeds one item. Its
- * record is read from the table at the time of sending, so a newer rumour replaces an older one.
- * The urgent item goes first, then the least often sent, and among those the newest. */
+ * The queue of rumours: news about members, piggybacked on outgoing datagrams. Each member has one
+ * item. Sending it sends the member's current record, so newer news replaces older news. The urgent
+ * item goes first, then the least often sent, and among those the newest. */
 #pragma once
 
 #include "proto/base/base.h"
@@ -23,11 +23,11 @@ struct broadcast {
     unsigned count;
 };
 
-/* How often a rumour is sent by each node: 5 * ceil(log10(members + 1)). With memberlist's factor
- * of 4 and 25 % packet loss, one change in a hundred misses some node. */
+/* How often each node sends a rumour: 5 * ceil(log10(members + 1)) times. With a factor of 4, as in
+ * HashiCorp's memberlist, 1 % of the changes miss some node at 25 % packet loss. */
 unsigned broadcast_limit(unsigned members);
 
-/* Queues the item, and resets its count of sends. All zeroes is an empty queue. */
+/* Queues the item, and resets its count of sends. A zeroed `broadcast` is an empty queue. */
 void broadcast_put(struct broadcast *broadcast, struct broadcast_item *item);
 void broadcast_remove(struct broadcast *broadcast, struct broadcast_item *item);
 

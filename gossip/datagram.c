@@ -95,7 +95,7 @@ static bool decode_body(struct reader *reader, struct datagram *datagram)
     case DATAGRAM_GOSSIP:
         return true;
     }
-    return false; /* a kind of a later version */
+    return false; /* a kind from a later release */
 }
 
 bool datagram_add(struct buffer *buffer, const struct record *record)

@@ -3,7 +3,7 @@
  * The wire format of gossip. Integers are little-endian, and a datagram holds one message.
  *
  *     header  version u8 (1), kind u8, flags u8 (1: part of a push-pull), 0 u8, sequence u32,
- *             cluster u64 (a digest of what must agree), from u64
+ *             cluster u64 (a digest of the shared settings), from u64
  *     body    PING, PING_REQ, ACK, NACK: target u64; PING_REQ: window_ms u16 more;
  *             ACK: digest u32 more
  *             DIGEST: DATAGRAM_BUCKETS x u32, by the top five bits of the ids
@@ -25,7 +25,7 @@
 enum {
     DATAGRAM_VERSION = 1,
     DATAGRAM_HEADER_SIZE = 24,
-    DATAGRAM_BUCKETS = 32, /* of ids, by their top five bits */
+    DATAGRAM_BUCKETS = 32, /* ranges of ids, split by the top five bits */
     DATAGRAM_ASKED_MAX = 32,
     DATAGRAM_RECORDS_MAX = 48,
     DATAGRAM_TAIL_SIZE_MAX = 64,
@@ -44,12 +44,12 @@ enum { DATAGRAM_E_MALFORMED = 1, DATAGRAM_E_VERSION, DATAGRAM_E_CLUSTER };
 
 enum datagram_kind {
     DATAGRAM_PING = 1, /* only `target` answers, with an ACK of the same sequence */
-    DATAGRAM_ACK,      /* `target` has answered `sequence`; a helper may relay this */
-    DATAGRAM_PING_REQ, /* asks a helper to ping `target`, and to send an ACK or a NACK */
-    DATAGRAM_NACK,     /* the helper's ping had no answer within 2/3 of window_ms */
+    DATAGRAM_ACK,      /* `target` has answered the ping `sequence`; may be relayed */
+    DATAGRAM_PING_REQ, /* asks the receiver to ping `target`, and report by ACK or NACK */
+    DATAGRAM_NACK,     /* the target of a PING_REQ was silent for 2/3 of window_ms */
     DATAGRAM_GOSSIP,   /* carries only records */
-    DATAGRAM_DIGEST,   /* opens a push-pull; buckets that differ are answered by SUMMARY */
-    DATAGRAM_SUMMARY,  /* the members in [low, high], without payloads; answered by newer records */
+    DATAGRAM_DIGEST,   /* starts a comparison of member tables (a push-pull) */
+    DATAGRAM_SUMMARY,  /* answers DIGEST with the members whose ids are in [low, high] */
     DATAGRAM_ASK,      /* asks for records with their payloads; answered by GOSSIP */
     DATAGRAM_MESSAGE,  /* opaque bytes for the `message` callback of `target` */
 };
@@ -67,7 +67,8 @@ struct record {
 
 struct datagram {
     enum datagram_kind kind;
-    bool push_pull; /* part of a push-pull, in which `dead` only counts as `suspect` */
+    /* Part of a comparison of tables. A death reported there only makes a live member a suspect. */
+    bool push_pull;
     uint32_t sequence;
     uint64_t from;
     uint64_t target;                    /* PING, PING_REQ, ACK, NACK, MESSAGE */
@@ -93,5 +94,5 @@ void datagram_begin(struct buffer *buffer, uint64_t cluster, const struct datagr
 /* Appends a record. Returns false and changes nothing if it does not fit. */
 bool datagram_add(struct buffer *buffer, const struct record *record);
 
-/* The result points into `bytes`. It is undefined if decoding fails. */
+/* The result points into `bytes`, and is undefined on failure. */
 MUST_CHECK int datagram_decode(struct bytes bytes, uint64_t cluster, struct datagram *ret_datagram);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Gossip forgets strays: nodes that are dead or have left, and that the caller does not keep. Each
- * node forgets by its own clock. It ignores records of strays that it does not know, so nodes that
- * forget later cannot bring it back. */
+ * Gossip forgets strays: nodes that are dead or have left, and that the caller does not keep. Nodes
+ * forget at different times, so each ignores records of unknown strays. Otherwise a slower node
+ * would bring a forgotten stray back. */
 #include "gossip/machine.h"
 
 bool forget_is_stray(const struct gossip *gossip, uint64_t id, enum gossip_state state)

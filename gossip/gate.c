@@ -5,10 +5,11 @@
 #include "proto/base/memory.h"
 
 enum {
-    REQUEST_PAUSE_MS = 100,       /* between table requests that a stranger's datagrams cause */
-    REQUEST_BACK_PAUSE_MS = 2000, /* between requests in return for a member's own */
+    REQUEST_PAUSE_MS = 100,       /* between table requests to an unknown sender */
+    REQUEST_BACK_PAUSE_MS = 2000, /* between table requests to a member that asks for ours */
     RETRY_MS = 500,               /* until a seed that was not admitted is asked again */
-    /* So many conflicts in a row take a minute. Gossip suspects a dead process much sooner. */
+    /* After this many conflicts in a row (a minute), two processes surely share an id: gossip would
+     * have noticed a dead one by then. */
     CONFLICTS_CERTAIN = 120,
     HELD_SIZE_MAX = 4096,
     STRANGERS_MAX = GOSSIP_MEMBERS_MAX,
@@ -21,23 +22,25 @@ struct stranger {
     uint64_t called;   /* the id that the last request expected; 0: any */
     uint32_t sequence; /* of the requests, and so of the answers */
     uint64_t used_ms;
-    uint64_t requested_ms; /* the last request that a datagram caused; 0: none */
-    uint64_t retry_ms;     /* 0: none is due */
-    struct buffer held;    /* its datagrams since that request, each after its size (u16) */
+    uint64_t requested_ms; /* when a datagram from it last triggered a request; 0: never */
+    uint64_t retry_ms;     /* when to ask again; 0: never */
+    struct buffer held;    /* its datagrams that await admission, each after a u16 size */
 
-    /* A view may take several datagrams. What they have shown so far: */
+    /* What the stranger's member table has shown so far. It may arrive in several datagrams. */
     struct view {
-        uint64_t next_id;       /* all members below it are checked */
+        uint64_t next_id;       /* all lower ids have been checked */
         uint32_t seeds;         /* bit i: some member has the address of seed i */
-        bool moved;             /* the view has this node at another address, no longer alive */
+        bool moved;             /* it lists this node as down, at another address */
         struct address address; /* of the stranger's own record */
     } view;
 
-    unsigned conflicts; /* in a row, at most one in RETRY_MS */
+    /* Consecutive answers with an id alive at two addresses; one counts per RETRY_MS. */
+    unsigned conflicts;
     uint64_t conflict_ms;
     struct address duplicate; /* another address at which it sees this node alive; port 0: none */
 
-    /* Set once it is admitted. The two addresses differ behind NAT, or with several interfaces. */
+    /* Set on admission. `source` is where its datagrams come from, and `advertised` the address in
+     * its record. They can differ, as behind NAT. */
     uint64_t id;
     struct address source, advertised;
 };
@@ -50,7 +53,7 @@ struct gate {
     uint64_t started_ms, now_ms;
     struct stranger *strangers[STRANGERS_MAX];
     unsigned count;
-    const struct gate_effects *effects; /* during a step */
+    const struct gate_effects *effects; /* set only during a step */
 };
 
 bool gate_addresses_hold(const struct gate_addresses *addresses, const struct address *address)
@@ -63,7 +66,7 @@ bool gate_addresses_hold(const struct gate_addresses *addresses, const struct ad
 
 /* Strangers */
 
-/* If the table is full, a new stranger replaces the one that was used least recently. */
+/* Finds or adds the stranger. A full list drops its least recently used entry. */
 static struct stranger *stranger_at(struct gate *gate, const struct address *address)
 {
     struct stranger *slot = NULL;
@@ -115,8 +118,8 @@ static bool may_pass(const struct gate *gate, uint64_t id, const struct address 
 
 /* Table requests */
 
-/* A table request is a digest that matches no table and has no records. So a node without a gate
- * answers it with its whole table, too, and learns nothing from it. */
+/* Asks the stranger for its member table. The request is a digest that matches nothing and carries
+ * no records, so even a node without a gate answers in full and learns nothing. */
 static void request_table(struct gate *gate, struct stranger *stranger)
 {
     struct datagram datagram = {
@@ -165,7 +168,7 @@ void gate_call_member(struct gate *gate, uint64_t id, const struct address *addr
                       uint64_t now_ms, const struct gossip_effects *effects)
 {
     struct stranger *stranger = stranger_at(gate, address);
-    /* A process that has just contacted this node waits to be admitted under any id. */
+    /* If the process there has just contacted us, do not insist on `id`: it awaits admission. */
     bool calls =
         stranger->requested_ms != 0 && now_ms < stranger->requested_ms + REQUEST_BACK_PAUSE_MS;
 
@@ -211,20 +214,20 @@ static void on_table_request(struct gate *gate, const struct datagram *datagram,
     bool same_identity = datagram->from == gate->gossip->config.self_id;
     struct stranger *asked = same_identity ? stranger_with(gate, datagram->sequence) : NULL;
 
-    if (asked != NULL) { /* this node's own request: it has more than one address */
+    if (asked != NULL) { /* our own request: this node has several addresses */
         asked->is_self = true;
         return;
     }
     push_pull_send_table(gate->gossip, datagram, from);
     if (same_identity)
         report_duplicate(gate, from, from, false);
-    else if (may_pass(gate, datagram->from, from)) /* it may know a duplicate of this node */
+    else if (may_pass(gate, datagram->from, from)) /* its table may show our id elsewhere */
         (void)request_table_paced(gate, from, REQUEST_BACK_PAUSE_MS);
 }
 
 /* Views */
 
-/* A process with this node's identity has answered a table request. */
+/* Reports that a process with this node's id has answered a table request. */
 static void on_duplicate(const struct gate *gate, const struct stranger *duplicate)
 {
     for (unsigned i = 0; i < gate->count; i++) {
@@ -235,8 +238,8 @@ static void on_duplicate(const struct gate *gate, const struct stranger *duplica
     }
 }
 
-/* Returns a live record whose id is alive at another address in this node's table, or NULL. A
- * conflict about this node itself comes first. */
+/* Returns a live record in `part` whose id is alive at another address in this node's table, or
+ * NULL. It prefers a record with this node's own id. */
 static const struct record *find_conflict(const struct gossip *gossip, const struct datagram *part)
 {
     const struct record *found = NULL;
@@ -293,8 +296,8 @@ static uint32_t seeds_at(const struct gossip *gossip, const struct address *addr
     return seeds;
 }
 
-/* Returns true when the view is complete. A part that follows a lost one is ignored, and comes
- * again with the next request. */
+/* Adds one datagram of a stranger's table, and returns true when the table is complete. After a
+ * lost datagram the rest is ignored, until the next request. */
 static bool view_add(const struct gossip *gossip, struct view *view, const struct datagram *part)
 {
     if (part->low > view->next_id || part->high < view->next_id)
@@ -312,8 +315,9 @@ static bool view_add(const struct gossip *gossip, struct view *view, const struc
     return part->high == UINT64_MAX;
 }
 
-/* A copy whose original is down looks like a node that has moved. But its other seeds lead to the
- * rest of the copied cluster: once it has joined those nodes, the conflict shows. */
+/* Whether to delay an admission because this node, just started, may be a copy of a node that is
+ * down. Its other seeds would then lead to other copied nodes, whose addresses reveal the
+ * conflict. */
 static bool waits_for_seeds(const struct gate *gate, const struct view *view)
 {
     const struct gossip *gossip = gate->gossip;
@@ -329,7 +333,7 @@ static bool is_other_member(const struct gate *gate, const struct stranger *stra
            !forget_is_stray(gate->gossip, id, GOSSIP_DEAD);
 }
 
-/* True: the stranger is admitted now. */
+/* Checks one datagram of the stranger's table. Returns true if the stranger is now admitted. */
 static bool on_view(struct gate *gate, struct stranger *stranger, const struct datagram *part,
                     const struct address *source)
 {
@@ -371,7 +375,7 @@ static void pass(struct gate *gate, const struct gossip_event *event)
     gossip_step(gate->gossip, event, &gate->effects->gossip);
 }
 
-/* Holding datagrams spares the stranger the timeouts after which it would repeat them. */
+/* Keeps a datagram until its sender is admitted, which saves the sender a retry. */
 static void hold(struct stranger *stranger, struct bytes datagram)
 {
     if (stranger->held.size + datagram.size > HELD_SIZE_MAX)
@@ -380,13 +384,14 @@ static void hold(struct stranger *stranger, struct bytes datagram)
     buffer_append(&stranger->held, datagram.data, datagram.size);
 }
 
-/* `event` carries `part`, the view's last datagram. A push-pull fetches any earlier parts again. */
+/* Passes gossip the last part of an admitted stranger's table, and then its held datagrams. Earlier
+ * parts of the table are fetched again. */
 static void let_in(struct gate *gate, struct stranger *stranger, const struct datagram *part,
                    struct gossip_event event)
 {
     CLEANUP(buffer_fini) struct buffer held = stranger->held;
     struct reader reader = {.rest = buffer_bytes(&held)};
-    /* Older datagrams may be those of another process. */
+    /* Datagrams that were held for longer may come from an earlier process at that address. */
     bool fresh = gate->now_ms < stranger->requested_ms + RETRY_MS;
 
     stranger->held = (struct buffer){0};

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The gate filters the datagrams for gossip, and keeps a cluster apart from copies of it. A copy
- * has the same name, key and identities, so only one thing gives it away: an identity is alive at
- * two addresses.
+ * The gate filters gossip's datagrams, so that a cluster never merges with a copy made from its
+ * disks. A copy has the same name, key and identities, so only one thing gives it away: an identity
+ * is alive at two addresses.
  *
  * A known member at its known address passes. Any other process is a stranger. The gate sends it a
  * table request, and it answers with its member table, its *view*. Neither side merges anything
@@ -26,32 +26,33 @@ bool gate_addresses_hold(const struct gate_addresses *addresses, const struct ad
 struct gate_refusal {
     struct address stranger;
     bool is_seed;
-    uint64_t id; /* the identity that is alive twice; 0: the seed is banned */
+    uint64_t id; /* the node id that is alive at two addresses; 0: the seed is banned */
     /* That identity's address in this node's table, and in the stranger's. */
     struct address here, there;
-    bool certain; /* both processes run; otherwise the node may have crashed and moved just now */
+    /* True if both processes surely run. Otherwise the node may just have restarted at a new
+     * address. */
+    bool certain;
 };
 
 struct gate_effects {
-    struct gossip_effects gossip; /* its context is also that of `refused` */
+    struct gossip_effects gossip; /* `refused` also gets `gossip.context` */
     void (*refused)(void *context, const struct gate_refusal *refusal);
 };
 
 struct gate;
 
-/* From now on the gate contacts the seeds, and the caller passes gossip's events to gate_step. No
- * seed in `banned` is admitted; the caller may change that list. Both arguments must outlive the
- * gate. */
+/* Puts a gate in front of `gossip`. The caller then passes gossip's events to gate_step. Seeds in
+ * `banned`, which may change, are refused. Both arguments must outlive the gate. */
 struct gate *gate_new(struct gossip *gossip, const struct gate_addresses *banned);
 void gate_free(struct gate *gate);
 
 /* Requests a seed's table now, in addition to the periodic requests. */
 void gate_ask_seed(struct gate *gate, const struct address *seed, uint64_t now_ms,
                    const struct gossip_effects *effects);
-/* The id of the admitted process at this address, or this node's own; 0: none has answered. */
+/* Returns the id of the node at this address, if it is admitted or is this node. Otherwise 0. */
 uint64_t gate_answerer(const struct gate *gate, const struct address *address);
-/* Requests the table at the former address of the member `id`. If another member answers there, it
- * is not admitted, because it may be a copy. */
+/* Looks for the member `id` at its last known address. A different member that answers there is not
+ * admitted, because it may belong to a copy of the cluster. */
 void gate_call_member(struct gate *gate, uint64_t id, const struct address *address,
                       uint64_t now_ms, const struct gossip_effects *effects);
 

@@ -67,8 +67,8 @@ void gossip_send_with_rumours(struct gossip *gossip, struct datagram *datagram,
     gossip_send(gossip, to);
 }
 
-/* After a quiet time a rumour is sent at once; further ones are batched for an interval. Most go to
- * near members, so that news spreads within this site while others are cut off. */
+/* Sends queued rumours to a few random members, at most once per interval. Most targets are at this
+ * site, so that news spreads here even while other sites are cut off. */
 static void spread_run(struct gossip *gossip)
 {
     struct members_choice choice = {.states = 1U << GOSSIP_ALIVE | 1U << GOSSIP_SUSPECT,
@@ -123,7 +123,8 @@ static void adopt(struct gossip *gossip, struct member *member, const struct rec
     }
     members_set_state(&gossip->members, member, state, gossip->now_ms);
     if (state == GOSSIP_SUSPECT) {
-        /* A near suspect's own site must be enough to confirm its death. */
+        /* For a suspect at this site, count only this site's members: they must suffice to confirm
+         * its death. */
         const unsigned judges =
             gossip->members.count - (member_is_far(member) ? 0 : gossip->members.far_count);
 
@@ -269,7 +270,7 @@ void gossip_merge(struct gossip *gossip, const struct record *record, const stru
 
 /* The step */
 
-/* Sends a node its own record, so that it can refute it or learn of its removal. Rate-limited. */
+/* Sends a node our record of it, so that it can refute a suspicion or learn of its removal. */
 static void tell_sender(struct gossip *gossip, struct member *sender, const struct address *to)
 {
     struct datagram datagram = {.kind = DATAGRAM_GOSSIP};
@@ -478,8 +479,7 @@ struct gossip *gossip_new(const struct gossip_config *config, struct bytes paylo
     gossip->prng.state = config->seed;
     gossip->sequence = (uint32_t)prng_next(&gossip->prng);
     gossip->self = members_add(&gossip->members, &record, &gossip->prng, now_ms);
-    /* The version is above those of earlier runs, unless one changed its payload a million
-     * times. */
+    /* Start above the payload versions of earlier runs: each incarnation has a million of them. */
     member_set_payload(gossip->self, (config->incarnation << PAYLOAD_VERSION_SHIFT) + 1, payload);
     gossip->broadcast.urgent = &gossip->self->rumour;
     spread(gossip, gossip->self);

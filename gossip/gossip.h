@@ -43,7 +43,7 @@ enum gossip_state { GOSSIP_ALIVE = 0, GOSSIP_SUSPECT, GOSSIP_DEAD, GOSSIP_LEFT, 
 struct gossip_member {
     uint64_t id;
     uint64_t incarnation; /* Only the member itself raises this. */
-    /* Only the member itself raises this too. It is 0 until a payload has arrived. */
+    /* Only the member itself raises this. It is 0 until a payload has arrived. */
     uint64_t payload_version;
     struct address address;
     enum gossip_state state;
@@ -61,7 +61,7 @@ struct gossip_config {
     /* A digest of the settings that all nodes must share. Datagrams with another digest are
      * dropped. */
     uint64_t cluster;
-    uint64_t seed;              /* The seed for the random choices. */
+    uint64_t seed;
     uint32_t probe_interval_ms; /* For these three times, 0 chooses the default. */
     /* The time for one probe with all its pings. It may not exceed the interval. */
     uint32_t probe_timeout_ms;
@@ -72,20 +72,20 @@ struct gossip_event {
     /* The caller sends a TICK whenever the time of gossip_wake_ms has come. */
     enum { GOSSIP_TICK, GOSSIP_DATAGRAM } kind;
     uint64_t now_ms;
-    struct address from; /* The sender of a datagram. */
-    struct bytes bytes;  /* The datagram, which need only live during the call. */
+    struct address from;
+    struct bytes bytes; /* The datagram, which need only live during the call. */
 };
 
-/* The functions through which a step acts. They are called during the step, so they must not call
- * gossip again. The driver encrypts datagrams in `send`, and decrypts them before it passes them
- * in. `member` is called whenever a member's state or payload changes. It is also called for this
- * node itself, when it has raised its incarnation or has learned that it was removed. */
+/* The callbacks of a step. Except as noted, they must not call back into gossip. The driver
+ * encrypts datagrams in `send`, and decrypts those that it passes in. `member` is called whenever a
+ * member's state or payload changes, and for this node when it raises its incarnation or learns of
+ * its removal. */
 struct gossip_effects {
     void *context;
     void (*send)(void *context, const struct address *to, struct bytes datagram);
     void (*member)(void *context, const struct gossip_member *member);
-    /* Returns whether a member stays in the table after it has died or left. If this is NULL, all
-     * stay. For the others, `forgotten` is called after GOSSIP_FORGET_MS. */
+    /* `keeps` says whether a member that has died or left stays in the table; NULL keeps all. A
+     * member that is not kept is dropped after GOSSIP_FORGET_MS, and reported to `forgotten`. */
     bool (*keeps)(void *context, uint64_t id);
     void (*forgotten)(void *context, uint64_t id);
     /* Receives what a member has sent with gossip_send_message, and may answer with that function.
@@ -98,9 +98,9 @@ struct gossip_counters {
     /* Datagrams that were received and dropped. */
     uint64_t malformed, wrong_version, wrong_cluster;
     uint64_t probes, probes_failed, refutations;
-    /* How often this node has seen a record with its own id, another address, and an incarnation as
-     * new as its own. That means that another process has the same identity. If it happens more
-     * than once, that process is running, because it has answered a refutation. */
+    /* Counts signs that another process uses this node's id: records with that id, another address,
+     * and an incarnation at least as high. A count above 1 shows that the process is still
+     * running. */
     uint64_t duplicates;
     struct address duplicate; /* The address in the last such record. */
     /* Lifeguard's measure of this node's own health, from 0 (well) to 8 (slow). The higher it is,
@@ -110,8 +110,7 @@ struct gossip_counters {
 
 struct gossip;
 
-/* The payload may have up to GOSSIP_PAYLOAD_SIZE_MAX bytes. The caller frees the result with
- * gossip_free. */
+/* The payload may have up to GOSSIP_PAYLOAD_SIZE_MAX bytes. */
 struct gossip *gossip_new(const struct gossip_config *config, struct bytes payload,
                           uint64_t now_ms);
 void gossip_free(struct gossip *gossip);
@@ -131,13 +130,11 @@ void gossip_set_seeds(struct gossip *gossip, const struct address *seeds, unsign
 /* Spreads a new payload for this node. It does nothing if the payload is unchanged. */
 void gossip_set_payload(struct gossip *gossip, struct bytes payload);
 
-/* Sends the caller's bytes to one known node, without repeating them if they are lost. That node's
- * release must know such messages. */
+/* Sends a message to one known node, without retries. That node's release must support messages. */
 void gossip_send_message(struct gossip *gossip, uint64_t to, struct bytes message,
                          const struct gossip_effects *effects);
 
-/* Tells the peers that this node is shutting down, so that they need not detect its failure. It
- * sends nothing afterwards. */
+/* Tells the peers that this node is shutting down. Gossip sends nothing afterwards. */
 void gossip_leave(struct gossip *gossip, const struct gossip_effects *effects);
 
 /* The members are sorted by id, and include this node. `index` must be below gossip_count. */

@@ -9,39 +9,45 @@
 
 enum {
     PROBE_INTERVAL_MS = 600,
-    /* This is shorter than the interval. It decides how fast a death is detected, while the
-     * interval decides the traffic of an idle node. */
+    /* The timeout decides how fast a death is detected, and the interval how much an idle node
+     * sends. */
     PROBE_TIMEOUT_MS = 500,
     GOSSIP_INTERVAL_MS = 50,
     GOSSIP_FANOUT = 3,
     LEAVE_TOLD_MAX = 32,
     PROBE_HELPERS = 3,
-    PROBE_STAGES = 5,      /* two pings, two more with helpers, and the verdict */
-    PROBE_ROUND_TRIPS = 5, /* the length of a far member's probe; helpers need the last two */
+    PROBE_STAGES = 5, /* two direct pings, two also through other members, then failure */
+    /* A probe of a member at another site lasts this many round trips. Indirect pings use the last
+     * two. */
+    PROBE_ROUND_TRIPS = 5,
     RELAYS_MAX = 64,
     HEALTH_MAX = 8,
     PUSH_PULL_INTERVAL_MS = 10000,
-    COMPARE_INTERVAL_MS = 250,    /* between push-pulls started by an ack's digest */
+    COMPARE_INTERVAL_MS = 250,    /* the least time between push-pulls that acks trigger */
     RECONNECT_INTERVAL_MS = 2000, /* between attempts to reach a dead member */
     SEED_ALONE_INTERVAL_MS = 1000,
     SEED_INTERVAL_MS = 10000, /* between attempts to reach a seed that is no known member */
     SEEDS_AT_ONCE = 3,
-    PUSH_PULL_AGAIN_MS = 500, /* the least pause after a push-pull that found a difference */
-    ASK_RETRY_MS = 30,        /* plus twice the usual round trip */
-    ASK_RETRIES_FAST = 4,     /* after these, the wait doubles with each retry */
+    PUSH_PULL_AGAIN_MS = 500, /* the least pause after a comparison found a difference */
+    /* The timeout of a request for a payload is this plus two round trips. */
+    ASK_RETRY_MS = 30,
+    ASK_RETRIES_FAST = 4, /* after these, the wait doubles with each retry */
     ASK_TRIES_MAX = 9,
-    ASK_COPIES_MAX = 3,     /* a retry is sent several times, as packets are being lost */
-    TELL_INTERVAL_MS = 200, /* the least time between two calls of tell_sender for one node */
-    LATE_MS = 200,          /* a tick that is this late means that the process was paused */
+    ASK_COPIES_MAX = 3, /* a retry is sent several times, as packets are being lost */
+    /* The least time between two messages that tell a node its own state, such as suspect or
+     * dead. */
+    TELL_INTERVAL_MS = 200,
+    LATE_MS = 200, /* a tick that is this late means that the process was paused */
 };
 
-/* Near and far members have separate probes, so a silent site delays no local probe. */
+/* Members at other sites (far ones) are probed separately, so that they delay no local probe. */
 enum { PROBE_NEAR, PROBE_FAR, PROBES };
 
 struct probe {
     struct member *target; /* NULL: none under way */
     uint64_t next_ms;      /* the earliest start of the next probe */
-    uint32_t sequence;     /* of the first ping and of requests to helpers; later pings count up */
+    /* The number in the first ping and in PING_REQs. Later pings count up from it. */
+    uint32_t sequence;
     uint64_t pinged_ms[PROBE_STAGES - 1];
     uint32_t window_ms;
     unsigned stage; /* the next stage */
@@ -51,9 +57,9 @@ struct probe {
     unsigned helpers_count, nacks;
 };
 
-/* A ping made for another node. */
+/* A ping that this node sends on behalf of another node. */
 struct relay {
-    uint64_t nack_ms; /* 0: free */
+    uint64_t nack_ms; /* when to report that the target is silent; 0: unused slot */
     uint64_t repeat_ms;
     bool repeated;
     uint32_t sequence;       /* of our ping */
@@ -75,24 +81,24 @@ struct gossip {
 
     uint64_t now_ms;
     uint64_t wake_ms;
-    uint64_t expected_ms; /* wake_ms after the last step; a later step reveals a pause */
+    uint64_t expected_ms; /* when the next step is due; a much later one reveals a pause */
     uint64_t gossip_ms;   /* the earliest time for a datagram with only rumours */
     uint64_t push_pull_ms, reconnect_ms, seed_ms, ask_ms;
     uint64_t compare_ms; /* the earliest time at which an ack may start a push-pull */
     struct probe probes[PROBES];
     struct relay relays[RELAYS_MAX];
     unsigned relays_count;
-    uint32_t round_trip_ms; /* smoothed, over first pings that near members answered */
-    unsigned wanted_count;  /* members with a wanted_version */
+    uint32_t round_trip_ms; /* the moving average for members at this site */
+    unsigned wanted_count;  /* members whose newer payload is still to be fetched */
     uint32_t sequence;
 
-    const struct gossip_effects *effects; /* during a call */
+    const struct gossip_effects *effects; /* set only during a call */
     struct buffer out;
 };
 
 /* gossip.c */
 
-/* Merges a record that came from `from`. `push_pull` is as in struct datagram. */
+/* Merges a received record into the member table. */
 void gossip_merge(struct gossip *gossip, const struct record *record, const struct address *from,
                   bool push_pull);
 void gossip_suspect(struct gossip *gossip, struct member *member, uint32_t accuser);
@@ -100,11 +106,10 @@ void gossip_health(struct gossip *gossip, int change);
 
 /* Starts a datagram in `out`. gossip_add appends records, and gossip_send sends it. */
 void gossip_begin(struct gossip *gossip, struct datagram *datagram);
-/* False: there is no room. */
 bool gossip_add(struct gossip *gossip, const struct member *member, bool with_payload);
 void gossip_send(struct gossip *gossip, const struct address *to);
 
-/* Sends the datagram with `first` (may be NULL), and then as many rumours as fit. */
+/* Sends the datagram with the record of `first` (if not NULL) and as many rumours as fit. */
 void gossip_send_with_rumours(struct gossip *gossip, struct datagram *datagram,
                               const struct member *first, const struct address *to);
 
@@ -129,7 +134,7 @@ void gate_request_seed_table(struct gate *gate, const struct address *seed);
 void probe_run(struct gossip *gossip);
 uint32_t probe_window_ms(const struct gossip *gossip, const struct member *member);
 uint64_t probe_wake_ms(const struct gossip *gossip);
-/* Whether a probe or relay under way points to the member. */
+/* Whether a probe or relayed ping in progress holds a pointer to the member. */
 bool probe_involves(const struct gossip *gossip, const struct member *member);
 void probe_shift(struct gossip *gossip, uint64_t late_ms);
 void probe_on_ping(struct gossip *gossip, const struct datagram *datagram,
@@ -144,7 +149,7 @@ void probe_on_nack(struct gossip *gossip, const struct datagram *datagram);
 void push_pull_run(struct gossip *gossip);
 uint64_t push_pull_wake_ms(const struct gossip *gossip);
 void push_pull_open(struct gossip *gossip, const struct address *to);
-/* Starts a push-pull if the table digest in a peer's ack differs from this node's. */
+/* Starts comparing member tables with the peer, if the digest in its ack differs from ours. */
 void push_pull_compare(struct gossip *gossip, uint32_t digest, const struct address *from);
 void push_pull_on_digest(struct gossip *gossip, const struct datagram *datagram,
                          const struct address *from);

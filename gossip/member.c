@@ -97,7 +97,7 @@ void members_set_state(struct members *members, struct member *member, enum goss
 
     if (member->is.state == state)
         return;
-    assert(member->is.state != GOSSIP_REMOVED); /* terminal */
+    assert(member->is.state != GOSSIP_REMOVED);
     members->in_state[member->is.state]--;
     members->in_state[state]++;
     member->is.state = state;
@@ -174,7 +174,7 @@ static void shuffle(struct member **order, unsigned count, struct prng *prng)
 struct member *members_next_probe(struct members *members, const struct member *self,
                                   struct prng *prng)
 {
-    /* Two rounds, because a shuffle in between may put the skipped members first again. */
+    /* Try two rounds, because a reshuffle midway may repeat members that were already skipped. */
     for (unsigned tries = 0; tries < 2 * members->count; tries++) {
         struct member *member;
 
@@ -268,8 +268,8 @@ const uint32_t *members_buckets(struct members *members)
         bool live = member->state <= GOSSIP_SUSPECT;
         uint64_t hash = mix(0, member->id);
 
-        /* Nodes may have different last records of a removed member, so those fields do not
-         * count. */
+        /* Nodes may disagree on a removed member's incarnation and payload version, so omit
+         * those. */
         hash = mix(hash, live ? GOSSIP_ALIVE : (uint64_t)member->state);
         hash = mix(hash, removed ? 0 : member->incarnation);
         hash = mix(hash, removed ? 0 : member->payload_version);

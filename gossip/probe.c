@@ -2,8 +2,8 @@
  *
  * Failure detection by SWIM's probes. A probe sends several pings, so that one lost packet does not
  * start a rumour. Lifeguard's local health gives probes more time when this node itself seems slow.
- * Only near members affect that health, because a broken line to another site is not this node's
- * fault. */
+ * Only failed probes within this site worsen that health, because a broken link to another site is
+ * not this node's fault. */
 #include "gossip/machine.h"
 
 static void send_ping(struct gossip *gossip, const struct member *target, uint32_t sequence)
@@ -11,8 +11,7 @@ static void send_ping(struct gossip *gossip, const struct member *target, uint32
     struct datagram datagram = {
         .kind = DATAGRAM_PING, .sequence = sequence, .target = target->is.id};
 
-    /* Lifeguard's buddy system: a ping tells a suspect of the suspicion, so it can refute at
-     * once. */
+    /* A ping tells a suspect of the suspicion, so that it can refute at once. */
     gossip_send_with_rumours(gossip, &datagram, target->is.state == GOSSIP_SUSPECT ? target : NULL,
                              &target->is.address);
 }
@@ -47,7 +46,8 @@ static void probe_start(struct gossip *gossip, struct probe *probe)
     gossip->counters.probes++;
 }
 
-/* Any member helps with a far target, because a third site may still reach it. */
+/* Asks other members to ping the target. If the target is at another site, they may be at any site,
+ * because a third site may still reach it. */
 static void ask_helpers(struct gossip *gossip, struct probe *probe)
 {
     struct members_choice choice = {.states = 1U << GOSSIP_ALIVE,
@@ -72,7 +72,8 @@ static void probe_fail(struct gossip *gossip, struct probe *probe)
 
     probe->target = NULL;
     gossip->counters.probes_failed++;
-    /* Nacks show that this node's own network works. Without enough of them, its health worsens. */
+    /* A nack from a helper shows that our own network works. Unless most helpers sent one, the
+     * fault may be ours. */
     if (is_near(gossip, probe) && 2 * probe->nacks <= probe->helpers_count)
         gossip_health(gossip, 1);
     gossip_suspect(gossip, target, suspicion_accuser(gossip->config.self_id));
@@ -206,7 +207,8 @@ void probe_on_ping(struct gossip *gossip, const struct datagram *datagram,
                            .target = gossip->config.self_id,
                            .digest = members_digest(&gossip->members)};
 
-    if (datagram->target == gossip->config.self_id) /* the address may have had another node */
+    /* The ping may be meant for an earlier node at this address. */
+    if (datagram->target == gossip->config.self_id)
         gossip_send_with_rumours(gossip, &ack, NULL, from);
 }
 
@@ -268,7 +270,7 @@ void probe_on_ack(struct gossip *gossip, const struct datagram *datagram,
     }
 }
 
-/* Returns the relay of a repeated request, or else a free one. NULL if all are in use. */
+/* Returns the slot that already relays this request, or else a free slot, or NULL. */
 static struct relay *relay_find(struct gossip *gossip, const struct datagram *datagram,
                                 const struct address *from)
 {
@@ -305,7 +307,8 @@ void probe_on_request(struct gossip *gossip, const struct datagram *datagram,
     *relay = (struct relay){
         .repeat_ms = gossip->now_ms + datagram->window_ms / 3,
         .nack_ms = MAX(gossip->now_ms + (uint64_t)datagram->window_ms * 2 / 3, 1),
-        .sequence = renewed ? relay->sequence : ++gossip->sequence, /* an ack may be under way */
+        /* A repeated request keeps its number, since the ack may be on its way. */
+        .sequence = renewed ? relay->sequence : ++gossip->sequence,
         .their_sequence = datagram->sequence,
         .requester = *from,
         .target = target,

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Repairs what rumours miss. A push-pull has three steps: a node sends a digest for each bucket of
- * ids, the peer returns a summary of the buckets that differ, and the node answers with its newer
- * records. This file also fetches payloads, and contacts seeds and dead members. */
+ * A push-pull compares two nodes' member tables, to catch news that rumours missed. It has three
+ * steps: a node sends a digest for each bucket of ids, the peer returns a summary of the buckets
+ * that differ, and the node answers with its newer records. This file also fetches payloads, and
+ * contacts seeds and dead members. */
 #include "gossip/machine.h"
 
 static void send_digest(struct gossip *gossip, const struct address *to, const struct member *about)
@@ -320,8 +321,8 @@ static bool is_asked(const struct gossip *gossip, const struct member *member)
     return member->asked_count > 0 && gossip->now_ms - member->asked_ms < patience_ms;
 }
 
-/* Whether to request a member's payload now. It gives up after ASK_TRIES_MAX tries; a rumour or the
- * next push-pull starts the requests again. */
+/* Whether to request a member's payload now. After ASK_TRIES_MAX tries the requests stop, until a
+ * peer mentions the payload again. */
 static bool wants_now(struct gossip *gossip, struct member *member)
 {
     if (member->wanted_version == 0 || is_asked(gossip, member))
@@ -333,7 +334,7 @@ static bool wants_now(struct gossip *gossip, struct member *member)
     return false;
 }
 
-/* Requests the payloads that one peer has offered. `room` limits the burst of answers. */
+/* Requests up to `room` payloads from one peer, and returns how many. */
 static unsigned ask_one(struct gossip *gossip, unsigned first, unsigned room)
 {
     struct datagram datagram = {.kind = DATAGRAM_ASK};

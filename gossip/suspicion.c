@@ -26,7 +26,8 @@ uint32_t log10_milli(unsigned n)
             log2_q16 |= UINT64_C(1) << (bit - 1);
         }
     }
-    /* 301031 / 1000 is 1000 * log10(2). It and the 60 round up, so that powers of ten are exact. */
+    /* Convert to base 10: 301031 / 1000 is 1000 * log10(2), rounded up. Adding 60 makes powers of
+     * ten exact. */
     return (uint32_t)((log2_q16 * 301031 / 1000 + 60) >> 16);
 }
 
@@ -43,7 +44,8 @@ void suspicion_start(struct suspicion *suspicion, unsigned members, uint32_t win
         .started_ms = now_ms,
         .min_ms = (uint32_t)min_ms,
         .max_ms = (uint32_t)min_ms * TIMEOUT_MAX_FACTOR,
-        /* Half of the others: after a split, the smaller half can still agree. */
+        /* Require at most half of the other members, so that half a split cluster has enough
+         * accusers. */
         .needed = MIN(others / 2, (unsigned)SUSPICION_CONFIRMATIONS_MAX),
     };
 }
@@ -68,7 +70,8 @@ void suspicion_hasten(struct suspicion *suspicion)
 
 uint64_t suspicion_deadline_ms(const struct suspicion *suspicion)
 {
-    /* share[k][c] is ln(c + 1) / ln(k + 1) in thousandths, for c of k confirmations. */
+    /* How far the timeout has shrunk, in thousandths, with c of k needed confirmations: share[k][c]
+     * = ln(c + 1) / ln(k + 1). */
     static const uint16_t share[SUSPICION_CONFIRMATIONS_MAX + 1][SUSPICION_CONFIRMATIONS_MAX + 1] =
         {{1000}, {0, 1000}, {0, 631, 1000}, {0, 500, 792, 1000}};
     unsigned confirmations = suspicion->accusers_count > 0 ? suspicion->accusers_count - 1 : 0;

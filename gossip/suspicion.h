@@ -17,28 +17,28 @@ struct suspicion {
     uint32_t min_ms, max_ms;
     unsigned needed; /* further accusers that bring the timeout down to min_ms */
     unsigned accusers_count;
-    uint32_t accusers[SUSPICION_ACCUSERS_MAX]; /* suspicion_accuser of their ids */
+    uint32_t accusers[SUSPICION_ACCUSERS_MAX]; /* ids, shortened by suspicion_accuser */
 };
 
 /* 1000 * log10(n), rounded down; `n` >= 1. */
 uint32_t log10_milli(unsigned n);
 
-/* `members` counts the possible accusers and the suspect, dead or alive. `window_ms` is the length
- * of one probe. */
+/* Starts the timeout. `members` counts the suspect and all its possible accusers, dead or alive.
+ * `window_ms` is the length of one probe. */
 void suspicion_start(struct suspicion *suspicion, unsigned members, uint32_t window_ms,
                      uint64_t now_ms);
 
-/* A node's short name among accusers; a collision costs a confirmation, nothing else. */
+/* Shortens an accuser's id to 32 bits. Two accusers that collide merely count as one. */
 static inline uint32_t suspicion_accuser(uint64_t id)
 {
     return (uint32_t)(id ^ id >> 32);
 }
 
-/* True when the accuser is a new one that still counts. */
+/* Adds an accuser. Returns false if it is listed already, or no more are needed. */
 bool suspicion_accuse(struct suspicion *suspicion, uint32_t accuser);
 
-/* Cuts the timeout to its minimum, for a death that was only reported in a push-pull. */
+/* Cuts the timeout to its minimum. Used when a peer's table lists the suspect as dead. */
 void suspicion_hasten(struct suspicion *suspicion);
 
-/* When the suspect is dead unless it refutes. */
+/* Returns when the suspect will be declared dead, unless it refutes the suspicion. */
 uint64_t suspicion_deadline_ms(const struct suspicion *suspicion);
