@@ -55,7 +55,7 @@ bool agreement_stays(const struct agreement *agreement, uint64_t id)
     return epoch_has_member(agreement->epoch, id) && !changes_remove(&agreement->wanted, id);
 }
 
-/* Whether the peer stays, and is in this node's epoch. */
+/* Whether the peer is in this node's epoch, and is not being removed. */
 static bool is_partner(const struct agreement *agreement, const struct heard *peer)
 {
     return agreement->epoch && peer->said.digest == agreement->epoch->digest &&
@@ -65,12 +65,12 @@ static bool is_partner(const struct agreement *agreement, const struct heard *pe
 /* Counts of the other members. */
 struct member_counts {
     unsigned members, announced;
-    unsigned current; /* heard from since the start, in this or an earlier epoch */
+    unsigned current; /* heard from since we started, and in this or an earlier epoch */
     unsigned established, established_here; /* joined before this epoch; of those, now in it */
-    unsigned staying, heard;                /* from here on, only members that stay count */
-    unsigned wanting;                       /* they want exactly this node's changes */
-    unsigned agreed, ready;                 /* agreed to those changes; ready for the next epoch */
-    unsigned quiet;                         /* in this epoch, and wanting nothing */
+    unsigned staying, heard; /* this and the later fields omit members being removed */
+    unsigned wanting;        /* they want exactly this node's changes */
+    unsigned agreed, ready;  /* agreed to those changes; ready for the next epoch */
+    unsigned quiet;          /* in this epoch, and wanting nothing */
     /* rival: a member is in a different epoch with the same or a higher number. */
     bool told_all, rival;
     bool established_missing;
@@ -129,8 +129,8 @@ bool agreement_some_ready(const struct agreement *agreement)
     return count_members(agreement).ready > 0;
 }
 
-/* This node may have agreed to a removal before it restarted. A member forgets that once it has
- * answered the restarted node. */
+/* `backed` is lost in a restart, so this also waits until every member has answered since. Until
+ * then, a member may still rely on a removal that this node agreed to before the restart. */
 bool agreement_may_keep(const struct agreement *agreement)
 {
     const struct member_counts counts = count_members(agreement);
@@ -215,7 +215,7 @@ void agreement_got_changes(struct agreement *agreement, const struct changes *ch
 
 /* --- epochs ---------------------------------------------------------------------------------- */
 
-/* Wanted changes that the new epoch has not applied stay wanted. */
+/* Switches to the epoch. Wanted changes that it has not applied stay pending. */
 static void enter(struct agreement *agreement, struct epoch *epoch)
 {
     assert(epoch != agreement->epoch && epoch_has_member(epoch, agreement->self));
@@ -229,7 +229,8 @@ static void enter(struct agreement *agreement, struct epoch *epoch)
         agreement->heard[i].joined = 0;
 }
 
-/* A member that leaves by these changes waits until it hears that the others have gone on. */
+/* Enters the next epoch, unless it excludes this node. A leaving node instead waits to hear that
+ * the others have entered it. */
 static void advance(struct agreement *agreement, const struct changes *changes)
 {
     CLEANUP(epoch_freep) struct epoch *next = epoch_next(agreement->epoch, changes);
@@ -246,10 +247,10 @@ static bool asks_to_leave(const struct agreement *agreement, uint64_t id)
     return false;
 }
 
-/* Whether to follow a member that joined after this node's epoch. That is needed because all
- * members that this node knows may be gone. A new member announces an epoch only when half of the
- * established members are in it. So if this node wants to remove fewer than half, one of those
- * stays. Leaving members do not count as staying. */
+/* Whether to adopt epoch `number` from a member that joined after our epoch. We may have to,
+ * because all members that we know may be gone. A new member announces an epoch only once half of
+ * the older members are in it. So if more than half of them stay (leaving ones do not count), at
+ * least one staying member is in that epoch, and it is safe to follow. */
 static bool believes_new_member(const struct agreement *agreement, uint64_t number)
 {
     const struct loss loss = loss_of(agreement->epoch, &agreement->wanted);
@@ -275,7 +276,7 @@ static bool may_follow(const struct agreement *agreement, const struct heard *pe
 
     if (agreement->removed_in || (epoch && peer->said.cluster != epoch->cluster))
         return false;
-    /* The peer is in an epoch from before this node was given up. */
+    /* The peer's epoch predates this node's automatic removal. */
     if (peer->said.number < agreement->returns_from)
         return false;
     if (!epoch || (!agreement->certain && !named))
@@ -285,8 +286,9 @@ static bool may_follow(const struct agreement *agreement, const struct heard *pe
     if (peer->said.number < epoch->number || peer->said.digest == epoch->digest ||
         changes_remove(&agreement->wanted, peer->id))
         return false;
-    /* An established member in another epoch of this number has given up all established members
-     * that are in this one. New members may be in both epochs, and change over to its epoch. */
+    /* The peer is in a rival epoch with our number. If it is established (it joined earlier), it
+     * has removed all established members of our epoch. New members may be in both, and switch to
+     * the peer's. */
     if (peer->said.number == epoch->number) {
         return is_established(epoch, peer->id) &&
                (!named || !agreement->certain || !is_established(epoch, agreement->self));
@@ -297,8 +299,8 @@ static bool may_follow(const struct agreement *agreement, const struct heard *pe
            believes_new_member(agreement, peer->said.number);
 }
 
-/* Whether this leaving node must keep taking part. The members that have already let it go may yet
- * be given up, and then the others need its agreement again. */
+/* Whether this leaving node must keep taking part, because some members are not in the next epoch
+ * yet. If the members that have entered it are lost, the rest need this node's agreement again. */
 static bool is_still_needed(const struct agreement *agreement, const struct announcement *ahead)
 {
     if (ahead->flags & ANNOUNCES_YOU || ahead->number != agreement->epoch->number + 1 ||
@@ -315,7 +317,7 @@ static bool is_still_needed(const struct agreement *agreement, const struct anno
     return false;
 }
 
-/* The latest epoch to follow. NULL: there is none. */
+/* Returns the announcement of the latest epoch that this node should adopt, or NULL. */
 static const struct announcement *leading(const struct agreement *agreement)
 {
     const struct announcement *best = NULL;
@@ -329,7 +331,8 @@ static const struct announcement *leading(const struct agreement *agreement)
     return best && is_still_needed(agreement, best) ? NULL : best;
 }
 
-/* A node that is not certain takes any later epoch: the nodes in the latest one may be dead. */
+/* Whether to fetch this peer's epoch. Normally only the latest, `ahead`, will do. A node unsure of
+ * its own epoch takes any later one, because the nodes in the latest may be dead. */
 static bool offers_epoch(const struct agreement *agreement, const struct heard *peer,
                          const struct announcement *ahead)
 {
@@ -350,8 +353,8 @@ void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch)
         return;
     if (!agreement->certain ||
         epoch->digest != epoch_next_digest(agreement->epoch, epoch->changes.digest)) {
-        /* The epoch does not follow from this node's, and no epoch ends without this node. So its
-         * data directory is old, or it is a new member that switches to a rival epoch. */
+        /* This is not the successor of our epoch, although no epoch ends without us. So either our
+         * data directory is old, or we are a new member switching to a rival epoch. */
         agreement->certain = false;
         changes_fini(&agreement->wanted);
     }
@@ -368,11 +371,11 @@ static void follow(struct agreement *agreement, const struct announcement *ahead
         advance(agreement, &(struct changes){0});
 }
 
-/* While this node was given up, operators may have replaced all members that it knows. It then
- * believes a newer member. Returns that member's epoch, or 0 if none calls this node back.
+/* Returns the epoch of an unknown member that tells this node to rejoin after an automatic removal,
+ * or 0. It is believed because all known members may have been replaced meanwhile.
  *
- * A cluster of fewer than three members gives nobody up. If this node is in so small a cluster, an
- * operator has split it off by force since, and it must keep its data. */
+ * Clusters below three members remove nobody automatically. A node in one was split off by force,
+ * so it ignores the call and keeps its data. */
 static uint64_t recalled_in(const struct agreement *agreement, const struct member_counts *counts)
 {
     const struct epoch *epoch = agreement->epoch;
@@ -393,7 +396,8 @@ static bool is_confirmed(const struct agreement *agreement, const struct member_
     const struct layout_member *self =
         &epoch->from->members[layout_find(epoch->from, agreement->self)];
 
-    /* A new member is certain once too few established members remain for a rival epoch. */
+    /* A new member trusts its epoch once too few older members remain outside it to form a rival
+     * one. */
     if (self->rev == epoch->number && epoch->number > 1) {
         return counts->established_here > 0 &&
                (2 * counts->established_here >= counts->established ||
@@ -401,8 +405,8 @@ static bool is_confirmed(const struct agreement *agreement, const struct member_
     }
     if (counts->rival)
         return false;
-    /* Before its restart, this node may have been one epoch further. If a member wants no change,
-     * then that epoch has the same owners, and nothing was purged in it yet. */
+    /* This node may have been one epoch further before its restart. That is harmless if some member
+     * wants no change: the next epoch then has the same owners, and has purged nothing yet. */
     if (counts->quiet > 0 && epoch->stage == EPOCH_STABLE && !epoch_has_queued(epoch))
         return true;
     return counts->heard == counts->staying;
@@ -455,8 +459,8 @@ bool agreement_need(const struct agreement *agreement, unsigned turn,
             &agreement->heard[(turn % agreement->heard_count + i) % agreement->heard_count];
         uint64_t wanted = peer->said.wanted;
 
-        /* Fetch changes even if a later epoch exists: they may remove a dead member that alone has
-         * that epoch. */
+        /* Fetch changes even if a later epoch was announced. The only member in that epoch may be
+         * dead, and the changes may remove it. */
         if (wanted != 0 && wanted != agreement->wanted.digest && wanted != peer->joined &&
             !agreement->read_only && is_partner(agreement, peer)) {
             *ret_need = (struct agreement_need){.peer = peer->id, .digest = wanted};

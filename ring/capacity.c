@@ -58,7 +58,7 @@ static bool memory_is_news(const struct capacity_memory *before, const struct ca
            capacity_memory_is_full(before) != capacity_memory_is_full(now);
 }
 
-/* One group may grow while another shrinks, so that the totals stay the same. */
+/* Whether a large partition has changed much. The totals can hide that, if another one shrinks. */
 static bool large_is_news(const struct capacity *before, const struct capacity *now)
 {
     if (before->large_count != now->large_count)
@@ -81,7 +81,7 @@ static bool is_within_overdraft(const struct capacity_memory *memory)
 
 bool capacity_memory_may_overdraw(const struct capacity_memory *memory)
 {
-    enum { DEAD_PART = 16 }; /* as in store_purge_frees_memory */
+    enum { DEAD_PART = 16 }; /* tombstones must exceed 1/16, as in store_purge_frees_memory */
     const double dead = (double)memory->dead_bytes / (double)MAX(memory->own_bytes, UINT64_C(1));
 
     return is_within_overdraft(memory) && dead * DEAD_PART > 1 &&

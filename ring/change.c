@@ -3,7 +3,7 @@
 
 #include "proto/base/memory.h"
 
-/* A flag in the kind's byte: a region follows the zone. Releases without regions refuse it. */
+/* Set in the encoded kind if a region name follows. Releases without regions refuse this flag. */
 enum { HAS_REGION = 0x80 };
 
 static int compare(const struct change *a, const struct change *b)

@@ -9,24 +9,24 @@
 
 enum change_kind {
     CHANGE_ADD = 1, /* uses id, name, zone, weight and region */
-    CHANGE_REPLACE, /* as REMOVE, and the node with the id `value` and this `name` succeeds it */
+    CHANGE_REPLACE, /* removes `id`; the new node `value`, called `name`, takes its place */
     CHANGE_WEIGHT,  /* id, weight; a member that was leaving stays */
     CHANGE_ZONE,    /* id, zone */
-    CHANGE_DRAIN,   /* id: it gives up its partitions, and then asks to LEAVE */
-    CHANGE_LEAVE,   /* id: it has handed over everything */
-    /* id: it is given up at once, and need not agree. value = 0 if an operator asks for that, and
-     * otherwise the Unix time in ms: then the member may return (given_up.h). */
+    CHANGE_DRAIN,   /* member `id` hands over its partitions, and then asks to LEAVE */
+    CHANGE_LEAVE,   /* member `id` has handed over everything */
+    /* Removes member `id` at once, without its data or its agreement. `value` is 0 if an operator
+     * asked. For an automatic removal it is the Unix time in ms, and the member may rejoin. */
     CHANGE_REMOVE,
     CHANGE_HOLD,      /* value = Unix time in ms until which the epoch must not end */
-    CHANGE_FULL,      /* id; with value 1 it gets no new partitions, with 0 it does again */
-    CHANGE_REGION,    /* region, which may be new; value = its copies. 0: all its members DRAIN */
-    CHANGE_KEEP,      /* id: cancels its removals earlier in this set (agreement_may_keep) */
-    CHANGE_GROUP,     /* bucket: the declaration of its groups begins (declaration.h) */
-    CHANGE_NOT_EMPTY, /* bucket: a member has a record of it, which ends the declaration */
+    CHANGE_FULL,      /* `value` 1 keeps new partitions off member `id`; 0 undoes that */
+    CHANGE_REGION,    /* gives `region` (new or not) `value` replicas; 0 drains its members */
+    CHANGE_KEEP,      /* cancels the removals of member `id` earlier in this set */
+    CHANGE_GROUP,     /* starts giving `bucket` key groups (declaration.h) */
+    CHANGE_NOT_EMPTY, /* aborts a CHANGE_GROUP: a member has a record in `bucket` */
 };
 
 struct change {
-    uint64_t rev; /* the sort key; above the `rev` of its author's earlier changes */
+    uint64_t rev; /* the sort key; higher than in earlier changes from the same node */
     enum change_kind kind;
     uint64_t id, value;
     uint32_t weight;
@@ -58,5 +58,5 @@ bool changes_remove(const struct changes *changes, uint64_t id);
 bool changes_remove_any(const struct changes *changes);
 
 void changes_encode(const struct changes *changes, struct buffer *buffer);
-/* Reads into an empty set. The caller calls changes_fini even if the reader fails. */
+/* Reads into an empty set, which needs changes_fini even on failure. */
 void changes_read(struct reader *reader, struct changes *changes);

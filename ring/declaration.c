@@ -3,7 +3,8 @@
 
 #include "ring/epoch.h"
 
-/* Any other change ends a declaration, so that no bucket stays closed during a move or a hold. */
+/* Whether a declaration of groups may proceed. Any other change aborts it, so that no bucket
+ * refuses writes throughout a move or a hold. */
 static bool leaves_way_for_declaration(const struct epoch *next)
 {
     for (unsigned i = 0; i < next->changes.count; i++)
@@ -34,7 +35,7 @@ void declaration_advance(struct epoch *next, const struct epoch *epoch)
         return;
     if (declaration->stage == DECLARATION_NONE)
         begin_first_wanted(next);
-    else if (next->changes.count > 0) /* Changes end an epoch before the members have searched. */
+    else if (next->changes.count > 0) /* the search may be unfinished, so repeat the stage */
         next->declaration = *declaration;
     else if (declaration->stage == DECLARATION_CHECKING)
         next->declaration = (struct declaration){DECLARATION_CLOSED, declaration->bucket};

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The declaration of a bucket's groups. Groups give keys other positions, so a bucket may get them
- * only while no node has a record of it. The members prove that in two epochs, in each of which
- * they search their stores. A member is ready for the next epoch only if it has found nothing, and
- * otherwise asks for CHANGE_NOT_EMPTY. node/GROUPS.md has the reasoning. */
+ * A declaration turns on groups for a bucket, so that related keys share a partition. That moves
+ * keys on the ring, so the bucket must be empty. Each member searches its store in two successive
+ * epochs, and aborts with CHANGE_NOT_EMPTY if it finds a record. node/GROUPS.md has the
+ * reasoning. */
 #pragma once
 
 #include "ring/change.h"
@@ -30,7 +30,7 @@ static inline bool declaration_closes(const struct declaration *declaration, str
            bytes_equal(grouped_bucket_name(&declaration->bucket), bucket);
 }
 
-/* Sets `groups` and `declaration` of the next epoch, which is complete apart from them. */
+/* Sets `groups` and `declaration` in `next`, whose other fields must be set already. */
 void declaration_advance(struct epoch *next, const struct epoch *epoch);
 
 void declaration_encode(const struct declaration *declaration, struct buffer *buffer);

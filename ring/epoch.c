@@ -10,7 +10,7 @@ enum { GOAL_JOINING = 1, GOAL_LEAVING = 2, GOAL_FULL = 4 };
 
 enum {
     EPOCH_FORMAT = 1,
-    /* The same with GOAL_FULL. A version that ignored this flag would choose other owners. */
+    /* Adds GOAL_FULL. Older releases must refuse it, because they would choose other owners. */
     EPOCH_FORMAT_FULL = 2,
     EPOCH_FORMAT_REGIONS = 3, /* the goals are followed by the copies of each region */
     EPOCH_FORMAT_GROUPS = 4,  /* the copies are followed by the groups and the declaration */
@@ -79,7 +79,8 @@ unsigned epoch_nominal_copies(const struct epoch *epoch, unsigned region)
     assert(region < epoch->to->region_count);
     for (unsigned i = 0; i < epoch->given_up.count; i++)
         count += strcmp(epoch->given_up.at[i].region, now->name) == 0;
-    /* `shoal replace` removes such a member from the list before the new node has the data. */
+    /* `shoal replace` takes a member off the list above before its successor has the data, so count
+     * the new owners too. */
     if (changes_remove_any(&epoch->changes))
         count = MAX(count, (unsigned)epoch->to->regions[region].owner_count);
     return MIN(count, (unsigned)now->copies);
@@ -215,9 +216,8 @@ static void aim_at_goals(struct epoch *next, struct table *table, const struct e
     next->to = TAKE(to);
 }
 
-/* A member leaves the given-up list when its return is complete, when another node has taken its
- * name, or when its region is gone. In the last two cases it could never be admitted, and would
- * wait for ever. */
+/* Carries over the list of automatically removed members. An entry is dropped once the member has
+ * fully rejoined, or can never rejoin because its name is taken or its region is gone. */
 static void keep_given_up(struct epoch *next, const struct table *table)
 {
     for (unsigned i = 0; i < table->given_up.count; i++) {
@@ -260,8 +260,8 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
     next->cluster = epoch->cluster;
     next->digest = epoch_next_digest(epoch, changes->digest);
     changes_join(&next->changes, changes);
-    /* A declaration also makes new layouts, so that clients fetch the layout again and learn the
-     * new groups. */
+    /* Declaring a bucket's groups also makes new layouts, so that clients refetch them and learn
+     * the groups. */
     if (changes->count > 0 || epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch) ||
         epoch->declaration.stage != DECLARATION_NONE) {
         change_table(next, epoch);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * An epoch: who the members are, and which partitions they own. All members go through numbered
- * epochs together (agreement.h), so only two neighbouring ones are ever in use. An epoch is
- * immutable, and a function of the one before and of the changes that all agreed on. See
- * ring/README.md.
+ * epochs together (agreement.h), so only two neighbouring ones are ever in use. An epoch never
+ * changes. It is computed from the previous one and the agreed changes. While data moves, it has
+ * two layouts: `from` (the old owners) and `to` (the new ones).
  *
  *     stage      reads ask   writes must hold in
  *     stable     from        from, which is also `to`
@@ -18,15 +18,15 @@
 enum epoch_stage { EPOCH_STABLE, EPOCH_COPYING, EPOCH_SWITCHING, EPOCH_STAGES };
 extern const char *const epoch_stage_names[EPOCH_STAGES];
 
-enum { OUTDATED_EPOCHS = 3 }; /* from a key's deletion until it may be purged */
+enum { OUTDATED_EPOCHS = 3 }; /* the epochs between a key's deletion and its earliest purge */
 
-/* The format of a refusal while a member lacks a feature. Arguments: the feature, the member. */
+/* The error text for a feature that a member lacks. Arguments: the feature, the member. */
 #define FEATURE_LACKING_TEXT                                                                       \
     "%s work once all members have them; upgrade the member %s, or start it if it is down"
 
 enum epoch_outcome { EPOCH_E_MALFORMED = 1 };
 
-/* What operators asked for a member. It differs from `to` while a change is queued. */
+/* The settings that operators want for a member. The layout `to` lags while a change is queued. */
 struct epoch_goal {
     uint32_t weight;
     bool joining; /* it was added, but serves no reads yet */
@@ -41,13 +41,12 @@ struct epoch {
     uint64_t cluster;       /* the digest of the first layout: it names the cluster for ever */
     uint64_t digest;        /* a hash of this epoch and all before it */
     uint64_t changed;       /* the number of the epoch in which stage or table last changed */
-    uint64_t held_until_ms; /* Unix time; 0: no operator holds it */
+    uint64_t held_until_ms; /* the epoch must not end before this Unix time; 0: no hold */
     enum epoch_stage stage;
-    /* The old and the new owners; one pointer when stable. Both have the same members and regions
-     * at the same indexes, and differ in weights, zones, copies and perhaps `owner_count`. A region
-     * that is being added has no owners in `from`, and one that is being removed none in `to`.
-     * Indexes may differ from those of the epoch before if `changed` equals `number`; placement ids
-     * do not. */
+    /* The old and the new owners, which are the same layout in a stable epoch. Both list the same
+     * members and regions at the same indexes. A region being added has no owners in `from`, and
+     * one being removed has none in `to`.If `changed` equals `number`, the indexes may differ from
+     * the previous epoch's; placement ids stay the same. */
     struct layout *from, *to;
     struct epoch_goal *goals;         /* indexed like the layouts' members */
     uint8_t goal_copies[REGIONS_MAX]; /* the copies that operators want in each region */
@@ -57,10 +56,10 @@ struct epoch {
     struct declaration declaration;
 };
 
-/* Each result is a reference that belongs to one thread. epoch_free releases it. */
+/* Epochs are reference-counted within one thread. Release each result with epoch_free. */
 struct epoch *epoch_first(struct layout *first); /* takes its own reference to the layout */
-/* Without changes, this moves on to the next stage; a stable epoch then shares its layout with the
- * next. The changes must not remove every member. */
+/* Computes the next epoch. Without changes, it only advances the stage, or stays stable. The
+ * changes must not remove every member. */
 struct epoch *epoch_next(const struct epoch *epoch, const struct changes *changes);
 struct epoch *epoch_ref(struct epoch *epoch);
 void epoch_free(struct epoch *epoch);
@@ -70,7 +69,7 @@ void epoch_freep(struct epoch **epoch); /* for CLEANUP */
 uint64_t epoch_next_digest(const struct epoch *epoch, uint64_t changes_digest);
 
 void epoch_encode(const struct epoch *epoch, struct buffer *buffer);
-/* The result shares layouts and placement with `known` where it can; `known` may be NULL. */
+/* To save work, decoding reuses the layouts of `known` where it can. `known` may be NULL. */
 MUST_CHECK int epoch_decode(struct bytes bytes, const struct epoch *known,
                             struct epoch **ret_epoch);
 uint64_t epoch_encoded_number(struct bytes bytes); /* 0: these bytes are no epoch */
@@ -103,16 +102,15 @@ static inline bool epoch_owns(const struct epoch *epoch, unsigned partition, uns
 
 /* Whether the region serves clients: it has owners both in the read layout and in `to`. */
 bool epoch_region_serves(const struct epoch *epoch, unsigned region);
-/* If true, releases without regions cannot read this epoch. */
+/* Whether the epoch has any region settings. If so, releases without regions cannot read it. */
 bool epoch_uses_regions(const struct epoch *epoch);
 
-/* False for a node that was removed or never added. A removed node stays in the layouts only while
- * it has partitions there; after that it is refused like any other stranger. */
+/* False for a node that was never added, or was removed, even if the layouts still list it. */
 bool epoch_has_member(const struct epoch *epoch, uint64_t id);
-/* Whether the cluster has given the node up by itself, and has not taken it back yet. */
+/* Whether the node was removed automatically for its absence, and has not rejoined yet. */
 bool epoch_awaits_return(const struct epoch *epoch, uint64_t id);
-/* How many replicas a key has in the region, if the members that may return are counted too. */
+/* Returns the region's replicas per key, counting automatically removed members that may rejoin. */
 unsigned epoch_nominal_copies(const struct epoch *epoch, unsigned region);
 
-bool epoch_has_queued(const struct epoch *epoch); /* some goal differs from `to` */
-bool epoch_has_full(const struct epoch *epoch);   /* some goal is marked `full` */
+bool epoch_has_queued(const struct epoch *epoch); /* some requested change has not begun */
+bool epoch_has_full(const struct epoch *epoch);   /* some member is marked `full` */

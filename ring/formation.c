@@ -41,7 +41,7 @@ void formation_expect(const char *const *names, unsigned count, struct buffer *b
 {
     const char *last = "";
 
-    /* Each round takes the least name above the last. */
+    /* Each round appends the next name in sorted order. */
     for (unsigned round = 0; round < count; round++) {
         unsigned next = count;
 
@@ -207,7 +207,7 @@ static bool check_region_known(struct formation *f, const struct formation_input
                     own, known.text);
 }
 
-/* Whether this node is to found a cluster, and none of its fellow founders serves. */
+/* Whether `expect` is set, and no node named in it is serving yet. */
 static bool only_unexpected_serve(const struct formation_input *input)
 {
     for (unsigned i = 0; i < input->member_count; i++) {
@@ -228,8 +228,8 @@ static bool has_namesake(const struct formation_input *input, const char *self)
     return false;
 }
 
-/* An unexpected node may be left over from an earlier cluster, but it may also have the last copy
- * of data that is still wanted. Only the operator knows which, so it cannot be ignored. */
+/* Tells the operator what to do, because the node `serving` already serves a cluster. That node
+ * cannot be ignored: it may be a leftover, but may also hold the last copy of wanted data. */
 static void explain_served(struct formation *f, const struct formation_input *input,
                            const char *self, const char *serving)
 {
@@ -269,7 +269,7 @@ static bool check_served(struct formation *f, const struct formation_input *inpu
             continue;
         if (check_region_known(f, input, self))
             explain_served(f, input, self->name, m->name);
-        if (digest == 0) /* that is how every new node begins */
+        if (digest == 0) /* no layout yet, which is normal for a new node */
             f->state = FORMATION_WAITING;
         return false;
     }
@@ -330,7 +330,7 @@ static unsigned gather(const struct formation_input *input, const struct formati
     return count;
 }
 
-/* A name that is misspelt in the list shows as one that is missing and one that is not expected. */
+/* Reports the missing founders. It also lists unexpected nodes, which reveals a misspelt name. */
 static void wait_for_records(struct formation *f, const struct formation_input *input,
                              unsigned count, struct names *missing)
 {
@@ -357,7 +357,7 @@ static const char *region_of(const struct formation_input *input,
     return region_name(find_id(input, member->id)->region);
 }
 
-/* Sorts the regions by name, gives each n_max copies, and each member its index. */
+/* Lists the founders' regions by name, each with n_max copies, and sets each member's `region`. */
 static bool gather_regions(struct formation *f, const struct formation_input *input,
                            struct layout_member *members, unsigned count,
                            struct region_list *ret_regions)
@@ -389,7 +389,7 @@ static bool gather_regions(struct formation *f, const struct formation_input *in
     return true;
 }
 
-/* A mistyped `region` shows as a region with too few nodes. The smallest one is named. */
+/* Fails if a founder's release lacks regions, or a region has too few nodes, as after a typo. */
 static bool check_regions(struct formation *f, const struct formation_input *input,
                           const struct layout *layout)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The members that the cluster has given up by itself. Each epoch carries this list, so that such a
- * member can be told to return, and gets its zone and weight back. A member that an operator has
- * removed is not on the list, and therefore stays out. */
+ * The members that were *given up*: removed automatically after a long absence. Each epoch carries
+ * this list, so that such a member can be told to return, and gets its zone and weight back. A
+ * member that an operator has removed is not on the list, and therefore stays out. */
 #pragma once
 
 #include "ring/layout.h"

@@ -156,10 +156,10 @@ static uint64_t digest_of(const struct layout *layout)
     for (size_t i = 0; i < entries; i++)
         buffer_append_u16(&buffer, layout->order[i]);
     digest = digest64(buffer_bytes(&buffer));
-    return digest ? digest : 1; /* 0 means "none" wherever a layout is named */
+    return digest ? digest : 1; /* 0 is reserved for "no layout" */
 }
 
-/* `head` has the fields that are encoded before the members. Returns NULL for invalid members. */
+/* Builds a layout from the header fields in `head` and the members. NULL: invalid members. */
 static struct layout *build(const struct layout *head, const struct layout_member *members,
                             struct layouts_known known, struct bytes owners)
 {
@@ -401,7 +401,7 @@ int layout_decode_known(struct bytes bytes, struct layouts_known known, struct l
             return 0;
         }
     }
-    /* The order of members is checked here: only one encoding of a layout is accepted. */
+    /* This also refuses unsorted members, so that each layout has only one encoding. */
     if (reader.failed || reader.rest.size > 0 || !members_valid(&head, members) ||
         !owners_valid(owners, &head, members))
         return LAYOUT_E_MALFORMED;

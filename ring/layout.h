@@ -54,13 +54,12 @@ struct layout_member {
      * it, and so gets the same partitions. */
     uint64_t placement_id;
     uint64_t rev; /* The epoch in which the node became a member. */
-    /* In a first layout, the id of the store with which the node founded the cluster. Any other
-     * store may lack data, and must catch up before it counts for a quorum. 0 in later layouts. */
+    /* The id of the store with which the node founded the cluster; 0 after the first layout. A node
+     * with a different store may lack data, and must catch up before it counts for a quorum. */
     uint64_t store_id;
     /* Its share of the partitions, relative to the other members. With 0 it owns none. */
     uint32_t weight;
-    /* The member has been given up. As long as it has weight, it counts as an owner that is
-     * down. */
+    /* The member was removed. While it still has weight, it counts as an owner that is down. */
     bool removed;
     uint8_t region; /* An index into the layout's regions. A member never changes its region. */
     char name[NODE_NAME_SIZE_MAX + 1];
@@ -68,9 +67,9 @@ struct layout_member {
 };
 
 struct layout_parameters {
-    /* The number of replicas of each key, N in the paper. With regions, each has its `copies`. */
+    /* The replicas of each key, N in the Dynamo paper. A region's `copies` overrides it. */
     unsigned n_max;
-    unsigned partitions; /* The number of partitions, Q in the paper. */
+    unsigned partitions; /* Q in the Dynamo paper. */
     uint8_t ring_seed[HASH_KEY_SIZE];
     uint8_t tree_key[HASH_KEY_SIZE];
 };
@@ -98,12 +97,12 @@ struct layout {
     uint64_t version; /* 1 for a cluster's first layout, and higher for each later one. */
     uint64_t digest;  /* A hash of the contents, which identifies the layout. It is never 0. */
     struct layout_parameters parameters;
-    unsigned parent_count; /* Only the stored format needs the parents. New layouts have none. */
+    unsigned parent_count; /* Unused, but part of the stored format. New layouts have none. */
     uint64_t parents[LAYOUT_PARENTS_MAX];
     unsigned region_count;
     struct layout_region regions[REGIONS_MAX];
     unsigned member_count;
-    struct layout_member *members; /* They are sorted by id. */
+    struct layout_member *members; /* Sorted by id. */
     unsigned owner_count;          /* The owners of one partition, in all regions together. */
     uint16_t *owners;     /* For each partition, a row of `owner_count` indexes into `members`. */
     unsigned order_count; /* The length of a row of `order`. */
@@ -122,8 +121,7 @@ struct preflist {
 };
 
 /* Builds a layout for these members, which may be in any order. It fails with LAYOUT_E_MEMBERS
- * unless their ids are unique and at least one of them can own partitions. The caller frees the
- * result with layout_free. */
+ * unless their ids are unique and at least one of them can own partitions. */
 MUST_CHECK int layout_new(const struct layout_parameters *parameters, uint64_t version,
                           const struct layout_member *members, unsigned member_count,
                           struct layout **ret_layout);
@@ -132,20 +130,19 @@ MUST_CHECK int layout_new_in(const struct region_list *regions,
                              const struct layout_parameters *parameters, uint64_t version,
                              const struct layout_member *members, unsigned member_count,
                              struct layout **ret_layout);
-/* Layouts are reference-counted within one thread. layout_ref takes a reference, and layout_free
- * releases one. */
+/* Layouts are reference-counted within one thread. */
 struct layout *layout_ref(struct layout *layout);
 void layout_free(struct layout *layout);
 void layout_freep(struct layout **layout); /* For use with CLEANUP. */
 
-/* A first layout follows from its members, so it is encoded without its tables. A later one also
- * depends on its history, so its owners are encoded too. Decoding rebuilds the rest, and fails with
- * LAYOUT_E_MALFORMED if the result does not have the encoded digest. */
+/* Encodes a layout. A first layout can be recomputed from its members, so only later ones include
+ * their owners. Decoding recomputes the rest, and fails with LAYOUT_E_MALFORMED if the digest then
+ * differs. */
 void layout_encode(const struct layout *layout, struct buffer *buffer);
 MUST_CHECK int layout_decode(struct bytes bytes, struct layout **ret_layout);
 
-/* Layouts of the same cluster that the caller already has. Placement is costly, so its result is
- * reused if one of them has the same placement ids, weights and zones. Entries may be NULL. */
+/* Layouts of the same cluster that the caller already has; entries may be NULL. Choosing owners is
+ * costly, so they are copied from one that has the same placement ids, weights and zones. */
 struct layouts_known {
     struct layout *at[2];
 };
@@ -165,8 +162,7 @@ MUST_CHECK int layout_decode_known(struct bytes bytes, struct layouts_known know
 
 bool layout_owns(const struct layout *layout, unsigned partition, unsigned member);
 
-/* Returns the partition in which a position on the ring lies, which is given by its top bits.
- * proto/base/hash.h computes the position of a key. */
+/* Returns the partition of a ring position, which is the position's top bits. */
 unsigned layout_partition(const struct layout *layout, uint64_t position);
 void layout_preflist(const struct layout *layout, unsigned region, unsigned partition,
                      struct preflist *ret_list);
@@ -183,9 +179,9 @@ static inline const uint16_t *layout_region_owners(const struct layout *layout, 
 /* Returns false if the layout has only the default region with n_max copies. Releases that know
  * nothing of regions can read such a layout. */
 bool layout_uses_regions(const struct layout *layout);
-/* Returns the region's index, or -1 if there is no such region. */
+/* Returns the region's index, or -1. */
 int layout_find_region(const struct layout *layout, const char *name);
-/* Appends the name to a list that is separated by commas. */
+/* Appends the name to a comma-separated list. */
 void region_append_name(char text[static REGION_LIST_SIZE], const char *name);
 void layout_list_regions(const struct layout *layout, char ret_text[static REGION_LIST_SIZE]);
 
@@ -194,6 +190,6 @@ void layout_list_regions(const struct layout *layout, char ret_text[static REGIO
 void layout_number_zones(const struct layout *layout,
                          unsigned ret_zones[static LAYOUT_MEMBERS_MAX]);
 
-/* These return the member's index, or -1 if there is no such member. */
+/* These return the member's index, or -1. */
 int layout_find(const struct layout *layout, uint64_t id);
 int layout_find_name(const struct layout *layout, const char *name);

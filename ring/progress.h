@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whom and what the present epoch waits for, as one node sees it. */
+ * A status report: which members keep the current epoch from ending, and why. */
 #pragma once
 
 #include "ring/epoch.h"
@@ -17,15 +17,16 @@ enum epoch_wait {
 };
 extern const char *const epoch_wait_names[WAIT_KINDS];
 
-enum { PROGRESS_GOALS_MAX = 16 }; /* a cancel undoes all goals, so a few suffice to show it */
+enum { PROGRESS_GOALS_MAX = 16 }; /* the report lists at most this many affected members */
 
 /* What the cluster is going to do about a member that is away (node/control/give_up.c). */
 enum give_up_state {
     GIVE_UP_NOBODY,  /* no member is away */
-    GIVE_UP_PLANNED, /* it will be given up at `due_ms` */
-    /* Its replicas cannot be restored, so it is given up only if tombstones threaten a node. */
+    GIVE_UP_PLANNED, /* it will be removed at `due_ms` */
+    /* The others cannot take over its replicas, so it is removed only if unpurged tombstones are
+     * filling a node. */
     GIVE_UP_IF_NEEDED,
-    GIVE_UP_BLOCKED, /* `obstacle` says why it cannot be given up */
+    GIVE_UP_BLOCKED, /* `obstacle` says why it cannot be removed */
     GIVE_UP_STATES,
 };
 
@@ -34,7 +35,7 @@ extern const char *const give_up_state_names[GIVE_UP_STATES];
 struct give_up_outlook {
     enum give_up_state state;
     uint64_t since_ms, due_ms; /* monotonic */
-    bool urgent;               /* waiting tombstones threaten some member's memory or disk */
+    bool urgent;               /* unpurged tombstones are filling a member's memory or disk */
     char name[NODE_NAME_SIZE_MAX + 1];
     char ailment[48]; /* why it counts as away, as in "node3 keeps restarting" */
     char obstacle[256];
@@ -55,14 +56,14 @@ struct epoch_progress {
     uint64_t entered_ms;    /* monotonic, like the times below; never before this node's start */
     unsigned wanted;        /* changes that are not in an epoch yet */
     bool needs_force;       /* the wanted changes remove too many members */
-    bool may_keep;          /* a cancel would take their removals back */
+    bool may_keep;          /* `shoal cancel` can still undo the wanted removals */
     struct give_up_outlook give_up;
     struct shortfall shortfall;
     unsigned goal_count;
     struct progress_goal { /* for each member that the change affects */
         char name[NODE_NAME_SIZE_MAX + 1];
         struct epoch_goal goal;
-        bool cancelled; /* the goal only takes an earlier one back */
+        bool cancelled; /* this goal only undoes an earlier request */
     } goals[PROGRESS_GOALS_MAX];
     unsigned count;
     struct epoch_waiting {

@@ -114,7 +114,7 @@ static void await_return(struct table *table, const struct table_row *row, uint6
     given_up_add(&table->given_up, &member);
 }
 
-/* Whether an operator wants the node to go. It then stays out, also if it was given up before. */
+/* Whether the change is an operator's removal, which also bars an automatic return. */
 static bool dismisses(const struct change *change)
 {
     return change->kind == CHANGE_REPLACE || change->kind == CHANGE_DRAIN ||
@@ -136,7 +136,8 @@ static void replace(struct table *table, struct table_row *row, const struct cha
     memcpy(row->member.name, change->name, sizeof(change->name));
 }
 
-/* Two drains that are each safe may together leave fewer nodes than a key has copies. */
+/* Sets the weight, but skips an unforced drain that would leave fewer nodes than replicas. Two
+ * concurrent drains, each safe alone, could do that. */
 static void set_weight(struct table *table, struct table_row *row, const struct change *change)
 {
     uint32_t weight = change->kind == CHANGE_DRAIN ? 0 : change->weight;
@@ -150,7 +151,8 @@ static void set_weight(struct table *table, struct table_row *row, const struct 
     row->goal.leaving = change->kind == CHANGE_DRAIN;
 }
 
-/* Two removals of regions that are each safe could together remove all regions. */
+/* Drains the region's members, unless no other region keeps the data, as after two concurrent
+ * removals. */
 static void drain_region(struct table *table, unsigned region)
 {
     if (!table_can_spare(table, region))
@@ -221,7 +223,7 @@ static void apply(struct table *table, const struct change *change)
     case CHANGE_REGION:
         set_region(table, change);
         break;
-    case CHANGE_LEAVE: /* table_new applies it last: another change may keep the member */
+    case CHANGE_LEAVE: /* applied last, in table_new, since another change may cancel it */
     case CHANGE_KEEP:
     case CHANGE_GROUP:
     case CHANGE_NOT_EMPTY:
@@ -251,8 +253,8 @@ static void keep_an_owner(struct table *table)
         let_all_own(table, true);
 }
 
-/* New members learn the epoch from established ones, so the last established member must leave an
- * epoch later. */
+/* Counts the members that joined before the next epoch. One must remain, because new members learn
+ * the epoch from them. */
 static unsigned count_established(const struct table *table)
 {
     unsigned count = 0;

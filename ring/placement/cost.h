@@ -3,13 +3,12 @@
  * The cost of giving a partition to a node, by order sampling (Rosen 1997). The cost is F(u)/F(p),
  * where u is a uniform hash of the pair, p is the share of all partitions that the node should own,
  * and F is increasing. A node is then among a partition's N cheapest with a probability close to
- * its p, whatever the weights. Weighted rendezvous hashing gives heavy nodes too little when N > 1,
- * which the caps would have to correct by moving data. A node that should own everything costs
- * nothing.
+ * its p, whatever the weights. Weighted rendezvous hashing would give heavy nodes too little when N
+ * > 1. A node that should own everything costs nothing.
  *
- * F(u) = u / (2 - u) is a compromise. The odds, u / (1 - u), meet the shares best, but reorder the
- * nodes most when shares change unevenly: when one of six nodes with weights 1:2:4 leaves, they
- * move 1.23 times the optimum, against 1.08. Plain u moves least, but misses shares near one. */
+ * F(u) = u / (2 - u) is a compromise. F(u) = u / (1 - u) matches the shares best, but moves more
+ * data when they change: 1.23 times the optimum instead of 1.08, when one of six nodes with weights
+ * 1:2:4 leaves. F(u) = u moves least, but is inaccurate for shares near 1. */
 #pragma once
 
 #include "ring/placement/water_fill.h"

@@ -64,7 +64,7 @@ static bool is_better(const struct diversion *diversion, unsigned partition, uns
            (uint64_t)diversion->loads[b] * members[a].weight;
 }
 
-/* Returns false if no other member can replace owners[slot]. */
+/* Gives the replica at owners[slot] to another member. Returns false if none can take it. */
 static bool divert(struct diversion *diversion, unsigned partition, unsigned slot)
 {
     const struct layout *to = diversion->to;

@@ -7,6 +7,6 @@
 
 #include "ring/layout.h"
 
-/* Both layouts and `full` use the same member indexes. A full member keeps a new partition only if
- * the zones allow no other owner. Returns a new reference. */
+/* Returns a new reference to `to`, or a copy in which full members get no new partitions unless the
+ * zones force it. Both layouts and `full` use the same member indexes. */
 struct layout *diversion_layout(const struct layout *from, struct layout *to, const bool *full);

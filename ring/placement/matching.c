@@ -56,8 +56,9 @@ static unsigned slack_per_mille(unsigned node_count)
                            (SLACK_MAX_NODES - SLACK_MIN_NODES);
 }
 
-/* Each node's cap is rounded with its own dither, so that nodes of equal weight do not all gain or
- * lose a slot at once. A cap is never below the node's target, so a placement always exists. */
+/* Sets the most partitions that each node may own. Each node rounds with its own random offset, so
+ * that equal nodes do not all gain or lose one at once. No cap is below the node's rounded share,
+ * so a placement always exists. */
 static void set_caps(struct matching *m, const struct cost *cost, const uint64_t *shares)
 {
     const struct placement_input *input = m->input;
@@ -282,8 +283,8 @@ static void complete(struct matching *m)
         while (m->counts[p] < m->owner_count) {
             unsigned node = search_run(m, &search, p);
 
-            /* The targets are a fractional placement, so an integral one exists, and then so does
-             * an augmenting path (integrality of flows). */
+            /* The caps allow a fractional placement, so by the integral flow theorem an augmenting
+             * path exists. */
             assert(node < node_count);
             for (; steps[node].from < node_count; node = steps[node].from)
                 replace_owner(m, steps[node].partition, steps[node].from, node);

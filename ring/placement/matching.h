@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Chooses the owners of every partition: a greedy matching by cost, which is completed along
- * augmenting paths where it gets stuck. placement.h says why it is done this way. */
+ * augmenting paths where it gets stuck. */
 #pragma once
 
 #include "ring/placement/cost.h"

@@ -32,7 +32,8 @@ static void choose_primary(uint16_t *owners, unsigned owner_count, const uint64_
     }
 }
 
-/* A partition's first owner coordinates it. Reordering owners moves no data, so balance that. */
+/* Balances how often each node is a partition's first owner, which coordinates. This moves no
+ * data. */
 static void balance_primaries(struct matching *m, const uint64_t *shares)
 {
     CLEANUP(mem_freep) uint32_t *loads = mem_alloc(m->input->node_count * sizeof(*loads));

@@ -4,11 +4,11 @@
  * nodes, and uses only integers, so that every build computes the same result.
  *
  * Each (partition, node) pair has a cost, a hash scaled by the node's fair share (cost.h). Pairs
- * are accepted from the cheapest up while the partition still lacks an owner, the node is below its
- * cap (its fair share and a little more) and the zone is not full for this partition. Partitions
- * and nodes rank by the same costs, so this is the only stable matching, and does not depend on
- * history. Later layouts keep its caps, but start from the previous owners (rebalance.h). Any
- * change to the results needs a new LAYOUT_PLACEMENT_VERSION. */
+ * are tried from the cheapest up. One is accepted if the partition lacks an owner, the node is
+ * below its cap (slightly above its fair share), and its zone may have another replica. The result
+ * is the unique stable matching, and so does not depend on history. Later layouts use the same
+ * caps, but start from the previous owners (rebalance.h). Any change to the results needs a new
+ * LAYOUT_PLACEMENT_VERSION. */
 #pragma once
 
 #include "proto/base/hash.h"
@@ -35,7 +35,6 @@ struct placement_input {
     const uint16_t *owners; /* fixed owners, if only the fallbacks are to be chosen */
 };
 
-/* The caller owns the tables and frees them with placement_fini. */
 struct placement {
     unsigned owner_count; /* min(n_max, node_count) */
     unsigned order_count; /* min(PREFLIST_MAX, node_count) */

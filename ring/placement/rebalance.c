@@ -10,10 +10,10 @@ enum { DETOURS_MAX = 16, NOBODY = PLACEMENT_NOBODY };
 /* The reasons to move a copy, the cheapest first. */
 enum move {
     MOVE_FILL,   /* the partition lacks an owner */
-    MOVE_DIVERT, /* a node above its cap was given this copy, but has not fetched it */
+    MOVE_DIVERT, /* its new owner is above its cap, and has not fetched it yet */
     MOVE_GROW,   /* a new or changed node is below its share */
     MOVE_SHED,   /* a node is above its cap */
-    MOVE_DETOUR, /* the same, but to a node that must then shed another copy */
+    MOVE_DETOUR, /* as SHED, but the receiver may exceed its own cap */
 };
 
 struct rebalance {
@@ -101,8 +101,8 @@ static bool move_one(struct rebalance *r, enum move move, unsigned partition)
     return true;
 }
 
-/* Moves at most one copy of each partition, so that new nodes do not all get the same partitions.
- * An odd stride visits every partition, as their number is a power of two. */
+/* Visits the partitions in random order, and moves at most one copy of each, so that new nodes get
+ * different partitions. An odd stride reaches all, as their number is a power of two. */
 static bool sweep(struct rebalance *r, enum move move)
 {
     uint64_t at = prng_next(&r->prng), stride = prng_next(&r->prng) | 1;
@@ -120,7 +120,7 @@ static void exhaust(struct rebalance *r, enum move move)
     }
 }
 
-/* Where a zone has too many owners of the partition, the emptiest ones stay. */
+/* Keeps the partition's previous owners. If a zone has too many, the least loaded ones stay. */
 static void keep_owners(struct rebalance *r, unsigned partition)
 {
     const uint16_t *before = r->input->before + (size_t)partition * r->input->before_count;

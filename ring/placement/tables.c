@@ -55,7 +55,7 @@ static size_t order_at(const struct part *part, unsigned partition)
     return (size_t)partition * part->layout->order_count + part->region->order_first;
 }
 
-/* `row` has the owners and fallbacks, and `numbers` turns them into indexes of members. */
+/* Stores a partition's preference list, `row`. `numbers` maps its entries to member indexes. */
 static void fill_row(const struct part *part, unsigned partition, const uint16_t *row,
                      const uint16_t *numbers)
 {
@@ -67,7 +67,8 @@ static void fill_row(const struct part *part, unsigned partition, const uint16_t
            part->region->owner_count * sizeof(*order));
 }
 
-/* Copies the columns from `known`, if its placement had the same input and matches `owners`. */
+/* Copies the region's preference lists from `known`. Returns false if its members, weights or zones
+ * differ, or if its owners contradict `owners`. */
 static bool place_like(const struct part *part, const struct layout *known, struct bytes owners)
 {
     const struct layout_parameters *parameters = &part->layout->parameters;

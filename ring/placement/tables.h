@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fills the tables of a layout. Placement runs once for each region, and gives that region's
- * columns. Called by layout.c. */
+ * Fills a layout's tables `owners` and `order`, by running placement once for each region. */
 #pragma once
 
 #include "ring/layout.h"
 
-/* Sets the numbers of columns, of the layout and of each region, from these members. */
+/* Computes the width of both tables, and each region's columns in them. */
 void tables_measure(struct layout *layout, const struct layout_member *members);
 
-/* Uses the encoded `owners`, if given. Otherwise each region reuses its columns from a known layout
- * with the same placement input, or else stays close to `known.at[0]`. */
+/* Fills both tables, with `owners` if given. Otherwise a region copies its owners from a known
+ * layout with the same members, weights and zones, or else rebalances those of `known.at[0]`. */
 void tables_fill(struct layout *layout, struct layouts_known known, struct bytes owners);

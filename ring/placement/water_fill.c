@@ -3,7 +3,7 @@
 
 #include "proto/base/memory.h"
 
-/* A water level: slots per weight, as a fraction. */
+/* A water level: replicas per unit of weight, as a fraction. */
 struct level {
     uint64_t slots;
     uint64_t weight; /* above 0 */
@@ -61,8 +61,8 @@ static void settle_node(struct basin *basin, unsigned node, uint64_t share)
     basin->total.weight -= n->weight;
 }
 
-/* Returns the first node to fill up under the level `below`, and lowers `below` to that point.
- * Returns node_count if there is none. */
+/* Returns the node that fills up first as the level rises to `below`, and lowers `below` to that
+ * point. Returns node_count if none does. */
 static unsigned first_full_node(const struct basin *basin, struct level *below)
 {
     uint64_t limit = (uint64_t)basin->input->partitions << SHARE_BITS;

@@ -7,18 +7,19 @@
 
 #include "ring/placement/placement.h"
 
-__extension__ typedef unsigned __int128 uint128; /* for intermediate products */
+__extension__ typedef unsigned __int128 uint128;
 
 enum { SHARE_BITS = 20 }; /* shares are fixed-point: slots << SHARE_BITS */
 
-/* The least limit of owners per zone with which every partition finds its owners. */
+/* Returns the lowest limit on replicas per zone that still lets each partition have all its
+ * owners. */
 unsigned water_fill_zone_limit(const struct placement_input *input);
 
-/* `ret_shares`: a share per node, rounded down. */
+/* Computes each node's share, rounded down. */
 void water_fill_shares(const struct placement_input *input, unsigned zone_limit,
                        uint64_t *ret_shares);
 
-/* Rounds the shares to whole slots, which add up to the total and respect both limits. A placement
- * with these loads exists, so the matching always succeeds. */
+/* Rounds the shares to whole slots, which add up to the total and respect the node and zone limits.
+ * A placement with these loads exists, so the matching always succeeds. */
 void water_fill_targets(const struct placement_input *input, unsigned zone_limit,
                         const uint64_t *shares, uint32_t *ret_targets);

@@ -5,10 +5,10 @@
 
 /* The data of one member, counted in partitions of average size. */
 struct share {
-    double owned;    /* that it serves reads for */
-    double fetches;  /* that it fetches in this plan */
-    double incoming; /* that it fetches in the change under way */
-    double begun;    /* that are in both `fetches` and `incoming` */
+    double owned;    /* partitions that it serves reads for */
+    double fetches;  /* partitions that it fetches in this plan */
+    double incoming; /* partitions that it fetches in the change under way */
+    double begun;    /* partitions in both `fetches` and `incoming` */
 };
 
 enum measure { BY_BYTES, BY_KEYS };
@@ -21,12 +21,12 @@ struct partition_size {
     uint64_t live, dead;
     uint64_t compressed;             /* `live` on a node that compresses */
     double live_memory, dead_memory; /* in the index */
-    double bytes, keys;              /* with tombstones, as large partitions are reported */
+    double bytes, keys; /* including tombstones, for comparison with large partitions */
 };
 
-/* Records travel uncompressed. A receiver that compresses does so as soon as its disk is short of
- * space, and its copying waits for that. It makes its own dictionary, which may be worse than those
- * of the members, so it is expected to need an eighth more than they do. */
+/* Estimates the size of `plain` bytes on a receiver that compresses. It uses the members' ratio
+ * plus an eighth, because the receiver's own dictionary may be worse. Records arrive uncompressed,
+ * but a receiver that runs short of space compresses them before it copies more. */
 static uint64_t compressed_size(uint64_t plain, const struct capacity *members)
 {
     const uint64_t live = members->own_bytes - members->dead_bytes;
@@ -38,14 +38,14 @@ static uint64_t compressed_size(uint64_t plain, const struct capacity *members)
     return MIN(size + size / 8 + 1, plain);
 }
 
-/* A node that is catching up lacks some of its data, so it would make partitions look small. */
+/* Whether the node's figures count for the average. One that is catching up would lower it. */
 static bool has_its_data(const struct plan_input *input, const struct plan_node *node)
 {
     return !node->catching_up && epoch_has_member(input->epoch, node->id);
 }
 
-/* Tombstones count an eighth less than reported. The members' estimates are cautious, and would
- * otherwise refuse a new disk that is as large as those which the tombstones have filled. */
+/* Computes the size of an average partition. Members overestimate their tombstones, so an eighth is
+ * taken off. Otherwise a new disk as large as their full ones would be refused. */
 static struct partition_size partition_bytes(const struct plan_input *input)
 {
     struct capacity sum = {0}, compressing = {0}, indexed = {0};
@@ -137,9 +137,9 @@ static struct share share_of(const struct epoch *epoch, const struct layout *to,
     return share;
 }
 
-/* Live keys must fit below the limit, and tombstones into the overdraft. An index grows by an
- * eighth at a time, so a member keeps room for one such step. An empty node need not, or it could
- * not replace a member of its own size. */
+/* Computes the index memory that the node needs and has. Live keys must fit below the limit;
+ * tombstones may exceed it by a quarter. An index grows by an eighth at a time, so room for one
+ * step is reserved. An empty node reserves none, so that it can replace a member of equal size. */
 static void fit_memory(const struct plan_node *node, struct share share,
                        struct partition_size partition, struct fit *fit)
 {
@@ -178,7 +178,7 @@ static struct fit fit_disk(const struct plan_node *node, struct share share,
     fit.room_bytes -= MIN(fit.room_bytes, overflow);
     if (share.fetches > 0 && node->catching_up)
         fit.need_bytes += times(share.owned, size) - MIN(times(share.owned, size), stored);
-    /* The sizes are estimates, so a full member may lack the last records of any partition. */
+    /* The sizes are only estimates, so a member that fetches anything always needs some room. */
     if (share.fetches > 0)
         fit.need_bytes = MAX(fit.need_bytes, UINT64_C(1));
     fit.tight = fit.need_bytes > capacity->free_bytes - MIN(capacity->free_bytes, overflow);

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whether a move fits on the disks and in the memory of the members that fetch partitions. The
- * large partitions that members report count with their real size, and all others as equal. A
- * member whose capacity is not known is taken to have enough. */
+ * Whether a move fits on the disks and in the memory of the members that fetch partitions.
+ * Partitions that are reported as large count with their real size, and the rest are assumed equal.
+ * A member whose capacity is not known is taken to have enough. */
 #pragma once
 
 #include "ring/plan/plan.h"
 
 struct fit {
-    uint64_t need_bytes; /* of live data that the member has still to fetch */
-    uint64_t room_bytes; /* with the space that it frees meanwhile */
+    uint64_t need_bytes; /* the live data that the member must still fetch */
+    uint64_t room_bytes; /* its free space, plus what it frees during the move */
     /* The same for the index entries of the live keys. */
     uint64_t memory_need_bytes, memory_room_bytes;
     bool tight; /* a need exceeds the room that is free now */

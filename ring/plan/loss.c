@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/plan/loss.h"
 
-/* `judged` has a bit for each region that must keep a majority. */
+/* Adds one partition to `loss`. `judged` has a bit for each region that must keep a majority. */
 static void count_partition(const struct layout *layout, unsigned partition, const bool *given_up,
                             const struct loss_doubts *doubts, unsigned judged, struct loss *loss)
 {

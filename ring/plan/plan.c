@@ -21,7 +21,7 @@ void planner_refuse(struct planner *planner, const char *format, ...)
     va_end(arguments);
 }
 
-/* Call it before planner_refuse. */
+/* Sets the reason for the refusal that follows, unless the plan is refused already. */
 static void note_reason(struct planner *planner, enum rpc_reason reason)
 {
     if (!planner->plan->refusal[0])
@@ -32,7 +32,7 @@ static void note_reason(struct planner *planner, enum rpc_reason reason)
 
 void planner_want(struct planner *planner, struct change change)
 {
-    /* Weights rise before others fall, so the table never lacks owners in between. */
+    /* Changes with a weight sort first, so that the table never lacks owners in between. */
     change.rev = planner->rev + (change.weight == 0);
     change.forced |= planner->command->force;
     changes_add(&planner->plan->changes, &change);
@@ -163,7 +163,7 @@ static uint32_t weight_now(const struct planner *planner, const struct table_row
     return planner->now == TABLE_TO ? row->to_weight : row->member.weight;
 }
 
-/* A joining member has never served reads, so it may be given up without --lost. */
+/* Whether the member has never served reads, so that removing it needs no --lost. */
 static bool is_joining(const struct planner *planner, const struct table_row *row)
 {
     return row->goal.joining && weight_now(planner, row) == 0;
@@ -181,7 +181,7 @@ static const struct layout_member *given_up(const struct planner *planner, const
                : NULL;
 }
 
-/* A repeated command only adds its force. */
+/* Repeating a removal changes nothing, unless it adds --force. */
 static void repeat_removal(struct planner *planner, const struct layout_member *member)
 {
     if (planner->command->force && !member->removed)
@@ -220,8 +220,7 @@ void planner_remove(struct planner *planner, const char *name)
                               .value = planner->command->automatic ? planner->input->wall_ms : 0});
 }
 
-/* Replaces a member that the cluster has already given up. The new node gets its zone and
- * weight. */
+/* Replaces a member that was removed automatically. The new node gets its zone and weight. */
 static void replace_given_up(struct planner *planner, const struct given_up_member *former,
                              const char *new_name)
 {
@@ -298,7 +297,7 @@ static void want_zone(struct planner *planner, const struct table_row *row, cons
     planner_want(planner, change);
 }
 
-/* `shoal status` may still show a change although a cancel finds nothing to do. This says why. */
+/* Explains why there is nothing to cancel, although `shoal status` may still show a change. */
 static void refuse_idle_cancel(struct planner *planner)
 {
     const struct changes *wanted = planner->input->wanted;
@@ -325,8 +324,8 @@ static void refuse_idle_cancel(struct planner *planner)
     planner_refuse(planner, "no change can be cancelled: none is queued or copying");
 }
 
-/* A cancel asks for the owners of the present read layout. If the change completes meanwhile, the
- * data moves back. */
+/* Cancels a change by asking for the weights and zones that reads use now. If the change completes
+ * meanwhile, the data moves back. */
 static void plan_cancel(struct planner *planner)
 {
     const struct loss loss = loss_of(planner->input->epoch, planner->input->wanted);
@@ -469,7 +468,8 @@ static void check_safety(struct planner *planner, const struct changes *all)
                        input->wanted->count);
 }
 
-/* One `force` accepts all risks, so the refusal names all. */
+/* Refuses a risky plan unless it is forced. The message names every risk, since --force accepts
+ * all. */
 static void check_risks(struct planner *planner, const struct changes *all, const char *lack)
 {
     planner_name_losses(planner, all);
@@ -570,8 +570,8 @@ static void make(struct planner *planner)
     describe_members(planner);
 }
 
-/* A member that has asked to leave must still agree. If it dies first, the operator must be able to
- * name it. */
+/* Builds the member table without applying CHANGE_LEAVE. A leaving member must still agree, so if
+ * it dies first, the operator must be able to remove it by name. */
 static struct table *table_before_leaving(const struct plan_input *input)
 {
     CLEANUP(changes_fini) struct changes others = {0};
@@ -582,7 +582,7 @@ static struct table *table_before_leaving(const struct plan_input *input)
     return table_new(input->epoch, &others);
 }
 
-/* A cancel first takes the removals back, and then plans as if that were wanted already. */
+/* A cancel first undoes the pending removals, and plans the rest on top of that. */
 void plan_init(struct plan *plan, const struct plan_input *input,
                const struct plan_command *command)
 {

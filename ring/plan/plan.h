@@ -18,7 +18,7 @@ enum plan_verb {
     PLAN_WEIGHT,
     PLAN_ZONE,
     PLAN_CANCEL,
-    PLAN_FINISH_CANCEL, /* gives up cancelled new nodes that are away, and nothing else */
+    PLAN_FINISH_CANCEL, /* only removes absent nodes whose addition was cancelled */
     PLAN_HOLD,
     PLAN_REGION_ADD,
     PLAN_REGION_COPIES,
@@ -28,8 +28,8 @@ enum plan_verb {
 struct plan_command {
     enum plan_verb verb;
     bool force, lost;
-    /* For REMOVE with `lost`: the cluster itself asks, and the member may return. A second target
-     * is a member that returns in the same change. */
+    /* The cluster itself asks for this REMOVE with `lost`, so the member may rejoin later. A second
+     * target, if any, is a member that was removed earlier and rejoins in the same change. */
     bool automatic;
     uint64_t hold_ms;                      /* for HOLD: its duration; 0 ends a hold */
     char region[REGION_NAME_SIZE_MAX + 1]; /* for the REGION_* verbs */
@@ -65,14 +65,14 @@ struct plan_input {
     uint64_t self, wall_ms;
     const struct plan_node *nodes;
     unsigned node_count;
-    /* By index in the epoch: the member's version reported its capacity when it last ran. */
+    /* Whether each member, by its index in the epoch, reported its capacity when it last ran. */
     bool reports_capacity[LAYOUT_MEMBERS_MAX];
     const char *lacks_regions; /* a member whose release may lack regions, or NULL */
     bool may_keep;             /* a cancel can still take the wanted removals back */
 };
 
 struct plan {
-    char refusal[PLAN_TEXT_SIZE]; /* if not empty, only `reason` is valid too */
+    char refusal[PLAN_TEXT_SIZE]; /* if set, the other fields except `reason` are invalid */
     enum rpc_reason reason;       /* of the refusal */
     char risk[PLAN_TEXT_SIZE];    /* what `force` accepts; "": the plan is safe */
     char warning[PLAN_TEXT_SIZE]; /* a consequence that loses no data; "": there is none */
@@ -85,7 +85,7 @@ struct plan {
     unsigned balance_percent;     /* the fullest member's load, in % of its fair share */
     struct plan_load {
         unsigned before, after, fetches;
-        uint64_t need_bytes, room_bytes; /* as in fit.h; CAPACITY_UNLIMITED or more: not known */
+        uint64_t need_bytes, room_bytes; /* see fit.h; CAPACITY_UNLIMITED or more: unknown */
         bool full;                       /* it gets no partition that another member can take */
         bool awaited;                    /* the member is away, and the change needs it */
         char replaces[NODE_NAME_SIZE_MAX + 1]; /* the member that it replaces; "": none */
@@ -101,11 +101,10 @@ static inline const struct plan_node *plan_running(const struct plan_input *inpu
     return NULL;
 }
 
-/* The caller frees the result with plan_fini. */
 void plan_init(struct plan *plan, const struct plan_input *input,
                const struct plan_command *command);
 void plan_fini(struct plan *plan);
 
-/* Says who would lack room if the member with this index were given up, or "" if nobody would. */
+/* Describes who would lack room if this member were lost. Writes "" if nobody would. */
 void plan_rehearse_loss(const struct plan_input *input, unsigned member,
                         char ret_lack[static PLAN_TEXT_SIZE]);

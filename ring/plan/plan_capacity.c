@@ -33,7 +33,6 @@ static void move_divert(struct move *move, const struct plan_input *input)
     fit_measure(input, move->to, move->fits);
 }
 
-/* Takes the `full` flags from the member table. */
 static void move_init(struct move *move, const struct plan_input *input,
                       const struct changes *changes)
 {
@@ -99,8 +98,8 @@ static bool is_named(const struct plan_command *command, const char *name)
     return false;
 }
 
-/* A command that lowers a weight must not divert partitions. They would stay where they are, and
- * the command would only seem to have worked. */
+/* Whether the command lowers a weight. No member is then marked as full, or partitions would stay
+ * where they are and the command would only seem to work. */
 static bool lowers_weight(const struct move *move, const struct plan_command *command)
 {
     for (unsigned i = 0; command->verb == PLAN_WEIGHT && i < move->from->member_count; i++) {
@@ -113,8 +112,9 @@ static bool lowers_weight(const struct move *move, const struct plan_command *co
     return false;
 }
 
-/* Flags the members that lack room as full. The others then get more, and may become full too. A
- * node that the command names is never flagged: the operator has asked for its share. */
+/* Flags the members that lack room as full. The others then get more partitions, and may become
+ * full too. A node named in the command is never flagged, because the operator wants it to get its
+ * share. */
 static void mark_full(struct move *move, const struct plan_input *input,
                       const struct plan_command *command)
 {
@@ -153,8 +153,8 @@ static void choose_marks(struct move *move, const struct plan_input *input,
         unmark_all(move, input);
 }
 
-/* Flags that are already set are requested again, because the change that set them may end before
- * this one begins. */
+/* Adds the changes that set or clear `full` flags. Set flags are repeated, because the change that
+ * set them may end, and clear them, before this one begins. */
 static void want_marks(struct plan *plan, const struct move *move, const struct changes *all)
 {
     for (unsigned i = 0; i < move->from->member_count; i++) {
@@ -167,7 +167,8 @@ static void want_marks(struct plan *plan, const struct move *move, const struct 
     }
 }
 
-/* Whether a repeated command has reason to plan again: a member has filled meanwhile. */
+/* Whether a member has run short of room since the last plan, so that a repeated command
+ * replans. */
 static bool has_filled(const struct move *move, const struct plan_command *command)
 {
     for (unsigned i = 0; i < move->from->member_count; i++) {
@@ -191,8 +192,8 @@ static const char *remedy_for(const struct plan_command *command, const char *na
     return "make room there, or add a node";
 }
 
-/* Reports only a lack of room that this command makes worse. So a stuck move never blocks a command
- * that helps. */
+/* Describes a lack of room, but only if this command worsens it. So a stuck move never blocks a
+ * command that helps. */
 static void describe_lack(const struct move *move, const struct plan_input *input,
                           const struct plan_command *command, char *ret_risk)
 {
@@ -275,7 +276,7 @@ void plan_place(struct plan *plan, const struct plan_input *input,
     plan->to = TAKE(move.to);
 }
 
-/* Whether the member's region has another node for each of its replicas. */
+/* Whether the member owns data, and its region has a spare node to take that over. */
 static bool has_successors(const struct layout *layout, const struct layout_member *member)
 {
     unsigned owners = 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plans for members that are given up without their data. */
+ * Plans for members that are removed without handing over their data. */
 #include "ring/plan/planner.h"
 
 #include <stdio.h>
@@ -48,7 +48,8 @@ static void name_unsafe_loss(struct planner *planner, const struct loss *loss,
     planner_add_risk(planner, text);
 }
 
-/* A node that is still being added does not count, so that a cancel never needs force. */
+/* Counts the members that the changes remove. Joining nodes are omitted, so a cancel needs no
+ * force. */
 static unsigned count_given_up(const struct epoch *epoch, const struct changes *changes)
 {
     const struct layout *layout = epoch_read_layout(epoch);
@@ -76,13 +77,13 @@ void planner_name_losses(struct planner *planner, const struct changes *all)
     loss = loss_with_doubts(input->epoch, all, &doubts);
     if ((loss_is_of_minority(&loss) || loss.weakened > 0) &&
         (loss.staying < before.staying || loss.forced > before.forced)) {
-        /* This risk is the greatest, and a refusal has no room for all the others beside it. */
+        /* Report only this risk: it is the greatest, and the message has no room for more. */
         planner->plan->risk[0] = '\0';
         planner->risk_reason = REASON_NONE;
         name_unsafe_loss(planner, &loss, &doubts);
     } else if (given_up > MAX(count_given_up(input->epoch, input->wanted), 1U) &&
                loss.regions == before.regions) {
-        /* A fallback's copy counts toward `w`, so the members need not share a partition. */
+        /* Any two members may hold a write's only copies, because fallbacks count toward `w`. */
         (void)snprintf(text, sizeof(text),
                        "%u members are given up, and writes that they acknowledged while cut off "
                        "together are lost",
@@ -98,7 +99,7 @@ void planner_name_losses(struct planner *planner, const struct changes *all)
     }
 }
 
-/* A cancel removes the nodes that were being added, so those stay given up. */
+/* Joining nodes are not kept, because a cancel removes them anyway. */
 void planner_keep_members(const struct plan_input *input, struct changes *keeps)
 {
     const struct layout *layout = epoch_read_layout(input->epoch);

@@ -20,7 +20,7 @@ static void name_region(struct change *change, const char *name)
         (void)snprintf(change->region, sizeof(change->region), "%s", name);
 }
 
-/* This change applies before the command's further changes, which may add members to the region. */
+/* Sets the region's replica count, before any later change of this command adds members to it. */
 static void want_copies(struct planner *planner, const char *name, unsigned copies)
 {
     struct change change = {.kind = CHANGE_REGION, .value = copies};
@@ -78,8 +78,8 @@ void planner_check_replacement(struct planner *planner, const struct plan_node *
     }
 }
 
-/* Counts the region's owners as if all changes applied. table_new would skip those that leave too
- * few. */
+/* Counts the region's owners after all of the plan's changes, even those that table_new would skip
+ * as unsafe. */
 static unsigned owners_after(const struct planner *planner, unsigned region)
 {
     const struct changes *changes = &planner->plan->changes;
@@ -153,7 +153,7 @@ static void check_enough(struct planner *planner, unsigned owners, unsigned copi
     }
 }
 
-/* A repeated command changes nothing. */
+/* Adding an existing region does nothing if the arguments match, and is refused otherwise. */
 static void add_again(struct planner *planner, unsigned region)
 {
     const struct plan_command *command = planner->command;
@@ -176,8 +176,8 @@ static void add_again(struct planner *planner, unsigned region)
     }
 }
 
-/* A register needs a majority of the regions, and a region counts from the first epoch in which it
- * copies. */
+/* Warns that registers need a majority of the regions, and that the new one counts even while
+ * copying. */
 static void warn_of_registers(struct planner *planner)
 {
     unsigned regions = 1;
@@ -232,7 +232,8 @@ static void set_copies(struct planner *planner, unsigned region)
     want_copies(planner, command->region, command->copies);
 }
 
-/* A member that was given up goes with its region, and so do the writes that only it has. */
+/* Refuses to remove a region while an automatically removed member of it may still rejoin. Writes
+ * that only that member has would be lost. */
 static void check_none_awaited(struct planner *planner, const char *region)
 {
     const struct given_up *list = &planner->table->given_up;

@@ -10,10 +10,10 @@ struct planner {
     struct plan *plan;
     const struct plan_input *input;
     const struct plan_command *command;
-    const struct table *table;   /* with the changes that are wanted already */
-    enum table_column now;       /* the column of the present read layout */
+    const struct table *table;   /* the members, with pending changes applied */
+    enum table_column now;       /* selects the layout that reads use now */
     uint64_t rev;                /* the `rev` that the next changes get */
-    enum rpc_reason risk_reason; /* becomes the plan's `reason` if its risk is refused */
+    enum rpc_reason risk_reason; /* the error reason if a risky plan lacks `force` */
 };
 
 /* plan.c */
@@ -25,28 +25,30 @@ void planner_want(struct planner *planner, struct change change);
 void planner_add(struct planner *planner, const char *name);
 void planner_remove(struct planner *planner, const char *name);
 
-/* plan_loss.c. `all`: the wanted changes and the plan's. */
+/* plan_loss.c */
 
 void planner_add_risk(struct planner *planner, const char *text);
-/* Adds the risks of the members and regions that this command gives up. */
+/* Adds the risks of removing members or regions without their data. `all` has the pending changes
+ * and the plan's. */
 void planner_name_losses(struct planner *planner, const struct changes *all);
-/* The member of this name that was given up automatically and has not returned. NULL: none. */
+/* Returns the member of this name that was removed automatically and has not rejoined, or NULL. */
 const struct given_up_member *planner_awaited(const struct planner *planner, const char *name);
 
 /* Forbids such a member to return. Returns false if there is none of this name. */
 bool planner_dismiss(struct planner *planner, const char *name);
 
-/* Adds the changes with which a cancel takes the wanted removals back, if it still can. */
+/* For a cancel: adds changes that undo the pending removals, if that is still possible. */
 void planner_keep_members(const struct plan_input *input, struct changes *keeps);
 
 /* plan_regions.c */
 
 void planner_change_region(struct planner *planner);  /* for the verbs PLAN_REGION_* */
 void planner_restore_copies(struct planner *planner); /* undoes pending changes of `copies` */
-/* Refuses a new node whose region does not fit. Otherwise writes that region into `change`. */
+/* Writes a new node's region into `change`. Refuses a wrong, unknown or departing region. */
 void planner_choose_region(struct planner *planner, const struct plan_node *node,
                            struct change *change);
 void planner_check_replacement(struct planner *planner, const struct plan_node *node,
                                const struct layout_member *member);
-/* Refuses a plan that leaves the data no owner. Fewer owners than copies are a risk. */
+/* Refuses a plan that leaves no owners, and notes a risk if it leaves fewer owners than
+ * replicas. */
 void planner_check_copies(struct planner *planner);
