@@ -3,23 +3,23 @@
 
 enum {
     SMOOTHING_MS = 100,
-    LOADED = 1000,       /* operations per second */
-    IDLE_MS = 1000,      /* without a request */
+    LOADED = 1000,       /* operations per second from which a loop is loaded */
+    IDLE_MS = 1000,      /* a loop is idle after this long without requests */
     SHARE_STEP = 100,    /* by which the share may grow in one tick */
     SLOW_DISK_SHARE = 5, /* so little that any disk keeps up */
-    TIMER_US = 1000,     /* a timer that is this late loses no budget */
+    TIMER_US = 1000,     /* waking up this much too late forfeits no budget */
     IDLE_BYTES = 1 << 20,
     LIMITED_PORTIONS = 20, /* portions per second under a rate limit */
-    COPIES_MIN = 4,        /* a tick with fewer portions does not count as copying */
+    COPIES_MIN = 4,        /* a tick that copied fewer batches does not count as copying */
     REACHED_DEFAULT = 700,
 };
 
 static const struct pace {
     const char *name;
     unsigned records, bytes; /* of a portion */
-    unsigned portions;       /* under way */
+    unsigned portions;       /* in flight */
     unsigned least, most;    /* the bounds of the share */
-    unsigned steepness;      /* the share is `most` times the room to this power */
+    unsigned steepness;      /* share = most * room ^ steepness; see share_for_room */
     unsigned delay_us;       /* how much longer than usual requests may wait, on average */
     unsigned disk_ms;        /* how long a sync may take; one is requested every 100 ms */
 } paces[PACE_COUNT] = {
@@ -57,8 +57,9 @@ static unsigned present_share(const struct budget *budget)
     return budget->share ? budget->share : BUDGET_WHOLE;
 }
 
-/* The room is idle time / (idle time + time for requests). A loop that is idle half of the time may
- * only be waiting for peers on the same processors, so the share falls steeply. */
+/* Returns the share that the load leaves for background work. It falls steeply with the *room*,
+ * idle time / (idle time + request time), because a half-idle loop may only be waiting for peers on
+ * the same processors. */
 static unsigned share_for_room(struct budget *budget, const struct budget_sample *sample)
 {
     const struct pace *pace = &paces[budget->pace];
@@ -75,9 +76,8 @@ static unsigned share_for_room(struct budget *budget, const struct budget_sample
     return (unsigned)share;
 }
 
-/* Whether requests take longer than usual. That also reveals a full link, a busy peer or slow
- * reads. The usual latency may rise only while there is too little background work to be the
- * cause. */
+/* Whether requests take longer than usual, which also reveals a full link, a busy peer or slow
+ * reads. The baseline `usual_us` rises only while background work is too light to be the cause. */
 static bool requests_wait(struct budget *budget, const struct budget_sample *sample)
 {
     const struct pace *pace = &paces[budget->pace];
@@ -95,7 +95,8 @@ static bool requests_wait(struct budget *budget, const struct budget_sample *sam
     return mean_us > budget->usual_us + pace->delay_us;
 }
 
-/* The first tick of a stretch of copying is left out, because copying filled only part of it. */
+/* Updates `reached`. The first tick of a transfer is skipped, because copying filled only part of
+ * it. */
 static void measure_copying(struct budget *budget, uint64_t passed_ms)
 {
     const uint64_t reached = budget->spent_us * BUDGET_WHOLE / (passed_ms * present_share(budget));

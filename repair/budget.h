@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * How much background work one loop may do. Hints, anti-entropy, handover and purging share one
- * budget. A loop without requests works in large portions and does not pause. A loop that serves
- * requests works in small portions, because a request may have to wait for one. The portions then
- * get a share of the loop's time, which adapts to the measured load. This code does no I/O;
- * repair/README.md has the reasons.
+ * budget. A loop without requests works in large *portions* (batches of records) and does not
+ * pause. A loop that serves requests works in small portions, because a request may have to wait
+ * for one. The portions then get a share of the loop's time, which adapts to the measured load.
+ * This code does no I/O; repair/README.md has the reasons.
  *
- * The core has no clock, so it books a portion at a fixed cost for each record and byte. Where
- * portions take longer, the idle time shows it, and the share falls. The minimum share is exact
- * only at those costs. The normal pace therefore has 15 %, so that a faster machine still gives a
- * tenth. */
+ * The core has no clock, so it books a portion at a fixed cost for each record and byte. If
+ * portions really take longer, idle time shrinks, and the share falls. If they take less,
+ * background work gets less than its share. So the normal pace has a minimum of 15 %, which still
+ * gives 10 % on a fast machine. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -18,22 +18,21 @@ enum budget_limits {
     BUDGET_RECORDS_MAX = 1024,       /* in one portion, when the loop is idle */
     BUDGET_RECORD_US = 2,            /* the assumed cost of moving a record, ... */
     BUDGET_BYTES_PER_US = 300,       /* ... plus 1 us for this many bytes */
-    BUDGET_SEARCH_WORK = 32768,      /* entries of the index that one portion visits */
+    BUDGET_SEARCH_WORK = 32768,      /* index entries that one batch of work may visit */
     BUDGET_VISITED_PER_RECORD = 512, /* visiting so many costs as much as moving a record */
     BUDGET_WHOLE = 1000,             /* shares are thousandths */
     BUDGET_LOCAL_PAUSE_MS = 1000,    /* the longest pause of local work under a rate limit */
-    BUDGET_PAUSE_MS_MAX = 60000,     /* the longest pause in a message; the rest stays booked */
+    BUDGET_PAUSE_MS_MAX = 60000,     /* the longest pause that a message can ask for */
 };
 
-/* The numbers are on the wire. */
+/* These numbers are sent between nodes. */
 enum budget_pace { PACE_NORMAL, PACE_GENTLE, PACE_FAST, PACE_COUNT };
 
-/* What a loop has measured. All except the times `now_ms` and `disk_ms` are sums since its
- * start. */
+/* A loop's measurements. All but `now_ms` and `disk_ms` are totals since its start. */
 struct budget_sample {
     uint64_t now_ms;
-    uint64_t worked_us;  /* the time in which the loop did not wait for events */
-    uint64_t operations; /* requests of clients, and reads and writes of peers for their clients */
+    uint64_t worked_us;           /* the time in which the loop did not wait for events */
+    uint64_t operations;          /* clients' requests, including those that peers coordinate */
     uint64_t answered, waited_us; /* the requests that were timed, and their total latency */
     uint64_t disk_ms;             /* how long a sync has been outstanding */
 };
@@ -49,8 +48,8 @@ struct budget { /* all zeroes: idle, at the normal pace */
     uint64_t usual_us;             /* how long requests wait without background work */
     unsigned share;                /* of the loop's time; 0: no limit */
 
-    uint64_t spent_us;        /* since the last tick */
-    uint64_t booked_until_us; /* the portions so far use the budget up to this time */
+    uint64_t spent_us;        /* time booked since the last tick */
+    uint64_t booked_until_us; /* the work so far has used up the budget until this time */
     unsigned copies, copying_ticks;
     unsigned reached; /* the part of its share that copying has lately used; 0: not measured */
 };
@@ -72,16 +71,16 @@ void budget_tick(struct budget *budget, const struct budget_sample *sample);
 /* Whether the loop serves 1,000 operations a second or more. Used by compaction and the scrub. */
 bool budget_is_loaded(const struct budget *budget);
 
-/* The size of one portion now; never 0. */
+/* The present limits of one portion; never 0. */
 unsigned budget_records(const struct budget *budget);
 uint64_t budget_bytes(const struct budget *budget);
-/* How many portions may be in flight, not counting those that cover the round trip. */
+/* How many portions may be in flight. Callers add more for a long round trip. */
 unsigned budget_portions(const struct budget *budget);
 
-/* Books a portion. Returns the milliseconds to pause before the next one. */
+/* Charges a portion of work to the budget. Returns the milliseconds to pause before the next. */
 unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, uint64_t bytes);
-/* The same for local work, whose bytes do not count against the operator's rate limit. It waits
- * only briefly for time that others have booked under that limit, which may be lifted meanwhile. */
+/* As budget_spend, but the bytes do not count against the operator's rate limit. Under such a limit
+ * the pause is kept short, because the limit may be lifted meanwhile. */
 static inline unsigned budget_spend_locally(struct budget *budget, uint64_t now_ms,
                                             unsigned records, uint64_t bytes)
 {

@@ -35,7 +35,6 @@ static bool is_alone_in_region(const struct coverage *coverage, unsigned partiti
     return oldest_ms_of(coverage, partition, false) == UINT64_MAX;
 }
 
-/* Sets a flag of a partition, and keeps the count of such partitions. */
 static void set_flag(bool *flag, unsigned *count, bool value)
 {
     assert(!*flag || *count > 0);
@@ -100,7 +99,7 @@ void coverage_away(struct coverage *coverage)
 
 static void complete(struct coverage *coverage, struct coverage_partition *partition)
 {
-    assert(!coverage->unsettled); /* else it may still lack writes */
+    assert(!coverage->unsettled); /* before that, writes may still bypass this owner */
     if (partition->untrusted && coverage->appended)
         partition->fetched = *coverage->appended;
     set_flag(&partition->untrusted, &coverage->untrusted, false);
@@ -108,8 +107,8 @@ static void complete(struct coverage *coverage, struct coverage_partition *parti
     set_flag(&partition->uncopied, &coverage->uncopied, false);
 }
 
-/* If copying has ended although a partition is uncopied, this node reported the copy before a
- * restart. Its store may then be an older copy, so the partition is untrusted. */
+/* A partition can be uncopied after copying has ended only if this node reported it complete and
+ * then restarted. Its store may then be an older copy, so the partition becomes untrusted. */
 void coverage_inherit(struct coverage *coverage, const struct coverage *former, bool copying)
 {
     assert(coverage->layout->parameters.partitions == former->layout->parameters.partitions);
@@ -126,7 +125,7 @@ void coverage_inherit(struct coverage *coverage, const struct coverage *former, 
     }
 }
 
-/* Where all other owners were given up, there is nothing to copy. */
+/* A partition whose other owners were all removed has nothing to copy. */
 void coverage_expect(struct coverage *coverage, const struct layout *from)
 {
     for (unsigned p = 0; p < coverage->layout->parameters.partitions; p++) {
@@ -156,7 +155,8 @@ void coverage_begin(struct coverage *coverage, bool far)
         coverage->partitions[p].spoiled[far] = false;
 }
 
-/* A replaced disk should not stay useless while another region is cut off. */
+/* Whether comparisons within this region suffice to restore the partition's vote. A replaced disk
+ * then need not wait for a region that is cut off. */
 static bool has_recovered_in_region(const struct coverage *coverage, unsigned partition)
 {
     return coverage->region_suffices && !coverage->loss_is_shared && !coverage->unsettled &&

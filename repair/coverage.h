@@ -3,8 +3,9 @@
  * Records when each partition of a loop was last compared with each of its other owners. The
  * partition's state follows from that:
  *
- *   - A partition that has lost data votes again when it was compared with every other owner since.
- *     If it has no other owner it never does. The owners in this loop's region may be enough.
+ *   - A partition that has lost data votes (counts toward quorums) again once it was compared with
+ *     every other owner since. The owners in this loop's region may be enough. Without another
+ *     owner, it never votes again.
  *   - After the node was away, a partition is stale until it was compared with one other owner in
  *     this region.
  *   - A partition that has lost data, or may be from a backup, is untrusted until it was compared
@@ -21,16 +22,16 @@ struct coverage {
     struct merkle_owner self;
     uint64_t *compared_ms; /* [partition][owner]: when the last comparison began; 0: none counts */
     struct coverage_partition {
-        uint64_t fetched; /* the store's last write when the partition regained trust */
+        uint64_t fetched; /* the log's last write when `untrusted` was cleared */
         bool recovering, untrusted, stale, uncopied;
-        bool spoiled[2]; /* the running near [0] or far [1] comparison does not count */
+        bool spoiled[2]; /* ignore the running comparison: [0] in this region, [1] with others */
     } * partitions;
     unsigned owned, recovering, untrusted, stale, incoming, uncopied; /* numbers of partitions */
     const uint64_t *appended;     /* the number of the store's last write; may be NULL */
     bool unsettled;               /* some member has not announced the epoch yet */
     bool far[LAYOUT_MEMBERS_MAX]; /* the member is in another region */
     uint8_t region[LAYOUT_MEMBERS_MAX];
-    bool region_suffices; /* this region has at least two owners, and none was given up */
+    bool region_suffices; /* this region has two or more copies, and no removed member */
     bool loss_is_shared;  /* another owner in this region has lost data, too */
 };
 
@@ -40,18 +41,22 @@ void coverage_fini(struct coverage *coverage);
 
 /* The owners have changed. Partitions that were recovering, untrusted or stale stay so. */
 void coverage_inherit(struct coverage *coverage, const struct coverage *former, bool copying);
-/* Marks the partitions that this loop does not own in `from` as uncopied; with NULL, all. */
+/* Marks this loop's new partitions as uncopied: those that it does not own in the old layout
+ * `from`, or all if that is NULL. */
 void coverage_expect(struct coverage *coverage, const struct layout *from);
-bool coverage_settle(struct coverage *coverage); /* false: it was settled already */
+/* Clears `unsettled`. Returns false if it was clear already. */
+bool coverage_settle(struct coverage *coverage);
 
-void coverage_lose(struct coverage *coverage, unsigned partition); /* only if it is owned */
-void coverage_distrust(struct coverage *coverage,
-                       unsigned partition); /* only if it has another owner */
+/* Notes a loss of data, if this loop owns the partition. */
+void coverage_lose(struct coverage *coverage, unsigned partition);
+/* Marks the partition as untrusted, if it has another owner. */
+void coverage_distrust(struct coverage *coverage, unsigned partition);
 void coverage_away(struct coverage *coverage);
-void coverage_spoil(struct coverage *coverage, unsigned partition); /* voids running comparisons */
+/* Keeps the running comparisons from counting for this partition. */
+void coverage_spoil(struct coverage *coverage, unsigned partition);
 
-/* These bracket a comparison. At its end, this loop has all that `other` had in the range at
- * `begun_ms`. */
+/* Call these before and after a comparison. Afterwards, this loop has every record that `other` had
+ * in the range at `begun_ms`. */
 void coverage_begin(struct coverage *coverage, bool far);
 void coverage_end(struct coverage *coverage, struct merkle_owner other, struct merkle_range range,
                   uint64_t begun_ms);
@@ -63,11 +68,11 @@ static inline bool coverage_lacks(const struct coverage *coverage, unsigned part
     return own->recovering || own->stale || own->uncopied;
 }
 
-/* The time of the partition's oldest comparison, over its other owners. UINT64_MAX if it has
- * none. */
+/* Returns when the partition was last compared with its least recently compared owner, or
+ * UINT64_MAX if it has no other owner. */
 uint64_t coverage_oldest_ms(const struct coverage *coverage, unsigned partition);
 /* Whether each partition that this loop shares with `other` has been compared with some owner in
- * the region of `other`, in a turn that began at `since_ms` or later. */
+ * the region of `other`, beginning at `since_ms` or later. */
 bool coverage_has_region(const struct coverage *coverage, struct merkle_owner other,
                          uint64_t since_ms);
 /* The time of the oldest comparison with `other`, over all shared partitions. */

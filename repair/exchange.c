@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "repair/exchange.h"
 
-/* If most children differ, those with up to this many items are listed instead of split. */
+/* If most children of a range differ, and average at most this many items, the next question asks
+ * for their items instead of sums. */
 enum { DENSE_ITEMS_MAX = 64 };
 
 struct query {
@@ -97,7 +98,7 @@ void exchange_begin(struct exchange *exchange, uint32_t salt)
     buffer_clear(&exchange->ranges.waiting);
 }
 
-/* The tree has nodes only for prefixes of whole levels. */
+/* A range that lies between two levels of the tree is added as its parts on the lower level. */
 void exchange_add(struct exchange *exchange, struct merkle_range range)
 {
     const unsigned bits = -range.bits % MERKLE_LEVEL_BITS;
@@ -160,7 +161,7 @@ static void ask_ranges(struct exchange *exchange, struct exchange_asked *asked, 
         if (mine == 0)
             query->detail = EXCHANGE_LIST;
         else if (query->range.bits == MERKLE_LEVEL_BITS && mine > EXCHANGE_LIST_MAX)
-            query->detail = EXCHANGE_TWO_LEVELS; /* down to the stored sums in one round trip */
+            query->detail = EXCHANGE_TWO_LEVELS; /* saves a round trip on large ranges */
         bytes_store_big64(prefix, query->range.first);
         buffer_append_u8(question, (uint8_t)(query->range.bits | query->detail));
         buffer_append(question, prefix, (query->range.bits + 7) / 8);
@@ -169,8 +170,8 @@ static void ask_ranges(struct exchange *exchange, struct exchange_asked *asked, 
     take_top(asked, &exchange->ranges, count * sizeof(struct query));
 }
 
-/* Each position is sent with its present hash here. So a write that has arrived since the
- * comparison is not fetched as well. */
+/* Asks for records by position. Each is sent with this loop's current hash, so that a write which
+ * has arrived meanwhile is not fetched again. */
 static void ask_records(struct exchange *exchange, struct exchange_asked *asked, unsigned records,
                         struct buffer *question)
 {
@@ -187,7 +188,7 @@ static void ask_records(struct exchange *exchange, struct exchange_asked *asked,
     take_top(asked, &exchange->wanted, count * sizeof(uint64_t));
 }
 
-/* Records go first once they fill a portion, so the list of them stays short. */
+/* Records are asked for as soon as they fill an answer, so that their queue stays short. */
 bool exchange_asks_records(const struct exchange *exchange, unsigned records)
 {
     const struct exchange_queue *wanted = &exchange->wanted;
@@ -296,7 +297,7 @@ static bool take_ranges(struct exchange *exchange, const struct buffer *taken, u
     return !reader->failed && reader->rest.size == 0;
 }
 
-/* Estimates how many entries fit into one answer. Asking for more would only keep them from other
+/* Estimates how many entries fit into one answer. Further entries are better left for parallel
  * questions. */
 static void learn_fit(struct exchange_queue *queue, unsigned asked, unsigned answered,
                       uint64_t answer_bytes, uint64_t bytes_max)

@@ -18,10 +18,10 @@ enum exchange_question {
 
 enum {
     EXCHANGE_LIST_MAX = 1024,    /* items in the list of one range */
-    EXCHANGE_QUESTIONS_MAX = 32, /* under way */
+    EXCHANGE_QUESTIONS_MAX = 32, /* in flight at once */
 };
 
-/* The detail in which a range is asked for or answered: its items, or its descendants' sums. */
+/* What is sent about a range: its records' hashes, or the sums one or two levels below it. */
 enum exchange_detail { EXCHANGE_LIST, EXCHANGE_ONE_LEVEL, EXCHANGE_TWO_LEVELS };
 
 /* The size of one message. */
@@ -40,16 +40,16 @@ void exchange_record_append(struct buffer *answer, const struct exchange_record 
 MUST_CHECK bool exchange_record_next(struct reader *reader, struct exchange_record *ret_record);
 MUST_CHECK bool exchange_records_valid(struct bytes records);
 
-/* A sum as it is sent: all 8 bytes if `salt` is 0, and otherwise a 2-byte digest. That misses one
- * difference in 65,536, but the next pass has another salt. */
+/* Returns a Merkle sum as it is sent: whole if `salt` is 0, and otherwise as a 2-byte digest.
+ * Digests miss one difference in 65,536, but the next comparison has another salt. */
 static inline uint64_t exchange_digest(uint64_t hash, uint32_t salt)
 {
     return salt && hash ? merkle_mix(hash ^ salt, UINT64_C(0x9e3779b97f4a7c15)) % UINT16_MAX + 1
                         : hash;
 }
 
-/* The cost, in records moved, of summing `items` in ranges of `bits`. The top levels are free,
- * because their sums are stored. */
+/* The cost of summing `items` into ranges with a prefix of `bits`, in the budget's unit of records.
+ * The tree's top levels are free, because the store keeps their sums. */
 static inline unsigned exchange_scan_work(unsigned bits, uint64_t items)
 {
     return bits <= MERKLE_STORED_BITS ? 0 : (unsigned)(items / 128);
@@ -60,7 +60,7 @@ static inline unsigned exchange_scan_work(unsigned bits, uint64_t items)
 /* The ranges that differ, or the positions to fetch, that are still to be asked for. */
 struct exchange_queue {
     struct buffer waiting; /* a stack: the lowest is on top */
-    unsigned fit;          /* how many are expected to fit into one answer; 0: not known */
+    unsigned fit;          /* entries expected to fit into one answer; 0: not known */
 };
 
 struct exchange {
@@ -73,16 +73,15 @@ struct exchange {
     } asked[EXCHANGE_QUESTIONS_MAX];
     unsigned under_way;
     uint64_t work; /* the cost of the last answer, in records */
-    /* If not NULL, this says which members are in other regions. The loop then compares a partition
-     * only if it is this region's first owner of it, and sets `skipped` if another partition
-     * differs. */
+    /* If not NULL, marks the members in other regions. The loop then compares only the partitions
+     * of which it is this region's first owner, and sets `skipped` if any other differs. */
     const bool *far;
     bool skipped;
 };
 
 void exchange_fini(struct exchange *exchange);
 
-/* With `patient`, the other owner may answer that it wants to catch up first. */
+/* With `patient`, an owner that is still catching up may refuse the question. */
 void exchange_ask_root(const struct merkle_view *view, bool patient, struct buffer *question);
 struct exchange_root {
     uint16_t differing;  /* a bit for each child of the root that differs */
@@ -98,7 +97,7 @@ void exchange_add(struct exchange *exchange, struct merkle_range range);
 bool exchange_has_question(const struct exchange *exchange);
 /* Whether the next question is for records, and not for ranges. */
 bool exchange_asks_records(const struct exchange *exchange, unsigned records);
-/* Returns the question's number. Answers may come in any order. */
+/* Writes the next question, and returns its number. Answers may come in any order. */
 unsigned exchange_ask(struct exchange *exchange, unsigned records, struct buffer *question);
 /* Takes the answer to a question. Returns false if it is malformed or empty, which leaves the
  * comparison incomplete. `bytes_max` is the size wanted for later answers. `ret_records` gets the
@@ -115,8 +114,8 @@ struct exchange_answer {
 };
 enum exchange_outcome { EXCHANGE_E_MALFORMED = 1, EXCHANGE_E_BUSY };
 
-/* `view.other` is taken from the question. `busy` says that this owner is catching up, so its
- * records are mostly outdated. */
+/* Answers a question. `view.other` is ignored, because the question names the asker. `busy` says
+ * that this owner is still catching up. */
 MUST_CHECK int exchange_answer(struct merkle_view view, struct bytes question,
                                struct exchange_portion portion, bool busy,
                                struct exchange_answer *ret_answer);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The answering side of an exchange. It answers as much of a question as fits into one portion. */
+ * The answering side of an exchange. It answers as much of a question as the size limit of one
+ * message allows. */
 #include "repair/exchange.h"
 #include "repair/offer.h"
 
 enum {
-    FEW_ITEMS = 4,          /* listing so few is cheaper than another level */
-    LISTED_PER_RECORD = 16, /* listing so many items costs as much as moving a record */
-    COLLISIONS_MAX = 16,    /* keys with one position */
+    FEW_ITEMS = 4,          /* sending this few hashes is cheaper than descending a level */
+    LISTED_PER_RECORD = 16, /* sending this many hashes costs as much as moving a record */
+    COLLISIONS_MAX = 16,    /* the most keys sent for one ring position */
 };
 
 void exchange_record_append(struct buffer *answer, const struct exchange_record *record)
@@ -106,7 +107,8 @@ static bool answer_range(const struct merkle_view *view, struct reader *reader, 
     return true;
 }
 
-/* False: the record does not fit into the portion any more. */
+/* Adds the next requested record to `answer->reads`, unless the asker has it. Returns false if it
+ * would exceed `bytes_max`. */
 static bool plan_read(const struct merkle_view *view, struct reader *reader, uint64_t bytes_max,
                       struct exchange_answer *answer)
 {

@@ -6,7 +6,6 @@ static void pause_until(struct handoff_sender *sender, uint64_t until_ms)
     sender->not_before_ms = MAX(sender->not_before_ms, until_ms);
 }
 
-/* Returns how many hints the sender may have in flight. */
 static unsigned window(const struct handoff_sender *sender, unsigned nodes, uint64_t now_ms)
 {
     assert(nodes > 0 && nodes <= HANDOFF_SHARED_MAX);
@@ -42,7 +41,8 @@ void handoff_portion_end(struct handoff_sender *sender, struct budget *budget, b
         unsigned pause_ms =
             budget_spend(budget, now_ms, HANDOFF_RECORDS * sender->portion, sender->portion_bytes);
 
-        /* The pause is never 0, so that clients' requests get a turn between two portions. */
+        /* The pause is never 0, so that clients' requests get a turn between two batches of
+         * hints. */
         pause_until(sender, now_ms + MAX(pause_ms, 1U));
     }
     if (last)

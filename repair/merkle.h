@@ -93,7 +93,7 @@ static inline void merkle_sum_add(struct merkle_sum *sum, struct merkle_sum more
     sum->bytes += more.bytes;
 }
 
-/* Mixes two numbers by folding their 128-bit product. Adding both keeps one of them from being lost
+/* Mixes two numbers by folding their 128-bit product. Both are also added, so that neither is lost
  * when the other is 0. */
 static inline uint64_t merkle_mix(uint64_t a, uint64_t b)
 {
@@ -139,7 +139,7 @@ bool merkle_copies_fall(const struct layout *from, const struct layout *to);
  * partition. */
 int merkle_owner_index(const struct layout *layout, struct merkle_owner owner, unsigned partition);
 bool merkle_shared(const struct merkle_view *view, unsigned partition);
-/* These work like the functions of the source, but cover only the shared partitions. */
+/* These work like the functions of struct merkle_source, but cover only the shared partitions. */
 struct merkle_sum merkle_sum(const struct merkle_view *view, struct merkle_range range);
 unsigned merkle_items(const struct merkle_view *view, struct merkle_range range,
                       struct merkle_item *ret_items, unsigned max);

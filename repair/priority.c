@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds the partitions that anti-entropy fetches before the others: those with the fewest good
- * copies. A partition gets only one such turn in a pass, so one that cannot be repaired does not
- * block the others. */
+ * copies. Each goes first only once in a pass (repair.h), so that an unrepairable one cannot block
+ * the rest. */
 #include "repair/repair_private.h"
 
 static unsigned sixteenth_with(const struct repair *repair, unsigned partition)
@@ -10,7 +10,7 @@ static unsigned sixteenth_with(const struct repair *repair, unsigned partition)
     return partition * MERKLE_FANOUT / repair->owners.parameters.partitions;
 }
 
-/* Whether the partition lacks data, and may have a turn of its own with this partner. */
+/* Whether the partition lacks data, and may be fetched first from this partner. */
 static bool may_go_first(const struct repair *repair, const struct partner *partner,
                          unsigned partition)
 {

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leading side of purging: one portion at a time, dead keys before live ones. A round purges
- * the records from before an epoch *k*, which lies PURGE_LAG behind the newest announced one. */
+ * The leader's side of purging. It takes one batch of keys at a time, deleted and expired ones
+ * first. A *round* purges the records from before epoch *k*, which is PURGE_LAG behind the newest
+ * epoch that all members have announced. */
 #include "proto/base/memory.h"
 #include "repair/purge_private.h"
 
 enum {
-    /* So many erased keys cost one record of budget, so that erasing outruns any load. */
+    /* The budget counts this many erased keys as one record, so that erasing outruns any load. */
     ERASED_PER_RECORD = 32,
     CONFIRM_AGAIN_MS = 250,
     SEARCH_AGAIN_MS = 50,
@@ -50,8 +51,8 @@ static uint64_t period_ms(const struct purge *purge)
     return (purge->config.delay_ms + PURGE_PERIODS - 1) / PURGE_PERIODS;
 }
 
-/* An absent register refuses request ids that are older than the delay. Its record must outlast the
- * ids by that much, and by as much again for a clock that is behind. */
+/* How long a deleted register's record is kept. Once it is gone, only request ids older than the
+ * delay are refused. So it must outlast its ids by the delay, doubled for slow clocks. */
 static uint64_t linger_ms(const struct purge *purge)
 {
     return 2 * (uint64_t)purge->config.delay_ms;
@@ -78,7 +79,7 @@ void purge_enter(struct purge *purge, struct epoch *epoch)
     purge->entered_ms = purge->now_ms;
     purge->entered[epoch->number % PURGE_EPOCHS] = mark_log(purge);
     purge->horizons[epoch->number % PURGE_EPOCHS] = purge->config.horizon(purge->config.context);
-    if (epoch->changed == epoch->number) { /* the partners' indexes mean nothing any more */
+    if (epoch->changed == epoch->number) { /* the members' indexes may have changed */
         purge->failed = true;
         purge->blocker = 0;
     }
@@ -97,7 +98,8 @@ static void add_partner(struct purge *purge, uint32_t *added, unsigned member, u
     added[member] |= 1U << partner.loop;
 }
 
-/* Adds those who must be asked about the partition: all members for hints, otherwise its owners. */
+/* Adds the loops to ask about the partition: on all members for questions about hints, otherwise on
+ * its owners. */
 static void add_partners(struct purge *purge, uint32_t *added, unsigned partition)
 {
     const struct purge_config *config = &purge->config;
@@ -116,7 +118,8 @@ static void add_partners(struct purge *purge, uint32_t *added, unsigned partitio
     }
 }
 
-/* The first owner in one region leads a partition, and the regions take turns. */
+/* Whether this loop leads the partition's purge. The leader is the first owner in one region, and
+ * the partitions are spread over the regions. */
 static bool leads(const struct purge *purge, unsigned partition)
 {
     const struct layout *layout = purge->layout;
@@ -144,7 +147,7 @@ static void begin_step(struct purge *purge, enum purge_step step)
     for (unsigned p = 0; step == PURGE_HELD && p < layout->parameters.partitions; p++)
         if (leads(purge, p))
             add_partners(purge, added, p);
-    /* This includes partitions that the loop may own later. */
+    /* The question about hints also covers partitions that this loop may own later. */
     for (unsigned p = self.loop; step == PURGE_HINTS && p < layout->parameters.partitions;
          p += self.loops)
         add_partners(purge, added, p);
@@ -170,7 +173,8 @@ static bool partner_owns(const struct purge *purge, struct merkle_owner partner,
 
 static uint64_t question_epoch(const struct purge *purge)
 {
-    if (purge->step == PURGE_CONFIRM) /* these records predate the last k before the restart */
+    /* Unconfirmed records predate the last k before the restart. */
+    if (purge->step == PURGE_CONFIRM)
         return MAX(purge->first_epoch, (uint64_t)PURGE_FIRST_EPOCH) - PURGE_LAG;
     return purge->step == PURGE_HINTS ? purge->hints_epoch : purge->k;
 }
@@ -241,7 +245,8 @@ static void take_verdicts(struct purge *purge, struct merkle_owner partner, stru
     }
 }
 
-/* Moves the items whose verdicts pass together, from index `first` on. Returns how many. */
+/* Moves the items whose verdicts satisfy `passes` to consecutive places from `first` on. Returns
+ * how many. */
 static unsigned gather(struct purge *purge, unsigned first, bool (*passes)(unsigned verdicts))
 {
     unsigned next = first;
@@ -264,8 +269,9 @@ static bool is_unanimous(unsigned verdicts)
     return verdicts == 1U << PURGE_YES;
 }
 
-/* A record is kept if another owner has it, or if none contradicts it. Two unconfirmed records may
- * be the only copies of an acknowledged write, so a plain no does not outweigh them. */
+/* Whether to keep an unconfirmed record: another owner has it, or none contradicts it. Two
+ * unconfirmed copies outweigh a PURGE_NO, because they may be all that remains of an acknowledged
+ * write. */
 static bool is_confirmed(unsigned verdicts)
 {
     if (verdicts & 1U << PURGE_YES)
@@ -343,7 +349,7 @@ struct purge_findings purge_take(struct purge *purge, unsigned number, struct by
 
 /* --- Portions --- */
 
-/* Fills the portion, and advances the round. Returns how many entries it visited. */
+/* Collects the round's next keys in `purge->items`. Returns how many index entries it visited. */
 static unsigned search(struct purge *purge, struct purge_round *round, unsigned max)
 {
     const struct purge_source *source = &purge->config.source;
@@ -373,7 +379,7 @@ static unsigned search(struct purge *purge, struct purge_round *round, unsigned 
     return BUDGET_SEARCH_WORK - search.work;
 }
 
-/* The leader books the work of all owners. That evens out, because the others lead other
+/* Charges all owners' work to the leader's budget. That evens out, because the others lead other
  * partitions. */
 static void book(struct purge *purge, unsigned visited)
 {
@@ -393,7 +399,7 @@ static void book(struct purge *purge, unsigned visited)
 static void begin_purge_portion(struct purge *purge, enum purge_kind kind)
 {
     struct purge_round *round = &purge->rounds[kind];
-    /* Between regions a portion takes two long round trips, however small it is. */
+    /* Between regions a batch takes two long round trips, however small it is. */
     const unsigned max = kind == PURGE_ERASE || purge->layout->region_count > 1
                              ? PURGE_PORTION_MAX
                              : budget_records(purge->config.budget);
@@ -403,7 +409,7 @@ static void begin_purge_portion(struct purge *purge, enum purge_kind kind)
     book(purge, search(purge, round, purge->held_known ? max : 1));
     if (purge->count == 0)
         return;
-    if (!purge->held_known) { /* there is a key to purge, so ask for held shards first */
+    if (!purge->held_known) { /* first ask all members where they have held hints */
         round->next = purge->items[0].position;
         round->running = true;
         purge->count = 0;
@@ -422,7 +428,8 @@ static void begin_purge_portion(struct purge *purge, enum purge_kind kind)
     begin_step(purge, PURGE_COMPARE);
 }
 
-/* This does not wait for epochs, because unconfirmed keys cannot be read here until it is done. */
+/* Asks the other owners about unconfirmed records. It waits for no epoch, because those records are
+ * unreadable until then. */
 static void confirm_records(struct purge *purge)
 {
     struct purge_round *round = &purge->rounds[PURGE_UNCONFIRMED];
@@ -452,7 +459,8 @@ static uint64_t newest_k(const struct purge *purge)
     return announced - MIN(announced, (uint64_t)PURGE_LAG);
 }
 
-/* One round for each k: what is left over waits for the next. */
+/* Whether a round is running; begins one if it is due. Each k gets one round, and keys that it
+ * leaves wait for the next k. */
 static bool has_round(struct purge *purge, enum purge_kind kind)
 {
     struct purge_round *round = &purge->rounds[kind];
@@ -467,15 +475,15 @@ static bool has_round(struct purge *purge, enum purge_kind kind)
         return false;
     if (kind == PURGE_ERASE) {
         purge->leads_all = round->epoch < purge->lead_all_k;
-        purge->held_known &= !purge->leads_all; /* it covers only the partitions led so far */
+        purge->held_known &= !purge->leads_all; /* `held` covers only the partitions led so far */
     }
     *round = (struct purge_round){.running = true, .epoch = purge->k, .begun_ms = purge->now_ms};
     purge->blocked &= kind != PURGE_ERASE;
     return true;
 }
 
-/* Between regions, the question about held keys can take longer than a short epoch. An older k is
- * as safe as the newest, so a round goes on with it. */
+/* Whether a running round keeps its k although a newer one exists. That is safe, and avoids asking
+ * again for held hints, which between regions can take longer than an epoch. */
 static bool keeps_k(const struct purge *purge)
 {
     return purge->layout->region_count > 1 && purge->held_known &&
@@ -493,9 +501,8 @@ static bool may_purge(const struct purge *purge)
     return purge->step == PURGE_IDLE && purge_mark_of(purge, newest_k(purge)) != 0;
 }
 
-/* The index does not say when a key began to wait. So this takes a checkpoint in time, and moves
- * `since_ms` there once all keys that were waiting then are gone. The search resumes at the last
- * such key it found. */
+/* Advances `since_ms`, although the index does not say when a key began to wait. It notes the
+ * present time, and moves `since_ms` there once all keys that were waiting then are gone. */
 static void advance_since(struct purge *purge)
 {
     const struct purge_source *source = &purge->config.source;
@@ -551,7 +558,8 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
         purge->held_known &= purge->k == newest_k(purge);
         purge->k = newest_k(purge);
     }
-    strips = has_round(purge, PURGE_STRIP); /* begin it now, so that it runs before the next k */
+    /* Begin the round of stripping now, so that it runs before k advances. */
+    strips = has_round(purge, PURGE_STRIP);
     if (has_round(purge, PURGE_ERASE))
         begin_purge_portion(purge, PURGE_ERASE);
     else if (strips)

@@ -74,7 +74,8 @@ static void append_held(const struct purge *purge, uint64_t mark, struct buffer 
     }
 }
 
-/* Whether this loop has records that a comparison of the owners would not find. */
+/* Whether this loop has records that anti-entropy would not find: hints, unconfirmed records, or
+ * partitions that it no longer owns. */
 static bool hides_records(const struct purge *purge)
 {
     const struct purge_source *source = &purge->config.source;
@@ -92,8 +93,9 @@ static bool votes(const struct purge *purge, struct merkle_owner self, uint64_t 
            purge->config.votes(purge->config.context, partition);
 }
 
-/* Returns a horizon that also holds for any backup that may be restored in epoch k; older backups
- * are set aside. Returns 0 if it is unknown, or if this loop has lost records since. */
+/* Returns this loop's horizon as of epoch k - PURGE_LAG. That also holds for a backup restored in
+ * epoch k, since older backups are refused. Returns 0 if it is unknown, or if records were lost
+ * since. */
 static uint64_t lasting_horizon(const struct purge *purge, uint64_t k)
 {
     const struct purge_config *config = &purge->config;
@@ -130,7 +132,8 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
         }
         if (!voting)
             verdict = PURGE_NO_VOTE;
-        else if (!config->locked(config->context, item.position)) /* a pending write may be old */
+        /* A pending write may carry an old value, so a locked key gets PURGE_NO. */
+        else if (!config->locked(config->context, item.position))
             match = config->source.match(config->source.context, &item, mark);
         if (match == PURGE_SAME || (match == PURGE_ABSENT && answer->kind == PURGE_ERASE))
             verdict = PURGE_YES;
@@ -143,7 +146,7 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
     }
 }
 
-/* The asker has had the record since before epoch k. */
+/* Says whether this owner confirms a record that the asker has held since before epoch k. */
 static enum purge_verdict judge_unconfirmed(const struct purge *purge, struct merkle_item item,
                                             uint64_t k, bool all_verdicts)
 {

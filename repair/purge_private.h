@@ -9,22 +9,23 @@
 enum {
     PURGE_LAG = 2,                     /* all members must have announced epoch k + PURGE_LAG */
     PURGE_FIRST_EPOCH = 2 + PURGE_LAG, /* the first epoch in which a key can be purged */
-    PURGE_EPOCHS = 8,                  /* the latest epochs, whose log marks are kept */
+    PURGE_EPOCHS = 8,                  /* how many epochs `entered` and `horizons` cover */
     PURGE_PERIODS = 12,                /* a period is a twelfth of the delay */
     PURGE_ITEM_SIZE = 16,
 };
 
-/* Numbers are on the wire. */
+/* These numbers are sent between nodes. */
 enum purge_step { PURGE_IDLE, PURGE_HELD, PURGE_COMPARE, PURGE_COMMIT, PURGE_CONFIRM, PURGE_HINTS };
 enum purge_verdict {
     PURGE_NO,
     PURGE_YES,
     PURGE_NO_VOTE,
-    PURGE_ALSO_UNCONFIRMED, /* for a confirm: the owner has the record, but unconfirmed too */
-    PURGE_OBSOLETE,         /* for a confirm: the owner has all records of that age, but not this */
+    PURGE_ALSO_UNCONFIRMED, /* the owner has the record, but has not confirmed it either */
+    PURGE_OBSOLETE,         /* the owner lacks the record, yet has all others of that age */
     PURGE_SILENT,           /* stands for a missing answer; never sent */
 };
-/* The `kind` of a confirm that allows all verdicts. Nodes before 0.2 know only the first three. */
+/* Sent as the `kind` of PURGE_CONFIRM, to allow the verdicts after PURGE_NO_VOTE, which nodes
+ * before 0.2 lack. */
 enum { PURGE_ALL_VERDICTS = PURGE_KINDS };
 
 /* A search through all partitions that this loop leads. */
@@ -43,7 +44,7 @@ struct purge {
     uint64_t now_ms, wall_ms, entered_ms;
     uint64_t first_epoch;            /* the epoch in which this process started */
     uint64_t entered[PURGE_EPOCHS];  /* the log's sequence when each epoch was entered */
-    uint64_t horizons[PURGE_EPOCHS]; /* this loop's horizon when it entered each */
+    uint64_t horizons[PURGE_EPOCHS]; /* config.horizon when each epoch was entered */
     struct purge_moment {
         uint64_t now_ms, wall_ms, sequence;
     } moments[PURGE_PERIODS + 1]; /* one a period, the newest first */
@@ -54,8 +55,8 @@ struct purge {
     struct purge_search oldest; /* the search for keys that have waited since `oldest_ms` */
     uint64_t oldest_ms, oldest_next_ms;
 
-    uint64_t lead_all_k; /* this loop leads all its partitions up to a round with this k */
-    bool leads_all;      /* in the present round */
+    uint64_t lead_all_k; /* purge_lead_all applies until a round with this k */
+    bool leads_all;      /* purge_lead_all applies to the present round */
 
     uint64_t k;           /* the epoch that the questions refer to */
     bool held_known;      /* the next two fields are known for this k */
@@ -63,11 +64,11 @@ struct purge {
     uint8_t held[PURGE_SHARDS / 8];
 
     uint64_t hints_epoch, hints_next_ms; /* of the question about hints */
-    uint64_t common;                     /* the least horizon in its answers */
+    uint64_t common;                     /* the lowest config.horizon that members answered */
 
     enum purge_step step;
     bool failed;
-    struct buffer partners; /* struct merkle_owner: those of this step */
+    struct buffer partners; /* struct merkle_owner: the loops that this step asks */
     unsigned asked, answered;
     enum purge_kind kind;
     unsigned count;
@@ -82,6 +83,6 @@ bool purge_stable_since(const struct purge *purge, uint64_t k);
 uint64_t purge_mark_of(const struct purge *purge, uint64_t k);
 /* The newest moment that is at least `delay_ms` old; all zeroes if there is none. */
 struct purge_moment purge_delayed(const struct purge *purge);
-/* The Unix time. A jump forward counts only when it has lasted for the delay. */
+/* Returns the Unix time, but ignores a forward jump until it has lasted for `delay_ms`. */
 uint64_t purge_wall_ms(const struct purge *purge);
 struct merkle_owner purge_self(const struct purge *purge);

@@ -14,8 +14,8 @@ static inline unsigned purge_shard(uint64_t position)
 
 enum purge_kind {
     PURGE_ERASE,       /* a deleted or expired key */
-    PURGE_STRIP,       /* a live key's old clock entries, retry ids and expired siblings */
-    PURGE_UNCONFIRMED, /* after damage or a restore: the others may have purged a newer record */
+    PURGE_STRIP,       /* a live key's old vector entries, request ids and expired siblings */
+    PURGE_UNCONFIRMED, /* a record that may be outdated after damage or a restore */
     PURGE_KINDS,
 };
 
@@ -30,7 +30,7 @@ enum purge_match { PURGE_DIFFERENT, PURGE_SAME, PURGE_ABSENT, PURGE_SAME_UNCONFI
 struct purge_search {
     enum purge_kind kind;
     struct purge_cut cut;
-    uint64_t linger_ms;  /* how long a register is kept after it has ended */
+    uint64_t linger_ms;  /* how long a deleted or expired register is kept */
     uint64_t next, last; /* the positions that are left */
     bool done;
     unsigned work; /* roughly how many more entries may be visited */
@@ -38,16 +38,18 @@ struct purge_search {
 
 struct purge_source {
     void *context;
-    /* A sequence above those of all records so far. No later record has a lower one. */
+    /* Returns a log sequence that separates all records so far from all later ones. */
     uint64_t (*mark)(void *context);
-    uint64_t (*waiting)(void *context, enum purge_kind kind); /* keys, whatever their age */
+    /* Counts the keys that await this kind of purge, however young. */
+    uint64_t (*waiting)(void *context, enum purge_kind kind);
     /* Continues a search in ring order. Returns how many items it found, `max` at most. */
     unsigned (*find)(void *context, struct purge_search *search, struct merkle_item *ret_items,
                      unsigned max);
     /* Returns PURGE_SAME, and completes the item, if a record with its position and hash was
      * written before `sequence`. */
     enum purge_match (*match)(void *context, struct merkle_item *item, uint64_t sequence);
-    /* Appends the shards (u16) that had a hint, or a range that was dropped, since `sequence`. */
+    /* Appends the number (u16) of each shard, a 4,096th of the ring, in which the store has held a
+     * hint or dropped a range since `sequence`. */
     void (*held)(void *context, uint64_t sequence, struct buffer *shards);
     struct merkle_source tree;
 };

@@ -5,8 +5,8 @@
 /* Assumed record size, so that the first answer respects the rate limit. */
 enum { GUESSED_BYTES = 4096 };
 
-/* A region with one copy cannot recover by itself: a write that it has lost may be only in other
- * regions. */
+/* Notes each member's region, and whether this region can refill a partition alone. With one copy
+ * it cannot, because a lost write may survive only elsewhere. */
 static void learn_regions(struct coverage *coverage, const struct layout *from,
                           const struct layout *to)
 {
@@ -32,7 +32,7 @@ struct repair *repair_new(const struct repair_config *config, uint64_t now_ms)
     learn_regions(&repair->coverage, config->layout, next);
     repair->coverage.unsettled = config->unsettled;
     repair->coverage.appended = config->appended;
-    if (config->former) /* after a cancel, the old owners have kept their copies */
+    if (config->former) /* after a cancelled move, the old owners still have their copies */
         coverage_inherit(&repair->coverage, &config->former->coverage,
                          config->copying || next == config->layout);
     if (config->copying) /* with fewer copies, the owners that stay may all lack a write */
@@ -127,7 +127,7 @@ static void hurry_all(struct repair *repair)
 static void end_rest(struct partner *partner)
 {
     partner->rest_until_ms = 0;
-    partner->failed = false; /* no rest follows the pass under way */
+    partner->failed = false; /* no back-off after the running pass */
 }
 
 static void demand_exact_pass(struct partner *partner)
@@ -160,7 +160,8 @@ static void partner_up(struct repair *repair, struct merkle_owner owner)
     partner_hurry(partner);
 }
 
-/* A node that reaches no partner may be the one that is cut off. */
+/* When the last partner in this region goes down, this node may be the one that is cut off, so its
+ * partitions become stale. */
 static void partner_down(struct repair *repair, struct merkle_owner owner)
 {
     struct turns *turns = turns_of(repair, owner);
@@ -405,7 +406,7 @@ bool repair_all_vote(const struct repair *repair)
     return repair->coverage.recovering == 0;
 }
 
-/* A partition that has no other owner never votes again, and must not stop the change. */
+/* A partition that has no other owner never votes again, and must not block a change of members. */
 bool repair_copied(const struct repair *repair)
 {
     const struct coverage *coverage = &repair->coverage;

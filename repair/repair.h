@@ -13,10 +13,10 @@
  * those with the fewest good copies get their turns first.
  *
  * Partners in other regions take turns among themselves, so that repair within a region never waits
- * for a long round trip. Such a turn compares all sixteenths that differ, in two rounds. The first
- * fetches only the partitions of which this loop is the region's first owner. The other owners do
- * the same, and all pass their records on. The second round fetches what is still missing then. The
- * turns with that region's other owners, which have nearly the same records, need one round.
+ * for a long round trip. Such a turn compares all differing sixteenths, in two rounds. In the
+ * first, each owner here fetches only the partitions of which it is this region's first owner, and
+ * passes the records on. The second fetches whatever is still missing. Later turns with the same
+ * remote region need only one round.
  *
  * Source: section 4.7 of the Dynamo paper. */
 #pragma once
@@ -36,7 +36,7 @@ struct repair_config {
     const struct layout *layout, *next;
     bool copying; /* The loop must fetch the partitions that it owns only in `next`. */
     /* Other members may still act on the previous epoch. So until REPAIR_SETTLED, no comparison
-     * earns a vote or completes a copy. */
+     * restores a partition's vote or completes its copy. */
     bool unsettled;
     /* The state from the previous epoch, or NULL. A partition that was behind there stays
      * behind. */
@@ -57,8 +57,7 @@ enum repair_event_kind {
     /* number, bytes, recovering, pause_ms: the partner has answered, and may ask for a pause. */
     REPAIR_ANSWER,
     REPAIR_NO_ANSWER, /* number: the question was refused or lost */
-    /* number, changed: the records of an effect have been merged, and `changed` of them were
-     * news. */
+    /* number, changed: the fetched `records` were merged, and `changed` of them were new here. */
     REPAIR_MERGED,
     /* These events only change the state. */
     REPAIR_NOT_MERGED, /* partition: a fetched record could not be read or stored. */
@@ -70,7 +69,7 @@ enum repair_event_kind {
     REPAIR_AWAY,      /* This node may have missed writes. */
     REPAIR_DEMAND,    /* An operator wants everything compared now. */
     REPAIR_SETTLED,   /* Every member has announced the epoch. */
-    REPAIR_AUDIT,     /* An audit should begin; see below. */
+    REPAIR_AUDIT,     /* An audit (enum repair_audit) should begin. */
     REPAIR_HURRY,     /* The next comparisons should begin now. */
     REPAIR_ROOM,      /* The disk has space again. */
     REPAIR_RESUME,    /* A rate limit has risen, here or at a partner, so the pauses end. */
@@ -79,9 +78,9 @@ enum repair_event_kind {
 };
 
 /* An audit proves that all owners have the same records, which purging needs to know. It is done
- * when every partition has been compared with all its other owners, by whole sums. It is cancelled
- * if an owner may have lost data meanwhile, because a record could have moved from that owner to
- * one that was already compared. */
+ * when every partition has been compared with all its other owners, using full sums instead of
+ * digests. It is cancelled if an owner may have lost data meanwhile, because a record could have
+ * moved from that owner to one that was already compared. */
 enum repair_audit { AUDIT_NONE, AUDIT_RUNNING, AUDIT_DONE };
 
 struct repair_event {
@@ -127,7 +126,6 @@ struct repair_status {
 struct repair;
 
 struct repair *repair_new(const struct repair_config *config, uint64_t now_ms);
-/* Changes `far_bytes_per_s`. */
 void repair_set_far_rate(struct repair *repair, uint64_t bytes_per_s);
 void repair_free(struct repair *repair);
 void repair_step(struct repair *repair, const struct repair_event *event,
@@ -158,14 +156,13 @@ bool repair_trusts(const struct repair *repair, unsigned partition, uint64_t syn
 bool repair_trusts_all(const struct repair *repair, uint64_t synced);
 /* Returns the number of untrusted partitions. */
 unsigned repair_is_untrusted(const struct repair *repair);
-/* Returns a time such that this loop has everything that the partner had then, or 0 if no such time
- * is known. */
+/* Returns the time up to which this loop has all of the partner's records, or 0 if unknown. */
 uint64_t repair_compared_ms(const struct repair *repair, struct merkle_owner partner);
 enum repair_audit repair_audit(const struct repair *repair);
-/* Whether reads may switch to the new owners as far as this loop is concerned. */
+/* Whether this loop is ready for reads to switch to the new owners. */
 bool repair_copied(const struct repair *repair);
-/* Whether reads should ask this loop last for this partition, and whether that is so for any
- * partition. */
+/* Whether the partition may lack writes, so that reads should ask this loop last. The second
+ * function checks all partitions. */
 bool repair_behind(const struct repair *repair, unsigned partition);
 bool repair_any_behind(const struct repair *repair);
 /* This visits all partitions, so it is too slow to call for each request. */

@@ -11,14 +11,14 @@ struct partner {
     struct merkle_owner owner;
     uint64_t due_ms;        /* of its next turn */
     uint64_t pass_ms;       /* when its last pass began */
-    uint16_t differing;     /* sixteenths that the pass under way has still to compare */
+    uint16_t differing;     /* a bit for each sixteenth of the ring still to compare */
     bool again;             /* another pass is wanted after this one */
-    bool waits;             /* it has asked for a comparison, to learn its region's lag */
-    bool stood_back;        /* it has let a waiting partner go first in this pass */
-    bool demanded, exact;   /* full 8-byte sums: for its next pass, and for this one */
+    bool waits;             /* it awaits a comparison, to measure replication lag */
+    bool stood_back;        /* in this pass, it has yielded to a partner that `waits` */
+    bool demanded, exact;   /* use full 8-byte sums: in the next pass, and in this one */
     uint64_t work, changed; /* this pass's cost in records, and the records that changed */
-    uint64_t bytes_more;    /* its average surplus of bytes in a differing sixteenth */
-    uint64_t rest_until_ms; /* a pause after a pass that failed and changed nothing */
+    uint64_t bytes_more;    /* how many more bytes it has, per differing sixteenth */
+    uint64_t rest_until_ms; /* back-off after a failed pass that changed nothing */
     bool failed;            /* a record of this pass was not merged */
     bool up;
     uint64_t round_trip_ms; /* the shortest in this pass */
@@ -39,18 +39,18 @@ struct turns {
     bool far;
     struct exchange exchange;
     struct partner *partners;
-    unsigned partner_count, in_line; /* the partner that was last in line for a turn */
+    unsigned partner_count, in_line; /* `in_line` is the round-robin index */
     /* The turn under way. */
     enum stage stage;
     unsigned turn, sixteenth, merging;
-    /* The ranges (struct merkle_range) that the turn compares. If empty, it compares the
-     * sixteenth. */
+    /* The ranges (struct merkle_range) that the turn compares. If empty, it compares all of
+     * `sixteenth`. */
     struct buffer first;
     uint64_t begun_ms, asked_ms[EXCHANGE_QUESTIONS_MAX];
-    uint64_t answer_bytes; /* of a large recent answer with records; 0: none came yet */
+    uint64_t answer_bytes; /* expected size of an answer with records; 0: none came yet */
     uint64_t resume_ms;
-    uint64_t yields_until_ms; /* the latest start of the second round */
-    struct budget link;       /* only limits the bytes a second */
+    uint64_t yields_until_ms; /* a turn with another region begins its second round by then */
+    struct budget link;       /* enforces the rate limit between regions */
 };
 
 struct repair {
@@ -74,8 +74,8 @@ static inline bool partner_is_due(const struct repair *repair, const struct part
     return partner->up && partner->due_ms <= repair->now_ms;
 }
 
-/* Starts the next pass soon, but not during a rest. Fetching records that cannot be stored may
- * stall the loop, and that stall must not trigger the same fetch again. */
+/* Starts the next pass soon, but not before `rest_until_ms`. Otherwise a fetch that fails and
+ * stalls the loop would trigger itself again. */
 static inline void partner_hurry(struct partner *partner)
 {
     partner->again = true;
@@ -90,15 +90,15 @@ static inline bool repair_lacks_data(const struct repair *repair)
 /* Notes that a partner's root has this many bytes more than this loop's. */
 void repair_note_root(struct repair *repair, const struct merkle_view *view, uint64_t bytes_more);
 
-/* turns.c. Events and effects number the near and far questions together. */
+/* turns.c. In events and effects, the numbers of far questions follow those of near ones. */
 void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects *effects);
 void turns_answer(struct repair *repair, struct turns *turns, const struct repair_event *event,
                   struct repair_effects *effects);
 uint64_t turns_wake_ms(const struct repair *repair, const struct turns *turns);
 
 /* priority.c, for the partners in this region. */
-/* Sets the turn to the partition with the fewest good copies, and returns their number. Returns
- * UINT8_MAX if no partition that can be fetched now is worse off than the others. */
+/* Gives the next turn to the partition with the fewest good copies, and returns how many it has.
+ * Returns UINT8_MAX if no fetchable partition is worse off than the rest. */
 unsigned priority_find(struct repair *repair);
-/* Lets that turn compare the partitions of its sixteenth that have so many good copies. */
+/* Adds to that turn the partitions in its sixteenth of the ring that have `copies` good copies. */
 void priority_add(struct repair *repair, unsigned copies);

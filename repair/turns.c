@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Gives each partner its turns, asks their questions, and takes the answers. */
+ * Schedules the comparisons with the partners (the *turns* of repair.h), and handles their
+ * questions and answers. */
 #include "repair/repair_private.h"
 
 enum {
     RETRY_MS = 300,
-    PARTNER_MS = 50, /* the interval is at least this long for each partner */
+    PARTNER_MS = 50, /* the least time between passes grows by this for each partner */
     FAR_PARTNER_MS = 1000,
-    /* After so many changes another pass follows at once: short digests may have missed one. */
+    /* After this many changed records another pass follows at once, because 2-byte digests may have
+     * missed one. */
     MANY_CHANGES = 64,
     FRUITLESS_MS_MAX = 600000,
     QUESTIONS_PER_MS = 3,        /* more questions in flight for each ms of round trip */
     ANSWERS_BYTES_MAX = 4 << 20, /* the most bytes that all open questions are expected to bring */
-    WINDOW_ANSWERS = 16,         /* a window is divided into so many answers, ... */
+    WINDOW_ANSWERS = 16,         /* the bytes allowed in flight make up this many answers, ... */
     ANSWER_BYTES_MIN = 4 << 10,  /* ... of at least this size */
     /* The burst that the rate limit allows. A pause after each answer would leave the link idle. */
     LINK_CREDIT_MS = 250,
-    /* An owner that passes nothing on for this long, plus three round trips, has finished. */
+    /* The region's other owners count as done after passing no records on for this long, plus three
+     * round trips. */
     PASSING_ON_MS = 200,
 };
 
@@ -32,8 +35,8 @@ static uint64_t interval_ms_of(const struct repair *repair, const struct turns *
     return MAX((unsigned)REPAIR_INTERVAL_MS, PARTNER_MS * turns->partner_count);
 }
 
-/* A difference may be one that no pass can mend, as with a full disk. Then passes become rare
- * enough to spend at most 1,000 records a second on it. */
+/* Ends the turn, and schedules the partner's next. A pass that changed nothing, as with a full
+ * disk, is repeated slowly enough to cost at most 1,000 records a second. */
 static void end_partner_turn(struct repair *repair, struct turns *turns)
 {
     struct partner *partner = &turns->partners[turns->turn];
@@ -54,7 +57,8 @@ static void end_partner_turn(struct repair *repair, struct turns *turns)
         partner->due_ms += MAX(interval_ms, rest_ms);
 }
 
-/* A partner that keeps this loop waiting gets a third of its time at most. */
+/* Abandons the turn. The longer the failed question took, the later the retry, so that a silent
+ * partner cannot take up most of the time. */
 static void give_up_turn(struct repair *repair, struct turns *turns, unsigned number)
 {
     struct partner *partner = &turns->partners[turns->turn];
@@ -66,8 +70,8 @@ static void give_up_turn(struct repair *repair, struct turns *turns, unsigned nu
     partner->due_ms = repair->now_ms + RETRY_MS + 2 * MIN(waited_ms, (uint64_t)REPAIR_INTERVAL_MS);
 }
 
-/* Several owners may fetch one partition in their second rounds. With a random order, they seldom
- * do so at the same time. */
+/* Queues the differing sixteenths of the ring in random order, so that this region's owners seldom
+ * fetch the same partition at once. */
 static void add_all_sixteenths(struct repair *repair, struct turns *turns)
 {
     for (unsigned left = turns->partners[turns->turn].differing; left;) {
@@ -148,8 +152,8 @@ static void begin_second_round(struct repair *repair, struct turns *turns)
     add_all_sixteenths(repair, turns);
 }
 
-/* The earliest time for the next question. A second round waits while other owners still pass
- * records on. */
+/* The earliest time for the next question. The second round with another region waits while this
+ * region's other owners still pass records on. */
 static uint64_t resume_ms_of(const struct repair *repair, const struct turns *turns)
 {
     uint64_t done_ms;
@@ -176,7 +180,8 @@ static void end_comparing(struct repair *repair, struct turns *turns)
     end_partner_turn(repair, turns);
 }
 
-/* The answer size to ask for, or 0 without a window. Small answers fill a window more exactly. */
+/* The answer size to ask for, or 0 if the link has no window (limit of bytes in flight). Small
+ * answers fill a window more exactly. */
 static uint64_t answer_bytes_for(const struct turns *turns)
 {
     const uint64_t window = turns->partners[turns->turn].window;
@@ -194,8 +199,8 @@ static uint64_t window_of(const struct turns *turns)
     return MIN(MIN(half_second, (uint64_t)ANSWERS_BYTES_MAX), window ? window : UINT64_MAX);
 }
 
-/* The expected size of the next answer. With a window, an answer with sums has a known bound,
- * however large the records are. */
+/* The expected size of the next answer. With a window, an answer of Merkle sums is bounded,
+ * whatever the size of the records. */
 static uint64_t expected_bytes(const struct repair *repair, const struct turns *turns)
 {
     const uint64_t bounded = answer_bytes_for(turns) / 2;
@@ -205,9 +210,9 @@ static uint64_t expected_bytes(const struct repair *repair, const struct turns *
     return MAX(turns->answer_bytes, bounded);
 }
 
-/* Answers arrive in bursts, and delay the requests behind them. So many questions are allowed only
- * with a long round trip, where requests are slow anyway. Records are asked for one question at a
- * time until their size is known. */
+/* Whether another question may be sent. Bursts of answers delay clients' requests, so only a long
+ * round trip allows many in flight. Until the size of records is known, only one question asks for
+ * them. */
 static bool may_ask(const struct repair *repair, const struct turns *turns)
 {
     const unsigned open = turns->exchange.under_way + turns->merging;
@@ -223,7 +228,8 @@ static bool may_ask(const struct repair *repair, const struct turns *turns)
                       QUESTIONS_PER_MS * turns->partners[turns->turn].round_trip_ms;
 }
 
-/* Missing data is cheaper to fetch in its own region, so that goes first. */
+/* While data is missing, partners in this region go first, because fetching from them is
+ * cheaper. */
 static bool may_begin_turn(const struct repair *repair, const struct turns *turns)
 {
     if (turns->stage != STAGE_IDLE || !turns->far || !repair_lacks_data(repair))
@@ -235,9 +241,8 @@ static bool may_begin_turn(const struct repair *repair, const struct turns *turn
     return true;
 }
 
-/* A partner that has dropped writes reports a lag until the next comparison, so it goes first. Each
- * other partner yields only once in a pass, so that a link which keeps dropping writes cannot hold
- * up all other comparisons. */
+/* Whether `partner` yields its turn to one that has dropped writes for this loop and awaits a
+ * comparison. It yields only once a pass, so that a bad link cannot block all other comparisons. */
 static bool stands_back(const struct repair *repair, const struct turns *turns,
                         const struct partner *partner)
 {
@@ -357,8 +362,8 @@ static bool take_answer(struct repair *repair, struct turns *turns,
     pause_ms = MAX(pause_ms, link_ms - MIN(link_ms, (unsigned)LINK_CREDIT_MS));
     turns->resume_ms = MAX(turns->resume_ms, repair->now_ms + MAX(pause_ms, event->pause_ms));
     partner->work += turns->exchange.work + records.size / 1024;
-    /* On a long link, empty answers also lower the estimate: most differences there are writes in
-     * flight. */
+    /* Between regions, answers without records also lower the estimate. They are common, because
+     * most differences there are writes in flight. */
     if (records.size > 0 || (of_records && partner->window && turns->answer_bytes > 0))
         turns->answer_bytes = MAX((uint64_t)answer.size, turns->answer_bytes * 7 / 8);
     turns->merging += records.size > 0;
