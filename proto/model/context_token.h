@@ -9,11 +9,12 @@
 
 enum {
     CONTEXT_TOKEN_VERSION = 1,
-    CONTEXT_TOKEN_VERSION_TYPED = 2,    /* its counters follow the key id: size u32, bytes */
+    CONTEXT_TOKEN_VERSION_TYPED = 2, /* for data types: u32 size and counters follow the key id */
     CONTEXT_TOKEN_VERSION_ABRIDGED = 3, /* the same, but the counters are left out */
     CONTEXT_TOKEN_MAC_SIZE = 16,
-    CONTEXT_TOKEN_DEAD_IDS_MAX = 8, /* in a context that this release gives to a client */
-    /* version u8, key id u32, clock, marked ids, stamp, MAC; 85 bytes for three actors */
+    CONTEXT_TOKEN_DEAD_IDS_MAX = 8, /* request ids of replaced retries that a client gets */
+    /* A token has: version u8, key id u32, clock, request ids, timestamp, MAC. That is 85 bytes for
+     * three actors. */
     CONTEXT_TOKEN_PLAIN_SIZE_MAX = 1 + 4 + 2 + VERSION_VECTOR_ENTRIES_MAX * DOT_SIZE + 2 +
                                    OBJECT_DEAD_IDS_MAX * REQUEST_ID_SIZE + 8 +
                                    CONTEXT_TOKEN_MAC_SIZE,
@@ -25,12 +26,12 @@ enum context_token_outcome {
     CONTEXT_TOKEN_E_EXPIRED,     /* made under a key that is not known here: read again */
 };
 
-/* As context_of, but with only the newest dead ids. Each write with an Idempotency-Key leaves one,
- * and a context must fit into an HTTP header. The object keeps the others (node/RETRIES.md). */
+/* As context_of, but with only the newest dead ids (ids of replaced retries), so that the context
+ * fits into an HTTP header. The object keeps the others (node/RETRIES.md). */
 void context_for_client(struct context *context, const struct object *object);
 
-/* Appends the token. The context's object must be within object_within_limits. A typed context must
- * be abridged if its token would exceed CONTEXT_TOKEN_SIZE_MAX. */
+/* Appends the token. The context's object must be within object_within_limits. Call context_abridge
+ * first if the token would exceed CONTEXT_TOKEN_SIZE_MAX. */
 void context_token_encode(const struct cluster_keys *keys, struct bytes bucket, struct bytes key,
                           const struct context *context, struct buffer *token);
 size_t context_token_size(const struct context *context);

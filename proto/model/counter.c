@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The bytes of a counter. Numbers are LEB128, and totals are zigzag-encoded first:
+ * Merges, compacts and encodes counters. The encoding has the fields of the structs in counter.h,
+ * in the order below. Numbers are LEB128 varints, and totals are zigzag-encoded first.
  *
- *   counter   tally (added) | count, resets: epoch, tally (seen)
- *   tally     through | since, count, total, if through is not 0 | count, shares
- *   share     epoch | actor u64 | count | total */
+ *   counter   the tally `added`, the number of resets, and each reset's epoch and tally
+ *   tally     the base, the number of shares, and each share
+ *   base      through; unless that is 0, also since, count and total
+ *   share     epoch, actor (a fixed 8 bytes), count, total */
 #include "proto/model/counter.h"
 
 #include "proto/base/memory.h"
@@ -23,7 +25,8 @@ static int share_compare(const struct share *a, const struct share *b)
     return a->epoch != b->epoch ? COMPARE(a->epoch, b->epoch) : COMPARE(a->actor, b->actor);
 }
 
-/* Bases with equal `through` differ only if an owner lost writes before it folded. */
+/* Whether `a` wins a merge with `b`. Bases with equal `through` differ only if an owner has lost
+ * writes. */
 static bool base_is_later(const struct tally_base *a, const struct tally_base *b)
 {
     if (a->through != b->through)
@@ -57,7 +60,7 @@ static void reserve_share(struct counter_tally *tally)
     tally->shares = mem_resize(tally->shares, tally->capacity, sizeof(*tally->shares));
 }
 
-/* The share with this epoch and actor. A new one has no increments. */
+/* Finds the share with the epoch and actor of `like`, or inserts an empty one. */
 static struct share *share_like(struct counter_tally *tally, const struct share *like)
 {
     const unsigned index = share_index(tally, like);
@@ -108,8 +111,8 @@ static struct share tally_measure(const struct counter_tally *tally)
     return sum;
 }
 
-/* Drops a reset's increments from before the epoch `since`, because the counter no longer has
- * them. */
+/* Drops the increments before epoch `since` from what a delete has seen, because the counter no
+ * longer has them. */
 static void forget_before(struct counter_tally *seen, uint64_t since)
 {
     if (seen->base.through < since)
@@ -136,8 +139,8 @@ static struct counter_tally *reset_of(struct counter *counter, uint64_t epoch)
     return &counter->resets[index].seen;
 }
 
-/* Merges the resets of folded epochs into one. A later reset stays even if it is empty, because
- * folding counts its epoch as written. */
+/* Merges the resets of the epochs in the base into one. A later reset stays even if empty, because
+ * counter_fold must see that its epoch had a write. */
 static void settle_resets(struct counter *counter)
 {
     const struct tally_base base = counter->added.base;
@@ -162,7 +165,7 @@ static void settle_resets(struct counter *counter)
         tally_fini(&folded);
 }
 
-/* Sums up the increments from `since` on that the resets before `epoch` have seen. */
+/* Sums up the increments, from epoch `since` on, that were deleted before `epoch`. */
 static struct share measure_resets(const struct counter *counter, uint64_t epoch, uint64_t since)
 {
     CLEANUP(tally_fini) struct counter_tally seen = {0};
@@ -210,8 +213,8 @@ struct counter_value counter_value(const struct counter *counter)
     return (struct counter_value){.shows = true, .sum = (int64_t)(added.total - gone.total)};
 }
 
-/* Owners fold an epoch only when no node can write in it any more. Should that fail, the increments
- * go to the first open epoch, where they still count. */
+/* No increment should arrive for an epoch that is already in the base. If one does, it goes to the
+ * next epoch, so that it still counts. */
 void counter_add(struct counter *counter, struct share increments)
 {
     struct share *share;
@@ -223,8 +226,9 @@ void counter_add(struct counter *counter, struct share increments)
     share->total += increments.total;
 }
 
-/* The counter lacks a seen increment if that was deleted and purged, or was lost with its only
- * replica. A share grows in order, so the increments that it still has were all seen. */
+/* Increments in `seen` that the counter lacks, because they were purged or lost, are left out. An
+ * actor's increments arrive in order, so if `seen` has more of them, it includes all that the
+ * counter has. */
 bool counter_reset(struct counter *counter, const struct counter_tally *seen, uint64_t epoch)
 {
     const struct counter_tally *added = &counter->added;
@@ -264,9 +268,9 @@ static uint64_t next_written(const struct counter *counter, uint64_t after, unsi
     return epoch;
 }
 
-/* Whether a new base begins at `epoch`. An owner may have purged an empty counter while nobody
- * wrote it. Owners that kept it must restart too, so that all get the same base. Later resets are
- * ignored, because some owners may lack them. */
+/* Whether the base starts from zero at `epoch`. While the counter was empty and idle, some owners
+ * may have purged it. The others must start over too, so that all get the same base. Resets from
+ * `epoch` on are ignored, because some owners may lack them. */
 static bool restarts(const struct counter *counter, const struct tally_base *base, uint64_t epoch)
 {
     return base->through == 0 || (epoch - base->through >= RESTART_GAP &&

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A counter: the increments that were added, and those that deletes have seen (node/TYPES.md).
- * Copies of a counter join in any order to the same result. Sums wrap at 64 bits. */
+ * A replicated counter (node/TYPES.md). Its value is a *tally* of all increments, minus its
+ * *resets*: the tallies that deletes had seen. Copies merge to the same result in any order. Sums
+ * wrap at 64 bits. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -46,23 +47,23 @@ void counter_fini(struct counter *counter);
 
 void counter_join(struct counter *counter, const struct counter *other);
 struct counter_value counter_value(const struct counter *counter);
-/* Adds the increments to the share with their epoch and actor. */
+/* Adds `increments` to the subtotal of the same epoch and actor. */
 void counter_add(struct counter *counter, struct share increments);
 /* Deletes those increments in `seen` that the counter has. Returns false if that changed
  * nothing. */
 bool counter_reset(struct counter *counter, const struct counter_tally *seen, uint64_t epoch);
-/* Moves the shares of all epochs up to `last` into the base. The counter must have all writes of
- * these epochs. Returns false if there was nothing to fold. */
+/* Compacts the counter, by moving the shares of all epochs up to `last` into the base. It must have
+ * all writes of these epochs. Returns false if there was nothing to move. */
 bool counter_fold(struct counter *counter, uint64_t last);
-/* Counts the shares and resets, which folding will eventually remove. */
+/* Counts the shares and resets, which counter_fold will eventually remove. */
 unsigned counter_unfolded(const struct counter *counter);
 /* The last epoch with an increment or a reset. */
 uint64_t counter_last_epoch(const struct counter *counter);
 
-/* Equal counters have equal bytes. Decoding replaces `counter`; false leaves it empty. */
+/* Equal counters have equal bytes. Decoding replaces `counter`, or empties it on failure. */
 void counter_encode(const struct counter *counter, struct buffer *buffer);
 MUST_CHECK bool counter_decode(struct counter *counter, struct bytes bytes);
 /* The size of the resets, with their count, at the end of an encoded counter. */
 size_t counter_resets_size(struct bytes bytes);
-/* Joins the encoded counter. Malformed bytes change nothing. */
+/* Merges an encoded counter into `counter`. Malformed bytes change nothing. */
 void counter_join_encoded(struct counter *counter, struct bytes bytes);

@@ -2,7 +2,7 @@
  *
  * Expiry of values that were put with `ttl_ms`. Readers stop seeing a value at its `expires_ms`
  * (version_visible). The functions here later take its bytes out of one copy of the object. The
- * result is newer than the whole copy, so no join brings them back. */
+ * result is newer than a copy that still has them, so no merge brings them back. */
 #include "proto/model/expiry.h"
 
 #include "proto/model/object_private.h"
@@ -28,8 +28,8 @@ bool object_expire(struct object *object, uint64_t wall_ms)
     for (unsigned i = 0; i < before; i++) {
         struct version version = object->versions[i];
 
-        /* An empty counter stays: without its resets, the increments would return. The key's
-         * lifetime stays too, or its expired items would return. */
+        /* An empty counter stays, or its deleted increments would return. So does the item with the
+         * key's lifetime, or the expired items would reappear. */
         if ((version.flags & VERSION_LWW) || version_visible(&version, wall_ms) ||
             version.type == ITEM_LIFETIME ||
             (version_is_counter(&version) && !version_expired(&version, wall_ms)))
@@ -45,10 +45,10 @@ bool object_expire(struct object *object, uint64_t wall_ms)
     return true;
 }
 
-/* Nodes before 0.3 see no difference between an emptied version and a whole one. An extra dead id
- * makes the object newer for them too, so that they store it. That id is a trace of no write, and
- * sorts below the real ones. If an old node joins it to its whole copy, a newer node adds another.
- * Returns false if there is no room; the copies then differ until the upgrade. */
+/* Adds a dummy id to `object->dead`. Nodes before 0.3 cannot see that an expired value was dropped,
+ * but a new id makes them store the object. The id sorts below all real ones. If an old node merges
+ * it into a copy with the value, a newer node adds another. Returns false if the list is full; the
+ * copies then differ until the upgrade. */
 static bool add_nameless_trace(struct object *object)
 {
     struct request_id trace = request_id_trace(&(struct request_id){0}, 1);

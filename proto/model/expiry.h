@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Expiry changes an object without a write. This says when that happens next. */
+ * Finds when an object's next value expires. */
 #pragma once
 
 #include "proto/model/object.h"

@@ -13,8 +13,8 @@ enum {
     GROUPED_BUCKETS_MAX = 64,
     /* With more partitions, a group would crowd into a part of one shard of the store's index. */
     GROUPS_PARTITIONS_MAX = 4096,
-    /* The positions of a group's keys are equal modulo this number. So an owner can count a group
-     * in its index, which has no names. */
+    /* The positions of a group's keys are equal modulo this number. So an owner can count those
+     * keys in its index, which has no names. */
     GROUP_CLASSES = 4096,
 };
 

@@ -22,7 +22,7 @@ static bool request_id_equal(const struct request_id *a, const struct request_id
     return request_id_compare(a, b) == 0;
 }
 
-/* Whether `ids` say that the version was replaced. */
+/* Whether the version's request id is among `ids`, the ids of replaced writes. */
 static bool version_dead(const struct version *version, struct ids ids)
 {
     return ids.count > 0 &&
@@ -355,8 +355,8 @@ void object_bury(struct object *object, const struct request_id *id)
     object_check(object);
 }
 
-/* Whether this is a first attempt whose retry was already replaced. A retry is never outdated: its
- * client was still waiting, so it may have replaced writes that are newer than its siblings. */
+/* Whether this is a first attempt whose retry was already replaced. The reverse does not apply: a
+ * retry was sent later, so it may have replaced writes that are newer than its siblings. */
 static bool version_outdated(const struct object *object, const struct version *version)
 {
     return (version->flags & (VERSION_NAMED | VERSION_RETRY)) == VERSION_NAMED &&
@@ -389,7 +389,8 @@ static unsigned shown_winner(const struct object *object, uint64_t wall_ms,
     return 1;
 }
 
-/* Nodes before 0.2 stored different values under one id. */
+/* Whether both are attempts of one write. Nodes before 0.2 could store different values under one
+ * id, so their values are compared too. */
 static bool same_write(const struct version *a, const struct version *b)
 {
     if (a->flags & b->flags & VERSION_NAMED)
@@ -428,8 +429,8 @@ unsigned object_shown_count(const struct object *object, uint64_t wall_ms, bool 
     return object_shown(object, wall_ms, lww, more ? more : few);
 }
 
-/* An outdated `lww` version loses only because of a dead id, so it must go when that id goes. If
- * all plain values are outdated, readers get one of them either way, so they all stay. */
+/* Drops the `lww` first attempts whose retry was replaced. Once a purge forgets the retry's id,
+ * they could win by their timestamps. If no other plain value exists, they all stay. */
 static void drop_outdated_last_writes(struct object *object)
 {
     bool has_rival = false;
@@ -468,8 +469,8 @@ void object_strip(struct object *object)
             object->clock.at[kept++] = entry;
     }
     object->clock.count = kept;
-    /* This comes after trimming the clock, which must cover these dots until all owners have
-     * dropped them. */
+    /* Drop these versions only after trimming the clock, which must go on covering their dots until
+     * all owners have dropped them. */
     drop_outdated_last_writes(object);
     object->dead_count = 0;
     object_check(object);
@@ -515,16 +516,15 @@ void context_of(struct context *context, const struct object *object)
     context->stamp = object_stamp(object);
     context->typed = object->typed;
     context->abridged = false;
-    /* A typed object's dead ids are left out. One may belong to a replaced item. A plain put with
-     * this context would then delete that item on other owners, without bringing its
-     * replacement. */
+    /* For data types, the ids of replaced writes are left out. Otherwise a plain put with this
+     * context could delete a replaced item on other owners, without bringing its replacement. */
     if (object->typed)
         typed_note_counters(context, object);
     else
         id_set_join_retries(marked_of(context), dead_ids(object));
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
-        /* An `lww` write needs no trace: timestamps order its attempts. */
+        /* The first attempt of an `lww` write is not marked: timestamps order its attempts. */
         bool traced = (version->flags & (VERSION_NAMED | VERSION_LWW)) == VERSION_NAMED;
 
         if ((traced || (version->flags & VERSION_RETRY)) && !version_is_item(version))

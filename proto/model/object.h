@@ -5,13 +5,13 @@
  * arrive. A tombstone is an object without a live version.
  *
  * An object does not own its values. They point into the decoded bytes or into the caller's memory,
- * which must outlive the object. A join borrows from both sides. The unit of replication is always
- * the whole object. Joining never looks at a wall clock or a setting.
+ * which must outlive the object. A merged object points into both sources. A join (merge) never
+ * looks at a wall clock or a setting.
  *
  * Only the newest dead ids are kept, so that a key with many retried puts stays small. Ids begin
  * with their time (request_id_stamp), so these are the greatest. If a first attempt arrives after
- * its id was forgotten, its value comes back. A replaced first attempt leaves a *trace* among the
- * dead ids (request_id.h); fewer of those are kept. */
+ * its id was forgotten, its value comes back. The dead id of a first attempt, as opposed to a
+ * retry, is a *trace* (request_id.h). Fewer of those are kept. */
 #pragma once
 
 #include "proto/model/request_id.h"
@@ -22,17 +22,18 @@ enum {
     KEY_SIZE_MAX = 1024,
     OBJECT_VERSIONS_MAX = 4096, /* what decoding accepts; clients are limited far below */
     OBJECT_ITEMS_MAX = 65535,   /* the limit for data types, so that diverged sets can still join */
-    /* 4 KiB. If more retried puts of a key are replaced while the first attempt of one of them is
-     * still on its way, that attempt can reappear. */
+    /* These ids take 4 KiB. If more retried puts than this are replaced while a first attempt is on
+     * its way, that attempt can reappear. */
     OBJECT_DEAD_IDS_MAX = REQUEST_IDS_MAX,
-    CONTEXT_EPOCH_MIN = 3, /* assumed if a context has no epoch; purging begins later */
+    CONTEXT_EPOCH_MIN = 3, /* for a context without an epoch; nothing is purged that early */
 };
 
 enum version_flag {
-    VERSION_RETRY = 1 << 0, /* written by a retry or a fallback; if replaced, it leaves a dead id */
+    /* Written by a retry or a fallback. If it is replaced, its id is kept in `dead`. */
+    VERSION_RETRY = 1 << 0,
     VERSION_DELETED = 1 << 1, /* no value: an `lww` delete or expired value, or an empty counter */
     VERSION_LWW = 1 << 2,     /* it has a `stamp` */
-    VERSION_NAMED = 1 << 3,   /* its write can be repeated; its id has a name and a variant */
+    VERSION_NAMED = 1 << 3,   /* repeatable write, whose id comes from request_id_derive */
 };
 
 enum item_kind { ITEM_COUNTER = 1, ITEM_ELEMENT, ITEM_VALUE, ITEM_MAP_COUNTER, ITEM_LIFETIME };
@@ -65,13 +66,13 @@ struct object {
     struct version *versions; /* sorted by dot, every dot covered by the clock */
     unsigned dead_count, dead_capacity;
     struct request_id *dead; /* sorted */
-    bool typed;              /* if false, the clock has no twin, so no version is an item */
+    bool typed;              /* false: it has no part of a counter, set or map */
     bool has_lifetime;       /* false: no version is an ITEM_LIFETIME */
 };
 
-/* What a client has read: the clock, and the *marked* ids. Those are the ids of the retried writes
- * that it covers, live or replaced, and traces of the live first attempts. Applying the context
- * makes them dead ids, so the same limit holds for them. */
+/* What a client has read: the version vector, and the *marked* request ids. These name the retries
+ * that it has seen, live or replaced, and the live first attempts. A write with this context turns
+ * them into dead ids. */
 struct context {
     struct version_vector clock;
     uint64_t stamp; /* the highest timestamp that it covers; 0: none */
@@ -91,20 +92,18 @@ bool object_empty(const struct object *object); /* empty clock: never written, o
 void object_check(const struct object *object); /* asserts the invariants above */
 bool object_within_limits(const struct object *object); /* else it must not be encoded */
 
-/* The join of dotted version vector sets. A version stays if both sides have it, or if the other
- * side's clock does not cover it. The dead ids are united, drop their versions, and only then are
- * cut to their limit. Two versions with one dot differ only if one side has emptied an expired
- * value; the empty one wins.
+/* Merges `other` into `object`. A version stays if both sides have it, or if the other side's clock
+ * does not cover it. Versions whose id is dead on either side are dropped, and then the dead ids
+ * are cut to their limit. If one side has removed an expired value from a version, its copy wins.
  *
  * The join is commutative and idempotent. It is associative as long as no dead id was cut. After a
  * cut, the order of joins may decide whether that id's version is dropped. But a copy that has
  * dropped it covers its dot, so the next join drops it elsewhere too, and the replicas converge. */
 void object_join(struct object *object, const struct object *other);
 
-/* Replaces what `context` covers with `version`, whose dot must be the successor of its actor's
- * counter in the joined clock (object_next_counter). With a NULL `context` it adds a sibling.
- * Replaced retries leave dead ids, even if `context` covers only another attempt of the same
- * request.
+/* Replaces what `context` covers with `version`, whose dot must have the counter from
+ * object_next_counter. With a NULL `context` it adds a sibling. The ids of replaced retries are
+ * added to `dead`, even if `context` covers only another attempt of the same request.
  *
  * Returns false and changes nothing if the version's request was already applied and replaced: its
  * id is dead, or `context` makes it so. The version would only vanish in the next join. */
@@ -120,22 +119,22 @@ bool object_expire(struct object *object, uint64_t wall_ms);
 /* Turns expired `lww` versions into deletes with the same dot, id and timestamp, which go on hiding
  * older values. Returns whether any had expired. */
 bool object_expire_last_writes(struct object *object, uint64_t wall_ms);
-/* Does both of the above, while other owners may still have the values. A dropped first attempt
- * leaves its trace, as in a delete. Returns whether any value had expired. */
+/* Calls both functions above, for a copy whose values other owners may still have. Dropped first
+ * attempts leave their ids, as in a delete. Returns whether any value had expired. */
 bool object_reclaim(struct object *object, uint64_t wall_ms);
-/* `object` must include `other`. If `other` still has the value of an `lww` version that `object`
- * has emptied, this makes `object` newer also for nodes that compare only dots and dead ids.
- * Returns whether `object` has changed. */
+/* Makes `object` look newer than `other` to nodes before 0.3, if only `other` still has an expired
+ * `lww` value. `other` must already be merged into `object`. Returns whether `object` has
+ * changed. */
 bool object_supersede_unemptied(struct object *object, const struct object *other);
-/* For a purge: forgets the dead ids and the actors without a live version. An actor that has left
- * the clock must issue no more dots. */
+/* For a purge: forgets the ids of replaced writes, and the actors without a live version. An actor
+ * that has left the clock must issue no more dots. */
 void object_strip(struct object *object);
 
 /* How `a` relates to `b`: NEWER when joining b into a would change nothing, and so on. */
 enum object_order object_compare(const struct object *a, const struct object *b);
 
-/* Whether a request was applied: its id is that of a live version or a dead id. The version, if
- * live, is stored in `ret_version` (may be NULL). */
+/* Whether a request was applied, even if it was replaced since. Stores its live version, if any, in
+ * `ret_version`, which may be NULL. */
 bool object_has_request(const struct object *object, const struct request_id *id,
                         const struct version **ret_version);
 
@@ -149,17 +148,17 @@ unsigned object_attempts(const struct object *object, const struct request_id *i
 /* The highest timestamp of the live versions; 0: none. */
 uint64_t object_stamp(const struct object *object);
 
-/* Adds a dead id, for a request that was applied and replaced. */
+/* Records that the request with this id was applied and replaced, and drops its versions. */
 void object_bury(struct object *object, const struct request_id *id);
 
 /* Lists the versions that a reader gets, in the order of their dots, and returns how many.
  * `ret_shown` needs room for `version_count`. Expired and deleted versions are left out, and each
  * request appears once. With `lww`, only the highest (stamp, dot) is listed, or nothing if that has
- * expired. One item follows for each data type that has a value. */
+ * expired. Each data type that has a value adds one of its versions at the end. */
 unsigned object_shown(const struct object *object, uint64_t wall_ms, bool lww,
                       const struct version **ret_shown);
 unsigned object_shown_count(const struct object *object, uint64_t wall_ms, bool lww);
-size_t object_value_bytes(const struct object *object); /* sum of the live values' sizes */
+size_t object_value_bytes(const struct object *object);
 
 /* The encoding (object_codec.c) is canonical: objects are equal exactly if their bytes are.
  * object_decode reuses the memory of `object`, whose values then point into `bytes`. If the bytes
@@ -176,8 +175,8 @@ struct object_outlook {
     uint64_t expiry_ms; /* when the first value expires */
     size_t surplus;     /* bytes that object_strip saves */
 };
-/* Reads the heads of an encoded object, and decodes it only if an empty counter lies beside live
- * versions. Returns false for malformed bytes. */
+/* Finds what purging can take from an encoded object, usually from its versions' headers alone.
+ * Returns false for malformed bytes. */
 MUST_CHECK bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook);
 
 /* The digest for reads that cannot use the index's merkle_hash. It is a keyed hash of the clock,
@@ -190,12 +189,11 @@ void context_fini(struct context *context);
 void context_clear(struct context *context); /* empties it; keeps some memory for the next one */
 /* Overwrites `context` with one that covers exactly `object`. */
 void context_of(struct context *context, const struct object *object);
-/* Marks an attempt of a write, so that applying the context replaces it. */
+/* Adds an attempt's id to `marked`, so that a write with this context replaces that attempt. */
 void context_mark(struct context *context, const struct request_id *id, enum attempt attempt);
 void context_join(struct context *context, const struct context *other);
-/* Whether the object's clock covers the context's. */
 bool context_covered(const struct context *context, const struct object *object);
-/* These work like the object's functions. Decoding consumes the rest of the reader. */
+/* As object_encode and its companions. Decoding consumes the rest of the reader. */
 size_t context_encoded_size(const struct context *context);
 void context_encode(const struct context *context, struct buffer *buffer);
 MUST_CHECK bool context_decode(struct context *context, struct reader *reader);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Canonical bytes of objects and contexts, all integers little-endian:
+ * Canonical bytes of objects and contexts, with little-endian integers. `|` separates fields, and
+ * "u16 count, versions" is a list after its length:
  *
  *   object    u8 1 | clock | u16 count, dead ids | u16 count, versions
  *   version   u16 index of its actor in the clock | u64 counter | request id | u8 flags | u8 type
@@ -8,8 +9,8 @@
  *             | u32 size | value
  *   context   clock | u16 count, marked ids, and the epoch as one of them | stamp u64
  *
- * A field that is 0 is absent. Naming actors by index keeps the dots short, and makes a version
- * whose actor the clock lacks impossible to write down. */
+ * A stamp or expiry of 0 is left out. Naming actors by index keeps the dots short, and makes a
+ * version whose actor the clock lacks impossible to write down. */
 #include "proto/base/memory.h"
 #include "proto/model/typed.h"
 
@@ -60,7 +61,8 @@ static bool read_ids(struct reader *reader, struct id_set list)
     return true;
 }
 
-/* Sets of a thousand items pass through here, so each head is written and read in one piece. */
+/* Appends a version without its value. The fields are stored directly, for speed in sets with
+ * thousands of versions. */
 static inline void append_version(struct buffer *buffer, const struct version *version,
                                   unsigned actor)
 {
@@ -147,8 +149,8 @@ void object_encode(const struct object *object, struct buffer *buffer)
     append_object(buffer, object, NULL);
 }
 
-/* Takes a version from `rest`, and sets only its times and its value. Returns its head, or NULL if
- * the bytes are cut short. */
+/* Consumes a version from `rest`, and sets only its times and value. Returns its encoded header, or
+ * NULL if the bytes are truncated. */
 static inline const uint8_t *take_version(struct bytes *rest, struct version *ret_version)
 {
     const uint8_t *head = rest->data;
@@ -340,7 +342,7 @@ static bool is_dated(const struct context *context)
     return context->epoch > CONTEXT_EPOCH_MIN && context->clock.count > 0;
 }
 
-/* In a full list, the epoch displaces the oldest id. */
+/* The context's epoch is encoded as one more id, which displaces the oldest if the list is full. */
 static unsigned encoded_id_count(const struct context *context)
 {
     return context->marked_count +

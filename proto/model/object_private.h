@@ -15,8 +15,8 @@ static inline struct ids dead_ids(const struct object *object)
     return (struct ids){object->dead, object->dead_count};
 }
 
-/* Drops the versions whose id is dead: they were superseded under another dot of the same request.
- * Only then are the dead ids cut to their limit. */
+/* Drops the versions whose request id is in `dead`, because another attempt of that write was
+ * replaced. Then cuts `dead` to its limit. */
 void object_apply_dead(struct object *object);
 
 /* Whether `a` beats `b` under `lww`. A late attempt of a replaced write loses, even with the
@@ -44,7 +44,7 @@ static inline bool emptied_beside(const struct version *a, const struct version 
 static inline struct request_id trace_of(const struct request_id *id,
                                          const struct version_vector *clock)
 {
-    uint64_t writes = 0; /* orders the traces of a key without a wall clock */
+    uint64_t writes = 0; /* orders a key's first attempts without a wall clock */
 
     for (unsigned i = 0; i < clock->count; i++)
         writes += clock->at[i].counter;

@@ -11,7 +11,7 @@ static bool is_last_write(const struct version *version, uint64_t stamp_max)
            version->stamp <= stamp_max;
 }
 
-/* NULL: no version up to that timestamp was written with `lww`. */
+/* Returns the winning `lww` version with a timestamp up to `stamp_max`, or NULL. */
 static const struct version *find_winner(const struct object *object, uint64_t stamp_max)
 {
     const struct version *winner = NULL;
@@ -30,8 +30,8 @@ static bool is_same_write(const struct version *a, const struct version *b)
     return request_id_same_name(&a->request_id, &b->request_id);
 }
 
-/* A winner that expires goes on hiding the others, so its expiry does not matter here. An
- * overridden delete has no bytes to erase. */
+/* Sets lost[i] for each `lww` value that the winner overrides, even if the winner has expired.
+ * Overridden deletes stay, since they have no bytes to erase. */
 static void mark_plain(const struct object *object, uint64_t stamp_max, bool *lost)
 {
     const struct version *winner = find_winner(object, stamp_max);
@@ -49,7 +49,8 @@ static bool outlives(const struct version *a, const struct version *b)
     return b->expires_ms != 0 && (a->expires_ms == 0 || a->expires_ms > b->expires_ms);
 }
 
-/* When the latest value of a field expires, the one before it appears. */
+/* Sets lost[i] for each overridden value of a map's field. A value that outlives all later ones
+ * stays, because it reappears when they expire. */
 static void mark_fields(const struct object *object, uint64_t stamp_max, bool *lost)
 {
     CLEANUP(sorted_versions_fini) struct sorted_versions sorted = sort_versions(object, 0);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A receipt is the outcome of a write, which its register keeps so that a repeat of the write gets
- * the same answer. The whole list is stored again with each write. A long list is therefore packed:
+ * A register keeps the outcome of each recent write as a *receipt*, so that a retry gets the same
+ * answer. The whole list is stored again with each write. A long list is therefore packed:
  * neighbours differ little, so a receipt takes about 14 bytes instead of 33.
  *
  *     receipt   request id | version u64 | sum i64 | verdict u8
@@ -21,7 +21,7 @@ struct receipt {
 };
 static_assert(sizeof(struct receipt) == 33, "receipts are copied as they lie");
 
-/* Both append. `receipts` is an array of struct receipt. */
+/* `receipts` is an array of struct receipt. Both functions append to their buffer. */
 void receipts_pack(struct bytes receipts, struct buffer *packed);
 /* False: the bytes are malformed, and only the receipts before the fault were appended. */
 MUST_CHECK bool receipts_unpack(struct bytes packed, struct buffer *receipts);

@@ -23,8 +23,8 @@ struct ballot {
 struct register_record {
     struct ballot promised; /* the owner agrees to no lower ballot */
     struct ballot ballot;   /* under which the state was proposed */
-    uint64_t step;          /* counts the states; 0: there is none */
-    struct bytes state;     /* encoded; a view */
+    uint64_t step;          /* numbers the successive states; 0: no state */
+    struct bytes state;     /* encoded; the bytes are borrowed */
 };
 
 enum { REGISTER_BUCKET_SIZE = 0 };
@@ -35,8 +35,8 @@ static inline bool is_register_bucket(struct bytes bucket)
     return bucket.size == REGISTER_BUCKET_SIZE;
 }
 
-/* A register is stored and placed under the empty bucket, which no client can send, and under this
- * key: the bucket's size (one byte), the bucket and the key. Returns a view into `room`. */
+/* Builds, in `room`, the key under which a register is stored: the bucket's size (one byte), the
+ * bucket and the key. Its record lies in the bucket "", which clients cannot use. */
 struct bytes register_name(struct bytes bucket, struct bytes key,
                            uint8_t room[static REGISTER_NAME_SIZE_MAX]);
 /* Returns false if the name is malformed. */
@@ -49,10 +49,11 @@ static inline bool register_is_record(struct bytes bytes)
 }
 
 int ballot_compare(struct ballot a, struct ballot b);
-/* Compares the records' stamps: ballot, then step. A stamp identifies one state. The form that
- * register_empty makes of that state counts as higher. */
+/* Orders two records by their *stamp*: the ballot, then the step. With equal stamps, a record whose
+ * expired value was removed (register_empty) is higher. */
 int register_compare_stamps(const struct register_record *a, const struct register_record *b);
-/* Whether no ballot was promised after that of the state. */
+/* Whether the owner has promised no higher ballot than the one under which the state was
+ * proposed. */
 bool register_settled(const struct register_record *record);
 /* Takes the higher promise, and the state with the higher stamp. True: `record` has changed. */
 bool register_join(struct register_record *record, const struct register_record *other);
@@ -63,10 +64,11 @@ MUST_CHECK bool register_decode(struct bytes bytes, struct register_record *ret_
 bool register_has_value(const struct register_record *record); /* it may have expired */
 bool register_has_packed_receipts(struct bytes encoded_record);
 
-/* Appends the record without its value, if that had expired by `wall_ms`. False: it had not. */
+/* Appends the record without its value, and returns true, if the value had expired by `wall_ms`. */
 MUST_CHECK bool register_empty(const struct register_record *record, uint64_t wall_ms,
                                struct buffer *buffer);
 
-/* As object_outlook, but without a surplus. By `end_ms` the value has expired, and the times of all
- * request ids have passed. It is also UINT64_MAX if the version could decrease after a purge. */
+/* As object_outlook, but leaves `surplus` 0. By `end_ms` the value has expired, and the times in
+ * all request ids have passed. `end_ms` is UINT64_MAX if a purge could make the version
+ * decrease. */
 MUST_CHECK bool register_outlook(struct bytes bytes, struct object_outlook *ret_outlook);

@@ -66,8 +66,8 @@ void register_view_encode(const struct register_view *view, struct buffer *buffe
 
 /* An imported version must exceed those that the exporting cluster, or an earlier import of the
  * same file, has issued since. Writes and minute-long epochs raise a version by less than one per
- * microsecond, so the time in microseconds is high enough. The gap covers versions that are ahead
- * of the time. */
+ * microsecond, so the time in microseconds is high enough. REGISTER_IMPORT_GAP covers versions that
+ * already exceed that time. */
 uint64_t register_import_floor(uint64_t version, uint64_t wall_ms)
 {
     return MIN(MAX(version + REGISTER_IMPORT_GAP, wall_ms * 1000), REGISTER_AFTER_VERSION_MAX);
@@ -280,9 +280,9 @@ static void change_value(struct register_state *state, const struct register_req
     state->has_value = true;
 }
 
-/* A purged register has lost its version. But a purge takes epochs, and each epoch has its own
- * range of versions. A register whose version is beyond that range is *ahead*, and is not
- * purged. */
+/* Applies a write if its condition holds. Versions must grow even across a purge, which forgets
+ * them, so each epoch starts a higher range. A register beyond its epoch's range is *ahead*, and is
+ * not purged. */
 static struct register_outcome try_write(struct register_state *state,
                                          const struct register_request *request,
                                          const struct register_rules *rules)
@@ -312,9 +312,9 @@ static bool id_is_ahead(const struct register_state *state, uint64_t id_ms, uint
                        REGISTER_ID_AHEAD_MS;
 }
 
-/* The receipts with the earliest ids are dropped first. If a client whose clock is ahead could fill
- * the list, the ids of clients with a right clock would be too old as soon as they were made. So
- * ids from the future get only a quarter of the list. */
+/* Whether to refuse an id from the future, because such ids already fill a quarter of the receipts.
+ * The earliest receipts are dropped first, so a client with a fast clock could otherwise make all
+ * other clients' ids too old. */
 static bool future_is_full(const struct register_state *state, uint64_t id_ms,
                            const struct register_rules *rules)
 {

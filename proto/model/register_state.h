@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state of a register, and what requests do to it. Only a proposer changes a state.
+ * The state of a register, and what requests do to it. Only the proposer, the owner that
+ * coordinates those requests, changes a state.
  *
  *     state     flags u8 (1: has a value, 2: ahead, 4: packed) | version u64 | expires_ms u64
  *               | forgotten_ms u64 | u8 count, receipts | if packed: u32 size, packed receipts
  *               | u32 size, value
  *
- * receipts.h has both forms of a receipt. The one with the latest id is never packed. */
+ * A receipt stores a write's outcome for its retries (receipts.h). The receipt with the latest id
+ * is never packed. */
 #pragma once
 
 #include "proto/model/register.h"
 
 enum {
-    REGISTER_RECEIPTS_MAX = 128,         /* more are packed, which a node before 0.5 cannot read */
+    REGISTER_RECEIPTS_MAX = 128, /* longer lists are packed; nodes before 0.5 cannot read that */
     REGISTER_PACKED_RECEIPTS_MAX = 4000, /* enough for 40 s at 100 writes a second */
     REGISTER_EPOCH_VERSIONS = 1 << 24,
     REGISTER_ID_AHEAD_MS = 60000,
@@ -52,7 +54,7 @@ enum register_verdict {
     REGISTER_NO_NUMBER,
     REGISTER_OVERFLOW,
     REGISTER_NO_VERSION, /* it would pass REGISTER_VERSION_MAX */
-    /* These leave no receipt. */
+    /* No receipt stores these. */
     REGISTER_ID_TOO_OLD, /* an earlier attempt's receipt may have been dropped */
     REGISTER_ID_AHEAD,
 };
@@ -98,7 +100,7 @@ bool register_state_has_packed_receipts(struct bytes encoded);
 /* Appends all its receipts, unpacked. False: some are malformed, and were left out. */
 MUST_CHECK bool register_view_receipts(const struct register_view *view, struct buffer *receipts);
 void register_view_encode(const struct register_view *view, struct buffer *buffer);
-/* The `after_version` with which an import writes a register that has `version` in the file. */
+/* Returns the `after_version` for importing a register whose exported version is `version`. */
 uint64_t register_import_floor(uint64_t version, uint64_t wall_ms);
 /* The time of the latest request id that the state has seen. */
 uint64_t register_latest_id_ms(uint64_t forgotten_ms, struct bytes receipts);

@@ -82,7 +82,8 @@ static unsigned find(struct ids ids, const struct request_id *id)
     return LOWER_BOUND(i, ids.count, request_id_compare(&ids.at[i], id) < 0);
 }
 
-/* Returns the list's traces. They are adjacent, and most lists have nothing else. */
+/* Returns the list's traces (ids of replaced first attempts). They are adjacent, and most lists
+ * have nothing else. */
 static struct ids traces_of(struct ids ids)
 {
     static const struct request_id lowest = {{0, TRACE_MARKER}}, beyond = {{0, TRACE_MARKER + 1}};
@@ -129,7 +130,7 @@ bool ids_cover(struct ids ids, struct ids others)
     const struct ids traces = traces_of(ids);
     unsigned at = 0;
 
-    if (traces.count > REQUEST_TRACES_MAX) /* a node before 0.2 has collected them */
+    if (traces.count > REQUEST_TRACES_MAX) /* nodes before 0.2 do not limit them */
         return false;
     for (unsigned i = 0; i < others.count; i++) {
         const struct request_id *id = &others.at[i];

@@ -8,9 +8,9 @@
  *     bytes 6 to 13   the name: a hash of the client's id and of the value
  *     bytes 14, 15    the variant: a hash of the clock that this attempt replaces
  *
- * A trace is such an id with other bytes 0 to 5: a marker and a serial number. Traces sort below
- * the ids of this century, and by their serial numbers. Nodes that do not know traces keep them
- * like any other id. */
+ * A *trace* records that the first attempt of a write was replaced. It is the attempt's id, with a
+ * marker and a serial number in bytes 0 to 5. Traces sort below the ids of this century, and by
+ * their serial numbers. Nodes that do not know traces keep them like any other id. */
 #pragma once
 
 #include "proto/base/hash.h"
@@ -18,7 +18,7 @@
 enum {
     REQUEST_ID_SIZE = 16,
     REQUEST_IDS_MAX = 256,  /* the most ids in a list after id_set_cut, ... */
-    REQUEST_TRACES_MAX = 8, /* ... and traces among them; each slows a put of the key by 1-2 % */
+    REQUEST_TRACES_MAX = 8, /* ... and traces among them; each slows a put by 1-2 % */
 };
 
 struct request_id {
@@ -52,12 +52,12 @@ uint16_t request_id_variant(const struct request_id *id);
 void request_id_set_variant(struct request_id *id, uint16_t variant);
 struct request_id request_id_trace(const struct request_id *id, uint64_t serial);
 
-/* A context carries its epoch as a trace with serial number 0, which no write uses, so that nodes
- * before 0.2 accept the context. */
+/* Disguises a context's epoch as an id, so that nodes before 0.2 accept the context. The id is a
+ * trace with serial number 0, which no write uses. */
 struct request_id request_id_of_epoch(uint64_t epoch);
 uint64_t request_id_epoch(const struct request_id *id); /* 0 if the id carries no epoch */
 
-/* Which attempts of a write are known, by bit. */
+/* Bits for the attempts of a write that are known. */
 enum attempt { ATTEMPT_FIRST = 1 << 0, ATTEMPT_RETRY = 1 << 1 };
 
 /* Sorted ids without duplicates. `ids` is a view, and `id_set` points to a list's own fields. */
@@ -71,16 +71,16 @@ struct id_set {
 };
 
 bool ids_have(struct ids ids, const struct request_id *id);
-bool ids_have_trace(struct ids ids, const struct request_id *id); /* of this name and variant */
-/* Returns a bit (enum attempt) for each attempt with this name. A trace stands for a first
- * attempt. */
+/* Whether the list has a trace with this id's name and variant. */
+bool ids_have_trace(struct ids ids, const struct request_id *id);
+/* Returns a bit (enum attempt) for each attempt of the write `id` that is in the list. */
 unsigned ids_attempts(struct ids ids, const struct request_id *id);
-/* Whether joining `others` and cutting would leave `ids` as they are. */
+/* Whether id_set_join with `others`, followed by id_set_cut, would leave `ids` unchanged. */
 bool ids_cover(struct ids ids, struct ids others);
 
 void id_set_add(struct id_set set, const struct request_id *id);
 void id_set_join(struct id_set set, struct ids others);
-void id_set_join_retries(struct id_set set, struct ids others); /* without their traces */
+void id_set_join_retries(struct id_set set, struct ids others); /* skips first attempts */
 /* Keeps the greatest `traces_max` traces, then the greatest REQUEST_IDS_MAX of all. The result does
  * not depend on the order of joins and cuts. */
 void id_set_cut(struct id_set set, unsigned traces_max);

@@ -4,7 +4,7 @@
 #include "proto/model/counter.h"
 #include "proto/model/typed.h"
 
-/* Dead ids need a version vector that is not empty. This dot names no value. */
+/* A dummy dot, because an object with request ids in `dead` needs a non-empty version vector. */
 #define NO_VALUE_DOT ((struct dot){.actor = {.run = 0, .e = 1}, .counter = 1})
 
 /* The three kinds of actor, as bits. */
@@ -33,7 +33,7 @@ static bool is_solo(struct actor actor, struct bytes runs)
     return false;
 }
 
-/* The families that have a live version from before the solo writes. */
+/* Returns the kinds of actor that still have a live version from before the node was cut off. */
 static unsigned older_families(const struct object *object, struct bytes runs)
 {
     unsigned families = 0;
@@ -44,7 +44,7 @@ static unsigned older_families(const struct object *object, struct bytes runs)
     return families;
 }
 
-/* Counters and lifetimes have no request ids of their own. */
+/* Counters and lifetimes are skipped, because they have no request ids. */
 void solo_note_removals(struct object *object, const struct object *before, struct bytes runs)
 {
     const unsigned families = older_families(object, runs) & ~(unsigned)COUNTERS;
@@ -81,8 +81,8 @@ static struct share without_resets(const struct counter *counter, struct share s
     return share;
 }
 
-/* A counter's version holds the increments of all nodes. Those of others may have been deleted and
- * purged, so only the solo ones stay. Appends the new value. False: no increment is left. */
+/* Appends the counter with only the increments that this node made while cut off, because the
+ * others may have been deleted and purged. Returns false if none is left. */
 static bool reduce_counter(const struct version *version, struct bytes runs, uint64_t epoch,
                            struct buffer *values)
 {
@@ -139,10 +139,10 @@ static void keep_solo_versions(struct object *object, struct bytes runs, uint64_
     }
 }
 
-/* The clock must not cover an older value that is left out, or the owners would take it for
- * deleted. Nor may it cover what that value replaced, because the value may never have reached the
- * owners. So older actors stay only in a family whose older values are all gone. Those of counters
- * never stay, because the reduced counter does not include the versions that it has replaced. */
+/* The result omits the values from before the node was cut off. Its clock must not cover them, or
+ * the owners would delete them. Nor may it cover what they replaced, since they may never have
+ * reached the owners. So older actors stay only if all older values of their `enum family` are
+ * gone. Older actors of counters never stay, because the reduced counter lacks their increments. */
 bool solo_reduce(struct object *object, struct bytes runs, uint64_t epoch, struct buffer *values)
 {
     const unsigned left_out = older_families(object, runs) | COUNTERS;

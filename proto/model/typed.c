@@ -45,7 +45,8 @@ static bool same_item(const struct version *a, const struct version *b)
     return (!kind_is_counter(a->type) || a->expires_ms == b->expires_ms) && name_compare(a, b) == 0;
 }
 
-/* The last version of an item wins: the element that lives longest, or the latest value. */
+/* Sorts each item's versions with the winner last: the longest-lived element, or the latest
+ * value. */
 static int version_order(const void *one, const void *other)
 {
     const struct version *a = *(const struct version *const *)one;
@@ -180,7 +181,8 @@ void items_fini(struct items *items)
     *items = (struct items){0};
 }
 
-/* A version of a counter may hold increments that a concurrent version has reset. */
+/* Whether the counter is non-empty once all its versions are merged. One version may have deleted
+ * another's increments. */
 static bool counter_shows(const struct object *object, const struct version *version)
 {
     struct counter counter;
@@ -206,7 +208,7 @@ static bool counter_shows(const struct object *object, const struct version *ver
     return shows;
 }
 
-/* Sets `ret_shown[type]` for each type that shows, and returns their bits. */
+/* Sets `ret_shown[type]` for each type with a visible value, and returns a bit for each. */
 static unsigned find_types(const struct object *object, uint64_t wall_ms,
                            const struct version *ret_shown[static DATA_PLAIN + 1])
 {
@@ -305,7 +307,7 @@ static bool has_many_counters(const struct object *object)
     return count > FEW_COUNTERS;
 }
 
-/* A field may have both a value and a counter. */
+/* Counts a map's fields. One with both a value and a counter counts once. */
 static unsigned count_sorted_fields(const struct object *object, uint64_t wall_ms)
 {
     CLEANUP(items_fini) struct items items = {0};
@@ -334,7 +336,7 @@ unsigned typed_size(const struct object *object, enum data_type type, uint64_t w
         return 0;
     if (type == DATA_MAP && has_many_counters(object))
         return count_sorted_fields(object, wall_ms);
-    /* An actor replaces its own version of an element, so one actor's versions all differ. */
+    /* If one actor wrote the whole set, no element occurs twice, so names need no comparing. */
     if (type != DATA_SET || actor_compare(object->versions[0].dot.actor,
                                           object->versions[object->version_count - 1].dot.actor))
         return count_names(object, type, wall_ms);
@@ -458,8 +460,8 @@ size_t typed_strip(struct object *object)
 
 /* --- contexts --- */
 
-/* Leaves the resets out: a delete needs only the increments, and unfolded resets can be far
- * larger. */
+/* Notes only the counter's increments, which are all that a delete needs. Its resets (earlier
+ * deletes) can be far larger. */
 void note_counter(struct context *context, const struct version *version)
 {
     const size_t size = version->value.size - counter_resets_size(item_payload(version));
@@ -508,7 +510,7 @@ void context_keep_plain(struct context *context)
             clock->at[kept++] = clock->at[i];
     }
     clock->count = kept;
-    if (kept == 0) /* an object without a clock has no dead ids */
+    if (kept == 0) /* request ids need a non-empty clock */
         context->marked_count = 0;
     context->typed = context->abridged = false;
     buffer_fini(&context->counters);

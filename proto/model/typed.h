@@ -20,8 +20,10 @@ enum {
     /* A change may not add to a key beyond these limits. Joins may pass them. */
     TYPED_ITEMS_MAX = 4096,
     TYPED_BYTES_MAX = 256 << 10,
-    COUNTER_IDLE_MAX = 8,    /* the most counter twins without a version that a clock keeps */
-    COUNTER_SHARES_MAX = 16, /* a counter with more asks for new epochs */
+    COUNTER_IDLE_MAX = 8, /* the most unused actors of counters that a clock keeps */
+    /* With more subtotals than this, a counter needs new epochs, so that counter_fold can shrink
+     * it. */
+    COUNTER_SHARES_MAX = 16,
 };
 
 const char *data_type_name(enum data_type type);
@@ -44,7 +46,6 @@ static inline bool kind_is_counter(unsigned kind)
     return kind == ITEM_COUNTER || kind == ITEM_MAP_COUNTER;
 }
 
-/* The name in an item's encoded value. */
 static inline struct bytes item_name_in(struct bytes value)
 {
     if (value.size < 2)
@@ -72,7 +73,7 @@ static inline struct bytes item_payload(const struct version *version)
 
 /* --- what a reader sees --- */
 
-/* The key's lifetime that ends last. NULL: it has none. */
+/* Returns the ITEM_LIFETIME version that expires last, or NULL. */
 const struct version *typed_lifetime(const struct object *object);
 /* The duration of that lifetime; 0: none. */
 uint64_t typed_lifetime_ms(const struct object *object);
@@ -87,9 +88,10 @@ static inline enum data_type data_type_first(unsigned types)
     return types ? (enum data_type)__builtin_ctz(types) : DATA_NONE;
 }
 
-/* A shortcut. If it returns true, the object has only set elements, and one never expires. */
+/* A quick check for a non-empty set: true only if all versions are set elements, and the first
+ * never expires. */
 bool typed_is_one_set(const struct object *object);
-/* For object_shown: one live version of each of the three types that has one. Returns how many. */
+/* For object_shown: lists one live version of each data type that has any. Returns how many. */
 unsigned typed_shown(const struct object *object, uint64_t wall_ms,
                      const struct version **ret_shown);
 /* How many elements a set has, or how many fields a map. */
@@ -112,35 +114,37 @@ struct items {
 /* Replaces `items` with all that is live, sorted by kind, name and expiry. Each element and value
  * is there once, and a counter once for each expiry. */
 void items_of(struct items *items, const struct object *object, uint64_t wall_ms);
-/* Leaves one item for each counter, with the sum of its windows and the last expiry. */
+/* Merges the counters that differ only in their expiry (their *window*) into one item, with their
+ * sum and the last expiry. */
 void items_sum_windows(struct items *items);
 void items_fini(struct items *items);
 
 /* --- size --- */
 
 struct typed_usage {
-    unsigned items;             /* visible items; a counter counts once for each window */
+    unsigned items;             /* visible items; a counter counts once for each expiry */
     size_t bytes;               /* of their names and values, and 8 for a number */
     unsigned counters, removed; /* unexpired counters, and the empty ones among them */
     size_t removed_bytes;       /* the stored size of the empty counters */
 };
 struct typed_usage typed_usage(const struct object *object, uint64_t wall_ms);
 
-/* Removes the counter twins that have no version from the clock, if there are more than `idle_max`.
- * Returns whether it did. */
+/* Removes from the clock the actors of counters that have no version left, if there are more than
+ * `idle_max`. Returns whether it did. */
 bool typed_trim(struct object *object, unsigned idle_max);
-/* Whether versions with an expiry that `older` still has could return to a trimmed `object`. */
+/* Whether, after typed_trim of `object`, a merge with `older` could bring back a version that has
+ * an expiry. */
 bool typed_trim_revives(const struct object *object, const struct object *older);
 /* For a purge: drops the versions of a counter that another one includes, and an empty counter that
  * has only one version. Returns the bytes that this saves. */
 size_t typed_strip(struct object *object);
 
 /* Drops the removed counters that were last written in epoch `settled` or before. A counter that is
- * empty only when its versions are joined stays, and is noted in `ret_scattered`. A delete with
- * that context merges its versions into one. */
+ * empty only after merging its versions is noted in `ret_scattered` instead. A delete with that
+ * context then merges them. */
 void typed_shed(struct object *object, uint64_t settled, struct context *ret_scattered);
-/* For a join that has dropped the empty versions in `emptied` (struct version): also drops the
- * older versions that they include. The clock misses those if their twin was trimmed. */
+/* Call this when a merge has dropped the empty counters in `emptied` (struct version). It also
+ * drops the older versions that they include, which the clock may not cover after typed_trim. */
 void typed_drop_included(struct object *object, struct buffer *emptied);
 
 /* --- contexts --- */
@@ -149,8 +153,8 @@ void typed_drop_included(struct object *object, struct buffer *emptied);
 void typed_note_counters(struct context *context, const struct object *object);
 /* Reads the next counter from `context->counters`. Sets only type, expiry and value. */
 bool typed_next_counter(struct reader *reader, struct version *ret_version);
-/* Leaves out the counters, for a token that would be too large. The clock still tells which of
- * their versions the reader saw, so typed_note_counters finds those again that have not changed. */
+/* Removes the counters from a context whose token would be too large. typed_note_counters can later
+ * restore the unchanged ones, because the clock still covers their dots. */
 void context_abridge(struct context *context);
 /* Reduces the context to one that covers only plain values. */
 void context_keep_plain(struct context *context);

@@ -88,7 +88,8 @@ const struct item_change *item_changes_settle(struct item_changes *changes)
 
 /* --- finding the versions --- */
 
-/* `stored` says that the version is the object's, and not the context's. */
+/* Adds a hit if the edit changes the version's name. `stored` is false for a version from the
+ * context. */
 static inline void note_hit(struct editor *editor, struct version *version, bool stored)
 {
     const struct item_changes *changes = &editor->changes;
@@ -158,7 +159,7 @@ static struct hits find_hits(const struct edit *edit, enum data_type type)
 
 /* --- old and new versions --- */
 
-/* Marks the version for remove_dropped with the counter 0, which no real dot has. */
+/* Marks the version for remove_dropped, by setting its dot's counter to 0. */
 static void drop(struct edit *edit, struct version *version)
 {
     if (version->flags & VERSION_RETRY)
@@ -177,15 +178,17 @@ static size_t begin_value(struct editor *editor, struct bytes name)
     return start;
 }
 
-/* The values are stored in the order of the new versions. `finish` sets their pointers. */
+/* Queues a new version whose value begins at `start` in `editor->values`. `finish` sets its
+ * pointer. */
 static void add_fresh(struct editor *editor, struct version *version, size_t start)
 {
     version->value.size = editor->values.size - start;
     buffer_append(&editor->fresh, version, sizeof(*version));
 }
 
-/* The last new item has the request's name, by which a retry finds that it was applied. Attempts
- * that replace different versions get different ids, so that removing one leaves the other. */
+/* Gives a new item its request id. The last item gets the request's own, by which a retry finds
+ * that it was applied. Attempts that replace different versions get different ids, so that removing
+ * one leaves the other. */
 static void name_item(struct edit *edit, struct version *version, uint64_t replaced)
 {
     struct request_id *id = &version->request_id;
@@ -200,8 +203,8 @@ static void name_item(struct edit *edit, struct version *version, uint64_t repla
         request_id_set_variant(id, (uint16_t)replaced);
 }
 
-/* Applies a change to elements and values. Returns true if a visible item remains whose kind is not
- * the one added. */
+/* Applies a change to elements and values. Returns true if a visible item of another kind remains
+ * under that name. */
 static bool change_items(struct edit *edit, const struct item_change *change, struct hits hits)
 {
     const struct edit_rules *rules = edit->rules;
@@ -236,8 +239,8 @@ static bool change_items(struct edit *edit, const struct item_change *change, st
     return other_kind;
 }
 
-/* Changes one counter, whose versions are `hits`, and returns its value. `fresh` has its kind and
- * expiry. */
+/* Changes one counter, whose versions are `hits`, and returns its value. The caller sets the
+ * counter's kind and expiry in `fresh`. */
 static struct counter_value change_counter(struct edit *edit, const struct item_change *change,
                                            struct version *fresh, struct hits hits)
 {
@@ -284,8 +287,8 @@ static struct counter_value change_counter(struct edit *edit, const struct item_
     return value;
 }
 
-/* Counters of one name with different expiry are different counters. Returns the sum of the live
- * ones. Sets `ret_shows` if one that was there before still shows. */
+/* Applies a change to all counters of one name, one for each expiry. Returns the sum of the live
+ * ones. Sets `ret_shows` if an existing one remains non-empty. */
 static int64_t change_counters(struct edit *edit, const struct item_change *change,
                                struct hits hits, bool *ret_shows)
 {
@@ -349,8 +352,8 @@ static bool keeps_items(const struct version *versions, size_t count, bool store
     return false;
 }
 
-/* The new version comes first, because the item with the request's name must have the last dot. A
- * key that the edit leaves empty gets no lifetime, so that it becomes a tombstone. */
+/* Replaces the key's lifetime, unless the key ends up empty and must become a tombstone. The new
+ * version is queued first, because the item with the request's id needs the last dot. */
 static void replace_lifetime(struct edit *edit, uint64_t end_ms)
 {
     struct object *object = edit->object;
@@ -389,7 +392,8 @@ static void remove_dropped(struct object *object)
     object->version_count = kept;
 }
 
-/* Gives dots to the `count` fresh counters, or to the other fresh versions, and inserts them. */
+/* Gives dots to `count` new versions, and inserts them: the counters with TWIN_COUNTERS, otherwise
+ * all the rest. */
 static void mint(struct edit *edit, enum twin twin, unsigned count)
 {
     struct object *object = edit->object;
@@ -411,7 +415,7 @@ static void mint(struct edit *edit, enum twin twin, unsigned count)
             continue;
         dot.counter++;
         fresh->dot = dot;
-        /* The id is dead if a client uses it again after its first use was replaced. */
+        /* Change the id if it belongs to a replaced write, as when a client reuses it. */
         while (twin == TWIN_ITEMS && ids_have(dead_ids(object), &fresh->request_id)) {
             request_id_set_variant(&fresh->request_id,
                                    (uint16_t)(request_id_variant(&fresh->request_id) + 1));
@@ -498,8 +502,8 @@ static struct hits hits_of(const struct editor *editor, struct hits all, const s
                          all.at + LOWER_BOUND(i, count, hit_order(&all.at[i], &wanted) <= 0)};
 }
 
-/* A count goes to a share whose actor depends only on the amount. So if two coordinators add it
- * without knowing of each other, their shares are equal, and it counts once. */
+/* A counter's amount is added under an actor that is derived from the amount. So if two
+ * coordinators both add it, it counts once. */
 void edit_add(struct editor *editor, struct object *object, const struct items *items,
               const struct item *lifetime, const struct edit_rules *rules)
 {

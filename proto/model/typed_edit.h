@@ -26,17 +26,18 @@ void item_changes_add(struct item_changes *changes, struct item_change change);
 const struct item_change *item_changes_settle(struct item_changes *changes);
 
 struct edit_rules {
-    const struct context *seen; /* what removes apply to, or NULL; the object must cover it */
-    struct actor actor;         /* the record's actor, whose twins issue the new dots */
-    struct request_id id;       /* of the request */
-    uint8_t flags;              /* VERSION_NAMED and VERSION_RETRY, as for a put */
-    unsigned increments;        /* how many requests each amount stands for */
-    uint64_t wall_ms, stamp;    /* now */
-    uint64_t expires_ms;        /* of new elements and values */
-    uint64_t window_ms;         /* the expiry of increments */
-    bool sets_lifetime;         /* the edit replaces the key's lifetime ... */
-    uint64_t lifetime_ms;       /* ... with this one; 0: with none */
-    uint64_t share_actor;       /* of increments; 0: the twin of `actor` */
+    /* What the client has read, which limits removes; or NULL. The object must cover it. */
+    const struct context *seen;
+    struct actor actor;      /* new dots come from the twins of this actor (twin_of) */
+    struct request_id id;    /* of the request */
+    uint8_t flags;           /* VERSION_NAMED and VERSION_RETRY, as for a put */
+    unsigned increments;     /* how many requests each amount stands for */
+    uint64_t wall_ms, stamp; /* now */
+    uint64_t expires_ms;     /* of new elements and values */
+    uint64_t window_ms;      /* the Unix time at which the increments expire */
+    bool sets_lifetime;      /* the edit replaces the key's lifetime ... */
+    uint64_t lifetime_ms;    /* ... with this one; 0: with none */
+    uint64_t share_actor;    /* the actor that increments count under; 0: derived from `actor` */
     uint64_t epoch;
     uint64_t complete; /* the object has every write up to this epoch; 0: not known */
 };
@@ -51,21 +52,21 @@ struct editor {
 
     const struct version *named; /* the new version that has the request's id, or NULL */
     bool minted, minted_counter;
-    bool unsure; /* a counter has changed since the abridged context; discard the result */
+    bool unsure; /* the context omits a counter that has changed since; discard the result */
     unsigned folds;
-    unsigned unfolded; /* the most shares and resets of a counter that was written */
+    unsigned unfolded; /* the highest counter_unfolded of the written counters */
 };
 
 void editor_fini(struct editor *editor);
 
-/* Applies `editor->changes` to the items of one type. Returns NULL, or a change whose field has the
- * other kind; the object must then be discarded. */
+/* Applies `editor->changes` to the items of one type. Returns NULL, or a change that treats a value
+ * field as a counter or the reverse. The object must then be discarded. */
 const struct item_change *edit_change(struct editor *editor, struct object *object,
                                       enum data_type type, const struct edit_rules *rules);
 /* Adds items that each have their own expiry, to an object without visible items. They must be
- * sorted and distinct, as from items_of. `lifetime` has the key's duration in `count` (0: none),
- * and its end (0: it begins now). */
+ * sorted and distinct, as from items_of. `lifetime->count` is the key's TTL (0: none), and
+ * `lifetime->expires_ms` its end (0: count from now). */
 void edit_add(struct editor *editor, struct object *object, const struct items *items,
               const struct item *lifetime, const struct edit_rules *rules);
-/* Removes all that `rules->seen` saw, of all three types. */
+/* Removes every item that `rules->seen` covers, of any type. */
 void edit_delete(struct editor *editor, struct object *object, const struct edit_rules *rules);

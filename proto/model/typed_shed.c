@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Takes removed counters out of a key that is too busy for a purge (node/TYPES.md). */
+ * Drops a map's removed counters during writes, because a busy key is never purged
+ * (node/TYPES.md). */
 #include "proto/base/memory.h"
 #include "proto/model/typed_private.h"
 
@@ -74,7 +75,7 @@ static bool includes(const struct version *version, const struct version *other)
     return bytes_equal(buffer_bytes(&joined), item_payload(version));
 }
 
-/* `gone` is sorted. */
+/* Whether one of the sorted versions in `gone` already includes `version`. */
 static bool is_included(const struct version *version, const struct version *gone, unsigned count)
 {
     unsigned at = LOWER_BOUND(i, count, counter_order(&gone[i], version) < 0);

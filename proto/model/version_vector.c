@@ -50,7 +50,6 @@ void version_vector_copy(struct version_vector *clock, const struct version_vect
     clock->count = other->count;
 }
 
-/* Returns the index at which the actor's entry is, or would be inserted. */
 static unsigned version_vector_find(const struct version_vector *clock, struct actor actor)
 {
     return LOWER_BOUND(i, clock->count, actor_compare(clock->at[i].actor, actor) < 0);

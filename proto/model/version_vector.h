@@ -58,7 +58,7 @@ static inline bool actor_holds_counters(struct actor actor)
     return actor.e == ACTOR_E_MAX + 1 + TWIN_COUNTERS;
 }
 
-/* Returns true for the twins of this run's actors. It is also true for one in 2^32 other twins. */
+/* Returns true for the twins of this run's actors. One in 2^32 other twins is a false positive. */
 static inline bool twin_may_be_of(struct actor actor, uint64_t run)
 {
     return actor_is_twin(actor) && (actor.run ^ prng_mix(run)) >> 32 == 0;
@@ -84,9 +84,8 @@ int actor_compare(struct actor a, struct actor b);
 int dot_compare(struct dot a, struct dot b);
 
 void version_vector_fini(struct version_vector *clock);
-/* Replaces `clock` by a copy of `other`. */
 void version_vector_copy(struct version_vector *clock, const struct version_vector *other);
-/* Returns the actor's counter, or 0 if the version vector does not have that actor. */
+/* Returns 0 for an unknown actor. */
 uint64_t version_vector_counter(const struct version_vector *clock, struct actor actor);
 /* Returns whether the write with this dot has been seen. */
 bool version_vector_covers(const struct version_vector *clock, struct dot dot);
