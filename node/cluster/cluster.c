@@ -6,7 +6,8 @@
 
 #include <stdio.h>
 
-/* The control decides which features the cluster has, and shows them in this node's record. */
+/* Returns the name of a member that lacks the feature, or NULL. This node's member record says
+ * which features the control has turned on for the cluster. */
 static const char *find_lacking(const struct cluster *cluster, enum feature feature)
 {
     const struct cluster_member *self =
@@ -38,8 +39,8 @@ void cluster_init(struct cluster *cluster, const struct env *env)
     check_features(cluster);
 }
 
-/* A request from a neighbouring epoch is served if the owners are the same, so requests do not
- * notice the step from one stable epoch to the next. */
+/* A request from the previous or next epoch is served too if the owners are the same, so that a new
+ * epoch does not fail requests. */
 struct epoch *cluster_epoch_for(const struct cluster *cluster, const struct message *request)
 {
     const uint64_t number = cluster_stamp_number(request->epoch);
@@ -64,7 +65,6 @@ bool cluster_listens_to(const struct cluster *cluster, uint64_t id)
     return cluster->epoch && epoch_has_member(cluster->epoch, id);
 }
 
-/* The members are in order of id. */
 static unsigned index_of(const struct cluster *cluster, uint64_t id)
 {
     return LOWER_BOUND(i, cluster->member_count, cluster->members[i].id < id);
@@ -122,8 +122,8 @@ void cluster_forget(struct cluster *cluster, uint64_t id)
             (size_t)(cluster->members + cluster->member_count - member) * sizeof(*member));
 }
 
-/* A member that has not switched layouts yet leaves a new region out of `each_quorum` reads. So
- * that region takes no write until all have switched. */
+/* A new region takes no write until all members have switched layouts, because a member with the
+ * old layout leaves it out of `each_quorum` reads. */
 static void check_region_serves(struct cluster *cluster)
 {
     const struct epoch *epoch = cluster->epoch;

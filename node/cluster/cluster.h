@@ -24,8 +24,8 @@ struct cluster {
     const struct env *env;
     struct cluster_member *members; /* sorted by id */
     unsigned member_count;
-    /* Work that carries records holds a reference to the epoch in which it began. The next epoch
-     * is announced only when the last reference is gone and the store is synced. */
+    /* Work that carries records holds a reference to the epoch in which it began. This node
+     * announces the next epoch only when the last reference is gone and the store is synced. */
     struct epoch *epoch, *previous; /* each is NULL until this run has had one */
     struct layout *layout;          /* the layout of `epoch` that reads use */
     bool all_announced;             /* every member has announced `epoch` */
@@ -34,8 +34,8 @@ struct cluster {
     unsigned region;                /* this node's region; 0 while it is no member */
     unsigned home_region;           /* cluster_home_region of `epoch` */
     bool region_serves;             /* see cluster_region_serves */
-    struct buffer expect;           /* sorted names of `expect`, each ended by a newline */
-    char forming[256];              /* what formation waits for or objects to */
+    struct buffer expect;           /* the sorted names in the setting `expect`, one per line */
+    char forming[256];              /* why the cluster has not formed yet */
     /* This node has a duplicate, was removed, or has outdated data, so it sends nothing. */
     bool is_out;
     bool has_duplicate; /* another process had this identity first */
@@ -47,9 +47,9 @@ struct cluster {
     const char *lacking[FEATURE_COUNT]; /* see cluster_lacks_feature */
 };
 
-/* Where a key belongs in one epoch and region. The list has the owners that reads ask, then those
- * that only the epoch's other layout has, then the fallbacks. If the region has owners in only one
- * layout, the list is that layout's. So a list always has owners. */
+/* The nodes that store a key in one epoch and region: first the owners that reads ask, then the
+ * fallbacks. While the members change, an epoch has two layouts, and the other layout's owners come
+ * before the fallbacks. The list always has at least one owner. */
 struct key_preflist {
     struct epoch *epoch; /* borrowed */
     uint64_t position;
@@ -63,8 +63,8 @@ struct key_preflist {
     struct preflist list;
 };
 
-/* This node's region. If that has no owners in either layout, the first region that has owners in
- * both, so that the hints and records of a leaving node go there. */
+/* Returns the region that gets this node's hints and records: its own, or, if that has no owners in
+ * either layout, the first region with owners in both. */
 unsigned cluster_home_region(const struct cluster *cluster, const struct epoch *epoch);
 
 /* False while this node's region is being added, until all members read from it, and again once its
@@ -77,21 +77,22 @@ static inline bool cluster_region_serves(const struct cluster *cluster)
 #define REGION_NOT_SERVING_TEXT                                                                    \
     "this node's region is being added or removed, or has no weight; use another region"
 
-/* The only way to find the owners of a key. They are those of the home region. */
+/* Finds the owners and fallbacks of a key in the home region. Nothing else computes them. */
 void cluster_preflist(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
                       struct bytes key, struct key_preflist *ret_preflist);
 
-/* The same for the register of that bucket and key. */
+/* Like cluster_preflist, for the register with that bucket and key. */
 void cluster_register_preflist(const struct cluster *cluster, struct epoch *epoch,
                                struct bytes bucket, struct bytes key,
                                struct key_preflist *ret_preflist);
 
-/* Whether all keys with this prefix belong to one group, and therefore lie in one partition. Their
- * positions then agree with the prefix's own epoch_position in the group_shared_bits. */
+/* Whether all keys with this prefix belong to one group, and therefore lie in one partition. If so,
+ * their positions have the same group_shared_bits as the prefix's epoch_position. */
 bool cluster_prefix_partition(const struct cluster *cluster, struct bytes bucket,
                               struct bytes prefix, unsigned *ret_partition);
 
-/* Turns a filled list into that of another region, which must have owners in some layout. */
+/* Refills `preflist` with the key's nodes in another region, which must have owners in some
+ * layout. */
 void cluster_preflist_in(const struct cluster *cluster, struct key_preflist *preflist,
                          unsigned region);
 
@@ -132,11 +133,11 @@ static inline uint64_t cluster_stamp_number(uint64_t stamp)
     return stamp ? stamp >> 1 : 1;
 }
 
-/* The epoch by whose owners a peer's request is served. NULL: refuse it as stale. */
+/* Returns the epoch in which to serve a peer's request, or NULL if the request is stale. */
 struct epoch *cluster_epoch_for(const struct cluster *cluster, const struct message *request);
 
-/* Whether every member has finished the work that it began before the last change of the stage or
- * the members. */
+/* Whether every member has finished the work that it began before the members or the epoch's stage
+ * last changed. */
 static inline bool cluster_settled(const struct cluster *cluster)
 {
     return cluster->all_announced || cluster->epoch->number == 1 ||
@@ -144,7 +145,7 @@ static inline bool cluster_settled(const struct cluster *cluster)
 }
 
 /* Returns NULL if requests may use the feature, or else the name of a member that is not known to
- * have it. Once the cluster has the feature, only a downgraded member counts. */
+ * have it. Once the feature is on, only a downgraded member can block it. */
 static inline const char *cluster_lacks_feature(const struct cluster *cluster, enum feature feature)
 {
     return cluster->lacking[feature];

@@ -23,7 +23,7 @@ unsigned member_differs(const struct member_meta *mine, const struct member_meta
     return differs;
 }
 
-/* What the token allows in its k-th bucket or prefix. */
+/* Returns a digest of the token's rights in its k-th bucket or prefix. */
 static uint64_t grant_digest(const struct auth_token *token, unsigned k, struct buffer *grant)
 {
     buffer_clear(grant);
@@ -114,7 +114,7 @@ static void decode_keys(struct reader *reader, struct member_meta *meta)
         meta->key_ids[meta->key_count++] = reader_u32(reader);
 }
 
-/* A pace that only a later version knows is ignored. */
+/* Reads the pace of background work, and ignores a value that only a later version knows. */
 static void decode_pace(struct reader *reader, struct member_meta *meta)
 {
     const uint64_t serial = reader_u64(reader);
@@ -125,8 +125,8 @@ static void decode_pace(struct reader *reader, struct member_meta *meta)
         meta->pace = (struct member_pace){serial, (enum budget_pace)pace};
 }
 
-/* A state that only a later version knows counts as slow, so that the member is not given up for
- * it. */
+/* Reads the disk's health. A value from a later version counts as slow, because a failed disk could
+ * get the member removed. */
 static enum disk_health decode_disk(struct reader *reader)
 {
     const unsigned health = reader_u8(reader);
@@ -134,8 +134,8 @@ static enum disk_health decode_disk(struct reader *reader)
     return health < DISK_HEALTH_COUNT ? (enum disk_health)health : DISK_SLOW;
 }
 
-/* The record of a fit node may end before these fields, and that of a node before 0.8 always does.
- * Reasons that only a later version knows are left out. */
+/* Reads why the node is unfit, and which members it cannot reach. Fit nodes may omit these fields,
+ * and nodes before 0.8 always do. Unknown reasons are ignored. */
 static void decode_fitness(struct reader *reader, struct member_meta *meta)
 {
     static const unsigned of_disk[DISK_HEALTH_COUNT] = {[DISK_SLOW] = UNFIT_DISK_SLOW,

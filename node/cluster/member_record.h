@@ -47,8 +47,8 @@ enum member_flag {
     MEMBER_DATES = 1 << 6,    /* its contexts carry an epoch; a node without that cannot be added */
     MEMBER_CAPACITY = 1 << 7, /* it reports its capacity, and understands which members are full */
     MEMBER_REGION = 1 << 8,   /* its settings name a region */
-    MEMBER_UNCOMPARED = 1 << 9, /* some partitions do not vote on registers, or it has damage */
-    MEMBER_ASIDE = 1 << 10,     /* it has a store that was set aside */
+    MEMBER_UNCOMPARED = 1 << 9, /* it has damage, or partitions that do not vote on registers */
+    MEMBER_ASIDE = 1 << 10,     /* it still keeps an old store that it no longer uses */
     MEMBER_DEFAULTS = 1 << 11,  /* its record has `defaults_digest` */
 };
 
@@ -57,7 +57,7 @@ enum { MEMBER_FEATURES_SHIFT = 12, MEMBER_CLUSTER_FEATURES_SHIFT = 22 };
 static_assert(FEATURE_COUNT <= MEMBER_CLUSTER_FEATURES_SHIFT - MEMBER_FEATURES_SHIFT, "they fit");
 
 struct member_pace {
-    uint64_t serial; /* a later command has a higher serial; 0: no pace was ever set */
+    uint64_t serial; /* rises with each command that sets the pace; 0: never set */
     enum budget_pace pace;
 };
 
@@ -89,7 +89,7 @@ struct member_meta {
     struct member_pace pace;
     bool has_pace; /* set by the decoder if the record has a known pace */
     enum disk_health disk;
-    unsigned unfit; /* bits of enum unfit; of a node before 0.8, only those that `disk` shows */
+    unsigned unfit; /* bits of enum unfit; derived from `disk` for a node before 0.8 */
     struct unreached unreached;
 };
 

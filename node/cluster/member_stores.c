@@ -3,7 +3,7 @@
 
 #include "node/cluster/cluster.h"
 
-/* Returns 0 if the store is not known. */
+/* Returns the id of the member's last known store, or 0. */
 static uint64_t listed_store(struct bytes list, const struct layout_member *member)
 {
     for (struct reader reader = {.rest = list}; reader.rest.size > 0 && !reader.failed;) {
@@ -68,15 +68,15 @@ static bool has_stayed(const struct layout *now, const struct layout_member *mem
     return index >= 0 && !now->members[index].removed && now->members[index].rev == member->rev;
 }
 
-/* The cluster gives a member up only after all replicas were restored. An operator can force that
- * earlier, and the epoch does not record whether a removal was forced. */
+/* An operator's removal may have lost data, because it can be forced, and the epoch does not record
+ * whether it was. An automatic removal waits until all replicas are restored. */
 static bool was_removed_by_operator(const struct epoch *epoch, uint64_t id)
 {
     return !epoch_has_member(epoch, id) && !epoch_awaits_return(epoch, id);
 }
 
-/* One member that was given up means no loss if keys had at least three replicas, because a
- * remaining one could restore them. */
+/* The automatic removal of one member loses nothing if keys had at least three replicas, because a
+ * remaining owner could restore them. */
 enum member_stores_verdict member_stores_compare(struct bytes list, struct bytes layout,
                                                  const struct cluster *cluster)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which store each member had when this node was last in touch with it. A node that returns
- * after being given up compares that with the present. If a member has another store now, the
- * node's old store may hold last copies, and must not be deleted.
+ * Remembers which store each member had when this node was last in touch with it. A node that was
+ * removed while away checks this list on its return. If a member has another store now, the node's
+ * old store may hold the last copies of some keys, and must not be deleted.
  *
  * The list has three u64 for each member: its id, the epoch in which it became a member, and the id
  * of its store. For a founder that is not on the list, the layout names the store. */
@@ -22,6 +22,7 @@ enum member_stores_verdict {
 bool member_stores_is_stale(struct bytes list, const struct cluster *cluster, uint64_t id);
 void member_stores_update(struct buffer *list, const struct cluster *cluster);
 
-/* `list` and the encoded `layout` are from the file `state` of the old store. */
+/* Checks whether the members still have the stores in `list`. That and the encoded `layout` come
+ * from the old store's file `state`. */
 enum member_stores_verdict member_stores_compare(struct bytes list, struct bytes layout,
                                                  const struct cluster *cluster);

@@ -32,8 +32,8 @@ static unsigned list_add(struct preflist *list, uint16_t member)
     return at;
 }
 
-/* On entry, `preflist` has the list of the layout that reads ask. Afterwards, its list has that
- * layout's owners, the other layout's owners, and then the fallbacks of both in the same order. */
+/* Merges the other layout's list into that of the layout that reads use. The result has the owners
+ * for reads, then the other layout's owners, and then the fallbacks of both. */
 static void add_other_layout(struct key_preflist *preflist, const struct layout *other)
 {
     const struct preflist read = preflist->list;
@@ -72,7 +72,7 @@ unsigned cluster_home_region(const struct cluster *cluster, const struct epoch *
     for (unsigned i = 0; i < epoch->to->region_count; i++)
         if (from[i].owner_count > 0 && to[i].owner_count > 0)
             return i;
-    /* All regions that had the data were given up, so take the first one that gets owners. */
+    /* All regions that had the data were removed, so take the first one that gets owners. */
     while (to[staying].owner_count == 0)
         staying++;
     return staying;

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A follower subscribes to a *topic*, which stands for a group or a whole bucket, as a waiting get
- * subscribes to a position (node/replica/subscriptions.h). If two topics collide, that only costs a
- * follower a needless round. */
+ * A *topic* is a hash that stands for a group or a whole bucket. A client of `follow` subscribes to
+ * it to hear of changes (node/replica/subscriptions.h). A collision only causes a needless read. */
 #pragma once
 
 #include "node/store/log/crc32c.h"
