@@ -5,7 +5,7 @@
  * measure that queue, because they wait in it but not for a disk. While they are slow, the link
  * gets only as many copies as it can carry in a moment. Hints and repair bring the rest.
  *
- * A peer with a slow disk is spared in the same way. Each copy that it has not acknowledged keeps a
+ * A peer with a slow disk gets fewer copies too. Each copy that it has not acknowledged keeps a
  * request in this node's memory, and too many of those would overload a healthy node. */
 #include "node/peers/private.h"
 
@@ -14,7 +14,7 @@ enum {
     BEGINS_MS = 250,  /* a backlog begins when a ping takes this much longer than usual, ... */
     LASTS_MS = 75,    /* ... is renewed by a ping that takes this much longer, ... */
     HOLD_MS = 3000,   /* ... and ends this long after the last such ping */
-    ALLOWED_MS = 200, /* a slow link may hold what it carries in this time plus a round trip */
+    ALLOWED_MS = 200, /* a slow link may queue this much traffic, plus a round trip's */
     SMOOTHING_MS = 250,
     SICK_DISK_BYTES = 256 << 10, /* the most that may wait for a peer with a slow disk */
     STUCK_TIMES = 4,             /* a link with this many times the allowed bytes is stuck */

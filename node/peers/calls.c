@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests to peers that have no answer yet: their ids, and the bound on what waits for one peer.
- */
+ * Tracks *calls*, the requests to peers that have no answer yet, and limits how many may wait for
+ * one peer. */
 #include "node/peers/private.h"
 #include "proto/base/memory.h"
 
@@ -46,15 +46,15 @@ struct call *call_find(const struct peers *peers, uint64_t id)
     return call && call->kind != CALL_FREE && call->id == id ? call : NULL;
 }
 
-/* Nobody waits for these calls. The memory of the others is charged to the request or portion that
- * waits for them. */
+/* Whether nothing waits for such a call. The memory of any other call is charged to the request or
+ * background job that waits for it. */
 static bool is_unawaited(enum call_kind kind)
 {
     return kind == CALL_ABANDONED || kind == CALL_REPAIR || kind == CALL_RELAY_ALONE;
 }
 
-/* These calls queue in the path to another region. The rest are rare, or have windows of their
- * own. */
+/* Whether the call must queue for the link to another region (paths.h). Other kinds of call are
+ * rare, or have their own flow control. */
 static bool takes_path(const struct lane *lane, enum call_kind kind)
 {
     return lane->peer->path &&
@@ -62,8 +62,8 @@ static bool takes_path(const struct lane *lane, enum call_kind kind)
             kind == CALL_JOIN || kind == CALL_HANDOVER || kind == CALL_OFFER);
 }
 
-/* A message that exceeds the limit is still sent if the link is empty. Copies that nobody waits for
- * have lower limits, so that they cannot crowd out other calls. */
+/* Whether the link must refuse the call. An empty link takes a message of any size. Copies that
+ * nobody waits for have lower limits, so that they cannot crowd out other calls. */
 static bool queue_is_full(const struct peers *peers, const struct lane *lane, enum call_kind kind,
                           uint64_t bytes)
 {
@@ -111,8 +111,8 @@ struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for w
     return call;
 }
 
-/* Background work has a link of its own, so that requests and pings never wait behind it. That
- * includes the copies that no client waits for. */
+/* Background work, including copies that no client waits for, uses the bulk link, so that requests
+ * and pings never queue behind it. */
 struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for what,
                         struct message *message, struct after after)
 {
@@ -191,8 +191,8 @@ void call_leave_alone(struct call *call)
     call->kind = CALL_RELAY_ALONE;
 }
 
-/* Queues an arrival for each call on the lane. It has only the call's id, because the owner of one
- * call may end others before their arrivals are taken. */
+/* Reports each call on the lane as lost or down. A report holds only the call's id, because
+ * handling one report may end other calls. */
 void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kind kind)
 {
     assert(kind == ARRIVAL_LOST || kind == ARRIVAL_DOWN);

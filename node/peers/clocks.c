@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What hellos and pongs tell of a peer's clocks. Its monotonic clock serves for deadlines. Its wall
- * clock counts toward the cluster's time, and is reported if it differs from this node's. */
+ * Measures a peer's clocks from its hellos and pongs. Its monotonic clock is used for deadlines.
+ * Its wall clock counts toward the cluster's time, and is reported if it differs from this
+ * node's. */
 #include "node/peers/private.h"
 
 #include <inttypes.h>
@@ -60,8 +61,8 @@ void peer_clock_sample(struct peers *peers, struct peer *peer, const struct mess
         cluster_time_update(peers);
 }
 
-/* A loop whose own clock differs from the cluster's time asks often, because the other clocks may
- * be about to be set too. */
+/* A loop whose wall clock differs from the cluster's time samples its peers more often, because
+ * their clocks may be about to change too. */
 bool peer_clock_due(const struct peers *peers, const struct peer *peer)
 {
     const struct cluster_time *time = &peers->time;

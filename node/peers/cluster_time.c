@@ -10,7 +10,8 @@ enum {
     UPDATE_MS = 1000,
 };
 
-/* Bounds on the offsets of the members' wall clocks. Each array is sorted by itself. */
+/* Lower and upper bounds on the offsets of the members' wall clocks. The two arrays are sorted
+ * independently. */
 struct clocks {
     int64_t least_us[LAYOUT_MEMBERS_MAX], most_us[LAYOUT_MEMBERS_MAX];
     unsigned count, members;
@@ -98,8 +99,8 @@ static int64_t spread_us(const struct clocks *clocks, unsigned needed)
     return clocks->least_us[needed - 1] - clocks->most_us[clocks->count - needed];
 }
 
-/* Another clock is known only within a round trip, which is long between regions. So a loop whose
- * own time is wrong takes the median clock's lower bound, and no value expires too soon. */
+/* Returns the lower bound of the median clock, for a loop whose own time is wrong. A remote clock
+ * is known only within a round trip, and erring early keeps values from expiring too soon. */
 static int64_t early_median_us(const struct clocks *clocks)
 {
     return clocks->least_us[(clocks->count - 1) / 2];
@@ -115,8 +116,8 @@ static int64_t told_offset_us(const struct clocks *clocks, int64_t offset_us)
                                                    : MIN(MAX(early_median_us(clocks), least), most);
 }
 
-/* Without a majority, a loop that has just started takes the median of the clocks that it has
- * heard. Of two middle clocks it takes the earlier, so that no value expires too soon. */
+/* Guesses the time after a start, until a majority agrees: the median of the clocks heard so far.
+ * Of two middle clocks it takes the earlier, so that no value expires too soon. */
 static int64_t guess(struct peers *peers, const struct clocks *clocks)
 {
     struct cluster_time *time = &peers->time;
@@ -186,8 +187,8 @@ void cluster_time_update(struct peers *peers)
     offset_us = was_agreed ? time->offset_us : agree(peers, &clocks, majority);
     if (time->agreed && clocks.count >= majority)
         offset_us = nearest_allowed(&clocks, majority, offset_us);
-    /* Ask again before a step, because old answers could form a majority of clocks that were never
-     * wrong at the same time. */
+    /* Ask the members again before the time jumps. Old answers could form a majority of clocks that
+     * were never wrong at the same moment. */
     if (was_agreed && is_step(time->offset_us, offset_us) &&
         now_ms > time->asked_ms + TIME_ANSWERS_MS)
         time->asked_ms = now_ms;
@@ -199,8 +200,8 @@ void cluster_time_update(struct peers *peers)
     peers->env->wall_is_known = time->known;
 }
 
-/* A hypervisor may stop the monotonic clock, and only a step of the wall clock shows that. The
- * length of a suspension is uncertain, because only this machine's clock has measured it. */
+/* A step of the wall clock may be the only sign that a hypervisor paused the monotonic clock. A
+ * stall adds to the time's uncertainty, because only this machine has measured its length. */
 void cluster_time_disturbed(struct cluster_time *time, struct env *env, uint64_t now_us,
                             int64_t own_offset_us)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The cluster's time, which `env->wall_ms` shows to all modules. A loop carries it forward on its
- * monotonic clock, and changes it only as far as the wall clocks of most members demand. So a
+ * The cluster's time, which `env->wall_ms` shows to all modules. A loop advances it with its
+ * monotonic clock, and corrects it only if the wall clocks of most members disagree with it. So a
  * minority of wrong clocks never moves it. node/TIME.md has the rules. */
 #pragma once
 
@@ -24,7 +24,7 @@ struct cluster_time {
     /* How far apart the clocks are, if no majority decides between them. Otherwise 0. */
     uint64_t disputed_ms;
     bool known;     /* the time was agreed at some moment of this run */
-    bool agreed;    /* and this node's clocks have not stepped or stalled since */
+    bool agreed;    /* `known`, and this node's clocks have not stepped or stalled since */
     bool awaited;   /* the time is not agreed, but an answer may come soon */
     bool some_away; /* a member does not answer */
 };

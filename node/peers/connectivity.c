@@ -4,7 +4,7 @@
  *
  * A node sees only the links that it has dialled, so it cannot notice a firewall that closes its
  * own port. Each node therefore names in its member record the running members that it cannot
- * reach. Gossip brings that to them, by way of other members if need be.
+ * reach. Gossip tells those members, through third nodes if necessary.
  *
  * The two ends of a broken link miss each other's writes. It is enough that clients leave one of
  * them, so only one calls itself unfit: the one with more broken links, or else with the higher id.
@@ -18,7 +18,7 @@ enum {
     STARTING_MS = 2000,  /* A node that has just started is still finding the members. */
 };
 
-/* Whether it is another member of this node's region, and has not been given up. */
+/* Whether the member is another node of this region, and has not been removed. */
 static bool is_neighbour(const struct cluster *cluster, unsigned index)
 {
     const struct layout_member *member = &cluster->layout->members[index];
@@ -68,8 +68,8 @@ static bool is_to_blame(const struct cluster *cluster, uint64_t self_id, uint64_
     return own > others || (own == others && self_id > other_id);
 }
 
-/* A member that has stopped cleanly is no sign that this node's network is broken. Neither is a
- * crashed one whose machine still refuses connections. */
+/* Whether this member's silence suggests that this node's network is broken. It does not if the
+ * member stopped cleanly, or crashed on a machine that still refuses connections. */
 static bool is_beyond_reach(const struct peers *peers, uint64_t id)
 {
     const struct cluster_member *member = cluster_find(peers->cluster, id);

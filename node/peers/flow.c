@@ -19,7 +19,7 @@ struct flow flow_new(uint64_t first)
     return (struct flow){.first = first, .window = first};
 }
 
-/* TCP takes up to three round trips for a message when it has lost a packet. */
+/* Allows three round trips, which TCP may need after it has lost a packet. */
 uint64_t flow_horizon_ms(uint64_t round_trip_ms)
 {
     return 3 * round_trip_ms + SERVICE_MS;
@@ -63,14 +63,14 @@ bool flow_is_calm(const struct flow *flow, uint64_t now_ms, uint64_t round_trip_
     return calm_percent(flow, now_ms, round_trip_ms) > 0;
 }
 
-/* If the rate does not follow the window, the bytes wait in the kernel. */
+/* If the delivery rate does not rise with the window, the extra bytes only wait in the kernel. */
 bool flow_has_kept_up(const struct flow *flow, uint64_t round_trip_ms)
 {
     return flow->window <= window_for(flow, 2 * round_trip_ms + SMOOTHING_MS);
 }
 
-/* The window drops its unused part at once. In each round it also loses twice the bytes that queue
- * beyond the target delay, but at most a third. */
+/* Cuts the window to the part in use. In each round trip, it then subtracts twice the bytes that
+ * queue beyond the target delay, but at most a third of the window. */
 static void shrink(struct flow *flow, struct flow_sample sample, uint64_t round_ms)
 {
     const uint64_t took_ms = round_ms + sample.queue_ms;

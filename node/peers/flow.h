@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The window of one kind of traffic to or from another region: the bytes that may be under way.
- * Pure. Two measurements bound it.
+ * Congestion control for one kind of traffic to or from another region. The *window* is the number
+ * of bytes that may be in flight. Two measurements limit it.
  *
  * - The rate at which bytes are delivered bounds what waits in the kernel.
  * - The delay in the network's queue shows the load of all loops and nodes that share the link. A
@@ -36,5 +36,6 @@ bool flow_is_calm(const struct flow *flow, uint64_t now_ms, uint64_t round_trip_
 bool flow_has_kept_up(const struct flow *flow, uint64_t round_trip_ms);
 /* The window never exceeds what the measured rate delivers in this time. */
 uint64_t flow_horizon_ms(uint64_t round_trip_ms);
-/* A message that is larger than the window is sent alone. Returns the pause that must follow it. */
+/* Returns the pause that must follow a message of this size. It is 0 unless the message exceeds the
+ * window. */
 uint64_t flow_pause_ms(const struct flow *flow, uint64_t bytes, uint64_t round_trip_ms);

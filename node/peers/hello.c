@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What two nodes tell each other first on a link, and why they refuse one another. See
+ * Sends and checks the *hello*, the first message on a link, and refuses peers that do not fit. See
  * node/PROTOCOL.md. */
 #include "node/peers/private.h"
 #include "proto/base/memory.h"
@@ -13,7 +13,7 @@
 struct last_hello {
     uint64_t incarnation, store_id;
     bool older;   /* that process runs on an older copy of its data directory */
-    bool forgets; /* it is also read-only, so it cannot record that for its next start */
+    bool forgets; /* it is `older` and read-only, so its next start will not know */
 };
 
 static uint64_t known_start(const struct peers *peers, uint64_t id, unsigned loop)
@@ -23,8 +23,8 @@ static uint64_t known_start(const struct peers *peers, uint64_t id, unsigned loo
     return start ? *start : 0;
 }
 
-/* If two processes report the same count of starts, the first is kept, because the second runs on a
- * copy of the data directory. */
+/* Records a peer's latest start. If two processes report the same start count, the first is kept,
+ * because the second runs on a copy of the data directory. */
 static void remember_start(struct peers *peers, uint64_t id, unsigned loop, uint64_t start)
 {
     uint64_t *known = map_get(&peers->starts, peer_key(id, loop));
@@ -115,7 +115,8 @@ static struct bytes next_name(struct reader *lines)
     return reader_bytes(lines, end ? (size_t)(end - lines->rest.data) + 1 : lines->rest.size);
 }
 
-/* Both lists are sorted. Where they first differ, the lower name is missing from the other list. */
+/* Refuses a peer whose `expect` list differs, while neither node has a cluster yet. The lists are
+ * sorted, so at the first difference the lower name is missing from the other list. */
 static bool check_expect(const struct peers *peers, const struct message *hello, char *ret_why)
 {
     struct reader mine = {.rest = buffer_bytes(&peers->cluster->expect)};
@@ -265,8 +266,8 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
     return true;
 }
 
-/* Each start raises the incarnation by INCARNATION_STEP. If it has not risen, the node runs on a
- * restored data directory and lacks writes that it acknowledged. */
+/* Detects a peer that runs on a restored data directory, and so lacks writes that it acknowledged.
+ * A normal start would have raised its incarnation by INCARNATION_STEP. */
 static void meet_incarnation(struct peers *peers, const struct cluster_member *member,
                              struct last_hello *last, const struct message *hello)
 {

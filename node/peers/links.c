@@ -9,8 +9,8 @@
 #include <stdio.h>
 
 enum {
-    HELLO_MS = 1000, /* the limit from the end of the handshake to the dialler's hello */
-    /* The limit for the answer is longer, because a second handshake would not help a busy peer. */
+    HELLO_MS = 1000, /* the dialler must say hello this soon after the handshake */
+    /* The answer may take longer, because redialling would not help a busy peer. */
     HELLO_ANSWER_MS = 4000,
     PING_MS = 300, /* the least time between two pings on one link */
     DIAL_MS_MIN = 100,
@@ -43,7 +43,6 @@ static struct lane *find_dialled(const struct peers *peers, const struct event *
     return event->lane % 2 ? &peer->bulk : &peer->interactive;
 }
 
-/* The peer's name in the layout, for the log. */
 const char *peer_name(const struct peers *peers, const struct peer *peer)
 {
     int at = peers->cluster->layout ? layout_find(peers->cluster->layout, peer->id) : -1;
@@ -128,8 +127,8 @@ void peers_link_up(struct peers *peers, const struct event *event)
     assert(!map_get(&peers->links, event->from));
     if (lane && !lane->dialling) /* a TCP check has connected; its link is closed below */
         tcp_check_ended(peers, lane->peer, !event->proven || event->proven == event->peer);
-    /* A hello needs this run's incarnation. With an older one the peer would take this process for
-     * a duplicate. */
+    /* Accept no link until this process has its incarnation. If the hello carried an older one, the
+     * peer would take this process for a duplicate. */
     if (!peers->env->incarnation || (event->peer && (!lane || !lane->dialling || lane->link))) {
         effects_signal(peers->env->effects, EFFECT_LINK_CLOSE, event->from);
         return;
@@ -155,7 +154,7 @@ static void report_refusal(struct peers *peers, const struct address *address, s
               &(struct note){.kind = NOTE_REFUSED, .address = *address}, why);
 }
 
-/* Logs once, until the peer says hello or gossip shows it alive again. */
+/* Warns once. It warns again only after the peer has said hello, or gossip has shown it alive. */
 static void log_unreachable(struct peers *peers, struct lane *lane, int error)
 {
     const struct cluster_member *member = cluster_find(peers->cluster, lane->peer->id);
@@ -255,7 +254,8 @@ static void on_hello(struct peers *peers, struct link *link, const struct messag
 
     assert(!link->lane || !link->lane->greeted);
     if (!hello_check(peers, link, message, why)) {
-        /* The process that holds the identity may be dead by now. A ping finds that out. */
+        /* If the peer was refused as a duplicate, the original may have died. A ping finds that
+         * out. */
         if (!link->lane && peer_of(peers, message->node_id))
             (void)lane_ping(peers, &peer_of(peers, message->node_id)->interactive, 0);
         refused.text = bytes_of_string(why);
@@ -352,7 +352,6 @@ static uint64_t hello_due_ms(const struct peers *peers, const struct link *link)
     return link->opened_ms + (link->lane ? HELLO_ANSWER_MS : HELLO_MS) + peer_slack_ms(peer);
 }
 
-/* Closes the links whose hello has timed out. */
 void links_check_hellos(struct peers *peers)
 {
     /* A removal may make this walk skip a link. The next tick finds it. */
@@ -402,8 +401,8 @@ void peers_close_all(struct peers *peers)
     close_links(peers, 0);
 }
 
-/* A member that was given up may not have heard of it. Once its links are closed, it knows that its
- * writes are solo writes. */
+/* A member that was removed for being away may not know it. Closing its links tells it that it is
+ * alone, so that it marks its new writes for delivery on its return (proto/model/solo.h). */
 void peers_close_given_up(struct peers *peers)
 {
     const struct epoch *epoch = peers->cluster->epoch;

@@ -12,9 +12,9 @@ enum {
     SILENCE_MS = 1000, /* a peer that owes a reply and is silent this long is believed down */
     /* A link that is silent this long is redialled, because TCP may be slow to retransmit. */
     LINK_SILENCE_MS = 10000,
-    CALL_AGE_MS = 70000,   /* a call is given up at this age, which no request reaches */
-    ALONE_MS = 3000,       /* longer than it takes to redial, or to hear that others have stopped */
-    DIALS_MAX = 8,         /* the most first dials under way at once */
+    CALL_AGE_MS = 70000, /* a call is dropped at this age, which exceeds any request's timeout */
+    ALONE_MS = 3000,     /* silence of all peers for this long suggests that this node is cut off */
+    DIALS_MAX = 8,       /* the most first dials under way at once */
     DIAL_COUNTS_MS = 1000, /* a dial that takes longer no longer counts toward DIALS_MAX */
 };
 
@@ -30,8 +30,8 @@ static uint32_t silence_ms(const struct peer *peer)
     return SILENCE_MS + peer_slack_ms(peer);
 }
 
-/* This node may be the one that is cut off. Its writes can be rescued only from the moment it knows
- * that (replica_go_solo), and an idle link would take long to show it. */
+/* Pings idle links, to learn quickly whether this node itself is cut off. If the others remove it,
+ * it can later hand back only the writes that it took after it knew (replica_go_solo). */
 static void probe_idle_links(struct peers *peers)
 {
     if (peers->env->config.give_up_after_ms == 0)
@@ -111,9 +111,9 @@ static void keep_dialled(struct peers *peers, struct lane *lane, unsigned *room)
     lane_dial(peers, lane);
 }
 
-/* During a network split the peer may have closed the bulk link, and its TCP reset may be lost. A
- * peer answers pings however slow its disk is. So the link is stuck if a ping on it has timed out,
- * and the peer has answered on the other link since. */
+/* Whether a ping on the bulk link has timed out, although the peer has answered on the other link
+ * since. A slow disk never delays pings. The peer may have closed the link during a network split,
+ * and its TCP reset may have been lost. */
 static bool bulk_is_stuck(struct peers *peers, struct peer *peer)
 {
     struct lane *bulk = &peer->bulk;
@@ -128,10 +128,10 @@ static bool bulk_is_stuck(struct peers *peers, struct peer *peer)
            TAILQ_LAST(&bulk->calls, call_queue)->late_awake_ms <= peer->interactive.heard_awake_ms;
 }
 
-/* A peer that receives a large copy is silent until it has all of it, so only the interactive link
- * shows whether it lives. If that link was closed for silence, the peer may only be paused, so the
- * bulk link and its copies stay. Once the peer is back, the bulk link must answer soon, because
- * after a network split TCP could wait a minute to retransmit. */
+/* Whether to keep the bulk link open. Its silence alone proves nothing, because a peer answers a
+ * large copy only when it has all of it. The link even outlasts a silent interactive link, because
+ * the peer may only be paused. Once the peer is back, the bulk link must answer soon: after a
+ * network split, TCP could wait a minute to retransmit. */
 static bool bulk_may_stay(struct peers *peers, struct peer *peer)
 {
     struct lane *bulk = &peer->bulk;

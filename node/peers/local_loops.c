@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The other loops of this node: peers without links, which never fail. A request for another loop's
- * partition hops to it as a message. */
+ * Represents this node's event loops as peers that need no connection and are never down. A request
+ * for another loop's partition is sent to that loop as a message. */
 #include "node/peers/private.h"
 #include "proto/base/memory.h"
 

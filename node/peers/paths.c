@@ -11,22 +11,22 @@ enum {
     FIRST_MIN = 16 << 10,
     LONG_WAIT_MS = 200, /* after a wait of this plus two round trips, the path counts as full ... */
     FULL_MS = 2000,     /* ... for this long, ... */
-    SHORT_WAIT_MS = 250, /* ... and refuses requests that would wait longer than this */
-    PATIENCE_MS = 1000,  /* this long after flow_horizon_ms, a call is late or is left to repair */
+    SHORT_WAIT_MS = 250,       /* ... and refuses requests that would wait longer than this */
+    PATIENCE_MS = 1000,        /* a call is overdue this long after flow_horizon_ms */
     LATE_BYTES_MAX = 64 << 10, /* a link with more overdue bytes gets no further calls */
     REPEAT_PART = 10,          /* one in this many sent bytes may be a repeat */
     REPEAT_BYTES = 64 << 10,   /* the budget for repeats holds this, plus 250 ms of traffic */
     REPEAT_BYTES_PER_MS = 4,   /* that budget's growth without traffic */
-    UNPACED_QUESTIONS = 32,    /* how many requests a partner without a window has under way */
-    /* The longest pause for a partner. A longer one would outlast the queue and idle the link. */
+    UNPACED_QUESTIONS = 32,    /* concurrent requests of a repair partner without flow control */
+    /* The longest pause asked of a repair partner. A longer one would leave the link idle. */
     QUEUED_PAUSE_MS = 300,
 };
 
-/* A call on its way through a path: it waits, is under way, or is late. */
+/* A call to another region. It is queued, in flight, or overdue. */
 struct passage {
     struct call *call;
     struct path *path;
-    struct passages *in; /* its list; NULL: it is late, or was given up */
+    struct passages *in; /* its list; NULL: it is overdue, or was dropped */
     struct flow *flow;   /* NULL: it was not sent */
     uint64_t bytes;      /* including the expected reply */
     uint64_t since_ms;   /* when it entered its list */
@@ -111,7 +111,7 @@ static enum path_class awaited_class(uint64_t bytes)
     return bytes <= PATH_SMALL_BYTES ? PATH_SMALL : PATH_LARGE;
 }
 
-/* A call may go if half of it fits into the window. With nothing under way, any size may go. */
+/* A call may be sent if half of it fits into the window, or if nothing is in flight. */
 static bool has_room(const struct peers *peers, const struct path *path, enum path_class class,
                      uint64_t bytes)
 {
@@ -189,9 +189,9 @@ static void send_waiting(struct peers *peers, struct path *path)
         class += !move_first(peers, path, class);
 }
 
-/* A relay that has waited for half of its time is not sent, because its answer might come too late.
- * A round of a register has no timeout of its own: its proposer abandons it. A handover waits as
- * long as it must, because no repair would send its records later, and it bounds its own bytes. */
+/* Sends the call, or queues it. A queued request is dropped after half of its timeout, because its
+ * answer might come too late. A register's call has no timeout, and waits until its sender abandons
+ * it. A partition's handover waits indefinitely, because no repair would send its records later. */
 void path_send(struct peers *peers, struct call *call, const struct message *message,
                struct after after)
 {
@@ -261,8 +261,9 @@ static void find_late(const struct peers *peers, const struct path *path, struct
     }
 }
 
-/* A wait does not count while the window is still growing fast. Once the path is full, refusals
- * keep the waits short, so a short wait then keeps it full. */
+/* Whether calls wait so long that the path counts as full. Waits are ignored while the window grows
+ * fast. A full path refuses requests, which shortens the waits, so a lower threshold then
+ * applies. */
 static bool shows_full(const struct peers *peers, const struct path *path)
 {
     const uint64_t wait_ms = longest_wait_ms(peers, path, PATH_LARGE);
@@ -289,7 +290,7 @@ static void path_tick(struct peers *peers, struct path *path, uint64_t passed_ms
         path->full_until_ms = peers->awake_ms + FULL_MS;
 }
 
-/* A region may be gone while calls still wait in its path. */
+/* Ticks the paths of removed regions too, because calls may still wait in them. */
 void paths_tick(struct peers *peers, uint64_t passed_ms)
 {
     const struct layout *layout = peers->cluster->layout;
@@ -314,7 +315,8 @@ bool path_is_full(const struct peers *peers, unsigned region, uint64_t bytes, bo
            bytes_ahead(path, class) * 1000 > path->awaited.bytes_per_s * SHORT_WAIT_MS;
 }
 
-/* A queue in the network makes all owners seem silent, and repeats would keep it from emptying. */
+/* A congested network makes all owners seem silent, and repeated requests would keep it
+ * congested. */
 bool path_may_repeat(const struct peers *peers, unsigned region)
 {
     const struct path *path = &peers->paths[region];
@@ -355,8 +357,8 @@ uint32_t path_unpaced_bytes(const struct peer *partner)
     return (uint32_t)MIN(partner->path->served.window / UNPACED_QUESTIONS, (uint64_t)UINT32_MAX);
 }
 
-/* The partner is asked to pause while writes for its region queue here, because it would fetch
- * those too. */
+/* Asks the repair partner to pause while writes for its region are queued here, because it would
+ * otherwise fetch the same writes again. */
 unsigned path_note_served(const struct peers *peers, const struct peer *partner, uint64_t bytes,
                           bool paced)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A loop's *path* to another region decides what crosses the long link, and when (node/REGIONS.md).
- * Requests wait here and not in the kernel, so they can be ordered, refused and taken back.
+ * A *path* is a loop's queue for one other region. It decides which calls are sent there, and when
+ * (node/REGIONS.md). Calls wait here and not in the kernel, so they can be reordered, refused and
+ * cancelled.
  *
  *     paths.c     queues the calls, and sends them as the windows allow
  *     probes.c    measures the network's queue in each direction
@@ -15,7 +16,8 @@
 struct peer;
 struct peers;
 
-/* The classes of calls, in the order in which they are sent. A client waits for the first two. */
+/* The classes of calls, in the order in which they are sent: small and large calls that a client
+ * waits for, and then calls that none waits for. */
 enum path_class { PATH_SMALL, PATH_LARGE, PATH_ALONE, PATH_CLASSES };
 
 enum path_direction { PATH_OUT, PATH_IN, PATH_BOTH };
@@ -24,7 +26,7 @@ enum { PATH_SMALL_BYTES = 1 << 10, PATH_SAMPLES = 3, PATH_PROBED = 3, PATH_PERIO
 
 TAILQ_HEAD(passage_list, passage);
 
-/* A queue of calls, oldest first: the waiting ones of a class, or the sent ones of a flow. */
+/* A list of queued or sent calls, oldest first. */
 struct passages {
     struct passage_list list;
     uint64_t bytes;
@@ -40,7 +42,7 @@ struct probe_bases {
 
 struct path {
     struct flow awaited, alone, repair; /* `repair` flows from the region to this loop */
-    struct flow served; /* repair in the other direction, for partners that keep no window */
+    struct flow served;                 /* repair data sent to partners without flow control */
     struct passages waiting[PATH_CLASSES], awaited_sent, alone_sent;
     uint64_t alone_ms;      /* no PATH_ALONE call is sent before this time */
     uint64_t delivered_ms;  /* when a call that a client waits for was last answered */
@@ -70,17 +72,18 @@ void path_note_repeat(struct peers *peers, unsigned region, uint64_t bytes);
 uint64_t path_repair_window(const struct peers *peers, const struct peer *partner);
 /* Counts a fetched answer. Returns the pause before the next request, in ms. */
 unsigned path_note_fetched(const struct peer *partner, uint64_t bytes);
-/* The size of an answer for a partner before 0.4, which asks for no size. 0: it is in this
- * region. */
+/* How many bytes to send in an answer to a partner before 0.4, which names no size itself. 0: the
+ * partner is in this region. */
 uint32_t path_unpaced_bytes(const struct peer *partner);
 /* Counts an answer to a partner. Returns the pause that the partner should make, in ms. `paced`:
- * the partner keeps a window of its own. */
+ * the partner does its own flow control. */
 unsigned path_note_served(const struct peers *peers, const struct peer *partner, uint64_t bytes,
                           bool paced);
 
 /* --- status --- */
 
-/* Rates and bytes are this loop's own, so those of loops and nodes add up. Times do not. */
+/* Rates and bytes cover only this loop, so they may be summed over loops and nodes. Times may
+ * not. */
 struct path_figures {
     uint64_t round_trip_ms;       /* without queues; 0: no member there answers */
     uint64_t sent_bytes_per_s;    /* the requests that the region has confirmed */

@@ -40,7 +40,7 @@ void peers_queue(struct peers *peers, struct arrival arrival)
 
 static_assert(MESSAGE_KIND_END <= UINT8_MAX, "an arrival keeps the kind in one byte");
 
-/* False: the call has ended since, or its owner has abandoned it. */
+/* Fills in the arrival from its call. False: the call has ended or was abandoned. */
 static bool take_call(struct peers *peers, struct arrival *arrival)
 {
     struct call *call = call_find(peers, arrival->call_id);

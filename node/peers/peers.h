@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A loop's view of other nodes. This module owns the links to them and the calls that wait for a
- * reply, and decides which peers are down. Replica, requests and background work send through it.
- * It calls none of them: node/receive_peer.c takes what has arrived with peers_next. */
+ * reply, and decides which peers are down. The modules above send through it, but it never calls
+ * them: node/receive_peer.c takes what has arrived with peers_next. */
 #pragma once
 
 #include "node/base/latency.h"
@@ -22,7 +22,6 @@
 /* A call on a bulk link times out after 5 s plus its transfer time at 1 Mbit/s. */
 enum { CALL_TIMEOUT_MS = 5000, SLOWEST_BYTES_PER_MS = 128 };
 
-/* A peer's wall clock. */
 struct peer_wall {
     struct remote_clock bounds; /* relative to this node's monotonic clock */
     uint64_t asked_ms;          /* when the last answered ping or hello was sent */
@@ -86,14 +85,14 @@ struct peer {
     bool local;           /* needs no connection, and is never down */
     bool gone;            /* gossip says dead, left or removed */
     bool ignored;         /* it is being removed: no request goes to it */
-    bool behind;          /* it may have missed writes, and has not compared since */
+    bool behind;          /* it may have missed writes, and anti-entropy has not caught it up */
     unsigned unfit;       /* its own verdict, as bits of enum unfit; 0: it is fit */
     struct address address;
-    uint64_t features; /* as its hello has named them */
+    uint64_t features; /* from its hello */
     struct latency latency;
     struct round_trip round_trip; /* from hellos and pings */
     struct lane interactive;      /* for calls that a client waits for */
-    struct lane bulk;             /* for hints, repair, and relays without a request */
+    struct lane bulk;             /* for hints, repair, and copies that no client waits for */
     struct path *path;            /* the path to its region; NULL: it is in this one */
     struct probe_bases bases;
     struct backlog backlog;
@@ -103,11 +102,11 @@ struct peer {
     uint64_t reached_awake_ms;  /* when it was last usable, or not expected to be */
     struct remote_clock clock;
     struct peer_wall wall;
-    /* For a peer in another region: it has fetched all that this loop had at this time. */
+    /* For a peer in another region: it has everything that this loop held at this time. */
     uint64_t compared_ms;
 };
 
-/* The purpose of a call, where its message does not say enough. */
+/* Why a call was made. One kind of message can serve several purposes. */
 enum call_kind {
     CALL_FREE = 0,
     CALL_PLAIN, /* the message has only one purpose */
@@ -118,13 +117,13 @@ enum call_kind {
     CALL_REPAIR,
     CALL_FORWARD,
     CALL_JOIN,
-    CALL_RELAY,       /* a write for another region, which a request waits for */
-    CALL_RELAY_ALONE, /* the same, but no request waits for it */
+    CALL_RELAY,       /* a write to another region; a client's request waits for it */
+    CALL_RELAY_ALONE, /* a write to another region that nothing waits for */
     CALL_RELAY_READ,
-    CALL_LIST_PAGE, /* asks a local loop for a merged slice */
+    CALL_LIST_PAGE, /* asks a local loop for its merged part of a listing */
     CALL_SCAN_PAGE, /* asks a local loop for its merged part of a scan */
     CALL_PROBE,     /* asks a local loop which partitions are empty */
-    CALL_GATHER,    /* asks one owner for its slice or part */
+    CALL_GATHER,    /* asks one owner for its part of a listing or scan */
     CALL_DROP,      /* a delete for `drop` */
     CALL_WAIT,      /* a read for requests that wait for a change */
     CALL_FOLLOW,    /* for a round of `follow` */
@@ -132,14 +131,14 @@ enum call_kind {
     CALL_EXCHANGE,
     CALL_OFFER,
     CALL_HANDOVER,
-    CALL_ABANDONED, /* its owner has given up; its bytes may still be queued */
+    CALL_ABANDONED, /* the caller gave up; its bytes may still be queued */
 };
 
-/* What a call is for. Its `owner` is the object that is told when the call ends. */
+/* What a call is for. `owner` is the caller, which is told when the call ends. */
 struct call_for {
     enum call_kind kind;
     void *owner;     /* such as a struct request or handoff_item, or NULL */
-    unsigned target; /* the peer's index in the owner's preference list */
+    unsigned target; /* the peer's index in the caller's preference list */
 };
 
 /* A request to a peer that has no answer yet. Its `id` on the wire consists of its slot in
@@ -217,7 +216,7 @@ struct peers {
     uint64_t awake_ms; /* a clock that stops while this loop is stalled; it measures silence */
     uint64_t heard_awake_ms; /* when some peer was last usable */
     bool reached;            /* some other node has been reached since this one started */
-    bool alone;              /* none of two or more other members has been usable for a while */
+    bool alone;              /* there are two or more other members, and none has answered lately */
     bool some_slow;          /* some peer has a slow link or disk */
     bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
     struct connectivity connectivity;
@@ -240,10 +239,10 @@ uint64_t peers_link_node(const struct peers *peers, uint64_t link);
 uint64_t peers_link_features(const struct peers *peers, uint64_t link); /* from its hello */
 /* The local loop that has this partition; NULL: this loop has it. */
 struct peer *other_loop_for(struct peers *peers, unsigned partition);
-/* The same, but never NULL: a loop can send messages to itself. */
+/* Like other_loop_for, but returns this loop instead of NULL. */
 struct peer *loop_for(struct peers *peers, unsigned partition);
 
-/* The loop of a member of the layout that has this partition; NULL: this node, or unknown. */
+/* Returns the member's loop that has this partition. NULL: the member is this node, or unknown. */
 static inline struct peer *peer_for_partition(const struct peers *peers, unsigned member,
                                               unsigned partition)
 {
@@ -263,8 +262,8 @@ static inline bool peer_serves(const struct peer *peer, enum message_kind kind)
     return !(message_rules[kind].feature & ~peer->features) || peer->local;
 }
 
-/* Whether no attempt to connect has ended yet. That includes a peer that gossip has not reported
- * (NULL). */
+/* Whether the first attempt to connect has yet to succeed or fail. Also true for NULL, a peer that
+ * gossip has not reported. */
 static inline bool peer_untried(const struct peer *peer)
 {
     return !peer || (peer->interactive.incarnation == 0 && peer->interactive.dial_failures == 0 &&
@@ -291,7 +290,7 @@ uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer);
 /* What being unfit adds to the cost of a node, so that it is asked after all others. */
 enum { UNFIT_COST = 1 << 29 };
-enum { SLOW_COST = UNFIT_COST / 2 }; /* the same for a peer that answers late */
+enum { SLOW_COST = UNFIT_COST / 2 }; /* added for a peer that answers late */
 /* Whether the peer's link or disk is slow, and has enough queued already. A write should skip such
  * a peer if it can. */
 bool peer_is_backlogged(const struct peer *peer);
@@ -315,16 +314,16 @@ bool peers_reach_member(const struct peers *peers); /* some other member is usab
  * requests, or too much waits for it. */
 struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for what,
                         struct message *message, struct after after);
-/* The call's owner is told nothing more. Until the reply comes, the call still counts as
- * outstanding. */
+/* Gives the call up, so that the caller hears no more of it. It still counts as outstanding until
+ * the reply comes. */
 void call_abandon(struct call *call);
-void peers_abandon(struct peers *peers, uint64_t call_id); /* the same for an ARRIVAL_DOWN */
+void peers_abandon(struct peers *peers, uint64_t call_id); /* call_abandon by id */
 /* Turns a CALL_RELAY into a CALL_RELAY_ALONE. */
 void call_leave_alone(struct call *call);
 /* Sends a reply. The returned effect lives until the next one is added. */
 struct effect *peers_send(struct peers *peers, uint64_t link, const struct message *message,
                           struct after after);
-/* False: the last ping is too recent or unanswered, or there is no link. */
+/* Sends a ping. False: the last one is too recent or unanswered, or there is no link. */
 bool lane_ping(struct peers *peers, struct lane *lane, uint32_t flags);
 
 /* --- the members' latest starts, for store/state --- */
@@ -334,7 +333,8 @@ void peers_load_starts(struct peers *peers, struct bytes saved);
 
 /* --- for the files at the top of node/ --- */
 
-/* False: nothing more has arrived. All must be taken before the step ends. */
+/* Takes the next arrival, or returns false. All must be taken while the present event is
+ * handled. */
 bool peers_next(struct peers *peers, struct arrival *ret_arrival);
 void peers_init(struct peers *peers, struct env *env, const struct cluster *cluster);
 void peers_member(struct peers *peers, const struct cluster_member *member);
@@ -344,7 +344,7 @@ void peers_redial_refused(struct peers *peers);      /* after a change of member
 void peers_link_up(struct peers *peers, const struct event *event);
 void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame);
 void peers_link_down(struct peers *peers, const struct event *event);
-void peers_close_given_up(struct peers *peers); /* the links of members that were given up */
+void peers_close_given_up(struct peers *peers); /* closes the links to auto-removed members */
 void peers_close(struct peers *peers);          /* closes the links that this loop has dialled */
 void peers_close_all(struct peers *peers);      /* closes the accepted links too */
 void peers_note_called_slow(struct peers *peers, uint64_t link); /* a ping had MESSAGE_SLOW */

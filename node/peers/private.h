@@ -87,7 +87,7 @@ void links_check_hellos(struct peers *peers);
 
 /* hello.c. `greeting` is the hello that this one answers, or NULL. */
 void hello_send(struct peers *peers, const struct link *link, const struct message *greeting);
-/* False: `ret_why` names the field that differs, and both values. */
+/* Returns false if the peer must be refused, with the reason in `ret_why`. */
 MUST_CHECK bool hello_check(const struct peers *peers, const struct link *link,
                             const struct message *hello, char ret_why[static LINK_REFUSAL_SIZE]);
 void hello_remember(struct peers *peers, const struct link *link, const struct message *hello);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Measures the network's queue to and from each other region. A pong carries the peer's clock, so a
- * probe yields a time for each direction. Its excess over the recent minimum was spent in a queue.
- * The clocks need not agree for that. */
+ * probe yields a time for each direction. Whatever exceeds the recent minimum of that time was
+ * spent in a queue. The clocks need not agree for that. */
 #include "node/peers/private.h"
 
 enum {
@@ -10,14 +10,16 @@ enum {
     USED_MS = 150,         /* the time between probes while fewer bytes cross */
     IDLE_MS = 1000,
     OPEN_MAX = 8, /* the most unanswered probes to one peer */
-    /* A minimum is kept for PATH_PERIODS of these, because routes change and clocks drift. */
+    /* A minimum delay expires after PATH_PERIODS periods, because routes change and clocks
+     * drift. */
     PERIOD_MS = 10000,
     TARGET_MS_MIN = 15,
     EMPTY_MS = 1,   /* a delay this short is no queue, because clocks count whole milliseconds */
-    DRAIN_MS = 100, /* a drain lasts this long, plus two round trips */
+    DRAIN_MS = 100, /* `drains` holds for this long, plus two round trips */
 };
 
-/* One busy peer or one lost packet is no queue, so the smallest of the last samples counts. */
+/* Returns the smallest recent sample, so that one busy peer or lost packet is not taken for a
+ * queue. */
 uint64_t path_queue_ms(const struct path *path, enum path_direction direction)
 {
     uint32_t least_ms = UINT32_MAX;
@@ -34,8 +36,9 @@ uint64_t path_target_ms(const struct path *path, const struct flow *flow)
     return repair_ms * (flow == &path->awaited ? 5 : flow == &path->alone ? 4 : 2) / 2;
 }
 
-/* A queue that never empties would become part of the minimum delay, and then grow in each period.
- * So all nodes that have not seen it empty send less for a moment, at the same Unix time. */
+/* Whether the flow should send less for a moment, to empty the network's queue. A standing queue
+ * would be mistaken for the minimum delay, and keep growing. All nodes drain at the same Unix
+ * time. */
 static bool drains(const struct peers *peers, const struct path *path, const struct flow *flow)
 {
     return peers->env->wall_ms % PERIOD_MS < 2 * path->round_trip_ms + DRAIN_MS &&
@@ -108,7 +111,8 @@ static uint64_t subtract_bases(struct probe_bases *bases, uint64_t now_ms,
     return MIN((uint64_t)base_ms, (uint64_t)ROUND_TRIP_MS_MAX);
 }
 
-/* `sent` is NULL for repair, whose window always counts as in use. */
+/* Adjusts the flow's window to the latest probe. `sent` is NULL for repair, whose window always
+ * counts as in use. */
 static void adjust(const struct path *path, struct flow *flow, const struct passages *sent,
                    enum path_direction direction, struct flow_sample sample)
 {

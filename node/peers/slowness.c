@@ -17,7 +17,7 @@ enum {
     SAMPLE_MAX = 6,
     /* A peer stays slow this long, because one that keeps pausing also has good moments. */
     HOLD_MS = 5000,
-    TOLD_MS = 2000, /* a complaint lasts this long; a slow peer is pinged several times meanwhile */
+    TOLD_MS = 2000, /* how long a peer's MESSAGE_SLOW counts; it is repeated sooner */
 };
 
 static bool is_compared(const struct peer *peer)

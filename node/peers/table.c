@@ -6,9 +6,9 @@
 #include "node/peers/private.h"
 #include "proto/base/memory.h"
 
-enum { HEARD_MS = 1500 }; /* a peer heard within this time outweighs gossip that calls it dead */
+enum { HEARD_MS = 1500 }; /* gossip's "dead" is ignored for a peer heard this recently */
 
-/* Ids are digests, so no two of them differ only in the loop's bits. */
+/* Mixes the loop into the id's top bits. Ids are hashes, so the keys do not collide. */
 uint64_t peer_key(uint64_t id, unsigned loop)
 {
     return map_key(id ^ ((uint64_t)loop << 56));
@@ -88,7 +88,7 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
     if (!gone && peer->gone) {
         peer->interactive.dial_ms = peers->env->now_ms;
         peer->interactive.dial_failures = 0;
-        peer->interactive.refusal[0] = '\0'; /* it concerned the previous process */
+        peer->interactive.refusal[0] = '\0'; /* that was about the previous process */
     }
     peer->gone = gone;
 }
@@ -170,8 +170,8 @@ static void follow_removals(struct peers *peers)
     }
 }
 
-/* A replacement node and the members have refused each other because its name was taken. They
- * should not have to wait out the backoff. */
+/* Redials refused links at once. A replacement node is refused while the old member has its name,
+ * and should not have to wait out the backoff afterwards. */
 void peers_redial_refused(struct peers *peers)
 {
     assert(peers->cluster->epoch);

@@ -4,8 +4,9 @@
  * forgets UDP makes a running node look dead, and its operator would be told to start it.
  *
  * This file dials each dead member now and then, and closes the connection right after the
- * handshake. No data flows: only gossip can admit a node, and tell it from a copy (gossip/gate.h).
- * In a cluster without a key there is no handshake, so a frozen process passes this check too. */
+ * handshake. No data flows: only gossip may admit a node, because only gossip detects a cloned one
+ * (gossip/gate.h). In a cluster without a key there is no handshake, so a frozen process passes
+ * this check too. */
 #include "node/peers/private.h"
 
 #include <inttypes.h>
