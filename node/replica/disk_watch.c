@@ -5,8 +5,8 @@
 
 enum { SLOW_HOLD_MS = 10000 };
 
-/* A write only reaches the page cache, which takes microseconds, and every answer waits for it. A
- * sync may take far longer before it hurts, because a quorum can do without one owner's sync. */
+/* When each kind of disk work counts as slow. Writes get the lowest limit, because they only reach
+ * the page cache and every answer waits for them. A quorum can do without one owner's sync. */
 static const struct {
     const char *name;
     uint64_t slow_ms, overdue_ms;

@@ -16,7 +16,7 @@ struct after replica_after(const struct replica *replica, bool synced)
     if (replica->disk_failed)
         return (struct after){0}; /* no write will finish, and reads show no unwritten record */
     if (replica->disk_stalled && !synced)
-        return (struct after){0}; /* the store shows only what is written */
+        return (struct after){0}; /* reads show no unwritten record */
     return (struct after){.write = replica->appended > done ? replica->appended : 0,
                           .synced = synced};
 }
@@ -66,8 +66,8 @@ static void store_has_opened(struct replica *replica)
     replica->env->facts_changed = true;
 }
 
-/* If the process ends now, acknowledged writes may be gone, so store/state must say that. The
- * failed disk may refuse this file too, and no event reports it, so the attempt is repeated. */
+/* Records in store/state that acknowledged writes may be lost if the process ends now. The save is
+ * repeated, because the failed disk may refuse it without any report. */
 static void note_writes_at_risk(struct replica *replica)
 {
     if (!replica->disk_failed || replica->env->now_ms < replica->files.note_ms ||
@@ -77,8 +77,7 @@ static void note_writes_at_risk(struct replica *replica)
     replica_save_state(replica, false);
 }
 
-/* Takes over the store's progress: what is written and synced, and whether it is open or has
- * failed. */
+/* Copies the store's progress: what is written and synced, and whether it is open or has failed. */
 static void follow_store(struct replica *replica)
 {
     struct store_status status;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Takes in hints. An owner grants credit to the nodes that deliver them, and a fallback limits and
- * counts the ones that it stores. */
+ * Receives hints. An owner tells the nodes that deliver hints how many more they may send. A
+ * fallback limits and counts the hints that it stores. */
 #include "node/replica/private.h"
 
 #include <inttypes.h>
@@ -26,9 +26,10 @@ void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes 
     reply->pause_ms = credit.pause_ms;
 }
 
-/* A hint takes four times the memory of a tombstone, and stays until its owner returns. Without a
- * limit, hints would fill the nodes long before tombstones do while a whole zone is away. A hint
- * that replaces an older one needs no more memory, and may be a delete that frees the disk. */
+/* Limits the memory of hints. A hint takes four times the memory of a tombstone and stays until its
+ * owner returns, so hints could fill the nodes while a whole zone is away. A hint that replaces an
+ * older one is always accepted: it needs no more memory, and may be a delete that frees the
+ * disk. */
 bool hint_intake_declines(const struct replica *replica, const struct store_key *key)
 {
     return store_hint_memory(replica->store) > replica->env->limits.key_bytes / SPARE_PART &&

@@ -20,7 +20,7 @@ int replica_register_outcome(const struct replica *replica, const struct replica
 {
     if (replica->disk_failed || replica->disk_stalled)
         return replica->disk_failed ? STORE_E_FAILED : STORE_E_FULL;
-    if (op->has_damage_marker) /* the lost record may have had a promise */
+    if (op->has_damage_marker) /* the lost record may have held a Paxos promise */
         return STORE_E_UNREADABLE;
     return outcome == STORE_E_ABSENT || outcome == REPLICA_UNREAD ? 0 : outcome;
 }
@@ -43,8 +43,8 @@ int replica_write_register(struct replica *replica, const struct store_key *key,
     return replica_write(replica, &stored);
 }
 
-/* A read is answered from the index. An accept needs no disk read either if this owner has the
- * record that the proposal was made from, because the proposal replaces that record. */
+/* A register's read is answered from the index. A Paxos accept needs no disk read either if this
+ * owner has the record that the proposal was made from, because the proposal replaces it. */
 bool join_skips_read(const struct replica_op *op, uint64_t predecessor, struct bytes sent)
 {
     struct register_record record;
@@ -76,7 +76,7 @@ static int join_record(struct replica *replica, const struct replica_op *op, str
     }
     reply->flags |= MESSAGE_AGREED;
     changes = register_join(&own, &sent);
-    if (sent.step == 0) /* a prepare */
+    if (sent.step == 0) /* a Paxos prepare */
         encoded = reply->object = encode(replica, &own);
     return changes ? replica_write_register(replica, &op->key, encoded) : 0;
 }

@@ -11,7 +11,8 @@ static void note_drop(struct drops *drops, uint64_t at_ms)
     drops->last_ms = MAX(drops->last_ms, at_ms);
 }
 
-/* The regions may have been renumbered, so each gets the oldest drop of any. */
+/* Regions may have been renumbered, so each takes the time of the oldest write that any may
+ * lack. */
 void lag_start(struct replica *replica)
 {
     const struct cluster *cluster = replica->cluster;
@@ -44,7 +45,7 @@ void lag_inherit(struct replica *replica)
     }
 }
 
-/* A member that has left while a relay to it was under way may have been in any other region. */
+/* A member that is no longer in the layout may have been in any other region. */
 static bool may_be_in_region(const struct replica *replica, uint64_t member_id, unsigned region)
 {
     const struct layout *layout = replica->cluster->layout;
@@ -65,8 +66,8 @@ void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms)
     }
 }
 
-/* A majority of the partition's owners in the region has this loop's writes up to the returned
- * time. */
+/* Returns the time up to which a majority of the partition's owners in the region has this loop's
+ * writes. */
 static uint64_t partition_reached_ms(const struct replica *replica, unsigned region,
                                      unsigned partition)
 {

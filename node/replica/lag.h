@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Knows how far each other region is behind this loop's writes. A write that a relay has not taken
- * is dropped, and never sent again. Instead the region's owners are asked to compare with this loop
- * until a majority of each partition's owners has done so since the last drop. Only durations cross
- * the link, so the clocks need not agree.
+ * Tracks how far each other region lags behind this loop's writes. A write that could not be
+ * relayed to a region is *dropped*, and never sent again. Instead this loop asks the region's
+ * owners to run anti-entropy with it, until a majority of each partition's owners has done so.
+ * Messages carry only durations, so the clocks need not agree.
  *
- * The times of drops are neither stored nor passed on. So the lag is unknown while this loop has
- * writes that may not have crossed, from an earlier run, from former owners or from fallbacks. */
+ * The times of drops are kept only in memory. So the lag is unknown while other regions may lack
+ * writes that this loop has from before its start, from former owners or from fallbacks. */
 #pragma once
 
 #include "node/peers/peers.h"
@@ -22,7 +22,7 @@ struct drops {
 
 struct lag {
     struct drops drops[REGIONS_MAX];
-    uint64_t owners_since_ms; /* earlier comparisons covered other partitions */
+    uint64_t owners_since_ms; /* when the owners last changed; older comparisons do not count */
     bool hints_unrelayed;     /* the hints may have writes that other regions lack */
     bool started_behind;      /* the loop started behind, and has not caught up in its region yet */
 };

@@ -31,9 +31,9 @@ static void replica_new_run(struct replica *replica)
         draw_run(replica);
 }
 
-/* A cluster of two cannot give a member up, so it needs no solo runs. Silent links are closed,
- * because their delayed bytes could later look like contact with a member, although this node was
- * given up meanwhile. */
+/* A cluster of two never removes a member by itself, so it need not mark solo writes. Silent links
+ * are closed, because delayed bytes on them could later look like contact with a cluster that has
+ * removed this node. */
 bool replica_go_solo(struct replica *replica)
 {
     if (replica->cluster->layout->member_count < 3 || replica->env->config.give_up_after_ms == 0 ||
@@ -46,7 +46,7 @@ bool replica_go_solo(struct replica *replica)
     return true;
 }
 
-/* The driver replaces the file before any later message leaves (node/base/effect.h). */
+/* The driver saves store/state before it sends any later message (node/base/effect.h). */
 void replica_end_solo(struct replica *replica)
 {
     buffer_fini(&replica->solo_runs);
@@ -85,8 +85,9 @@ static bool twin_is_ahead(const struct version_vector *clock, const struct versi
            is_ahead(clock, other, twin_of(mint, TWIN_COUNTERS));
 }
 
-/* Only this record may raise its actor's counter, so a higher counter elsewhere proves that the
- * store lost history. A new run retires the actors of all records at once. */
+/* Detects that the store has lost data. Only this record raises its actor's counter, so no peer
+ * should have a higher one. If one has, all records get new actors, and all partitions stop
+ * voting. */
 void replica_check_evidence(struct replica *replica, const struct store_record *record,
                             const struct object *local, const struct version_vector *incoming)
 {

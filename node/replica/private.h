@@ -8,8 +8,7 @@
 /* replica.c: shares out the memory that the keys leave free */
 void replica_limit_memory(struct replica *replica);
 
-/* Whether the store has failed while some writes that it has acknowledged are safe only in its
- * memory. */
+/* Whether the store has failed, and some acknowledged writes exist only in memory. */
 static inline bool replica_writes_at_risk(const struct replica *replica)
 {
     return replica->disk_failed && replica->synced < replica->doubted_write;
@@ -38,20 +37,20 @@ void replica_count_unsent(struct replica *replica, struct replica_op *op, uint64
 /* serve.c: frees the peers' operations in a chain. */
 void serve_free_ops(struct replica_op *op);
 
-/* What a proposer has sent. */
+/* A Paxos proposer's request for a register. */
 struct join_request {
     uint64_t predecessor;
     struct bytes record; /* empty for a read */
 };
 
-/* join.c. join_skips_read implements `skips_read`. join_serve completes the reply, and returns what
- * the reply must wait for. */
+/* join.c. join_skips_read says whether the index alone can answer the request. join_serve fills in
+ * the reply, and returns the disk write that the reply must wait for. */
 bool join_skips_read(const struct replica_op *op, uint64_t predecessor, struct bytes sent);
 struct after join_serve(struct replica *replica, const struct replica_op *op, int outcome,
                         const struct store_record *found, struct join_request join,
                         struct message *reply);
 
-/* hint_intake.c: a hint arrived on this link; adds the sender's credit to the reply. */
+/* hint_intake.c: adds to the reply how many more hints the sender on this link may deliver. */
 void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes object,
                         struct message *reply);
 
@@ -62,9 +61,9 @@ void markers_put_nameless(struct replica *replica, uint64_t position);
  * have lost data too. */
 void markers_check_partitions(struct replica *replica);
 
-/* mint.c: returns a bit each for the record's actor and its twins, set if it is in the version
- * vector. If one leaves the vector, the record needs a new actor, or that counter would begin at 1
- * again. */
+/* mint.c: returns a bit mask of which of `mint` and the two actors derived from it (twin_of) are in
+ * the version vector. If one drops out, the record needs a new actor, or that counter would begin
+ * at 1 again. */
 unsigned replica_minters(const struct object *object, struct actor mint);
 
 /* damaged_names.c */
@@ -77,7 +76,8 @@ void sorted_tick(struct replica *replica);
 void sorted_make_room(struct replica *replica);
 /* Appends the indexes that are in use, for store/state and for peers. */
 void sorted_list(const struct replica *replica, struct buffer *list);
-/* Adds the indexes of such a list. `awaited`: the loop counts as behind until it has built them. */
+/* Adds the indexes of a list from sorted_list. `awaited`: the node is not ready until they are
+ * built. */
 void sorted_adopt(struct replica *replica, struct bytes list, bool awaited);
 void sorted_save(struct replica *replica, struct buffer *saved);
 void sorted_load(struct replica *replica, struct bytes saved);
@@ -115,5 +115,5 @@ void store_files_begin(struct replica *replica, const struct note *note);
 /* Call it before the store gets new settings. If they switch compression on, store/FORMAT says so
  * from now on, because a node before 0.5 would take compressed records for damage. */
 void store_files_note_settings(struct replica *replica);
-/* Names the feature in store/FORMAT, before the records of this turn that need it are written. */
+/* Names the feature in store/FORMAT, before any record that needs it is written. */
 void replica_need_feature(struct replica *replica, enum feature feature);

@@ -132,8 +132,8 @@ static void start_first(struct replica *replica)
         finish_op(replica, op, r, &record);
 }
 
-/* Index entries are rarely in the processor's cache. Prefetching eight takes little longer than
- * fetching one. It is not inlined, because most events start nothing and should not pay for it. */
+/* Starts up to eight operations, and prefetches their index entries together, which takes little
+ * longer than one cache miss. It is not inlined, because most events start nothing. */
 static __attribute__((noinline)) void start_some(struct replica *replica)
 {
     struct replica_op *op = replica->starting.first;

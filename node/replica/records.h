@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads records from the store, eight at a time, and lets one read-modify-write per key run. */
+ * Reads records from the store, eight at a time, and allows only one read-modify-write per key at a
+ * time. */
 #pragma once
 
 #include "node/cluster/cluster.h"
@@ -8,13 +9,15 @@
 
 struct replica;
 
-/* A read, or a read-modify-write, of one record through the store. `run` is called exactly once,
- * when the turn ends or later. The key's views must live until then. */
+/* A read, or a read-modify-write, of one record through the store. `run` is called exactly once, at
+ * the end of the event loop's turn or later. The bytes that `key` points to must live until
+ * then. */
 struct replica_op {
     struct store_key key;
     bool exclusive;
-    /* Set for `run`: only a damage marker is there. The outcome is STORE_E_ABSENT if the operation
-     * is exclusive, so that any write replaces the marker. Otherwise it is STORE_E_UNREADABLE. */
+    /* Set before `run` if the key has only a damage marker (damage/markers.h). The outcome is then
+     * STORE_E_ABSENT for an exclusive operation, so that any write replaces the marker, and
+     * otherwise STORE_E_UNREADABLE. */
     bool has_damage_marker;
     void (*run)(void *owner, struct replica_op *op, int outcome, const struct store_record *record);
     /* Optional. If it returns true, `item_hash` is enough, and `run` is called at once with
@@ -25,7 +28,7 @@ struct replica_op {
     uint64_t tag;
     uint64_t link;             /* for a peer's read: the link of the reply */
     uint64_t deadline_ms;      /* for a peer's read: when the peer stops waiting, or 0 */
-    uint64_t large;            /* its bytes in the link's `unsent` */
+    uint64_t large;            /* the bytes that it adds to the link's `unsent` */
     struct replica_op *next;   /* the next operation that waits for the same key */
     struct replica_op *last;   /* in the holder of the key's lock: the last waiter, or itself */
     struct replica_op *behind; /* the next in a struct replica_list */
@@ -39,7 +42,8 @@ struct replica_list {
 /* Outcomes in addition to enum store_outcome. */
 enum replica_outcome { REPLICA_E_OVERLOADED = 100, REPLICA_E_MEMORY, REPLICA_UNREAD };
 
-/* An owner has a record of its own. Any other node can only have a hint. */
+/* Returns the store key: that of a record if this node is an owner, and otherwise that of a
+ * hint. */
 static inline struct store_key replica_key(const struct key_preflist *preflist, struct bytes bucket,
                                            struct bytes key)
 {

@@ -4,8 +4,8 @@
  * actors for new dots, and the knowledge of which partitions vote. Requests, background work and
  * node/receive_peer.c call it. It reports back through `run` of an operation.
  *
- * Each job has a header of its own. This one puts their state together. Other modules may read the
- * fields, but they change them only through functions; tests/tidy.sh checks that. */
+ * Each job has its own header, and struct replica collects their state. Other modules may read the
+ * fields, but change them only through functions; tests/tidy.sh checks that. */
 #pragma once
 
 #include "node/replica/damage/markers.h"
@@ -38,15 +38,15 @@ struct replica {
     /* durability.c */
     struct store *store;                /* NULL until the control has sent the incarnation */
     bool open;                          /* the store has read its log */
-    uint64_t appended, written, synced; /* the numbers of the last write that has come this far */
+    uint64_t appended, written, synced; /* the last log write to reach each stage */
     bool disk_failed;  /* the store has failed, which lasts until the node restarts */
     bool disk_mended;  /* the failed store has saved all its writes, so a restart loses nothing */
-    bool disk_stalled; /* store_stalled: no answer may wait for the disk */
+    bool disk_stalled; /* a write found no space, so no answer may wait for the disk */
     uint64_t doubted_write;           /* a sync has failed for the writes up to this one */
     uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
     enum store_space_limit logged_space_limit;
     bool no_copies, no_repair; /* the disk last had no room for copies, or for repair */
-    bool holds_copies; /* the index of an old store takes the memory that new partitions need */
+    bool holds_copies; /* no partitions are copied here, while an old store uses the memory */
 
     /* records.c */
     struct map locks; /* the operation that holds each key's lock, by position and space */
@@ -62,10 +62,11 @@ struct replica {
     struct buffer news; /* the request ids that the present write brings, as struct recent_put */
     struct object local, incoming; /* a decoded record, and the peer's object to merge into it */
     uint64_t run;
-    struct buffer solo_runs; /* as in proto/model/solo.h; also saved in store/state */
+    struct buffer solo_runs; /* the runs begun while cut off (proto/model/solo.h) */
     uint32_t next_e;         /* the number of the last actor that this run has created */
     uint64_t register_writes[REGISTER_WRITE_SLOTS]; /* the last write to a register, by position */
-    /* The last epoch in which each condition arose; see replica_note_unfolded. It should end. */
+    /* The last epoch in which a write left metadata for a later epoch to remove; see
+     * replica_note_unfolded. */
     uint64_t unfolded_in;
     uint64_t unshed_in;
     uint64_t crowded_in;
@@ -97,7 +98,8 @@ struct replica {
     struct store_files files;
 };
 
-/* Whether the loop has solo writes that no other member can have seen. */
+/* Whether the loop has writes that it took while cut off, and that no other member can have
+ * seen. */
 static inline bool replica_is_solo(const struct replica *replica)
 {
     return replica->solo_runs.size > 0;
@@ -107,7 +109,8 @@ static inline bool replica_is_solo(const struct replica *replica)
 
 /* Serves a READ, APPLY or JOIN. Link 0 stands for this node's own repair, which gets no reply. */
 void replica_serve(struct replica *replica, uint64_t link, const struct message *message);
-/* What a message must wait for if it shows or acknowledges what was appended up to now. */
+/* Returns the condition that holds a message back until everything appended so far is written, or
+ * synced. */
 struct after replica_after(const struct replica *replica, bool synced);
 /* Turns an outcome of the store or the replica into an enum message_outcome. */
 uint32_t replica_outcome(const struct replica *replica, int outcome);
@@ -116,8 +119,8 @@ void hint_intake_count(struct replica *replica, enum message_outcome outcome);
 /* Whether this fallback has no memory to spare for a hint that no quorum needs. */
 bool hint_intake_declines(const struct replica *replica, const struct store_key *key);
 
-/* These count the peers' requests that node/requests serves. A late operation began in the previous
- * epoch. Handover and purging wait until all late ones have ended. */
+/* For peers' requests that node/requests serves. The first function counts them. The others bracket
+ * a *late* one, which began in the previous epoch. Handover and purging wait for all late ones. */
 void replica_count_peer_request(struct replica *replica);
 void replica_begin_late_op(struct replica *replica);
 void replica_end_late_op(struct replica *replica);

@@ -21,11 +21,11 @@ struct peer_op {
     uint64_t begun_us;
     uint64_t target, predecessor;
     uint64_t asked_in; /* the epoch in which the request began */
-    uint64_t horizon;  /* this loop's horizon before the read began, if the peer asks for it */
+    uint64_t horizon;  /* horizon.epoch before the read began, if the peer asks for it */
     struct bytes object;
     struct request_id request_id;
-    /* The key had taken `request_id` before the read began. A later attempt does not count, because
-     * the record that was read may lack it. */
+    /* `request_id` was applied to the key before the read began. A later attempt does not count,
+     * because the record that was read may lack it. */
     bool took_before;
     uint8_t block[];
 };
@@ -101,8 +101,8 @@ static bool replaces_damaged(const struct replica_op *op, const struct replica_c
             replica_is_marker(copy->object));
 }
 
-/* The new record may lack writes that the damaged one had taken. So this node can no longer vouch
- * for the request ids that it remembers of the key, nor for its horizon. */
+/* After a damaged record is replaced, forgets its request ids and resets the horizon
+ * (retries/horizon.h), because the new record may lack some of its writes. */
 static void forget_damaged(struct replica *replica, const struct store_key *key)
 {
     recent_forget(replica->recent, key->position, replica->env->now_ms);
@@ -182,8 +182,8 @@ static uint32_t age_flags(const struct replica *replica, const struct peer_op *r
     return (uint32_t)MIN(age, (uint64_t)MESSAGE_AGE_MAX) << MESSAGE_AGE_SHIFT;
 }
 
-/* What this node knows of the write that the peer is repeating: whether it has taken it, may have
- * forgotten it, or can rule out that it was taken and purged (node/RETRIES.md). */
+/* Returns flags for a retried write: whether this node has applied it, may have forgotten it, or
+ * can rule out that it was applied and purged (node/RETRIES.md). */
 static uint32_t retry_flags(struct replica *replica, const struct peer_op *read,
                             const struct object *object)
 {
@@ -201,7 +201,7 @@ static uint32_t retry_flags(struct replica *replica, const struct peer_op *read,
     return flags;
 }
 
-/* How far the peer can trust this copy: whether it is an owner's, votes, or is damaged. */
+/* Returns flags that say whether this copy is an owner's, votes, or is damaged. */
 static uint32_t standing_flags(const struct replica *replica, const struct peer_op *read,
                                int outcome)
 {
@@ -294,7 +294,7 @@ static enum message_outcome check_request(const struct replica *replica,
         return MESSAGE_OVERLOADED;
     if (replica->disk_failed)
         return MESSAGE_DISK_FAILED;
-    /* A delete or a smaller value is accepted, because it replaces a larger hint. */
+    /* Without room for hints, accept only one that is no larger than the hint it replaces. */
     if (message->kind == MESSAGE_APPLY && message->target != 0 && !store_may_hint(replica->store) &&
         message->object.size > store_size(replica->store, key))
         return MESSAGE_DISK_FULL;

@@ -62,8 +62,8 @@ void replica_save_state(struct replica *replica, bool clean)
     small_file_replace(replica->env->effects, NODE_FILE_STATE, &buffer);
 }
 
-/* A new epoch proves that the others still count this node as a member. The epoch in which the node
- * started proves nothing, because it may be long over. */
+/* Entering a new epoch proves that this node is still a member, so its list of the members' stores
+ * may be updated. The epoch in which it started proves nothing, because that may be long over. */
 void replica_save_epoch(struct replica *replica)
 {
     if (replica->cluster->previous && !replica->cluster->is_out) {
@@ -73,9 +73,9 @@ void replica_save_epoch(struct replica *replica)
     replica_save_state(replica, false);
 }
 
-/* A link to a member also proves that this node is still one, because members refuse the links of a
- * node that they have given up. The state names the epoch too, so it is saved only once all members
- * have confirmed that epoch. */
+/* Updates the list only while a link to a member proves that this node has not been removed.
+ * store/state names the epoch too, so it is saved only once all members have confirmed that
+ * epoch. */
 void replica_note_member(struct replica *replica, uint64_t id)
 {
     const struct cluster *cluster = replica->cluster;
@@ -223,7 +223,8 @@ static int load_state(struct replica *replica, char *ret_error)
     sorted_load(replica, file.sorted);
     buffer_append(&replica->files.member_stores, file.member_stores.data, file.member_stores.size);
     buffer_append(&replica->files.withheld_runs, file.withheld_runs.data, file.withheld_runs.size);
-    /* If this store is a copy, the original may have passed its solo writes on already. */
+    /* A copied store withholds the writes taken while cut off, because the original may have
+     * delivered them already. */
     buffer_append(replica->env->config.state_copied ? &replica->files.withheld_runs
                                                     : &replica->solo_runs,
                   file.solo_runs.data, file.solo_runs.size);
@@ -236,8 +237,8 @@ int replica_load(struct replica *replica, char ret_error[static NODE_ERROR_SIZE]
     return load_format(replica, ret_error) != 0 ? NODE_E_CONFIG : load_state(replica, ret_error);
 }
 
-/* A store this old is kept only for partitions that have no newer copy (control/outdated.c). In its
- * other partitions, the owners may have purged its keys. */
+/* Whether the store is so old that the other owners may have purged its keys. It is kept only for
+ * partitions that have no newer copy (control/outdated.c). */
 static bool is_kept_backup(const struct replica *replica)
 {
     const struct cluster *cluster = replica->cluster;

@@ -14,7 +14,7 @@ struct store_files {
     bool has_state;              /* the store is not new */
     bool has_served;             /* store/state has the layout */
     bool recovered;              /* the store has caught up once */
-    bool lost_history;           /* records are gone that peers may know */
+    bool lost_history;           /* the store has lost records that peers may have */
     bool machine_crashed;        /* the boot id changed without a clean stop */
     bool crash_unnoted;          /* the log does not record that crash yet (store_options) */
     bool log_noted;              /* store/state names a segment of this run */
@@ -34,5 +34,6 @@ void replica_save_state(struct replica *replica, bool clean);
 void replica_save_epoch(struct replica *replica);
 /* Saves the state if gossip shows that this member has refilled a new store. */
 void replica_note_member(struct replica *replica, uint64_t id);
-/* Saves that the keys of records below this sequence number may be purged from now on. */
+/* Records in store/state that keys whose records lie below this sequence number may now be
+ * purged. */
 void replica_note_purge_mark(struct replica *replica, uint64_t mark);

@@ -46,7 +46,8 @@ static void unsubscribe(struct subscriptions *all, struct subscription *entry)
     mem_free(entry);
 }
 
-/* The reads that follow take the same links, so an owner has the subscription before it is read. */
+/* Subscribes at the key's other owners. Later reads use the same links, so they cannot overtake the
+ * subscription. */
 static void subscribe_at_owners(struct replica *replica, const struct message *request)
 {
     const struct message onward = {.kind = MESSAGE_WATCH, .id = request->id};

@@ -16,7 +16,7 @@ struct subscriptions {
     struct map table;                  /* chains of struct subscription, by position */
     TAILQ_HEAD(, subscription) by_age; /* oldest first */
     unsigned count;
-    uint64_t topics_until_ms; /* After this time, no subscription is for a topic. */
+    uint64_t topics_until_ms; /* when the last subscription to a topic expires */
     struct buffer changed;    /* u64: the subscribed positions that were written in this turn */
 };
 

@@ -109,9 +109,9 @@ bool replica_no_room(const struct replica *replica, const struct store_key *key,
            store_size(replica->store, key) == 0;
 }
 
-/* A node repairs its own partitions even while it is too full to coordinate puts, because it would
- * hold those keys had it never been away. A newer version of about the same size needs room only
- * until compaction has freed the old one. */
+/* The space needed depends on the record. A newer version of about the same size needs room only
+ * until compaction frees the old one. Keys of this node's own partitions are repaired even while it
+ * is too full for puts, because it would hold them had it never been away. */
 bool replica_may_fetch(const struct replica *replica, const struct replica_merge *merge,
                        const struct store_record *found)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The one way in which records change, and the merge of another node's object into a record.
- * The folder kinds/ has the rules for plain keys, for data types and for registers. */
+ * Changes records, and merges other nodes' objects into them. The folder kinds/ has the rules for
+ * plain keys, for data types and for registers. */
 #pragma once
 
 #include "node/store/store.h"
@@ -28,9 +28,9 @@ MUST_CHECK int replica_reclaim(struct replica *replica, const struct store_recor
                                uint64_t wall_ms);
 /* Call it before a typed object is written: store/FORMAT must name the feature first. */
 void replica_note_typed(struct replica *replica, const struct object *object);
-/* A write in this epoch has left metadata that only a later epoch can remove, so node/epochs.c asks
- * for one. Unfolded: a counter has too many shares. Unshed: a key has a removed counter. Crowded:
- * it has many. */
+/* Each notes that a write left metadata that only a later epoch can remove, so that node/epochs.c
+ * asks for one. `unfolded`: a counter has too many subtotals. `unshed`: a key still holds a removed
+ * counter. `crowded`: it holds many. */
 void replica_note_unfolded(struct replica *replica, uint64_t epoch);
 void replica_note_unshed(struct replica *replica, uint64_t epoch);
 void replica_note_crowded(struct replica *replica, uint64_t epoch);
@@ -55,8 +55,8 @@ struct replica_copy {
     uint32_t flags;
 };
 
-/* For the `run` of an exclusive operation, with its `outcome` and `record`: merges the copy into
- * the record. Returns 0, or an outcome of the store or the replica. */
+/* Merges the copy into the record. Call it from the `run` of an exclusive operation, with that
+ * `outcome` and `record`. Returns 0, or an outcome of the store or the replica. */
 MUST_CHECK int replica_apply(struct replica *replica, const struct replica_op *op,
                              const struct replica_copy *copy, int outcome,
                              const struct store_record *record);
@@ -83,9 +83,10 @@ void replica_check_evidence(struct replica *replica, const struct store_record *
                             const struct object *local, const struct version_vector *incoming);
 
 /* Call it before a write that this node may acknowledge alone. True: the loop has no link to any
- * member, and new actors now belong to a solo run (proto/model/solo.h). */
+ * member, so its writes are now marked as *solo*. It can hand those back if it is removed meanwhile
+ * (proto/model/solo.h). */
 bool replica_go_solo(struct replica *replica);
 
-/* Call it before another member can get a record. From then on a solo value may be deleted and
- * purged without this node, so it must never be rescued. */
+/* Unmarks the solo writes. Call it before another member can get a record: the others may then
+ * delete and purge such a value, and handing it back later would revive it. */
 void replica_end_solo(struct replica *replica);

@@ -2,15 +2,15 @@
 #include "node/replica/private.h"
 
 enum {
-    GIVE_UP_MS = 10000, /* the other members remove their markers within this time */
-    LATELY_MS = 10000,  /* an owner that helped in a recovery asks within this time */
+    GIVE_UP_MS = 10000, /* all members remove their damage markers within this time */
+    LATELY_MS = 10000,  /* a peer that recovered together with this loop asks this soon */
     ERASED_TOGETHER = 256,
 };
 
 static const uint8_t empty_object[] = {1, 0, 0, 0, 0, 0, 0};
 
-/* A marker without a name travels in this bucket, with its position as the key. Nodes before 0.3
- * merge it like any empty object, which changes nothing. */
+/* If damage has destroyed a key's name, its marker is sent in this bucket, with its position as the
+ * key. Nodes before 0.3 merge it like any empty object, which changes nothing. */
 static const uint8_t nameless_bucket[] = "\0nameless";
 
 bool replica_is_marker(struct bytes object)
@@ -48,9 +48,9 @@ static bool another_member_lost_data(const struct replica *replica)
     return false;
 }
 
-/* A store can keep a purged record if it missed the purge's commit, or was copied before it. But
- * once a member has lost data, no damaged record counts as old: that member may have had the only
- * other copy of a write that the asker missed. */
+/* The damaged record may be a leftover, if this store missed a purge or was copied before one. That
+ * is never assumed once another member has lost data, because that member may have had the only
+ * other copy of a live value. */
 bool replica_damage_is_old(struct replica *replica, const struct replica_op *op)
 {
     const bool restored =
@@ -102,7 +102,7 @@ bool replica_take_nameless_marker(struct replica *replica, const struct exchange
     return true;
 }
 
-/* If this loop finished its recovery before the asker lost data, it has already fetched those
+/* A loop that finished its recovery before the asker lost data has already fetched the asker's
  * keys. */
 bool replica_may_share_loss(const struct replica *replica, uint64_t asker)
 {
@@ -148,7 +148,8 @@ void replica_note_recovering_peer(struct replica *replica, uint64_t id)
     markers_check_partitions(replica);
 }
 
-/* Another owner may have an intact copy, so the partitions are compared before they vote again. */
+/* Erases damaged records. Their partitions stop voting until they are compared again, because
+ * another owner may have an intact copy. */
 static unsigned give_up_items(struct replica *replica, const struct merkle_item *items,
                               unsigned count)
 {

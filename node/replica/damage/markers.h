@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Damage markers: an owner that lacks a key remembers that another copy of it is damaged, so that
- * it does not answer "not found" (node/store/README.md). */
+ * A *damage marker* records that another owner's copy of a key is damaged. An owner that lacks the
+ * key stores one, so that it does not answer "not found" (node/store/README.md). */
 #pragma once
 
 #include "node/replica/records.h"
@@ -33,39 +33,39 @@ struct damaged_names {
 struct damage {
     struct damaged_key reported;
     struct damaged_names names;
-    /* The record's name, during a `run` with STORE_E_UNREADABLE. The key is empty if the damage has
-     * destroyed it. */
+    /* The name of the unreadable record, valid while an operation's `run` handles
+     * STORE_E_UNREADABLE. The key is empty if the damage has destroyed it. */
     struct bytes unreadable_bucket, unreadable_key;
-    /* No markers are stored until then, because an operator has given up the damaged keys. */
+    /* No markers are stored until then, because an operator has discarded the damaged keys. */
     uint64_t unmarked_until_ms;
     bool lost_unknown_keys; /* damage has destroyed unknown keys, and the store is catching up */
     struct map recovering_peers; /* by id: members that had lost data while this loop caught up */
     bool met_loss; /* a damaged record was asked for while another member had lost data */
 };
 
-/* Stands for the unknown versions of a damaged key, so that a delete has something to cover and
- * leaves a tombstone. No real dot equals it, because no run is 0. */
+/* A dot that stands for the unknown versions of a damaged key, so that a delete has something to
+ * cover and leaves a tombstone. No real dot equals it, because no real actor has run 0. */
 #define DAMAGE_DOT ((struct dot){.actor = {.run = 0, .e = 1}, .counter = 1})
 
 /* Whether the object is a damage marker. Between nodes, that is the empty object. */
 bool replica_is_marker(struct bytes object);
-/* During a `run` with STORE_E_UNREADABLE. */
+/* Whether the record that has just proved unreadable is a register. */
 static inline bool damage_is_in_register(const struct damage *damage)
 {
     return is_register_bucket(damage->unreadable_bucket) && damage->unreadable_key.size > 0;
 }
-/* During a `run` with STORE_E_UNREADABLE: appends a damage marker to send instead of the record. */
+/* Appends a damage marker to send instead of the record that has just proved unreadable. */
 void replica_append_marker(const struct replica *replica, uint64_t position, struct buffer *answer);
-/* During a `run` with STORE_E_UNREADABLE: whether the other owners may have purged the key. */
+/* Whether the other owners may have purged the key whose record has just proved unreadable. */
 bool replica_damage_is_old(struct replica *replica, const struct replica_op *op);
-/* For the damage marker of such a record: returns a tombstone to merge instead if this owner knows
- * that the key is gone. Otherwise returns `object`. */
+/* Handles a peer's damage marker for a key that may have been purged. Returns a tombstone to merge
+ * instead if this owner knows that the key is gone, and otherwise `object`. */
 struct bytes replica_answer_old_marker(const struct replica *replica, const struct store_key *key,
                                        struct bytes object, struct buffer *tombstone);
 /* Stores a fetched record if it is a marker without a name. False: it is something else. */
 bool replica_take_nameless_marker(struct replica *replica, const struct exchange_record *record);
-/* Whether this loop may lack the keys that the asker has lost. That is so while it is catching up,
- * or has just caught up at the same time as the asker. Its answers tell the asker so. */
+/* Whether this loop may lack the same keys that the peer `asker` has lost. That is so while this
+ * loop is catching up, or has just caught up at the same time as that peer. */
 bool replica_may_share_loss(const struct replica *replica, uint64_t asker);
 void replica_note_recovering_peer(struct replica *replica, uint64_t id);
 /* Removes all own damaged records and markers, so that their keys count as absent. */

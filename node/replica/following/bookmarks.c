@@ -19,8 +19,9 @@ static bool is_of_this_history(const struct replica *replica, uint64_t run, uint
     return run != 0 && end.run == run && sequence <= end.next;
 }
 
-/* A purge may take the records below this number. A tombstone from before a reset may go
- * unreported, because the follower drops every key that the new copy lacks. */
+/* Returns the sequence number below which records may be purged without voiding the bookmark. The
+ * follower needs no tombstones from before its reset, because it drops all keys that are not sent
+ * again. */
 static uint64_t reached_by(struct bookmark bookmark)
 {
     return MAX(bookmark.next, bookmark.reset);
@@ -52,8 +53,8 @@ enum reset_cause bookmarks_why_void(const struct replica *replica, struct bookma
     return RESET_PURGE;
 }
 
-/* A bookmark that was made just now has the next sequence number, so one number is skipped. That
- * voids all bookmarks so far, and none that is made later. */
+/* Returns a floor that voids all existing bookmarks, but no later one. It skips a sequence number,
+ * because the newest bookmarks already hold the next one. */
 static uint64_t above_all_bookmarks(struct replica *replica)
 {
     store_skip_sequences(replica->store, store_next_sequence(replica->store) + 1);
@@ -80,9 +81,8 @@ static bool is_owned(const struct cluster *cluster, unsigned partition)
            layout_owns(cluster->epoch->to, partition, (unsigned)cluster->self_member);
 }
 
-/* The partition may come back later, after its other owners have purged some deletes. This loop has
- * never seen those tombstones, so an old bookmark here would promise deletes that it cannot report.
- */
+/* Voids the bookmarks of partitions that this loop does not own. Such a partition may return after
+ * its other owners have purged tombstones, and this loop could not report those deletes. */
 void bookmarks_void_unowned(struct replica *replica)
 {
     const struct node_config *config = &replica->env->config;
@@ -99,8 +99,8 @@ void bookmarks_note_follower(struct replica *replica, unsigned tag)
     store_follow_tag(replica->store, tag);
 }
 
-/* A purge voids only the bookmarks that have not reported the delete or the expiry. Any other
- * removal voids all of the partition's, because it leaves no tombstone for followers to see. */
+/* Purging a deleted or expired key voids only the bookmarks of followers that have not seen it end.
+ * Any other removal leaves no tombstone to see, so it voids all bookmarks of the partition. */
 void bookmarks_note_erased(struct replica *replica, const struct merkle_item *items, unsigned count)
 {
     uint64_t *floors = replica->bookmarks.bucket_floors;
@@ -172,9 +172,9 @@ void bookmarks_load(struct replica *replica, struct bytes saved)
         bookmarks_void_all(replica);
 }
 
-/* The log does not show the sequence numbers that the last run skipped, but bookmarks may hold
- * them. If they were reused, a new record could lie below a bookmark, and would never be reported.
- * After a crash or a loss the last numbers are unknown, so all former runs are forgotten. */
+/* After a clean stop, continues from the saved sequence number, which may be beyond the log's.
+ * Otherwise a new record could lie below a bookmark, and never be reported. After a crash or a loss
+ * of data that number is unknown, so all earlier bookmarks become void. */
 void bookmarks_store_opened(struct replica *replica, bool is_whole)
 {
     struct bookmarks *bookmarks = &replica->bookmarks;

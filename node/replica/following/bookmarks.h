@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Decides whether a follower's bookmark is still valid: whether this loop's index can show all that
- * has changed in a partition since the bookmark was made. node/FOLLOWING.md explains runs and
- * floors. */
+ * has changed in a partition since the bookmark was made. An invalid bookmark is called *void*
+ * (node/FOLLOWING.md). */
 #pragma once
 
 #include "node/metrics/counters.h"
@@ -14,18 +14,19 @@ enum { FORMER_RUNS_MAX = 16 };
 
 /* How far a follower has read one owner's copy of one partition. */
 struct bookmark {
-    uint64_t run;  /* The owner's run that made it. 0: there is no bookmark. */
+    uint64_t run;  /* Identifies the owner's start that made it. 0: there is no bookmark. */
     uint64_t next; /* The records below this sequence number have been reported. */
-    /* During a copy: a purge may take the records below this number. They are from before the
-     * reset, or were reported out of turn. It is 0 once `next` has reached it. */
+    /* While the follower rereads the partition after a reset: it needs no more tombstones below
+     * this sequence number, so they may be purged. It is 0 once `next` has reached it. */
     uint64_t reset;
 };
 
-/* A bookmark is void if both its numbers lie below one of the floors that apply to it. */
+/* A *floor* is the lowest sequence number that is still valid. A bookmark is void if `next` and
+ * `reset` both lie below the floor of its partition or bucket. */
 struct bookmarks {
     uint64_t *partition_floors;
-    uint64_t bucket_floors[STORE_TAGS]; /* By the bucket's tag. The first applies to all buckets. */
-    /* The runs that led to this one by clean stops, latest first, with their last sequence
+    uint64_t bucket_floors[STORE_TAGS]; /* By store_key_tag. Entry 0 applies to all buckets. */
+    /* This node's earlier runs since its last crash, latest first, with their last sequence
      * numbers. */
     struct bookmark former[FORMER_RUNS_MAX];
     /* The buckets that followers have asked for, in this run and in the one before it. */

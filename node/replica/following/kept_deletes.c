@@ -7,7 +7,7 @@
 enum {
     MOMENT_SIZE = 16,
     MOMENT_EVERY_MS = 1000,
-    AGE_PER_GAP = 8, /* Old moments lie further apart, so a tombstone may stay an eighth longer. */
+    AGE_PER_GAP = 8, /* Old samples are thinned out, so a tombstone may stay 1/8 longer. */
 };
 
 static uint64_t time_at(const struct buffer *moments, size_t at)
@@ -48,8 +48,9 @@ static uint64_t first_younger(const struct buffer *moments, uint64_t wall_ms, ui
     return sequence;
 }
 
-/* Returns the lowest sequence number to keep for each tag, or NULL if no bucket has `keep_deletes`.
- * Such a bucket counts as followed, because its followers may be away for long. */
+/* Returns the lowest sequence number to keep for each bucket tag, or NULL if no bucket has
+ * `keep_deletes`. It also marks such buckets as followed, because their followers may be offline
+ * for long. */
 static uint64_t *sequences_to_keep(const struct replica *replica)
 {
     const struct env *env = replica->env;
@@ -109,8 +110,8 @@ void kept_deletes_crowd_peer(struct replica *replica)
         replica->kept_deletes.crowding_until_epoch = replica->cluster->epoch->number + 2;
 }
 
-/* After a crash, the last sequence numbers may be used again. A saved moment with a higher number
- * would make new tombstones look older than it, and they would be purged too early. */
+/* Caps the saved sequence numbers at the store's next one, because a crash may have set that back.
+ * Otherwise new tombstones would look old, and be purged too early. */
 void kept_deletes_store_opened(struct replica *replica)
 {
     struct buffer *moments = &replica->kept_deletes.moments;

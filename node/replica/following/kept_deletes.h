@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The bucket setting `keep_deletes` holds tombstones back from purging, for followers that are
- * away. The index does not say when a record was written. So the loop notes its sequence number
- * now and then, and keeps the tombstones from the latest such moment that is old enough. */
+ * away. The index does not say when a record was written. So the loop samples the time and its
+ * sequence number now and then, and estimates each tombstone's age from those samples. */
 #pragma once
 
 #include "proto/base/bytes.h"

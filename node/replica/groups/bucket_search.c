@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The index knows only a short hash of each record's bucket. Usually no record has the hash of an
- * empty bucket. If some do, they are read, because they may belong to another bucket. */
+ * Finds out whether a bucket is empty. The index has only a short hash of each record's bucket, so
+ * records with a matching hash are read, because they may belong to another bucket. */
 #include "node/replica/private.h"
 #include "node/store/index/buckets.h"
 #include "proto/base/memory.h"
 
 enum {
     SLOTS_PER_TICK = 1 << 20,
-    HINTS_MAX = 1 << 16, /* Hints are searched in one step, so it waits if there are more. */
+    HINTS_MAX = 1 << 16, /* Hints are searched all at once, so wait while there are more. */
 };
 
 static struct bytes searched_bucket(const struct replica *replica)

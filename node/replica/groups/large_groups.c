@@ -6,8 +6,8 @@
 
 enum { PARTITIONS_PER_TICK = 64, USUAL_PARTITIONS = 1024 };
 
-/* The shards of the index that hold a group are copied whenever they grow, which stalls the loop.
- * With more partitions, a group lies in fewer shards, so it may have fewer keys. */
+/* Lowers the key limit if there are many partitions. A group then lies in fewer shards of the
+ * index, and copying a large shard when it grows stalls the loop. */
 struct group_size group_limit(const struct node_config *config)
 {
     return (struct group_size){config->group_keys_max /
@@ -73,8 +73,8 @@ static struct large_group *find_or_add(struct replica *replica, struct bytes buc
     return group;
 }
 
-/* Only the log names a group. The status must not, because every token may read it, and the name is
- * a part of keys. */
+/* Logs the group's name. `status` must not show it, because it is a part of users' keys, and every
+ * token may read the status. */
 static void log_group(struct replica *replica, const char *event, struct bytes bucket,
                       struct bytes name, struct group_size size)
 {
@@ -114,8 +114,8 @@ static void name_group(void *owner, struct replica_op *op, int outcome,
     group->round = groups->round;
 }
 
-/* Reads one record of the next large class, to learn its group's name. False: none is left in the
- * partition. */
+/* Reads one record of the next large group (struct group_class), to learn its name. False: none is
+ * left in the partition. */
 static bool read_next_sample(struct replica *replica)
 {
     struct large_groups *groups = &replica->large_groups;
@@ -137,7 +137,8 @@ static bool read_next_sample(struct replica *replica)
     return false;
 }
 
-/* At the end of a round, the groups that it has not found again have shrunk or moved away. */
+/* Moves on to the next partition. After the last one, it forgets the groups that this round has not
+ * found again. */
 static void next_partition(struct large_groups *groups, unsigned partitions)
 {
     struct map kept = {0};

@@ -14,7 +14,7 @@ enum { GROUP_WARNING_PERCENT = 80 };
 struct large_group {
     uint64_t hash; /* the ring_position of its name */
     struct group_size size;
-    uint64_t round;            /* The round in which it was last counted. */
+    uint64_t round;            /* The last pass over all partitions that counted it. */
     struct bytes bucket, name; /* They point into `names`. */
     uint8_t names[];
 };
@@ -25,7 +25,7 @@ struct large_groups {
     unsigned partition;        /* The partition that the round has reached. */
     struct group_count *count; /* the count of that partition, or NULL */
     bool counted, reading;
-    unsigned next_class; /* After the count: the next class whose group must be named. */
+    unsigned next_class; /* the next entry of count->classes to look up a name for */
     struct replica_op read;
 };
 

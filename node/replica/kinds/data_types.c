@@ -32,8 +32,8 @@ static unsigned versions_end(const struct object *object, struct actor actor)
                        actor_compare(object->versions[i].dot.actor, actor) <= 0);
 }
 
-/* The object results from a single change, so the version with that change's request id is the
- * latest of some actor. Fills replica->news with all such candidates. */
+/* replica_may_replace for a counter, set or map. It fills replica->news with the request id of each
+ * actor's latest version, because the change that made this object is one of those. */
 bool data_types_may_replace(struct replica *replica, const struct object *object)
 {
     unsigned first = 0;
@@ -55,15 +55,16 @@ bool data_types_may_replace(struct replica *replica, const struct object *object
     return true;
 }
 
-/* Removes idle twins from the merged version vector, and returns true if it did. It does so even if
- * the peer has brought nothing new, or else a copy with them would differ for ever from one
- * without. */
+/* Removes counter actors that no longer have a version from the merged version vector, and returns
+ * true if it did. It does so even if the peer brought nothing new, or trimmed and untrimmed copies
+ * would differ for ever. */
 bool data_types_trim(struct replica *replica, struct object *merged, struct store_record *record)
 {
     const struct object *other = merged == &replica->local ? &replica->incoming : &replica->local;
     const unsigned minted = replica_minters(merged, record->mint);
 
-    /* Otherwise the owners would take turns reclaiming expired windows and fetching them back. */
+    /* Do not trim if expired versions could return, or the owners would keep dropping and
+     * refetching them. */
     if (merged->clock.count > replica_idle_max(replica) && typed_trim_revives(merged, other))
         return false;
     if (!typed_trim(merged, replica_idle_max(replica)))

@@ -26,6 +26,6 @@ bool data_types_trim(struct replica *replica, struct object *merged, struct stor
 void register_records_note_write(struct replica *replica, const struct store_record *record);
 MUST_CHECK int register_records_merge(struct replica *replica, struct replica_merge *merge,
                                       const struct store_record *found);
-/* For a register, stripping and reclaiming are the same. */
+/* replica_strip and replica_reclaim for a register: both drop its expired value. */
 MUST_CHECK int register_records_empty(struct replica *replica, const struct store_record *found,
                                       uint64_t wall_ms);

@@ -33,7 +33,8 @@ bool replica_may_replace(struct replica *replica, struct bytes successor)
         return false;
     if (object->version_count == 1 && (object->versions[0].flags & VERSION_RETRY))
         return false;
-    /* An actor of this run needs the stored record, whose counter would reveal lost history. */
+    /* If this process created one of the actors, read the record: a lower counter there would
+     * reveal lost data. */
     for (unsigned i = 0; i < object->clock.count; i++)
         if (object->clock.at[i].actor.run == replica->run)
             return false;
@@ -106,8 +107,8 @@ static void decide_merge(struct replica *replica, const struct replica_merge *me
         result->differs = store_hints_targets(replica->store, record);
     order = join_objects(replica, merge, result);
     merged = result->merged;
-    /* A first copy keeps the peer's bytes. Trimming it would make it differ from the other owners'
-     * copies, and owners with full disks could not follow that change. */
+    /* Do not trim a key that is new here. Its copy would then differ from the other owners', and
+     * owners with full disks could not store the trimmed one. */
     if (merged->typed && found && order != OBJECT_EQUAL &&
         data_types_trim(replica, merged, record)) {
         result->is_incoming = false;
@@ -116,7 +117,6 @@ static void decide_merge(struct replica *replica, const struct replica_merge *me
     }
 }
 
-/* Writes what decide_merge has decided, unless the store has it already. */
 static int store_merged(struct replica *replica, struct replica_merge *merge,
                         struct merge_result *result)
 {
@@ -176,8 +176,8 @@ int plain_keys_strip(struct replica *replica, const struct store_record *found, 
     if (!object_decode(object, found->object) || object->version_count == 0)
         return STORE_E_UNREADABLE;
     minted = replica_minters(object, record.mint);
-    /* Strip first, because the version vector must cover an expired sibling until all owners have
-     * dropped it. */
+    /* Trim the version vector before removing expired siblings, because it must cover them until
+     * all owners have dropped them. */
     object_strip(object);
     (void)object_expire(object, wall_ms);
     (void)object_expire_last_writes(object, wall_ms);

@@ -13,9 +13,9 @@ void register_records_note_write(struct replica *replica, const struct store_rec
         replica_need_feature(replica, FEATURE_RECEIPTS);
 }
 
-/* If another owner's copy is damaged, an owner that votes and lacks the register stores no damage
- * marker, because it knows that it has agreed to no state. It stores the lowest promise, which then
- * replaces the damaged copy like any other record. */
+/* Merges a peer's register record into the stored one. The peer may send a damage marker instead.
+ * If this owner votes and lacks the register, it knows that it never accepted a value. It then
+ * stores an empty record with the lowest ballot, which repair copies over the damaged one. */
 int register_records_merge(struct replica *replica, struct replica_merge *merge,
                            const struct store_record *found)
 {

@@ -5,7 +5,7 @@
  * writes. */
 enum { RESTORED_LAG_MAX = 2 };
 
-/* A node that has run longer than this has time for an audit at the usual pace. */
+/* For this long after a start, the horizon may be urgent (horizon_is_urgent). */
 enum { URGENT_MS = 15000 };
 
 static_assert(1 + RESTORED_LAG_MAX == CONTEXT_EPOCH_MIN, "versions without epochs get no date");
@@ -52,8 +52,9 @@ bool horizon_is_urgent(const struct replica *replica)
     return replica->unfolded_in != 0 && replica->env->now_ms < replica->env->started_ms + URGENT_MS;
 }
 
-/* Lost records come back from the owners in this region, whose horizons may be earlier. A running
- * audit no longer counts, because it may have fetched the lost record already. */
+/* Resets the horizon after a loss of data, if there are several regions. Lost records come back
+ * from this region's owners, whose horizons may be earlier. A running comparison is discarded too,
+ * because it may have fetched the lost record already. */
 void horizon_forget(struct replica *replica)
 {
     const struct layout *layout = replica->cluster->layout;
@@ -67,7 +68,7 @@ void horizon_forget(struct replica *replica)
     replica_save_state(replica, false);
 }
 
-/* The fetched records must survive a power loss before the horizon moves. */
+/* Advances the horizon once all partitions are compared, and the fetched records are synced. */
 void horizon_tick(struct replica *replica)
 {
     struct horizon *horizon = &replica->horizon;

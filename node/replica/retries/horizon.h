@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An owner that lacks a write has either purged it or not received it yet. Its horizon tells the
- * two apart: it has received every record that any node had before that epoch. A context carries
- * the epoch by which its records existed (node/RETRIES.md). */
+ * An owner's *horizon* is an epoch: the owner has received every record that any node had before
+ * it. A context names an epoch by which its records existed. By comparing the two, an owner that
+ * lacks a write knows whether it has purged that write or may not have received it yet
+ * (node/RETRIES.md). */
 #pragma once
 
 #include "node/store/store.h"
@@ -11,22 +12,22 @@ struct replica;
 
 struct horizon {
     uint64_t epoch; /* all records from before this epoch have reached this loop; 0: unknown */
-    uint64_t next;  /* the horizon after the running audit; 0: no audit runs */
-    /* Every member has had all records from before the epoch `common` for so long that no valid
-     * backup lacks them. Everything that a member wrote without knowing them has reached this loop.
-     * 0: unknown. */
+    uint64_t next;  /* the horizon once the running comparison ends; 0: none runs */
+    /* `common` is a horizon of all members, and so old that every valid backup has its records too.
+     * Whatever a member wrote before it had them has reached this loop. 0: unknown. */
     uint64_t common, next_common;
-    bool syncs; /* the audit is done, and waits until `write` is synced */
+    bool syncs; /* the comparison is done, and waits until `write` is synced */
     uint64_t write;
-    uint64_t date_min;   /* the earliest date that this run gives a record */
+    uint64_t date_min;   /* the earliest epoch that replica_date may return */
     uint64_t entered[4]; /* the log's sequence number at the start of each recent epoch */
 };
 
-/* Returns an epoch by which the record had been stored. With NULL, it holds for every record that
- * exists now. */
+/* Returns an epoch by which the record had been stored. With NULL, it returns one by which all
+ * present records were stored. */
 uint64_t replica_date(const struct replica *replica, const struct store_record *record);
-/* Begins the audit that makes `epoch` the horizon. No member may have a hint from before it. */
+/* Begins to compare all partitions with their other owners, after which `epoch` is the horizon. No
+ * member may still have a hint from before that epoch. */
 void horizon_advance(struct replica *replica, uint64_t epoch, uint64_t common);
-/* Whether a counter waits to be folded, so that the horizon should move before this node restarts
- * again. */
+/* Whether the horizon should advance at once: the node has just started, and a counter has too many
+ * subtotals. Each restart adds another, and only a later horizon lets them be summed. */
 bool horizon_is_urgent(const struct replica *replica);

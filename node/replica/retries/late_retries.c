@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A purge removes the evidence that a put was applied and then deleted. A late retry of that put
- * would bring the value back. Every owner must agree to a purge, so one owner that has agreed to
- * none since the first attempt can clear the retry (node/RETRIES.md). */
+ * would bring the value back. Every owner must agree to a purge, so the retry is safe if one owner
+ * has agreed to none since the first attempt (node/RETRIES.md). */
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 
@@ -19,7 +19,8 @@ void late_retries_enter_epoch(struct replica *replica)
     assert(cluster->epoch);
     if (cluster->previous || times->entered_wall_ms == 0)
         times->entered_wall_ms = replica->env->wall_is_known ? replica->env->wall_ms : 0;
-    /* An earlier run, or a former owner, has purged only records from before this epoch. */
+    /* `slots_s` lacks the purges from before a restart, and those of former owners. These removed
+     * only records from before this epoch. */
     if (!cluster->previous || cluster->epoch->changed == cluster->epoch->number)
         times->since_wall_ms = times->entered_wall_ms;
 }
@@ -73,7 +74,7 @@ bool replica_clears_retry(const struct replica *replica, const struct store_key 
     if (!layout_owns(cluster->layout, key->partition, (unsigned)cluster->self_member) ||
         !replica_votes(replica, key) || times->since_wall_ms == 0)
         return false;
-    /* If only this node finds the retry recent, its clock may be behind. */
+    /* If the coordinator finds the retry late and this node does not, our clock may be behind. */
     if (!replica_retry_is_late(replica, id) || sent_ms <= times->since_wall_ms)
         return false;
     return purged_s == 0 ||

@@ -4,9 +4,9 @@
  * remembers them so that a retry of the same request is recognised (node/RETRIES.md). */
 #include "node/replica/private.h"
 
-/* Whether the record still reflects every request that the recent ids list for it. A hint does not,
- * because it is removed on delivery. Nor does a partition that is being copied: it may have been
- * here before, and been dropped. */
+/* Whether the record still reflects every request that this node remembers applying to it. A hint
+ * may not, because it is removed on delivery. Nor may a record in a partition that is being copied
+ * here, because an earlier copy may have been dropped. */
 static bool keeps_what_it_took(const struct replica *replica, const struct store_key *key)
 {
     const struct cluster *cluster = replica->cluster;
@@ -17,9 +17,9 @@ static bool keeps_what_it_took(const struct replica *replica, const struct store
                                        layout_owns(cluster->epoch->from, key->partition, self));
 }
 
-/* Whether this owner's attempt of the same put has been replaced, or will be by the merge that
- * brings the retry. With last write wins, the retry itself may be what replaces it in that
- * merge. */
+/* Whether the value from an earlier attempt of this put has been replaced here, or will be by
+ * merging `incoming`. With last write wins that merge does not count, because the retry itself may
+ * be what replaces the value. */
 static bool own_attempt_is_replaced(const struct object *local, const struct object *incoming,
                                     const struct version *retry)
 {
@@ -49,7 +49,8 @@ void replica_find_news(struct replica *replica, const struct store_key *key, str
 
         if (version_vector_covers(&local->clock, version->dot))
             continue;
-        /* Only one item of a change carries its request id. Increments are never repeated. */
+        /* In a data type, only one version of each change carries the request id. Increments are
+         * never retried. */
         if (version_is_item(version) && !(version->flags & VERSION_NAMED))
             continue;
         if ((version->flags & VERSION_RETRY) && !object_empty(local) &&

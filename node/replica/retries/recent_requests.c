@@ -34,8 +34,8 @@ struct recent {
     uint16_t handovers[1 << RANGE_BITS];     /* how often each range of positions was handed over */
 };
 
-/* Ids cannot be removed from the tables. So each handover changes the salt, and the old ids are no
- * longer found. */
+/* Adds a salt that changes whenever this range is handed over. That hides its old ids, which cannot
+ * be removed from the tables. */
 static uint64_t salted(const struct recent *recent, uint64_t position)
 {
     return position + recent->handovers[position >> (64 - RANGE_BITS)];
@@ -96,7 +96,7 @@ uint64_t recent_memory(const struct recent *recent)
     return sizeof(*recent) + recent->count * sizeof(struct table);
 }
 
-/* With a single table, every id would be forgotten at once when it is full. */
+/* Allows at least two tables, because a single one would forget all ids whenever it filled up. */
 void recent_limit_memory(struct recent *recent, uint64_t bytes)
 {
     const uint64_t tables = MAX(bytes / sizeof(struct table), UINT64_C(2));
@@ -173,8 +173,8 @@ void recent_add(struct recent *recent, uint64_t position, const struct recent_pu
     add(recent, salted(recent, position), put, now_ms);
 }
 
-/* The marker of recent_forget. It is stored under the complement of the position, and outlives all
- * earlier ids. */
+/* The entry by which recent_forget cancels a position's ids. It is stored under the complement of
+ * the position, and outlives all earlier ids. */
 static const struct recent_put forgotten;
 
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms)

@@ -18,8 +18,8 @@ enum {
 
 struct recent;
 
-/* A put as it is remembered. A named put's variant is kept apart from its id, so that every attempt
- * finds the same entry. */
+/* A remembered put. Attempts of one put may differ in a part of the id, the *variant*
+ * (proto/model/request_id.h). It is kept apart, so that all attempts find the same entry. */
 struct recent_put {
     struct request_id id;
     uint16_t variant;
@@ -36,8 +36,8 @@ void recent_add(struct recent *recent, uint64_t position, const struct recent_pu
 /* The record at this position was lost. Its ids no longer count, nor do new ones for a while. At
  * worst a retry is applied again. */
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms);
-/* The record at this position has been handed over with its partition. Its ids so far no longer
- * count, because if the key returned, a value that it lacks would look replaced. */
+/* Forgets the ids of a record that was handed over with its partition. Otherwise, if the key
+ * returned, a value that had not arrived yet would look replaced. */
 void recent_hand_over(struct recent *recent, uint64_t position);
 bool recent_has(const struct recent *recent, uint64_t position, const struct request_id *id);
 /* Like recent_has, but the variant must match too. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Recognises a repeated write (node/RETRIES.md): by the ids that a record took lately (news.c),
- * and for a late one by the times of purges (late_retries.c). */
+ * Recognises a retried write (node/RETRIES.md). news.c remembers the ids of recent writes. For
+ * older ones, late_retries.c checks whether the key may have been purged since. */
 #pragma once
 
 #include "node/replica/retries/recent_requests.h"
@@ -16,12 +16,13 @@ struct purge_times {
     uint64_t entered_wall_ms; /* when the present epoch began here; kept in store/state */
 };
 
-/* Whether the record took the request lately. The answer is valid only together with the record as
- * it is now. */
+/* Whether this request was recently applied to the record. The answer holds only for the record's
+ * present state. */
 bool replica_took(const struct replica *replica, const struct store_key *key,
                   const struct request_id *id);
-/* Fills replica->news with the ids of the versions that `local` has not seen. If the record took
- * such a request under another dot and has replaced it since, the id becomes a dead one. */
+/* Fills replica->news with the ids of the versions that `local` has not seen. If an earlier attempt
+ * of such a write was applied here and then replaced, `local` marks the id as dead, so that the
+ * merge drops the retry. */
 void replica_find_news(struct replica *replica, const struct store_key *key, struct object *local,
                        const struct object *incoming);
 /* A coordinator first empties replica->news, and then adds the version that it has created. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Which buckets have a sorted index, and the memory of these. sorted_build.c fills them. */
+ * Decides which buckets have a sorted index, and limits the indexes' memory. sorted_build.c fills
+ * them. */
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 
@@ -92,9 +93,9 @@ struct holding {
     unsigned oldest; /* the number of its least recently used index */
 };
 
-/* Finds the non-empty index to drop first, and returns 0 if that is an idle one. Otherwise it is
- * the oldest of the tenant with the most indexes (with `by_bytes`, the most memory), and the result
- * is that tenant's amount. */
+/* Chooses the non-empty index to drop next. An idle one goes first, and the result is then 0.
+ * Otherwise it chooses the least recently used index of the tenant with the most indexes (with
+ * `by_bytes`, the most memory), and returns that amount. */
 static uint64_t find_dispensable(const struct replica *replica, bool by_bytes, unsigned *ret_number)
 {
     const struct sorted_indexes *sorted = &replica->sorted;
@@ -127,7 +128,8 @@ static uint64_t find_dispensable(const struct replica *replica, bool by_bytes, u
     return most;
 }
 
-/* Empty indexes have a limit of their own, so that scans of absent buckets displace no others. */
+/* Drops indexes beyond the limit. Empty ones are counted separately, so that scans of absent
+ * buckets displace no useful index. */
 static void limit_count(struct replica *replica, unsigned empty_max)
 {
     struct sorted_indexes *sorted = &replica->sorted;
@@ -269,8 +271,9 @@ static uint64_t bytes_of_tenant(const struct sorted_indexes *sorted, uint64_t te
     return bytes;
 }
 
-/* A build displaces only idle indexes, and those of a tenant that uses several times as much memory
- * as its own. Otherwise two large indexes in use would keep evicting each other. */
+/* Drops indexes until the rest fit in memory. A new index displaces only idle ones, and those of a
+ * tenant with several times its tenant's memory. Otherwise two large indexes would keep evicting
+ * each other. */
 void sorted_make_room(struct replica *replica)
 {
     struct sorted_indexes *sorted = &replica->sorted;
@@ -314,7 +317,8 @@ static bool is_in_use(const struct sorted_index *index)
     return index->set.names.count > 0 || index->awaited;
 }
 
-/* A sweep begins when an eighth of the keys may be gone, and once after a start. */
+/* Starts the index's background work when it is due. A sweep for erased keys begins when an eighth
+ * of the keys may be gone, and once after a start. */
 static void check_index(struct replica *replica, struct sorted_index *index, bool sweeps)
 {
     struct sorted_indexes *sorted = &replica->sorted;
@@ -381,7 +385,7 @@ void sorted_tick(struct replica *replica)
         else
             check_index(replica, index, sweeps);
     }
-    /* The loop waits for a save, so on a disk that hangs it would stop answering altogether. */
+    /* A save blocks the loop, so skip it while the disk is slow or hangs. */
     if (sorted->unsaved && env->now_ms >= sorted->save_ms && replica->disk.health == DISK_WELL) {
         sorted->save_ms = env->now_ms + SAVE_PAUSE_MS;
         replica_save_state(replica, false);

@@ -6,9 +6,10 @@
  * sorted_peers.c), and builds those that the store could not load (sorted_build.c).
  *
  * An index may have keys whose records are gone, because purges and moves erase records without
- * knowing their names. A scan removes those that it meets, and a sweep removes the others.
+ * knowing their names. A scan removes such keys when it meets them, and a background *sweep*
+ * removes the rest.
  *
- * Indexes give way to keys: the node drops them before `memory_max` refuses a write. */
+ * The node drops indexes before it would refuse a write because of `memory_max`. */
 #pragma once
 
 #include "node/store/sorted/sets.h"
@@ -27,14 +28,14 @@ struct sorted_index {
     struct sorted_set set;
     enum sorted_state state;
     bool configured;                      /* the bucket's settings ask for it */
-    bool awaited;                         /* it was in use before this loop began to build it */
+    bool awaited;                         /* the node is not ready until this index is built */
     bool listed;                          /* store/state lists it */
     uint64_t used_wall_ms, saved_wall_ms; /* its last scan, and that time as saved in store/state */
     uint64_t tenant;                      /* equal for the buckets of one token; 0: not known yet */
     uint64_t needed_bytes;                /* with SORTED_TOO_LARGE: its estimated size */
-    uint64_t retry_ms, pause_ms; /* the time of the next pass or build (or 0), and its backoff */
+    uint64_t retry_ms, pause_ms;          /* when to try building again (or 0), and the backoff */
 
-    /* A pass over the ring reads the partitions that are not complete. */
+    /* A *pass* is under way: it reads the keys of the partitions that are not `complete`. */
     bool in_pass;
     bool flawed;       /* the present partition has a record whose name cannot be read */
     uint64_t position; /* where the pass goes on */
@@ -49,7 +50,7 @@ struct sorted_index {
 
 struct sorted_indexes {
     struct sorted_sets sets;
-    unsigned turn;        /* the index that did the last step */
+    unsigned turn;        /* the index that got the last step of background work */
     uint64_t fixed_bytes; /* the memory apart from the keys */
     uint64_t erasures;    /* how many records were erased, in any bucket */
     uint64_t check_ms;    /* when the timers of all indexes are next checked */
@@ -100,6 +101,6 @@ static inline uint64_t sorted_wake_ms(const struct sorted_indexes *sorted)
 void sorted_ask_peers(struct replica *replica);
 void sorted_serve_peer(struct replica *replica, uint64_t link, const struct message *request);
 void sorted_peer_answered(struct replica *replica, const struct arrival *end);
-/* Whether the loop has yet to build an index that is in use, or to hear from its peers which ones
- * are. */
+/* Whether the loop still has to build an index that is in use, or to learn from its peers which
+ * those are. */
 bool sorted_is_behind(const struct replica *replica);

@@ -226,7 +226,7 @@ static void step_ring(struct replica *replica, struct sorted_index *index)
         begin_portion(replica, index, items, found, selection.last);
 }
 
-/* The records of each read are charged to the budget one step later. */
+/* Reads the next part of the log. The budget is charged for its records one step later. */
 static void step_log(struct replica *replica)
 {
     struct env *env = replica->env;

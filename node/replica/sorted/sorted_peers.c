@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A loop asks each peer once which sorted indexes it has, and builds the same. So a new or refilled
- * node, or one that was away during a first scan, is ready before a scan needs it. Only what a loop
- * learns right after its start makes it count as behind. Otherwise one client's first scan could
- * fail the probes of all nodes at once. */
+ * node, or one that was away during a first scan, is ready before a scan needs it. Only indexes
+ * that a loop learns of right after its start delay its readiness. Otherwise one client's first
+ * scan could fail the readiness probes of all nodes at once. */
 #include "node/replica/private.h"
 
 static bool owes_answer(const struct replica *replica, const struct peer *peer)

@@ -9,8 +9,8 @@ static bool is_new(const struct replica *replica, unsigned partition)
                         (unsigned)replica->cluster->self_member);
 }
 
-/* The number of the partition's owners that were not given up, or 0 if one of them hands it over.
- */
+/* Counts the partition's old owners that were not removed. Returns 0 if one of those stops being an
+ * owner. */
 static unsigned count_staying(const struct epoch *epoch, unsigned partition)
 {
     const struct layout *from = epoch->from;
@@ -35,8 +35,8 @@ static unsigned count_staying(const struct epoch *epoch, unsigned partition)
  * smaller quorum could miss the owner that has a write. If two owners remain, a majority is both of
  * them. A read then sees all that either has, so the comparison can wait.
  *
- * Otherwise only a partition that is new here lacks writes. It can wait if this node is its only
- * new owner among three or more, because the others then form a majority without it. */
+ * If that number does not fall, only a partition that is new here lacks writes. It can wait if this
+ * node is its only new owner among three or more, because the others form a majority. */
 static bool can_wait(const struct replica *replica, unsigned partition)
 {
     const struct epoch *epoch = replica->cluster->epoch;

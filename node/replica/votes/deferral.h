@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lets a move end although tombstones have left a loop no room to finish its copy. Nothing is
- * purged while data moves, so the move and the purge would otherwise wait for each other.
+ * Lets a move of partitions end although tombstones have left a loop no room to finish copying.
+ * Nothing is purged while data moves, so the move and the purge would otherwise wait for each
+ * other.
  *
  * The loop gives up its vote in the new partitions that it lacks, as if it had lost them, and
- * reports that it is ready. The other partitions are then purged, and it recovers the rest into the
- * room that this frees. It does so only if all remaining owners of those partitions stay owners.
- * Reads then count the same replicas as before. */
+ * reports that it is ready. A purge then frees room, and the loop fetches the missing partitions.
+ * It does this only if their other owners all stay owners, so that reads count the same replicas as
+ * before. */
 #pragma once
 
 #include <stdbool.h>

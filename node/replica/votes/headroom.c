@@ -3,7 +3,8 @@
 #include "ring/capacity.h"
 
 enum {
-    /* The headroom is 1/6 of the keys' memory; the index grows in steps of 1/8. */
+    /* Anti-entropy leaves 1/6 of the keys' memory to clients, which is more than one growth step of
+     * the index (1/8). */
     HEADROOM_PART = 6,
     ALLOWANCE_PART = 128, /* per epoch, 1/128 more keys may be fetched into the headroom, ... */
     GROWTH_PART = 32,     /* ... unless 1/32 more keys would make the index grow */
@@ -40,8 +41,8 @@ static bool purge_will_free_headroom(const struct replica *replica,
            (store->keys - store->dead_keys) * bytes_each < fetch_limit(replica);
 }
 
-/* A partition that is being refilled or copied is never held back, because the purge that would
- * make room waits for it. */
+/* Records of a partition that is being refilled or copied are never held back, because the purge
+ * that would make room waits for that partition. */
 bool headroom_holds_back(struct replica *replica, const struct replica_merge *merge)
 {
     const uint64_t used = store_key_memory(replica->store);
@@ -81,9 +82,9 @@ bool headroom_wants_purge(const struct replica *replica)
                                                  store_kept_bytes(replica->store) / (NEAR_PART - 1);
 }
 
-/* Owners that are full of tombstones are a little over their limit, so a replacement of the same
- * size fills up before it has their last keys. The purge that would make room waits for that copy.
- * So the replacement may borrow some of the buffers' memory, if its live keys alone would fit. */
+/* Whether this loop may exceed its memory limit a little, which it may if its live keys alone would
+ * fit. Owners full of tombstones are slightly over their limit, so a replacement of the same size
+ * could not finish copying from them. The purge that would make room waits for that copy. */
 static bool has_overdraft(const struct replica *replica)
 {
     const uint64_t used = store_key_memory(replica->store), limit = replica->env->limits.key_bytes;

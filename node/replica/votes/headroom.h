@@ -2,8 +2,8 @@
  *
  * Keeps anti-entropy from filling the memory that clients need. After a network split, each side
  * has deleted or expired keys that the other lacks, and all of them together may not fit. They need
- * not be copied, because their owners can purge them where they are. A comparison in which a record
- * was held back does not count. */
+ * not be copied, because their owners can purge them where they are. A comparison that skipped such
+ * a record does not count as complete. */
 #pragma once
 
 #include "node/replica/write.h"
@@ -25,8 +25,8 @@ bool headroom_has_held_back(const struct replica *replica);
 bool headroom_wants_purge(const struct replica *replica);
 /* Whether a copy of a new key may be stored although the keys have used up their memory. */
 bool headroom_may_overdraw(const struct replica *replica, const struct store_key *key);
-/* The same for a hint during a move. Refusing it could deadlock: a member's return waits for the
- * hints with its own writes, and the purge waits for the return. */
+/* Like headroom_may_overdraw, for a hint delivered during a move. Refusing it could deadlock: a
+ * returning member waits until its writes are delivered, and the purge waits for that member. */
 bool headroom_takes_handoff(const struct replica *replica, const struct store_key *key);
 /* Whether a move has had no room for a while, and a purge would make some. */
 bool headroom_is_clogged(const struct replica *replica);

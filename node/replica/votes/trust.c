@@ -25,8 +25,9 @@ void trust_load(struct replica *replica, const struct state_file *file)
     peers_load_starts(replica->peers, file->peer_starts);
 }
 
-/* The low bits distinguish processes that began with the same count of starts. A read-only run
- * cannot save a count, so it names none. It takes no part in the rounds of registers either. */
+/* Sets env->start from the count of starts. Its low bits tell apart processes with the same count.
+ * A read-only node cannot save a count, so it leaves env->start at 0, and does not vote on
+ * registers. */
 void trust_begin(struct replica *replica)
 {
     struct env *env = replica->env;
@@ -43,9 +44,9 @@ void trust_begin(struct replica *replica)
     }
 }
 
-/* Damage to the last synced write looks like an unfinished write, and a reply may have relied on
- * it. But most power losses of a busy node leave an unfinished write, so assume_no_rollback accepts
- * it. */
+/* Distrusts the store, because what looks like a torn write may be damage to a synced and
+ * acknowledged one. With assume_no_rollback, a torn write after a machine crash is accepted,
+ * because it is normal then. */
 void trust_log_was_cut(struct replica *replica)
 {
     assert(!replica->votes.repair);
@@ -64,9 +65,9 @@ static void distrust_all(struct replica *replica)
     votes_note(replica, (struct repair_event){.kind = REPAIR_DISTRUST});
 }
 
-/* A member objects if it knows a later start of this node. The count of starts grows only after a
- * member's hello; otherwise a restored store could pass the count that the members remember by
- * restarting. The count and the objection are stored together. */
+/* Distrusts the store if a member's hello names a later start of this node, which reveals a
+ * restore. The count of starts grows only after such a check. Otherwise a restored store could
+ * overtake the members' count just by restarting. */
 void trust_greeted(struct replica *replica, const struct message *hello)
 {
     const struct env *env = replica->env;
@@ -86,8 +87,8 @@ void trust_greeted(struct replica *replica, const struct message *hello)
     replica_save_state(replica, false);
 }
 
-/* A restored node may enter later epochs before it has compared anything. So the distrust lasts
- * until the loop has partitions, and has copied those that are new. */
+/* Ends the distrust once the loop has partitions, and has compared or copied them all. A new epoch
+ * is not enough, because a restored node may enter one before it has compared anything. */
 void trust_tick(struct replica *replica)
 {
     if (replica->trust.distrust == DISTRUST_NONE ||

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides whether a start may be a restore. A restored owner and a lagging one could form a
- * majority that lacks an acknowledged write. So an untrusted store votes on registers only where it
- * was compared with all other owners. repair/README.md lists the evidence. */
+ * Decides whether the store may have been restored from an older copy. A restored owner and a
+ * lagging one could form a majority that lacks an acknowledged write. So a partition of such a
+ * store votes on registers only after a comparison with all its other owners. repair/README.md
+ * lists the evidence. */
 #pragma once
 
 #include "proto/wire/message.h"

@@ -4,15 +4,16 @@
 
 #include <stdio.h>
 
-/* With one copy of each key, a new member has no other owner to wait for. An added member copies
- * its data before reads ask it, and an operator who forced a replacement has accepted the loss. */
+/* Whether this node has just joined a cluster with one replica per key, and so has no other owner
+ * to catch up from. An added member copies its data before reads ask it, and a forced replacement
+ * accepts the loss. */
 static bool starts_as_only_copy(const struct epoch *epoch, const struct layout_member *self)
 {
     return epoch->to->owner_count == 1 && epoch->from->owner_count == 1 && epoch->number > 1 &&
            self->rev == epoch->number;
 }
 
-/* Whether an operator has just given up all other owners by force, and so accepted the loss. */
+/* Whether an operator has just removed all other owners by force, and so accepted the loss. */
 static bool is_last_owner(const struct epoch *epoch, unsigned self)
 {
     bool forced = false;
@@ -81,9 +82,9 @@ static bool has_room_to_recover(const struct replica *replica)
     return has_memory && store_may_repair(replica->store);
 }
 
-/* A loop without room cannot finish a recovery, and the change of members may be what makes room.
- * So it does not hold the change up. Its old partitions stay without a vote, and later recover from
- * the new owners, which have copied from all old owners unless the number of replicas falls. */
+/* A loop without room to recover lost data does not delay a change of members, because the change
+ * may be what makes room. Its old partitions stay without a vote, and later recover from the new
+ * owners. Those have copied from all old owners, unless the number of replicas falls. */
 bool votes_copied(const struct replica *replica)
 {
     const struct epoch *epoch = replica->cluster->epoch;
@@ -254,7 +255,7 @@ static void mark_lost_keys(struct replica *replica)
     }
 }
 
-/* Fetched records must survive a power loss before store/state says that they are there. */
+/* Ends a recovery once all partitions vote and the fetched records are synced. */
 void votes_tick(struct replica *replica)
 {
     assert(replica->votes.repair);

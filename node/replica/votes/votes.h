@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A partition votes if this loop's answers for it count as an owner's. After a loss of data, it
- * votes again when it was compared with all its other owners. repair/ tracks that for each
- * partition. store/state only says whether all of them count, so after a restart during a recovery
- * all are compared again; that is cheap where they are equal. */
+ * A partition *votes* if this loop's answers for it count toward a quorum. After a loss of data, it
+ * votes again once it has been compared with all its other owners; repair/ tracks that. store/state
+ * only says whether all partitions vote, so a restart during a recovery compares them all again.
+ * That is cheap for those that are equal already. */
 #pragma once
 
 #include "node/store/store.h"
@@ -16,7 +16,7 @@ struct votes {
     uint8_t *good_copies;  /* counts by partition, for `repair`; from background/repair_status.c */
     bool catching_up;      /* some partition does not vote */
     char catching_up_why[96];
-    uint64_t losses;     /* lost votes and changes of owners; each ends this loop's ballots */
+    uint64_t losses;     /* counts data losses and owner changes, for replica_ballot_run */
     bool told_older;     /* a peer has said in this run that the store is an older copy */
     bool recovery_syncs; /* all partitions vote again, once `recovery_write` is synced */
     uint64_t recovery_write;
@@ -29,7 +29,7 @@ struct merkle_owner replica_merkle_owner(const struct replica *replica);
 void votes_check(struct replica *replica); /* sets `catching_up`, and why */
 /* Creates replica->votes.repair, and renews it when the owners change. */
 void votes_start(struct replica *replica);
-/* Passes repair an event that has no effects. */
+/* Tells anti-entropy of an event that causes no effects. */
 void votes_note(struct replica *replica, struct repair_event event);
 void votes_lose(struct replica *replica, unsigned partition); /* the store has lost data */
 /* Repair begins with the partitions that have the fewest good copies in the cluster. */
