@@ -19,14 +19,14 @@ struct key_batch {
     unsigned under_way;
     uint64_t held;         /* bytes counted in env->request_bytes */
     uint64_t shown_write;  /* the answer must wait for this write, which the results may show */
-    uint32_t due_ms;       /* as in struct after */
+    uint32_t due_ms;       /* the answer's deadline, for `struct after` */
     struct buffer message; /* the request of the key that began last */
     struct map written;    /* hashes of the registers whose writes may be under way */
 
     struct buffer results; /* packed, in the order of their arrival */
     size_t counted_size;   /* this many bytes of `results` ... */
     size_t counted_values; /* ... hold this many MessagePack values */
-    bool full;             /* a result had no room */
+    bool full;             /* a result did not fit into the answer */
     struct {
         uint32_t at, size;
     } spans[]; /* where each key's result lies in `results` */
@@ -126,7 +126,8 @@ static void pack_no_room(struct key_batch *batch)
     (void)rpc_batch_pack_result(buffer_bytes(&error), &batch->results);
 }
 
-/* An empty `answer` stands for one that is known to have no room. */
+/* Stores one key's result, or an error if it does not fit. An empty `answer` stores that error at
+ * once. */
 static void keep_result(struct requests *requests, struct key_batch *batch, unsigned index,
                         struct bytes answer)
 {
@@ -212,8 +213,8 @@ static void begin_key(struct requests *requests, struct key_batch *batch, struct
     }
 }
 
-/* A key waits where a single request would be left unread or refused. It does so only while other
- * keys of its batch are under way, because those end within the same timeout. */
+/* Whether the batch's next key must wait because the node or the client is at a limit. A key waits
+ * only while others of its batch are under way, because those end within the same timeout. */
 static bool must_wait(const struct requests *requests, const struct key_batch *batch,
                       const struct client *client)
 {
@@ -224,8 +225,8 @@ static bool must_wait(const struct requests *requests, const struct key_batch *b
             env->request_bytes - batch->held > env->config.inflight_bytes_max / 2);
 }
 
-/* Writes of one register could overtake each other on their way to its proposer. So a repeated key
- * waits for all keys before it. True: the next key may begin, and has been noted. */
+/* Returns whether the batch's next key may begin. A second write to the same register waits for all
+ * keys before it, or it could overtake the first. */
 static bool take_turn(const struct requests *requests, struct key_batch *batch)
 {
     uint64_t hash;

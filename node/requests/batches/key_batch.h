@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A client's get_many, put_many or delete_many, of plain keys or of registers. Each key is an
- * ordinary request of that client, and counts toward its limits. The keys begin in one step as far
- * as these limits allow, so the driver gathers their messages for a peer into one send. The others
- * begin as answers make room. */
+ * ordinary request of that client, and counts toward its limits. The keys begin in one turn of the
+ * event loop as far as these limits allow, so the driver gathers their messages for a peer into one
+ * send. The others begin as earlier keys are answered. */
 #pragma once
 
 #include "node/requests/requests.h"
