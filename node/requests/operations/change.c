@@ -31,8 +31,8 @@ static enum request_next change_start(struct requests *requests, struct request 
     return next;
 }
 
-/* A repeated increment would count again, and a repeated remove without a context would remove
- * newer items. */
+/* Whether the change is safe to send twice. A repeated increment would count again, and a repeated
+ * remove without a context would remove newer items. */
 static bool change_repeatable(const struct request *request)
 {
     return !request->change.counts && (!request->change.removes || request->options.context.data);
@@ -122,7 +122,7 @@ static void set_expiry(const struct requests *requests, const struct request *re
     }
 }
 
-/* Fills the editor's changes. False: the request was failed. */
+/* Lists the request's changes in requests->editor. Returns false after answering with an error. */
 static bool list_changes(struct requests *requests, struct request *request,
                          struct edit_rules *rules)
 {
@@ -146,8 +146,8 @@ static bool list_changes(struct requests *requests, struct request *request,
     return !twice;
 }
 
-/* Returns the key's types if `type` is not among them, and otherwise 0. Usually the first version
- * settles that. */
+/* Returns the key's types if `type` is not among them, and otherwise 0. The first version usually
+ * suffices to tell. */
 static unsigned other_types(const struct object *object, enum data_type type, uint64_t wall_ms)
 {
     unsigned types;

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `delete`: removes the values that its context covers. Without a context it reads first, and
- * removes what it has found. With `lww` it adds a version without a value instead. */
+ * removes what it has found. With `lww` it adds a timestamped tombstone instead. */
 #include "node/requests/types/types.h"
 #include "node/requests/writing.h"
 #include "proto/model/context_token.h"
 
-/* A delete with the empty context changes nothing, not even with `lww`. */
+/* Whether the delete adds a version. Only an `lww` delete does, unless its context is the empty
+ * one. */
 static bool delete_mints(const struct rpc_options *options)
 {
     return options->lww && !context_token_is_empty(options->context);
@@ -50,8 +51,8 @@ static bool delete_after_read(struct requests *requests, struct request *request
     return true;
 }
 
-/* A delete without a context leaves its id in the object, so that its other attempts remove nothing
- * newer. */
+/* Removes what the read has found, for a delete without a context. The request id stays in the
+ * object, so that a repeat removes nothing newer. */
 static void delete_found(struct request *request, struct object *object)
 {
     assert(request->reading.started);
@@ -62,7 +63,7 @@ static void delete_found(struct request *request, struct object *object)
     object_delete(object, &request->context);
 }
 
-/* Removes the items that the context covers, and leaves a context for the plain values. An `lww`
+/* Removes the items that the context covers, and reduces the context to its plain values. An `lww`
  * delete without a context removes the items of the coordinator's copy. */
 static enum request_next delete_items(struct requests *requests, struct request *request,
                                       struct object_change *change)

@@ -14,11 +14,10 @@ static enum request_next get_start(struct requests *requests, struct request *re
     return options_open_context(requests, request) ? REQUEST_READS : REQUEST_ENDS;
 }
 
-/* Some gets ask the remaining owners after their answer, so that read repair also reaches copies
- * which no quorum includes, and so that staleness can be measured. Such a check costs several times
- * as much as a get of the own copy. A busy loop finds stale copies of its popular keys soon enough
- * with a limited number of checks, and anti-entropy finds the rest. An answer waits for the disk
- * once this node's copy is being read, so a node with a sick disk makes no checks. */
+/* Decides whether this get also asks the remaining owners after its answer, to repair them and to
+ * measure staleness. Such checks are costly, so their number per second is limited: popular keys
+ * are still checked soon, and anti-entropy finds the rest. A node with a sick disk makes none,
+ * because reading its own copy would delay the answer. */
 static bool checks_all_owners(struct requests *requests)
 {
     const uint32_t chance = requests->env->config.read_repair_chance;
@@ -100,8 +99,8 @@ static void answer_values(struct requests *requests, struct request *request)
     request_answer(requests, request, answer);
 }
 
-/* The error names what has failed: `r`, or else `pr`, or else the fetch of the values behind a
- * digest. */
+/* Answers a get that has missed its quorum. The error names `r` or `pr`, or says that digests
+ * arrived but the values did not. */
 static void fail_quorum(struct requests *requests, struct request *request,
                         struct rpc_details *details, const char *lacking)
 {
@@ -191,8 +190,8 @@ static void answer_failure(struct requests *requests, struct request *request)
     }
 }
 
-/* Client libraries read a context with these options before they delete. That read must succeed
- * for a damaged key, or they could not delete it. */
+/* Whether this get is how a client library fetches the context for a delete. It must succeed even
+ * for a damaged key, or that key could not be deleted. */
 static bool prepares_delete(const struct request *request)
 {
     const struct rpc_options *options = &request->options;

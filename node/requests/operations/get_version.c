@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The version of a key: a digest of what a get shows. A context cannot serve as one, because a
- * delete and an expiry leave the version vector as it was. All nodes must compute the same number,
- * so the digest may never change. */
+ * The `version` for gets that wait for a change: a digest of what the get shows. A context cannot
+ * serve as one, because a delete and an expiry leave the version vector as it was. All nodes must
+ * compute the same number, so the digest may never change. */
 #include "node/requests/reading.h"
 #include "proto/base/memory.h"
 #include "proto/model/expiry.h"
 #include "proto/wire/typed_answer.h"
 
-/* Counters get new dots when old shares are folded, so a data type counts by its value. */
+/* Appends a data type's value to the digest's input. Its dots would not do, because compacting a
+ * counter changes them. */
 static void append_type(const struct object *object, enum data_type type, uint64_t wall_ms,
                         struct buffer *described)
 {
@@ -46,8 +47,8 @@ static uint64_t version_of(const struct requests *requests, const struct request
            1;
 }
 
-/* A context does not say whether its reader saw values. So a key without values counts as changed,
- * unless the context is empty. */
+/* Whether the key has changed since the request's context was read. A context does not say whether
+ * its reader saw values. So a key without values counts as changed, unless the context is empty. */
 static bool outdates_context(const struct request *request, uint64_t version)
 {
     const struct version_vector *seen = &request->context.clock;

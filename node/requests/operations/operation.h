@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An operation is a client's method that works on one key. Its file in this folder holds all that
- * is special to it. The stages in node/requests hold the rest, and call it through this interface.
+ * An operation is a client method that works on one key. Its file in this folder holds all that is
+ * special to it. The stages in node/requests hold the rest, and call it through this interface.
  *
  * To add one, write its file and give it a line in OPERATIONS. Its row in proto/wire/rpc_methods.h
  * says whether it writes. put.c shows a write that uses the quorums. An operation with a
@@ -47,10 +47,10 @@ struct operation {
 
     size_t counter;       /* the offset of its request count in struct counters */
     bool judges_expiry;   /* for a write: its result depends on which values have expired */
-    uint64_t no_defaults; /* options for which the defaults of a bucket do not count */
+    uint64_t no_defaults; /* options that ignore a bucket's defaults */
     void (*preflist)(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
                      struct bytes key, struct key_preflist *ret_preflist);
-    /* Optional: the epoch in which it runs, if that is not the present one. */
+    /* Optional: returns the request's epoch. The default is the current one. */
     struct epoch *(*epoch)(const struct requests *requests, const struct request *request);
     /* Chooses the first stage, once the key's owners and the quorums are known. */
     enum request_next (*start)(struct requests *requests, struct request *request);
@@ -68,13 +68,13 @@ struct operation {
     enum request_next (*fail_unreachable)(struct requests *requests, struct request *request);
     /* Whether a second coordinator may be asked while the first may still apply it. */
     bool (*repeatable)(const struct request *request);
-    /* If a request cannot be repeated and its coordinator is lost, the error waits for the
-     * deadline. */
+    /* Whether to delay the error until the deadline when a request loses its coordinator and cannot
+     * be repeated. */
     bool outwaits_lost;
     /* Optional: is called regularly while another node has the request. */
     enum request_next (*watch)(struct requests *requests, struct request *request);
-    uint64_t unforwarded; /* options that an owner is not sent */
-    /* Optional: changes the options that an owner is sent. They may point into `scratch`. */
+    uint64_t unforwarded; /* options that are left out when forwarding */
+    /* Optional: edits the options before forwarding. They may point into `scratch`. */
     void (*prepare_forward)(const struct requests *requests, const struct request *request,
                             struct buffer *scratch, struct rpc_options *onward);
 
@@ -91,17 +91,17 @@ struct operation {
     bool needs_space; /* it is refused when the disk is nearly full */
     bool edits_items; /* it edits a data type, which has its own limits */
     bool (*grows)(const struct request *request); /* optional: whether object_bytes_max applies */
-    /* Whether it adds a version, which its request id names. */
+    /* Whether the write adds a version to the object. */
     bool (*mints)(const struct request *request);
-    /* Tells apart different writes that a client gave the same request id. */
+    /* Hashes the write's content, to tell apart different writes with the same request id. */
     uint64_t (*hash_content)(const struct request *request);
-    /* Uses the result of a read from a quorum. False: it has failed the request. */
+    /* Uses the result of a read from a quorum. Returns false after answering with an error. */
     bool (*after_read)(struct requests *requests, struct request *request);
     /* Changes the object. REQUEST_WRITES: store it. REQUEST_READS: nothing was changed; call again
-     * after a read from a quorum. REQUEST_ENDS: it has failed the request. */
+     * after a read from a quorum. REQUEST_ENDS: an error was sent. */
     enum request_next (*apply)(struct requests *requests, struct request *request,
                                struct object_change *change);
-    /* Packs its own entries of the answer's map, given the changed object. */
+    /* Packs the method's own entries of the answer's map, given the changed object. */
     void (*describe)(struct requests *requests, struct request *request,
                      const struct object *object, struct map_writer *map);
     /* Optional: answers instead of writing_answer. */

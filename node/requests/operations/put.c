@@ -24,8 +24,8 @@ static bool put_needs_read(const struct rpc_options *options)
 }
 
 /* An overwrite is forwarded with the context of the read that was done here, so that all its
- * attempts replace the same values. After an incomplete read it stays an overwrite, because the
- * owner may see more. */
+ * attempts replace the same values. If that read failed, the owner reads again, because it may see
+ * more. */
 static void put_prepare_forward(const struct requests *requests, const struct request *request,
                                 struct buffer *scratch, struct rpc_options *onward)
 {
@@ -47,8 +47,9 @@ static uint64_t put_hash_content(const struct request *request)
     return merkle_hash(0, request->value);
 }
 
-/* With plain `r` and `pr`, an overwrite replaces whatever it could read. But a consistency level
- * promises that it has seen the earlier writes of that level, so it fails if its read does. */
+/* Whether an overwrite must fail because its read has missed the consistency level, which promises
+ * to replace the earlier writes of that level. Without a level, an overwrite replaces whatever it
+ * could read. */
 static bool misses_level(const struct request *request)
 {
     const enum consistency level = quorums_read_level(&request->options);
@@ -73,8 +74,8 @@ static bool put_after_read(struct requests *requests, struct request *request)
     return true;
 }
 
-/* The error is not `wrong_type`, because clients before 0.3 repeat a put after a code that they do
- * not know. True: the request was failed. */
+/* Fails the put and returns true if the key holds a counter, set or map. The error is not
+ * `wrong_type`, because clients before 0.3 retry after unknown codes. */
 static bool fail_typed(struct requests *requests, struct request *request,
                        const struct object *object)
 {
@@ -104,8 +105,8 @@ static enum request_next put_apply(struct requests *requests, struct request *re
     return REQUEST_WRITES;
 }
 
-/* The client gets a context only if it has seen all values that the context covers. A retry may
- * find its version replaced by others. */
+/* Packs the answer's context. It is nil unless the client knows all values: its own is the only
+ * one, or the answer returns them all. */
 static void put_describe(struct requests *requests, struct request *request,
                          const struct object *object, struct map_writer *map)
 {

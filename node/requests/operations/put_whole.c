@@ -63,7 +63,7 @@ static bool same_part(const struct item *a, const struct item *b)
            bytes_equal(a->name, b->name) && bytes_equal(a->value, b->value);
 }
 
-/* Siblings have no order. Each given value that is found is moved to the front. */
+/* Whether the key's siblings equal `values`, in any order. It reorders `values`. */
 static bool same_values(const struct version **shown, unsigned count, const struct object *object,
                         struct items *values)
 {
@@ -140,7 +140,8 @@ static enum request_next fail_conflict(struct requests *requests, struct request
 
 /* --- changing --- */
 
-/* Returns as `apply` does. The stages check the other limits once the key has changed. */
+/* Checks the number and size of the new values and items. writing.c checks the other limits
+ * later. */
 static enum request_next check_limits(struct requests *requests, struct request *request,
                                       const struct whole_key *key)
 {
@@ -167,7 +168,8 @@ static enum request_next check_limits(struct requests *requests, struct request 
     return REQUEST_WRITES;
 }
 
-/* Sets request->context to cover the object as it was. Returns as `apply` does. */
+/* Replaces all items of the object with those of `key`. Sets request->context to cover the old
+ * object. Returns as operation.apply does. */
 static enum request_next replace_items(struct requests *requests, struct request *request,
                                        struct object_change *change, const struct whole_key *key,
                                        uint64_t stamp)
@@ -197,8 +199,8 @@ static enum request_next replace_items(struct requests *requests, struct request
     return typed_check_limits(requests, request, change->object, before);
 }
 
-/* Each value needs a request id of its own, or readers would take them for attempts of one write.
- * The last value gets the request's id, unless an item has it. */
+/* Adds the values as siblings. Each needs a request id of its own, or readers would take them for
+ * attempts of one write. The last value gets the request's id, unless an item has it. */
 static void add_values(struct requests *requests, struct request *request,
                        struct object_change *change, const struct whole_key *key, uint64_t stamp)
 {
@@ -223,8 +225,8 @@ static void add_values(struct requests *requests, struct request *request,
     request->options.lww = lww;
 }
 
-/* Without `overwrite`, the timestamp only exceeds the key's last delete. So it loses against any
- * client that writes the key at the same time. */
+/* The `lww` timestamp for the new content. Without `overwrite` it barely exceeds that of the key's
+ * last delete, so any concurrent write wins. */
 static uint64_t stamp_for(const struct requests *requests, const struct request *request,
                           const struct object *object)
 {
@@ -274,7 +276,8 @@ static enum request_next whole_apply(struct requests *requests, struct request *
         return next;
     found = compare(requests, request, change->object, &key);
     /* A retry that finds equal items counts as applied, because counters do not show which request
-     * wrote them. It still spreads them, because the first attempt may lack its quorum. */
+     * wrote them. It still replicates them, because the first attempt may have missed its
+     * quorum. */
     if (found == REASON_EQUAL && request->options.retry && !request->options.plan &&
         key.items.count > 0) {
         request->writing.was_applied = true;

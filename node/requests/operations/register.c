@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The five methods of registers: what each asks of the state, and its answers and errors. The first
- * owner that is up carries them out (registers/proposer.h). */
+ * The five methods of registers: their routing, answers and errors. The first owner that is up
+ * carries them out (registers/proposer.h). */
 #include "node/requests/registers/proposer.h"
 #include "node/requests/writing.h"
 
@@ -141,7 +141,8 @@ enum request_next register_answer(struct requests *requests, struct request *req
         return answer_done(requests, request, shown);
     if (verdict == REGISTER_ID_TOO_OLD || verdict == REGISTER_ID_AHEAD)
         return fail_for_id(requests, request);
-    /* A retry has left a receipt, so no attempt of this write can be applied any more. */
+    /* The register has recorded a retry's refusal, so no other attempt of this write can be
+     * applied. */
     request->options.retry = request->in_doubt = false;
     if (verdict == REGISTER_CONFLICT || verdict == REGISTER_OUT_OF_BOUNDS)
         return fail_conflict(requests, request);
@@ -208,20 +209,20 @@ enum request_next register_fail_missing(struct requests *requests, struct reques
         missing[0] ? missing : "; they are not ready, or cannot reach each other");
 }
 
-/* --- the way to the proposer --- */
+/* --- choosing the proposer --- */
 
-/* A frozen proposer stops all work on its registers, and a second one costs only time. So registers
- * leave a silent peer before it is believed down. watch_proposer has pinged it by then. */
+/* Whether a peer has been silent too long to serve as proposer; watch_proposer pings it meanwhile.
+ * This comes sooner than failure detection, because a frozen proposer blocks its registers, while a
+ * needless second one only costs time. */
 static bool seems_frozen(const struct requests *requests, const struct peer *peer)
 {
     return peer_silent_since_ms(requests->peers, peer) + FROZEN_MS <= requests->peers->awake_ms ||
            peer_is_stuck(peer);
 }
 
-/* The first owner that is up, so that proposers rarely compete. A proposer writes its own record
- * before each round, so one that is unfit comes after the others. All nodes learn that by
- * gossip, and so still agree on the proposer. The same holds for an owner that answers late, which
- * all its peers measure and tell it (peers/slowness.c). */
+/* Chooses the first owner that is up, so that proposers rarely compete. Unfit and slow owners come
+ * last, because they would delay every round. All nodes still choose alike: gossip tells them who
+ * is unfit, and each measures who is slow (peers/slowness.c). */
 static int choose_proposer(const struct requests *requests, const struct request *request)
 {
     int first_sick = -1;
@@ -256,8 +257,9 @@ static enum request_next watch_proposer(struct requests *requests, struct reques
     return forwarding_lost(requests, request);
 }
 
-/* While owners change, nodes enter the epoch one after the other, and a register has no fallback.
- * So a request that an owner has refused as stale pauses, and is then routed again. */
+/* Handles a request that no owner has taken. While owners change, an owner may refuse because it is
+ * in another epoch for a moment. The request then pauses and is routed again; otherwise it
+ * fails. */
 static enum request_next fail_unreachable(struct requests *requests, struct request *request)
 {
     const uint64_t again_ms = requests->env->now_ms + OWNERS_CHANGE_MS;
@@ -283,9 +285,9 @@ static bool never(const struct rpc_options *options)
     return false;
 }
 
-/* Only the proposer can draw an id that is not too old for the register, so a write without an id
- * is not repeated. Its client reads the register after an error, so the error waits for the
- * deadline, when the write is over. */
+/* The members that all register operations share. A write without a request id is never forwarded
+ * twice, because only the proposer can choose a valid id. If its proposer is lost, the error waits
+ * for the deadline, so that the client's next read sees the final outcome. */
 #define REGISTER_OPERATION(...)                                                                    \
     {                                                                                              \
         .counter = offsetof(struct counters, register_requests), .judges_expiry = true,            \

@@ -52,8 +52,8 @@ bool relay_result_decode(struct bytes packed, struct relay_result *ret_result)
     return !reader.failed;
 }
 
-/* A relay uses the coordinator's epoch, whose owners the coordinator counts. In the next epoch,
- * this region may have none. */
+/* A relayed request runs in its coordinator's epoch, because the coordinator counts that epoch's
+ * owners. In the next epoch, this region may have no owners. */
 static struct epoch *relayed_epoch(const struct requests *requests, const struct request *request)
 {
     struct epoch *present = requests->cluster->epoch;
@@ -90,8 +90,8 @@ static bool replaces_unread(void *owner, struct replica_op *op)
            replica_may_replace(requests->replica, buffer_bytes(&request->object));
 }
 
-/* This node's copy is written first, as at any coordinator. So an owner that acknowledges the write
- * and then loses its disk can get it back from here. */
+/* Merges the relayed object into this node's copy, and then sends it to the other owners. In that
+ * order, an owner that acknowledges the write and then loses its disk can get it back from here. */
 static enum request_next merge_and_spread(struct requests *requests, struct request *request,
                                           int outcome, const struct store_record *record)
 {
@@ -127,7 +127,8 @@ static bool begins_to_store(struct requests *requests, struct request *request)
         (void)request_refuse(requests, request, MESSAGE_STALE);
         return false;
     }
-    if (request->preflist.epoch != requests->cluster->epoch) { /* handover and purging must wait */
+    /* Handover and purging must wait for this write from an earlier epoch. */
+    if (request->preflist.epoch != requests->cluster->epoch) {
         request->regions.late_in = epoch_ref(requests->cluster->epoch);
         replica_begin_late_op(requests->replica);
     }
@@ -222,8 +223,8 @@ static const struct operation relayed_read_operation = {
     .answer_read = relayed_answer_read,
 };
 
-/* The coordinator has applied the bucket's defaults. Its quorums count as defaults here, so they
- * are lowered to the replicas that this region has. */
+/* Takes the coordinator's options, which include the bucket's defaults. They are marked as unset,
+ * so that a quorum above this region's number of replicas is lowered and not refused. */
 void relayed_init(struct requests *requests, struct request *request,
                   const struct rpc_options *options, const struct message *message)
 {
