@@ -11,8 +11,8 @@
 
 #include "node/requests/writing.h"
 
-/* A relay's answer, which is one byte string in a MessagePack-RPC result. It has the first four
- * fields as u8. For a read the date follows as u64, and then the object. */
+/* A relay's answer. It travels as one byte string in a MessagePack-RPC result: the first four
+ * fields as one byte each, and for a read also `date` (8 bytes) and the object. */
 struct relay_result {
     uint8_t flags; /* enum relay_flag */
     uint8_t owners, fallbacks, durable;
@@ -21,7 +21,7 @@ struct relay_result {
 };
 
 enum relay_flag {
-    RELAY_MET = 1 << 0,         /* the quorum of that region holds */
+    RELAY_MET = 1 << 0,         /* that region has met its quorum */
     RELAY_SEARCHED = 1 << 1,    /* that region was searched completely */
     RELAY_HAD_CONTEXT = 1 << 2, /* an owner there has received all that the context covers */
     /* Too few owners there have the object for a monotonic read. A node before 0.8 never says so.
@@ -29,7 +29,7 @@ enum relay_flag {
     RELAY_UNSETTLED = 1 << 3,
 };
 
-/* One other region. */
+/* The calls to one other region, and their result. */
 struct relay {
     struct call *calls[LAYOUT_OWNERS_MAX]; /* by owner */
     unsigned asked;                        /* how many owners were asked or passed over */
@@ -38,14 +38,15 @@ struct relay {
     char refusal[RPC_MESSAGE_SIZE_MAX];    /* the last owner's reason for failing, or "" */
 };
 
-/* The regions that must agree. Sets of regions have a bit for each. */
+/* The regions that must agree. Each set is a bit mask of regions. */
 struct region_quorum {
     int32_t word; /* RPC_QUORUM_GLOBAL or RPC_QUORUM_EACH; 0 for a search, which needs no quorum */
-    unsigned voters[2]; /* the regions of each layout; the quorum must hold in both */
-    unsigned others;    /* the regions that are asked, which need not all be voters */
+    /* The regions that count, in the old and in the new layout; each set needs a quorum. */
+    unsigned voters[2];
+    unsigned others; /* the regions that are asked, which need not all be voters */
 };
 
-/* Exists only while a request waits for other regions. */
+/* A request's calls to other regions. It exists only while the request waits for them. */
 struct relays {
     bool writes;
     struct region_quorum quorum;
@@ -55,9 +56,9 @@ struct relays {
 };
 
 /* relays.c */
-/* Refuses the request and returns true if the path to a region that it needs is full. */
+/* Refuses the request and returns true if the link to a region that it needs is overloaded. */
 bool relays_refuse(struct requests *requests, struct request *request);
-/* Refuses a wide write and returns true if too few regions can take it. */
+/* Refuses a write and returns true if too few regions can be reached for its `w`. */
 bool relays_refuse_write(struct requests *requests, struct request *request);
 enum request_next relays_spread(struct requests *requests, struct request *request,
                                 struct write_event *start);
@@ -66,11 +67,11 @@ void relays_ask(struct requests *requests, struct request *request, bool writes,
 bool relays_hold(const struct request *request, struct bytes merged);
 /* Ends the read. Unless enough regions have `merged`, it sends request->object to the others. */
 void relays_write_back(struct requests *requests, struct request *request, struct bytes merged);
-bool relays_agree(const struct request *request); /* whether the quorum holds */
+bool relays_agree(const struct request *request); /* whether enough regions have succeeded */
 bool relays_may_agree(const struct request *request);
 uint64_t relays_wake_ms(const struct request *request);
 enum request_next relays_wake(struct requests *requests, struct request *request);
-void relays_expire(struct request *request); /* stops waiting for the open regions */
+void relays_expire(struct request *request); /* stops waiting for regions that have not answered */
 /* The first region of the set that has failed; -1: none has. */
 int relays_failed(const struct request *request, unsigned regions);
 /* Answers with the error `stale`, which begins with `what`, and says why that region has failed. */
@@ -87,7 +88,8 @@ void wide_read_start(struct requests *requests, struct request *request);
  * object is malformed. */
 MUST_CHECK bool wide_read_take(struct requests *requests, struct request *request, unsigned region,
                                struct relay_result *result);
-/* Returns true once, when this region's read quorum and the relays have together decided. */
+/* Returns true exactly once: when the replies from this region and the others settle the read's
+ * outcome. */
 bool wide_read_decides(struct requests *requests, struct request *request);
 /* Returns true if it has failed the request with an error that names a region. */
 bool wide_read_fails(struct requests *requests, struct request *request);
@@ -99,7 +101,7 @@ void relayed_init(struct requests *requests, struct request *request,
                   const struct rpc_options *options, const struct message *message);
 MUST_CHECK bool relay_result_decode(struct bytes packed, struct relay_result *ret_result);
 
-/* The stages call these for every request, so each begins with a cheap test. */
+/* Wrappers that skip the calls above when no other region is involved. */
 
 static inline bool regions_refuse(struct requests *requests, struct request *request)
 {

@@ -30,7 +30,7 @@ static unsigned regions_with_owners(const struct layout *layout)
     return regions;
 }
 
-/* A region that an operator has given up has only removed members. */
+/* Returns a bit for each region, except those whose members were all removed by force. */
 static unsigned regions_with_members(const struct layout *layout)
 {
     unsigned regions = 0;
@@ -53,14 +53,15 @@ static struct region_quorum quorum_of(const struct request *request, bool writes
     const unsigned from = writes ? regions_with_owners(epoch->from) : read;
     const unsigned to = writes ? regions_with_owners(epoch->to) : read;
 
-    /* After the switch, a region that is being removed never serves again. */
+    /* Once reads use the new layout, a region that is being removed never serves again. */
     return (struct region_quorum){
         .word = word,
         .voters = {(word == RPC_QUORUM_EACH ? read : from) & counted, to & counted},
         .others = others_among(request, from | to)};
 }
 
-/* The request's own region always counts: its quorum is needed in any case. */
+/* Whether these regions make the quorum. The request's own region is always included, because its
+ * local quorum is checked separately. */
 static bool are_enough(const struct request *request, const struct region_quorum *quorum,
                        unsigned regions)
 {
@@ -188,7 +189,8 @@ bool relays_refuse_write(struct requests *requests, struct request *request)
 
 /* --- asking --- */
 
-/* A write that nobody waits for has the default options, and so needs a majority there. */
+/* Builds the RELAY message. A write that the client does not wait for is sent with default options,
+ * and so needs a majority in the other region. */
 static struct message message_for(struct requests *requests, const struct request *request)
 {
     const struct relays *relays = request->regions.relays;
@@ -203,7 +205,8 @@ static struct message message_for(struct requests *requests, const struct reques
     onward.options.set = !relays ? 0 : writes ? WRITE_OPTIONS : READ_OPTIONS;
     if (relays && request->options.n != 0)
         onward.options.set |= RPC_OPTION_N;
-    if (relays && relays->of_read) { /* A relay before 0.8 takes it for a write with this `pw`. */
+    /* A write-back. Before 0.8, a relay treats it as a write with this `pw`. */
+    if (relays && relays->of_read) {
         onward.options.set = RPC_OPTION_PW;
         onward.options.pw = RPC_QUORUM_MAJORITY;
         message.flags = MESSAGE_REPAIR;
@@ -393,7 +396,8 @@ enum request_next relays_spread(struct requests *requests, struct request *reque
 
 /* --- answers of relays --- */
 
-/* A write that is still on its way keeps counting toward the region's lag. */
+/* Ends the calls to one region. Unfinished writes go on in the background, so that the region's
+ * replication lag still counts them. */
 static void stop_waiting_for(struct relays *relays, unsigned region)
 {
     struct relay *relay = &relays->at[region];
@@ -438,8 +442,8 @@ static enum request_next go_on(struct requests *requests, struct request *reques
                                            : reading_go_on(requests, request, false);
 }
 
-/* After an overload, the next owner is asked only if the path allows a repeat. Any other failure
- * concerns only that owner. */
+/* Whether to try the region's next owner after a failure. After an overload, the link to that
+ * region must have room for a repeat. */
 static bool may_ask_next(const struct requests *requests, const struct arrival *end,
                          unsigned region)
 {
@@ -447,7 +451,7 @@ static bool may_ask_next(const struct requests *requests, const struct arrival *
            path_may_repeat(requests->peers, region);
 }
 
-/* `result` is NULL if this owner has failed. */
+/* Handles one relay's answer. `result` is NULL if it has failed. */
 static void take_answer(struct requests *requests, struct request *request,
                         const struct arrival *end, struct relay_result *result)
 {

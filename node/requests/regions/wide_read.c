@@ -6,7 +6,8 @@
 
 #include <stdio.h>
 
-/* The read before a retry only looks for the first attempt, so `r` does not widen it. */
+/* Whether the request uses the values that it reads. A read that only looks for a retry's first
+ * attempt does not, and so ignores a wide `r`. */
 static bool uses_what_it_reads(const struct request *request)
 {
     struct rpc_options first_attempt = request->options;
@@ -26,9 +27,8 @@ static bool has_never_served(const struct epoch *epoch, unsigned region)
     return true;
 }
 
-/* Whether a region that was not searched may have more. A region that is being added does not
- * count, because no read has shown its records. A removed one does: it may still have hints, and no
- * relay asks it. */
+/* Whether a region outside `searched` may have further writes. A region that is being added cannot
+ * have any that a client has seen. A removed region can, in its hints, and is never searched. */
 static bool may_be_elsewhere(const struct request *request, unsigned searched)
 {
     const struct epoch *epoch = request->preflist.epoch;
@@ -67,13 +67,14 @@ bool wide_read_take(struct requests *requests, struct request *request, unsigned
 
 static bool others_may_help(const struct read_quorum *read)
 {
-    /* If a hint has the key, the read fails for want of owners, and not for the damage. */
+    /* If all owners' copies are damaged but a hint has the key, the outcome is
+     * READ_E_UNAVAILABLE. */
     return read->outcome == READ_E_STALE ||
            ((read->outcome == READ_E_DAMAGED || read->outcome == READ_E_UNAVAILABLE) &&
             read_quorum_lost_here(read));
 }
 
-/* After any other failure in this region, the other regions do not matter. */
+/* Whether the other regions' answers can still affect the outcome. */
 static bool depends_on_relays(const struct read_quorum *read)
 {
     return read->outcome == READ_OK || others_may_help(read);
@@ -97,7 +98,7 @@ bool wide_read_decides(struct requests *requests, struct request *request)
     return true;
 }
 
-/* The error gives the cause for the first failed region, and the names of all. */
+/* Answers `stale`, with the cause for the first failed region, and the names of all. */
 static void fail_stale(struct requests *requests, struct request *request, unsigned first)
 {
     const struct layout *layout = request->preflist.epoch->from;
