@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends a round's `join` to the other owners, and counts their replies and this node's own. */
+ * Sends a round's JOIN message to the other owners, and counts their replies and this node's
+ * own. */
 #include "node/requests/registers/private.h"
 
 static struct peer *peer_of_voter(const struct requests *requests, const struct proposer *proposer,
@@ -16,8 +17,8 @@ static void ask(struct requests *requests, struct proposer *proposer, owner_bits
                            .key = proposer->op.key.key,
                            .object = record,
                            .predecessor = proposer->predecessor};
-    /* An accept waits until the own record is written, or a killed process could forget a proposal
-     * that others have. */
+    /* An accept waits until the own record is written, or this node could crash and forget a
+     * proposal that others have. */
     const struct after written = proposer->round.kind == ROUND_ACCEPT
                                      ? replica_after(requests->replica, false)
                                      : (struct after){0};
@@ -86,7 +87,7 @@ unsigned proposing_missing_regions(const struct requests *requests,
     return regions;
 }
 
-/* Returns the bit of the cheapest of `owners`. */
+/* Returns the bit of the owner that should answer soonest. */
 static owner_bits cheapest_owner(const struct requests *requests,
                                  const struct key_preflist *preflist, owner_bits owners)
 {
@@ -105,7 +106,7 @@ static owner_bits cheapest_owner(const struct requests *requests,
     return best;
 }
 
-/* The cheapest other owners that make a quorum with this node. With several regions it is all of
+/* The quickest other owners that make a quorum with this node. With several regions it is all of
  * them, because asking more later would take another long round trip. */
 static owner_bits enough_owners(const struct requests *requests, const struct proposer *proposer)
 {
@@ -192,7 +193,8 @@ void proposers_durable(struct requests *requests)
     }
 }
 
-/* Keeps the reply's state if it is the newest so far, and notes a higher promise. */
+/* Keeps the reply's record if it is the newest so far, and notes a higher promised ballot. False:
+ * it is malformed. */
 static bool learn(struct proposer *proposer, struct bytes encoded)
 {
     struct register_record record, newest;

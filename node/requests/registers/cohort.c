@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A *cohort* is the requests that a proposer carries out together. All of them wait at the same
- * time, so any order is linearizable: the writes apply in the order of their arrival, and the gets
- * after them. */
+ * A *cohort* is a batch of requests that a proposer carries out together. They are all concurrent,
+ * so any order is linearizable: the writes apply in the order of their arrival, and the gets after
+ * them. */
 #include "node/requests/registers/private.h"
 
 enum {
-    COHORT_REQUESTS_MAX = 512,  /* each write searches the receipts of those before it */
+    /* bounded, because each write searches the ids of those before it. */
+    COHORT_REQUESTS_MAX = 512,
     COHORT_SHOWN_MAX = 4 << 20, /* the most bytes in the answers to one cohort's gets */
 };
 
-/* Makes the waiting requests the cohort. One that arrives later must wait for a round that begins
- * after it. */
+/* Moves the waiting requests into the cohort. Later arrivals wait for the next one, because a round
+ * may answer only requests that arrived before it began. */
 void cohort_take(struct proposer *proposer)
 {
     struct request *request;
@@ -52,7 +53,8 @@ static struct request *take_first(struct proposer *proposer)
     return request;
 }
 
-/* After a pause of the process, a turn can begin before the timers of late requests fire. */
+/* Fails the requests that are past their deadline. If the process was suspended, their timers may
+ * not have fired yet. */
 void cohort_fail_late(struct requests *requests, struct proposer *proposer)
 {
     struct request *next = TAILQ_FIRST(&proposer->cohort), *request;
@@ -86,8 +88,8 @@ static struct register_rules rules_of(const struct requests *requests,
             config->register_receipts_max ? config->register_receipts_max : receipts_max};
 }
 
-/* A write without an id needs one, in case its round must be repeated. A `struct request` serves
- * one request at a time, so it can act as one caller whose ids only grow. */
+/* Gives a write a request id, in case its round must be repeated. The register remembers one id for
+ * each caller, so each reused `struct request` acts as one caller with growing ids. */
 static void draw_id(struct requests *requests, struct request *request, uint64_t forgotten_ms)
 {
     const uint64_t id_ms = MAX(requests->env->wall_ms, forgotten_ms + 1);
@@ -102,7 +104,8 @@ static void draw_id(struct requests *requests, struct request *request, uint64_t
     request->options.request_id = request->proposing.drawn;
 }
 
-/* A loser is a write whose `if_match` is outdated. It can never succeed, and leaves no receipt. */
+/* A loser is a write whose `if_match` is outdated. It can never succeed, so the register need not
+ * remember it. */
 static bool is_loser(const struct request *request)
 {
     const struct register_outcome *outcome = &request->proposing.outcome;
@@ -111,7 +114,8 @@ static bool is_loser(const struct request *request)
            request->options.if_match != 0 && request->options.if_match < outcome->version;
 }
 
-/* Losers are applied again with the gets, so that they are told the cohort's last version. */
+/* Applies the cohort's writes, or else its gets. Writes that have lost a race are applied again
+ * with the gets, so that their errors name the newest version. */
 static void apply_each(struct requests *requests, struct proposer *proposer,
                        const struct register_rules *rules, bool writes)
 {
@@ -152,8 +156,8 @@ void cohort_save(struct requests *requests, const struct proposer *proposer, str
     register_state_save(&requests->proposers.state, &rules, buffer);
 }
 
-/* Even if this round fails, a later one may find the proposal and build on it. So from now on
- * these writes count as retries of a lost attempt. */
+/* Marks the proposed writes as retries that may have been applied. Even if this round fails, a
+ * later one may find the proposal and build on it. */
 void cohort_mark_proposed(struct proposer *proposer)
 {
     struct request *request;
@@ -169,9 +173,9 @@ void cohort_mark_proposed(struct proposer *proposer)
 
 /* --- losers --- */
 
-/* Whether the answer to a loser may be delayed. If all losers were answered at once, they would all
- * compete for each new version, and their conflicts would cost more than the one write that
- * wins. */
+/* Whether to delay the `conflict` of a write that has lost a race. If all losers were answered at
+ * once, they would all compete for each new version, and their conflicts would cost more than the
+ * one write that wins. */
 static bool may_hold(const struct requests *requests, const struct proposer *proposer,
                      const struct request *request)
 {
@@ -208,9 +212,9 @@ void cohort_note_wait(const struct requests *requests, const struct proposer *pr
     }
 }
 
-/* Each answer to a get copies the value, so past COHORT_SHOWN_MAX gets stay for the next cohort.
- * Recent losers stay too, except the oldest, which may then compete for the next version. So all
- * get a turn. */
+/* Answers the cohort's requests, except two kinds that stay for the next cohort. Gets stay once
+ * COHORT_SHOWN_MAX bytes were copied. Writes that have just lost a race stay, except the oldest, so
+ * that their clients retry one at a time. */
 void cohort_answer(struct requests *requests, struct proposer *proposer)
 {
     const struct bytes shown = buffer_bytes(&proposer->shown);

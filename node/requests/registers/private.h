@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of this folder share. */
+ * The state of a register's proposer, which the files of this folder share. */
 #pragma once
 
 #include "node/requests/registers/proposer.h"
 #include "node/requests/registers/round.h"
 
-enum { CONFLICT_HOLD_MS = 20 }; /* how long a busy register holds back the losers of a race */
+enum { CONFLICT_HOLD_MS = 20 }; /* how long a busy register delays `conflict` answers */
 
 /* A *turn* is one attempt to carry out a cohort of requests. It needs this node's own record at its
  * beginning, and again after a round that does not end it: another proposer may have changed the
@@ -36,27 +36,30 @@ enum { CONFLICT_HOLD_MS = 20 }; /* how long a busy register holds back the loser
 enum proposer_phase {
     PROPOSER_BEGINS,      /* waits for its own record, to begin a turn */
     PROPOSER_ASKS,        /* a round is under way */
-    PROPOSER_READ_FAILED, /* waits for its own record, to write because the owners differ */
+    PROPOSER_READ_FAILED, /* the owners' records differ; waits for its own, to begin a write */
     PROPOSER_PREPARED,    /* waits for its own record, to propose under the promised ballot */
     PROPOSER_PAUSES,      /* between two turns, after a failure or for another proposer */
-    PROPOSER_LINGERS,     /* between two turns: has only losers, and waits for the next request */
+    /* Between two turns; all its requests have lost a race, so it waits for a new one. */
+    PROPOSER_LINGERS,
 };
 
-/* A proposer exists only while it has requests. Its lasting state is this node's own record. */
+/* Runs the consensus rounds of one register. It exists only while requests wait; all lasting state
+ * is in this node's record. */
 struct proposer {
     struct proposer *next; /* the proposer of another register at the same position */
     struct request_queue waiting, cohort;
     enum proposer_phase phase;
     struct replica_op op; /* its key has the register's stored name */
     struct timer timer;
-    unsigned failures;        /* failed turns in a row */
-    uint64_t turn_ms;         /* how long the last turn took */
-    uint64_t no_quorum_ms;    /* when turns began to lack a quorum; 0: the last one had one */
-    uint64_t busy_until_ms;   /* the last successful writer may send its next write by then */
+    unsigned failures;     /* failed turns in a row */
+    uint64_t turn_ms;      /* how long the last turn took */
+    uint64_t no_quorum_ms; /* when turns began to lack a quorum; 0: the last one had one */
+    /* Until then, the last successful client is expected to write again. */
+    uint64_t busy_until_ms;
     bool has_led;             /* the last turn ended with an accepted proposal */
     bool outbid;              /* an owner has promised a higher ballot than the own record shows */
     struct ballot highest;    /* the highest promise in any reply */
-    struct ballot yielded_to; /* the last promise of another region that it has yielded to */
+    struct ballot yielded_to; /* the last ballot of another region that it has let go first */
     uint64_t yields_until_ms;
 
     /* The present turn. */
@@ -67,16 +70,17 @@ struct proposer {
     uint64_t vote_losses; /* replica->votes.losses when the turn began */
     struct ballot ballot;
     struct buffer promised; /* the newest record among the replies to a prepare */
-    struct buffer shown;    /* the packed value for the cohort's gets */
+    struct buffer shown;    /* the packed value for the answers to gets */
     uint64_t held;          /* bytes counted in env->request_bytes for these two buffers */
 
     /* The present round. */
     struct round round;
     uint64_t round_us;    /* when it began */
-    uint64_t predecessor; /* the item hash of the own record before the round; 0: none */
+    uint64_t predecessor; /* the hash of this node's record before the round; 0: none */
     owner_bits unasked;   /* a read asks these owners only if the others do not suffice */
     struct call *calls[VOTERS_MAX];
-    uint64_t own_write; /* this node's agreement counts once this write is synced; 0: no wait */
+    /* The log write that must be synced before this node's vote counts; 0: none. */
+    uint64_t own_write;
     TAILQ_ENTRY(proposer) in_unsynced;
 
     uint8_t name[];
@@ -90,11 +94,12 @@ void cohort_take(struct proposer *proposer);
 void cohort_put_back(struct proposer *proposer);
 void cohort_remove(struct proposer *proposer, struct request *request);
 void cohort_fail_late(struct requests *requests, struct proposer *proposer);
-/* Sets the outcomes. True: the cohort changes the state, which is then in `proposers.state`. */
+/* Applies the turn's requests to `record`, and sets their outcomes. Returns true if they change the
+ * state. The result is in `proposers.state`. */
 bool cohort_apply(struct requests *requests, struct proposer *proposer,
                   const struct register_record *record);
-/* After cohort_apply: whether the register is busy, and all requests of the cohort have lost a
- * race. */
+/* After cohort_apply: whether the register is busy, and all requests are writes with an outdated
+ * `if_match`. */
 bool cohort_has_only_losers(const struct requests *requests, const struct proposer *proposer);
 /* Appends the state that cohort_apply has made. */
 void cohort_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer);
@@ -109,7 +114,8 @@ void cohort_fail_without_quorum(struct requests *requests, struct proposer *prop
 /* asking.c */
 void asking_find_voters(const struct requests *requests, struct proposer *proposer);
 bool asking_reaches_quorum(const struct requests *requests, const struct proposer *proposer);
-/* Call it after round_init, and after this node has stored `record`, which is empty for a read. */
+/* Sends a round's messages. Call it after round_init, and after this node has stored `record`
+ * (empty for a read). */
 void asking_begin(struct requests *requests, struct proposer *proposer, struct bytes record);
 /* Asks the owners that a read round has left out. */
 void asking_widen(struct requests *requests, struct proposer *proposer);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Takes each cohort of a register through its rounds:
+ * Takes each cohort (batch of requests) of a register through its rounds:
  *
  *   1. A cohort that changes nothing needs a read round: a quorum has the same, settled record,
  *      and no failed write can follow that record.
@@ -16,7 +16,7 @@ enum {
     OBJECTION_MS = 20,  /* how long to wait for more replies once round_is_in_doubt holds */
     NO_QUORUM_MS = 200, /* time for owners that have just started or changed epochs to get ready */
     PAUSE_MS_MAX = 250,
-    SENIORITIES = 1 << 20, /* seniority wraps after this many ms, far more than any timeout */
+    SENIORITIES = 1 << 20, /* seniority() wraps after this many ms, far more than any timeout */
     YIELD_CHECKS = 4,      /* how often a yielding proposer checks its record in one round trip */
     LEAP_STEP_MS = 32,
     LEAP_STEPS_MAX = 64,
@@ -36,7 +36,7 @@ static bool waits_for_record(const struct proposer *proposer)
            proposer->phase == PROPOSER_PREPARED;
 }
 
-/* take_record goes on when the replica has locked and read the own record. */
+/* Locks and reads this node's record. take_record gets the result. */
 static void lock_record(struct requests *requests, struct proposer *proposer,
                         enum proposer_phase phase)
 {
@@ -69,7 +69,7 @@ static struct proposer *find_or_add(struct requests *requests, const struct stor
     return proposer;
 }
 
-/* A turn keeps up to two copies of the record. False: other turns hold too much already. */
+/* Reserves memory for two copies of the record. False: other proposers hold too much already. */
 static bool reserve_buffers(struct requests *requests, struct proposer *proposer, size_t size)
 {
     if (size > MODEST_BYTES &&
@@ -116,7 +116,8 @@ static void begin_turn(struct requests *requests, struct proposer *proposer)
     cohort_take(proposer);
 }
 
-/* It may free the proposer. */
+/* Ends this attempt, and begins the next after `pause_ms`. Frees the proposer if no request is
+ * left. */
 static void end_turn(struct requests *requests, struct proposer *proposer, uint64_t pause_ms)
 {
     asking_end(requests, proposer);
@@ -133,9 +134,9 @@ static void end_turn(struct requests *requests, struct proposer *proposer, uint6
     }
 }
 
-/* The pause is a random, growing backoff, so that one of two competing proposers gets through.
- * Between regions that would starve the one that has lost most often, so should_yield decides
- * there. */
+/* Ends a failed attempt with a random, growing backoff, so that one of two competing proposers gets
+ * through. Between regions an outbid proposer pauses only briefly, because backoff would starve the
+ * frequent loser; should_yield decides there. */
 static void fail_turn(struct requests *requests, struct proposer *proposer)
 {
     const uint64_t longest_ms = proposer->far_ms > 0 && proposer->outbid
@@ -156,8 +157,8 @@ static void decline_turn(struct requests *requests, struct proposer *proposer,
     end_turn(requests, proposer, 0);
 }
 
-/* Waits for the next write, whose round can answer the losers too. A round for them alone would
- * delay it. */
+/* Pauses when all requests have lost a race. The next write's round can answer them too, and a
+ * round for them alone would delay that write. */
 static void linger(struct requests *requests, struct proposer *proposer)
 {
     end_turn(requests, proposer, proposer->busy_until_ms - requests->env->now_ms);
@@ -169,8 +170,8 @@ static uint64_t waited_ms(const struct requests *requests, const struct proposer
     return requests->env->now_ms - TAILQ_FIRST(&proposer->cohort)->begun_us / 1000;
 }
 
-/* The low bits of a ballot's round. They are higher the earlier the cohort's first request arrived,
- * and wrap around. */
+/* Returns the low bits of a ballot's round number. The earlier the oldest request arrived, the
+ * higher they are, modulo SENIORITIES. */
 static uint64_t seniority(const struct requests *requests, const struct proposer *proposer)
 {
     return (waited_ms(requests, proposer) - requests->env->wall_ms) % SENIORITIES;
@@ -182,9 +183,9 @@ static struct ballot highest_promise(const struct proposer *proposer,
     return ballot_compare(proposer->highest, own->promised) > 0 ? proposer->highest : own->promised;
 }
 
-/* Between regions, a long round trip lies between a prepare and its accept, in which any other
- * region could outbid the proposer. So a proposer yields to a promise that was made for older
- * requests than its own. The oldest request yields to nobody. */
+/* Whether to let another proposer go first, because it has prepared a ballot for older requests.
+ * Between regions, prepare and accept are a long round trip apart, so proposers could otherwise
+ * outbid each other for ever. */
 static bool should_yield(const struct requests *requests, const struct proposer *proposer,
                          const struct register_record *own)
 {
@@ -197,7 +198,8 @@ static bool should_yield(const struct requests *requests, const struct proposer 
            (promised.round - seniority(requests, proposer)) % SENIORITIES < SENIORITIES / 2;
 }
 
-/* The wait ends when the accept has arrived, or after twice the time that it should take. */
+/* Pauses for the proposer of the ballot `promised`. Such pauses repeat until its accept arrives, or
+ * for twice the time that this should take. */
 static void yield(struct requests *requests, struct proposer *proposer, struct ballot promised)
 {
     const uint64_t accept_ms = proposer->far_ms + OBJECTION_MS;
@@ -223,9 +225,9 @@ static struct buffer *encode_proposal(struct requests *requests,
     return buffer;
 }
 
-/* The own record changes before any other. Otherwise an owner could agree, lose its store, and
- * refill it while nobody has the record, and its reply would still count. False: the turn has
- * ended. */
+/* Stores the record here, before any other owner is sent it. Otherwise an owner could agree, lose
+ * its disk, and refill from nodes that lack the record, while its reply still counts. False: the
+ * requests were declined. */
 static bool write_own(struct requests *requests, struct proposer *proposer, struct bytes record)
 {
     const int r = replica_write_register(requests->replica, &proposer->op.key, record);
@@ -243,8 +245,9 @@ static void begin_round(struct requests *requests, struct proposer *proposer, en
     proposer_step(requests, proposer);
 }
 
-/* The holder of the record's ballot may have proposed a further state, which reached no majority.
- * If the read ignored that state, it could take effect at any later time. */
+/* Begins a read round. If another process made the last proposal, it must reply too: it may have
+ * proposed a further state that reached no majority, and that could otherwise take effect after
+ * this read. */
 static void begin_read(struct requests *requests, struct proposer *proposer,
                        const struct register_record *own)
 {
@@ -263,9 +266,9 @@ static void begin_read(struct requests *requests, struct proposer *proposer,
     proposer_step(requests, proposer);
 }
 
-/* The ballot is unique, because `run` names this process, and the own record shows its earlier
- * rounds. While a prepare travels a long way, proposers nearer to the owners may use up many
- * rounds. So the round leaps ahead by the square of the time that the cohort has waited. */
+/* Begins a prepare round with a new ballot, which is unique because `run` names this process. The
+ * round number leaps ahead by the square of the time waited, so that a distant proposer can outbid
+ * nearer ones, which use up numbers faster. */
 static void prepare(struct requests *requests, struct proposer *proposer,
                     struct register_record *own)
 {
@@ -289,7 +292,7 @@ static void prepare(struct requests *requests, struct proposer *proposer,
                     buffer_bytes(encode_proposal(requests, &promise)));
 }
 
-/* The cohort has just been applied to `base`. */
+/* Begins an accept round for the state that cohort_apply has just made from `base`. */
 static void propose(struct requests *requests, struct proposer *proposer,
                     const struct register_record *base)
 {
@@ -329,8 +332,8 @@ static bool holds_ballot(const struct requests *requests, const struct proposer 
            !proposer->outbid;
 }
 
-/* A read round needs a settled record. One with a higher promise may have come by anti-entropy, and
- * so does not prove that its state was accepted. */
+/* Whether a read round can confirm this node's record. Not if a later ballot was promised: the
+ * record may then have come by anti-entropy, and its state may never have been accepted. */
 static bool may_read(const struct proposer *proposer, const struct register_record *own, bool found)
 {
     return register_settled(own) && found == (proposer->predecessor != 0);
@@ -357,7 +360,8 @@ static bool has_lost_vote(const struct requests *requests, const struct proposer
     return proposer->vote_losses != requests->replica->votes.losses;
 }
 
-/* The cohort needs an accept round. That takes a ballot which the owners have promised. */
+/* Proposes the new state if the owners have promised this node's ballot. Otherwise it prepares a
+ * ballot, or lets another proposer go first. */
 static void seek_accept(struct requests *requests, struct proposer *proposer,
                         struct register_record *own)
 {
@@ -384,8 +388,8 @@ static void choose_first_round(struct requests *requests, struct proposer *propo
         seek_accept(requests, proposer, own);
 }
 
-/* The owners differ, or a failed write may follow their record. An accept settles that, even if the
- * cohort changes nothing. */
+/* Follows a failed read round with a write, even if nothing changes. The write makes the owners
+ * agree, and overrides any unfinished proposal. */
 static void write_after_failed_read(struct requests *requests, struct proposer *proposer,
                                     struct register_record *own)
 {
@@ -394,8 +398,8 @@ static void write_after_failed_read(struct requests *requests, struct proposer *
     seek_accept(requests, proposer, own);
 }
 
-/* Decodes the own record, and checks that this node may still propose. False: the turn has ended,
- * which may have freed the proposer. */
+/* Decodes the own record, and checks that this node may still propose. False: this attempt has
+ * ended, which may have freed the proposer. */
 static bool check_turn(struct requests *requests, struct proposer *proposer, int outcome,
                        const struct store_record *found, struct register_record *ret_own)
 {
@@ -417,7 +421,7 @@ static bool check_turn(struct requests *requests, struct proposer *proposer, int
     return refusal == MESSAGE_DONE;
 }
 
-/* The replica has locked and read the own record. The phase says what it was wanted for. */
+/* Continues the current phase once this node's record is locked and read. */
 static void take_record(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {
@@ -580,7 +584,7 @@ enum request_next proposing_fail_late(struct requests *requests, struct request 
     return register_fail_missing(requests, request, RPC_TIMEOUT, silent);
 }
 
-/* A round has no timeout of its own: it ends with the last request of its cohort. */
+/* A round has no timeout of its own, so it ends here when its last request leaves. */
 void proposing_leave(struct requests *requests, struct request *request)
 {
     struct proposer *proposer = request->proposing.proposer;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The stage in which an owner carries out the requests for a register (node/REGISTERS.md). Each
- * register with requests has a proposer, which takes all that wait as one cohort.
+ * register with requests has a proposer, which handles all waiting requests as one batch, a
+ * *cohort*.
  *
  *     proposer.c   the queue, and the rounds that each cohort needs
  *     cohort.c     applies a cohort to a record, and answers or declines its requests
@@ -15,7 +16,7 @@ enum request_next proposing_start(struct requests *requests, struct request *req
 enum request_next proposing_fail_late(struct requests *requests, struct request *request);
 /* Takes a released request out of its proposer. */
 void proposing_leave(struct requests *requests, struct request *request);
-/* The other regions in which most owners cannot be reached, by bit. */
+/* Returns a bit for each other region in which no majority of the owners can be reached. */
 unsigned proposing_missing_regions(const struct requests *requests,
                                    const struct key_preflist *preflist);
 

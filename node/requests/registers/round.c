@@ -106,8 +106,8 @@ static bool is_majority_in_most(owner_bits some, const owner_bits *regions, unsi
     return 2 * carried > all;
 }
 
-/* The owners of the other layout count even without a vote, because those that are still copying
- * have none. */
+/* While the partition moves, both layouts need a quorum. In the layout that reads do not ask, even
+ * non-voting owners count, because they may still be copying. */
 bool round_is_quorum(const struct round *round, owner_bits owners)
 {
     const struct voters *voters = round->voters;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Counts the replies to one round of a proposer. Owners are bits, by their index in the voters. */
+ * Counts the replies to one round of a proposer. A set of owners is a bit mask, indexed like
+ * `voters.member`. */
 #pragma once
 
 #include "node/cluster/cluster.h"
@@ -26,7 +27,7 @@ struct voters {
     unsigned count, region_count;
     bool moves;
     owner_bits asked[REGIONS_MAX]; /* the owners that reads ask */
-    owner_bits other[REGIONS_MAX]; /* with `moves`: those of the other layout */
+    owner_bits other[REGIONS_MAX]; /* while the partition moves: the other layout's owners */
     uint16_t member[VOTERS_MAX];
 };
 
@@ -58,19 +59,19 @@ struct round {
 };
 
 void round_init(struct round *round, enum round_kind kind, const struct voters *voters);
-/* Makes the read also wait for the ballot's holder, the process with this `run`, because only it
- * knows all that it has proposed. With `all_suffice`, only the present owners can have its
- * proposals, so the agreement of all of them will do instead. */
+/* Makes a read round also wait for the process that made the last proposal, identified by `run`.
+ * Only that process knows whether it has proposed more. With `all_suffice`, the agreement of all
+ * owners will do instead, because no other node can have its proposals. */
 void round_await_holder(struct round *round, uint64_t run, bool all_suffice);
-/* Call it after round_reply, with the `run` of the ballots that this owner holds, or 0 if it has
- * not said. */
+/* Ends the wait of round_await_holder if this owner is the awaited process. Call it after
+ * round_reply, with the `run` that the owner has reported, or 0. */
 void round_note_run(struct round *round, unsigned owner, uint64_t run);
 void round_reply(struct round *round, unsigned owner, bool agrees, bool votes);
-/* The outcome MESSAGE_DONE means that the owner cannot be reached. */
+/* Notes that the owner has refused, or with MESSAGE_DONE that it cannot be reached. */
 void round_refusal(struct round *round, unsigned owner, enum message_outcome outcome);
-/* Whether these owners are enough, unless more of them turn out to have no vote. */
+/* Whether these owners make a quorum, assuming that those yet to reply may vote. */
 bool round_is_quorum(const struct round *round, owner_bits owners);
-/* Whether an open round depends on owners that a plain quorum would not need, because a voter has
- * objected or the holder has not replied. */
+/* Whether an undecided round needs more replies than usual: a voter has objected, or
+ * round_await_holder still waits. */
 bool round_is_in_doubt(const struct round *round);
 enum round_result round_result(const struct round *round);
