@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Joins increments of one counter into one write. The first is the *leader*, and the others are its
- * *riders*. None waits for others to arrive: an increment can become a rider only while the leader
- * waits for the key's lock, which is at least until the loop's turn ends. */
+ * *riders*. This adds no delay: riders join only while the leader waits for the key's lock, which
+ * it does at least until the event loop's turn ends. */
 #include "node/requests/types/types.h"
 #include "node/requests/writing.h"
 #include "proto/model/typed_edit.h"
@@ -51,7 +51,8 @@ bool increments_ride(struct requests *requests, struct request *request)
     struct replica_op *last = replica_last_in_line(requests->replica, &key);
     struct request *leader;
 
-    if (!last || last->run != request->writing.op.run) /* no client's write is last in line */
+    /* The last waiter for the lock is not a client's write. */
+    if (!last || last->run != request->writing.op.run)
         return false;
     leader = CONTAINER_OF(last, struct request, writing.op);
     if (!may_ride(requests, request, leader))
@@ -93,7 +94,7 @@ int64_t increments_sum(struct requests *requests, struct request *leader)
 
     for (struct request *rider; (rider = next);) {
         next = TAILQ_NEXT(rider, writing.in_queue);
-        if (requests->env->now_ms >= rider->deadline_ms) /* after a pause, timers fire late */
+        if (requests->env->now_ms >= rider->deadline_ms) /* its timer may not have fired yet */
             request_advance(requests, rider, increments_fail_late(requests, rider));
         else
             sum += (uint64_t)rider->amount;

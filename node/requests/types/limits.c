@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The limits of a set or a map. They count what a reader sees. Removed counters have a wider bound
- * of their own, because a key must keep them while a member is away. */
+ * The limits of a set or a map. They count what a reader sees. Removed counters have a separate,
+ * higher limit, because a key must keep them while a member is away. */
 #include "node/requests/types/types.h"
 
 enum {
@@ -28,8 +28,8 @@ bool typed_may_pass_limits(const struct requests *requests, const struct request
                 TYPED_BYTES_MAX);
 }
 
-/* A key that merges have taken past a limit can still shrink, and its counters can still be
- * incremented. */
+/* Fails a write that grows the key beyond a limit. If merges have taken a key past a limit, it can
+ * still shrink, and its counters can still be incremented. */
 enum request_next typed_check_limits(struct requests *requests, struct request *request,
                                      const struct object *object, struct typed_usage before)
 {

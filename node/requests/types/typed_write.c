@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A write to items never joins its context's version vector, because that also covers items that
- * the write leaves alone. So the coordinator must have all that the context saw, and reads until it
- * does. */
+ * Writes to counters, sets and maps. Unlike a put, such a write cannot merge its context's version
+ * vector, which also covers items that must stay. So the coordinator reads other owners until it
+ * has all that the context covers. */
 #include "node/requests/lww.h"
 #include "node/requests/types/types.h"
 #include "node/requests/writing.h"
 
-/* Folding stays this many epochs behind the horizon, because a restored node can be two epochs
- * behind and still add shares. */
+/* A counter's increments are summed up only this many epochs after their epoch is complete here,
+ * because a restored node can be two epochs behind and still add some. */
 enum { FOLD_LAG = 3 };
 
-/* A key shortens the epochs if its removed counters exceed the item limit divided by this. */
+/* A map asks for faster epochs, to drop its removed counters sooner, once they exceed
+ * 1/CROWDED_PART of the item limit. */
 enum { CROWDED_PART = 16 };
 
 void typed_plan_read(struct requests *requests, struct request *request,
@@ -75,8 +76,9 @@ static bool read_another_owner(const struct request *request)
     return read->owner_count == 1;
 }
 
-/* A copy that may lack writes would give a wrong answer. A copy that seems expired may have missed
- * a renewal, and the change would then delete live items. */
+/* Other owners are read in two cases. This node's copy may lack writes, and would give a wrong
+ * answer. Or the key seems expired but may have been renewed elsewhere, so that live items would be
+ * deleted. */
 enum request_next typed_catch_up(struct requests *requests, struct request *request,
                                  struct object_change *change)
 {
@@ -134,7 +136,8 @@ static void note_edit(struct requests *requests, const struct editor *editor,
         change->minted = rules->actor;
     if (!editor->minted_counter)
         return;
-    /* This node's twin has a version now, so it stays in the clock. */
+    /* Drop unused counter actors from the version vector. This node's has just written, so it
+     * stays. */
     (void)typed_trim(change->object, replica_idle_max(requests->replica));
     requests->env->counters.counter_folds += editor->folds;
     if (editor->unfolded > (knob ? knob : COUNTER_SHARES_MAX))
@@ -149,8 +152,8 @@ static void delete_dead(struct requests *requests, struct object_change *change,
     note_edit(requests, &requests->tidier, change, &rules);
 }
 
-/* A removed counter may be dropped once no node can still write it without having seen its
- * reset. */
+/* Drops the removed counters whose removal every node has seen, and asks for a new epoch so that
+ * the others can follow. */
 static void shed(struct requests *requests, struct object_change *change,
                  const struct edit_rules *rules)
 {
@@ -175,7 +178,8 @@ static void shed(struct requests *requests, struct object_change *change,
         delete_dead(requests, change, *rules, &scattered);
 }
 
-/* Removes the key's dead parts. If the whole key has expired, a change begins with an empty one. */
+/* Drops old removed counters. If the whole key has expired, deletes all items, so that the change
+ * begins with an empty key. */
 static void tidy(struct requests *requests, const struct request *request,
                  struct object_change *change, const struct edit_rules *rules)
 {
@@ -204,7 +208,8 @@ uint8_t typed_item_flags(const struct request *request)
 void typed_begin(struct requests *requests, struct request *request, struct object_change *change,
                  struct edit_rules *ret_rules)
 {
-    /* Expired values go before the edit, so that typed_end sees the twins that become idle. */
+    /* Drop expired values first, so that typed_end can trim their actors from the version
+     * vector. */
     writing_drop_expired(requests, change->object);
     if (change->object->version_count >= typed_items_max(requests) ||
         object_value_bytes(change->object) >= TYPED_BYTES_MAX)

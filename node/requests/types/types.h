@@ -6,22 +6,22 @@
 
 #include "node/requests/private.h"
 
-/* typed_write.c. typed_plan_read is a `plan_read` that searches for what the request's context
- * covers. */
+/* typed_write.c. Plans a read that searches for the items that the request's context covers. */
 void typed_plan_read(struct requests *requests, struct request *request,
                      struct read_options *options);
 void typed_after_read(struct request *request);
 /* Merges all that the request has read into the coordinator's copy. */
 void typed_join_read(struct requests *requests, struct request *request, struct object *object);
 uint8_t typed_item_flags(const struct request *request); /* for struct edit_rules */
-/* Makes the object cover the request's context. Returns as `apply` does. */
+/* Ensures that the object has all items that the request's context covers, by reading other owners
+ * if necessary. Returns as operation.apply does. */
 enum request_next typed_cover(struct requests *requests, struct request *request,
                               struct object_change *change);
-/* Reads first if the coordinator's copy may be outdated. Returns as `apply` does. */
+/* Reads other owners if the coordinator's copy may be outdated. Returns as operation.apply does. */
 enum request_next typed_catch_up(struct requests *requests, struct request *request,
                                  struct object_change *change);
-/* Call these around each edit of requests->editor. typed_begin removes the key's dead parts, and
- * typed_end returns as `apply` does. */
+/* Call these around each edit of requests->editor. typed_begin drops expired items and old removed
+ * counters, and typed_end returns as operation.apply does. */
 void typed_begin(struct requests *requests, struct request *request, struct object_change *change,
                  struct edit_rules *ret_rules);
 enum request_next typed_end(struct requests *requests, struct request *request,
@@ -29,14 +29,15 @@ enum request_next typed_end(struct requests *requests, struct request *request,
 
 /* limits.c */
 unsigned typed_items_max(const struct requests *requests);
-/* Call it before the edit. Nearly all keys are too small for any limit, and need not be
- * measured. */
+/* A cheap test, before an edit, of whether the key could exceed a limit. Most keys cannot, and need
+ * not be measured. */
 bool typed_may_pass_limits(const struct requests *requests, const struct request *request,
                            const struct object *object);
 enum request_next typed_check_limits(struct requests *requests, struct request *request,
                                      const struct object *object, struct typed_usage before);
 
-/* increments.c. Returns true if the request has become a rider of another. */
+/* increments.c. Attaches the increment, as a *rider*, to an earlier one that waits for the same
+ * counter, its *leader*. Returns false if it cannot. */
 bool increments_ride(struct requests *requests, struct request *request);
 /* Returns the sum of the leader's and the riders' amounts, after failing the riders that are
  * late. */
@@ -45,7 +46,7 @@ int64_t increments_sum(struct requests *requests, struct request *leader);
 void increments_describe(struct request *leader, int64_t value, struct map_writer *map);
 /* Answers the leader and its riders. */
 void increments_answer(struct requests *requests, struct request *leader);
-/* The leader has applied nothing, and will not: each rider goes on alone. */
+/* Lets each rider write on its own, because the leader has given up without writing. */
 void increments_disband(struct requests *requests, struct request *leader);
 enum request_next increments_fail_late(struct requests *requests, struct request *rider);
 void increments_leave(struct requests *requests, struct request *rider);
