@@ -15,12 +15,13 @@ enum {
     MODEST_TIMES = 2, /* clients with fewer than MODEST requests under way get twice the limit */
     MODEST = 64,
     FORCED_VALUE_SIZE_MAX = 8 << 20, /* the most that value_bytes_max may be */
-    /* The longest wait for earlier answers to leave. By then the driver closes slow readers. */
+    /* The longest that a request waits for unsent answers to drain. By then the driver has
+     * disconnected slow clients. */
     ANSWERS_WAIT_MS = 2000,
 };
 
-/* A request is admitted beyond the limit if it is the only one, because waiting would not make more
- * room. */
+/* Whether the request would exceed inflight_bytes_max. It is admitted anyway if it is the only one,
+ * because waiting would not make more room. */
 static bool is_full(const struct requests *requests, const struct client *client, uint64_t charge)
 {
     const uint64_t used = requests->env->request_bytes,
@@ -28,7 +29,7 @@ static bool is_full(const struct requests *requests, const struct client *client
 
     if (used + charge <= max || used == 0)
         return false;
-    /* A token that uses little memory may exceed the limit by an eighth, so that another token
+    /* A tenant that uses little memory may exceed the limit by an eighth, so that a busy tenant
      * cannot lock it out. */
     return !client || requests->clients->auth.count < 2 ||
            client->tenant->bytes + charge > max / 16 || used + charge > max + max / 8;
@@ -41,7 +42,7 @@ static unsigned overload_times(const struct requests *requests, const struct cli
     if (!client)
         return FORWARDED_TIMES;
     if (requests->clients->auth.count > 1 && client->tenant->requests >= requests->overload.least)
-        return 1; /* a busy token gains nothing by opening more connections */
+        return 1; /* a busy tenant gains nothing by opening more connections */
     return client->requests < MODEST ? MODEST_TIMES : 1;
 }
 
@@ -61,8 +62,7 @@ static enum rpc_error refuse_full(const struct requests *requests, struct why *r
     return RPC_OVERLOADED;
 }
 
-/* A restarting member gets here too, so the message speaks of forming a cluster only if `forming`
- * is set. */
+/* Explains why a starting node does not serve yet. `forming` is empty after an ordinary restart. */
 static enum rpc_error refuse_starting(const struct requests *requests, struct why *ret_why)
 {
     if (requests->env->phase == NODE_OPENING && !requests->cluster->forming[0]) {
@@ -77,7 +77,7 @@ static enum rpc_error refuse_starting(const struct requests *requests, struct wh
     return RPC_NOT_READY;
 }
 
-/* The message names the limit that applies to this kind of request. */
+/* Refuses a value that is too large, and names the limit that applies. */
 static enum rpc_error check_value_size(const struct requests *requests,
                                        const struct rpc_request *request, struct why *ret_why)
 {
@@ -105,8 +105,8 @@ static enum rpc_error check_value_size(const struct requests *requests,
     return RPC_TOO_LARGE;
 }
 
-/* Returns why a request is refused, or RPC_OK. A relay is admitted even while this node refuses
- * clients because it leaves, or because its region does not serve. */
+/* Returns why a request is refused, or RPC_OK. A request from another region (`relay`) is admitted
+ * even if this node is leaving, or its region does not serve yet. */
 static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
                                 uint64_t charge, const struct client *client, bool relay,
                                 struct why *ret_why)
@@ -249,8 +249,8 @@ bool request_queue_again(struct requests *requests, struct request *first, uint6
     return true;
 }
 
-/* A sender of `deadline_ms` may have misjudged this node's clock and still be waiting, so it gets
- * `not_ready`, which makes it try again. */
+/* Refuses a request whose time is over before it begins. A client that has set `deadline_ms` may
+ * have misjudged this node's clock, so it gets `not_ready` and tries again. */
 static void refuse_late(struct requests *requests, struct request *request)
 {
     assert(!request->admission.begun);
@@ -266,7 +266,8 @@ static void refuse_late(struct requests *requests, struct request *request)
     request_release(requests, request);
 }
 
-/* The time that a write has waited unread counts toward its timeout. A late get is harmless. */
+/* Sets the deadline, and begins or queues the request. The time spent in the socket (`waited_ms`)
+ * counts only for writes, because a late get is harmless. */
 static void start_request(struct requests *requests, struct request *request, uint32_t timeout_ms,
                           uint64_t waited_ms)
 {
@@ -378,8 +379,8 @@ void requests_heal(struct requests *requests, struct damaged_key damaged)
     start_request(requests, request, TIMEOUT_MS_DEFAULT, 0);
 }
 
-/* Takes a request from a client of another local loop, and answers it as if the client were
- * connected here. */
+/* Begins a client's request that another loop of this node has passed on. The answer goes back
+ * through that loop. */
 static void take_hop(struct requests *requests, uint64_t link, const struct message *message)
 {
     CLEANUP(buffer_fini) struct buffer answer = {0};
@@ -413,8 +414,8 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
                   requests->env->now_ms - MIN(requests->env->now_ms, message->clock_ms));
 }
 
-/* A value that is too large passes here, because only the node with the client's connection limits
- * its size. */
+/* Turns the result of admission into an outcome for the forwarding peer. RPC_TOO_LARGE is ignored,
+ * because only the node with the client's connection limits a value's size. */
 static enum message_outcome outcome_of(enum rpc_error error)
 {
     if (error == RPC_OK || error == RPC_TOO_LARGE)
@@ -422,7 +423,6 @@ static enum message_outcome outcome_of(enum rpc_error error)
     return error == RPC_OVERLOADED ? MESSAGE_OVERLOADED : MESSAGE_NOT_READY;
 }
 
-/* A request that a peer hands on because this node is an owner, or the first fallback. */
 void requests_begin_forwarded(struct requests *requests, uint64_t link,
                               const struct message *message)
 {

@@ -102,9 +102,9 @@ static enum rpc_error note_answer(struct requests *requests, const struct reques
     return error;
 }
 
-/* An answer may show a record that is not written yet, so it normally waits for all writes. That
- * costs nothing unless the disk is slow. With a slow disk, an answer that uses only other nodes'
- * data leaves at once. */
+/* Returns the log write that the answer must wait for. An answer may show a record that is not
+ * written yet, so it normally waits for all writes. With a slow disk, an answer made only of other
+ * nodes' data leaves at once. */
 static struct after disk_wait_of(const struct requests *requests, const struct request *request)
 {
     struct after after = replica_after(requests->replica, false);
@@ -149,9 +149,8 @@ static struct rpc_details tell_of_attempts(const struct request *request,
     return told;
 }
 
-/* The refusal of a retry says `may_apply`, because of the attempts before it. The gateway flags
- * even first attempts as retries, so `outright` tells it that this attempt itself has done
- * nothing. */
+/* A refused retry says `may_apply`, because an earlier attempt may have been applied. But the HTTP
+ * gateway sends even first attempts as retries, and so must learn that this attempt did nothing. */
 void answer_note_outright(enum rpc_error error, struct rpc_details *details)
 {
     if (details->may_apply == 1 && !details->name &&
@@ -282,8 +281,8 @@ void answer_pack_typed(struct requests *requests, const struct request *request,
     answer_pack_values(requests, request, object, map);
 }
 
-/* Even an empty object gets a context, because a delete would take nil to mean "remove what is
- * there". */
+/* Even an empty object gets a context, because a delete with a nil context would remove whatever it
+ * finds. */
 struct context *answer_context(struct requests *requests, const struct object *object)
 {
     if (!object_within_limits(object))
@@ -293,8 +292,8 @@ struct context *answer_context(struct requests *requests, const struct object *o
     return &requests->shown;
 }
 
-/* A client that waits for changes sends each context back, and needs only its version vector, so it
- * gets the smaller limit. */
+/* The size limit of a context. A get with `wait_ms` has a smaller one, because its client sends
+ * each context back and needs only the version vector. */
 static size_t context_size_max(const struct requests *requests, const struct request *request)
 {
     if (requests->env->config.context_bytes_max)

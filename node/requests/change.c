@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What operations use to change the coordinator's copy of an object: naming a write, finding out
- * whether another attempt of it was applied (node/RETRIES.md), and adding a version. */
+ * Helpers that change the coordinator's copy of an object: naming a write, finding out whether
+ * another attempt of it was applied (node/RETRIES.md), and adding a version. */
 #include "node/requests/lww.h"
 #include "node/requests/writing.h"
 #include "proto/model/context_token.h"
@@ -55,8 +55,8 @@ void change_take_read_context(struct requests *requests, struct request *request
 }
 
 /* Whether the client has read the key since a retry with this id, and so is reusing the id for a
- * new write. A context has only the newest dead ids, but if it covers the whole object, it covers
- * that retry too. */
+ * new write. A context lists only the latest ids of replaced retries, so one that covers the whole
+ * object also counts. */
 static bool follows_retry(const struct request *request, const struct object *object)
 {
     const struct context *context = &request->context;
@@ -72,7 +72,8 @@ bool change_was_applied(const struct request *request, const struct object *obje
 {
     if (!change_is_named(request))
         return false;
-    /* Only a retry can overtake a first attempt. Two first attempts are two uses of one id. */
+    /* A first attempt can only have been overtaken by its retry. Another first attempt with this id
+     * is a different write. */
     if (!request->options.retry)
         return (object_attempts(object, &request->writing.name) & ATTEMPT_RETRY) &&
                !follows_retry(request, object);
@@ -80,7 +81,8 @@ bool change_was_applied(const struct request *request, const struct object *obje
            object_has_request(object, &request->options.request_id, NULL); /* stored before 0.2 */
 }
 
-/* A node before 0.2 stores a put under the client's own id. */
+/* Whether this node remembers storing an attempt of this write. The second lookup is for puts from
+ * nodes before 0.2, which use the client's id unchanged. */
 static bool took_attempt(const struct requests *requests, const struct request *request)
 {
     assert(request->options.retry);
@@ -94,7 +96,7 @@ bool change_find_attempt(struct requests *requests, struct request *request,
     const struct store_key *key = &request->writing.op.key;
     struct object *object = change->object;
 
-    /* Another attempt may have arrived since the others were asked. */
+    /* Another attempt may have arrived since the other owners were read. */
     request->writing.was_applied |=
         change_was_applied(request, object) ||
         (request->options.retry && change->record && took_attempt(requests, request));
@@ -105,8 +107,9 @@ bool change_find_attempt(struct requests *requests, struct request *request,
     return request->writing.was_applied;
 }
 
-/* Attempts that replace different things get different ids. Otherwise two overwrites could each
- * replace one attempt of the other, and their dead ids would remove both. */
+/* Hashes what a write replaces into a part of its request id. A merge removes all values with the
+ * id of a replaced attempt. So without this part, two retried overwrites that each replaced an
+ * attempt of the other would both vanish. */
 static uint16_t variant_of(const struct context *replaced)
 {
     struct prng mixer = {0};
@@ -130,8 +133,8 @@ static void mint(struct requests *requests, struct request *request, struct obje
     if (request->options.retry || request->writing.op.key.space == STORE_HINT)
         version->flags |= VERSION_RETRY;
     version->dot.counter = object_next_counter(object, replaced, version->dot.actor);
-    /* object_put fails if the id is reused after its first use was replaced, so try the next
-     * variant. */
+    /* object_put refuses an id whose earlier value was replaced. A client may reuse an id, so vary
+     * it until it is accepted. */
     while (!object_put(object, replaced, version)) {
         request_id_set_variant(&version->request_id,
                                (uint16_t)(request_id_variant(&version->request_id) + 1));
@@ -139,8 +142,8 @@ static void mint(struct requests *requests, struct request *request, struct obje
     replica_add_news(requests->replica, version);
 }
 
-/* With `lww`, the version replaces all that is known of the key (requests->replaced), and gets a
- * higher timestamp. False: a newer write has replaced it already. */
+/* Prepares an `lww` version: it replaces all known values (requests->replaced), and gets a higher
+ * timestamp. Returns false if a newer write has replaced it already. */
 static bool make_last_write(struct requests *requests, const struct request *request,
                             const struct object *object, struct version *version)
 {

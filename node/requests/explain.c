@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `explain`: each node that a request considered, its role, what became of it, and how long it
- * took. deploy/manual/reference/client-protocol.md defines the words. */
+ * The option `explain`, which lists each node that a request considered, its role, what became of
+ * it, and how long it took. deploy/manual/reference/client-protocol.md defines the words. */
 #include "node/requests/private.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The peer's state distinguishes a broken link from a refusal. */
 static const char *failure(const struct requests *requests, const struct request *request,
                            unsigned target, bool no_answer)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Forwards a write to an owner, which coordinates it. If no owner can be reached, the first live
- * fallback gets it. A fallback that can reach an owner forwards it once more. If it coordinated,
- * its hint would be delivered at once, so each put would need a new actor, and the version vector
- * would keep growing. */
+ * fallback gets it. If that fallback can reach an owner, it forwards the write again. Otherwise
+ * each put would create a short-lived hint with a new actor, and the version vector would keep
+ * growing. */
 #include "node/requests/private.h"
 
 #include <inttypes.h>
@@ -118,8 +118,8 @@ enum request_next forwarding_fail(struct requests *requests, struct request *req
     return request_fail(requests, request, error, &details, "%s", why);
 }
 
-/* A lost attempt may still be applied. So the next one is marked as a retry, and its
- * errors say `may_apply`. */
+/* Marks the write as a retry if an earlier forward got no answer, because that attempt may still be
+ * applied. */
 static void mark_repeated(struct request *request)
 {
     if (!request->in_doubt || !request->writes)
@@ -129,7 +129,7 @@ static void mark_repeated(struct request *request)
     request->options.set |= RPC_OPTION_RETRY;
 }
 
-/* A node before 0.7 cannot read a request's level, and would not apply that of its bucket. */
+/* Whether the request has a consistency level, which a peer before 0.7 would not understand. */
 static bool is_too_old(const struct request *request, const struct peer *peer)
 {
     return request->options.consistency != CONSISTENCY_NONE &&
@@ -166,14 +166,16 @@ static bool forward_to(struct requests *requests, struct request *request, unsig
     return request->forwarding.call != NULL;
 }
 
-/* Overload must not create load: at most two owners are asked, and no fallback. */
+/* Whether to stop after an overloaded owner's refusal. To avoid adding load, at most two owners are
+ * asked, and no fallback. */
 static bool gives_up(const struct request *request)
 {
     return request->forwarding.refusal == MESSAGE_OVERLOADED &&
            __builtin_popcount(request->forwarding.tried) > 1;
 }
 
-/* If all owners are reachable and full, a hint would not help: they could not take it either. */
+/* Whether every owner was tried, and the last lacked disk space or memory. A hint would not help
+ * then, because the owners could not take it either. */
 static bool all_owners_full(const struct request *request)
 {
     const uint32_t owners = (UINT32_C(1) << request->preflist.list.owner_count) - 1;
@@ -189,15 +191,17 @@ static bool may_ask_fallback(const struct request *request)
            !all_owners_full(request) && !request->forwarding.too_old;
 }
 
-/* A write that a fallback coordinates counts at most one owner (write_quorum.c). One that needs
- * more fails here already, so that its error says why no owner has taken it. */
+/* Whether this node is a fallback and the write's level needs several owners. With a fallback as
+ * coordinator, only one owner counts towards `pw` (write_quorum.c). Failing now lets the error say
+ * why no owner took the write. */
 static bool is_hopeless_here(const struct request *request)
 {
     return request_level(request) != CONSISTENCY_NONE && request->pw > 1 &&
            !preflist_is_own(&request->preflist);
 }
 
-/* A new owner that is still copying may lack the key's siblings, so it prefers to forward. */
+/* Whether this node coordinates the write. A new owner that is still copying may lack siblings, so
+ * it coordinates only forwarded writes. */
 static bool coordinates(const struct request *request)
 {
     const struct key_preflist *preflist = &request->preflist;
@@ -251,8 +255,8 @@ enum request_next forwarding_start(struct requests *requests, struct request *re
 enum request_next forwarding_decline(struct requests *requests, struct request *request)
 {
     assert(request->forwarding.refusal != MESSAGE_DONE);
-    /* A refusal says that nothing was done, which is not certain if this node has lost a forwarded
-     * attempt. */
+    /* A refusal would tell the sender that nothing was done. That is not certain if an earlier
+     * attempt may still take effect. */
     if (request->forwarded_here && request->in_doubt)
         return request->operation->fail_unreachable(requests, request);
     if (request->forwarded_here)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The errors `memory_full` and `disk_full`. If tombstones are a cause, deleting more keys does not
- * help, so the message says what their purge waits for. The stores of the owners that have refused
- * are not known here, but usually look like this one. */
+ * help, so the message says what their purge waits for. The figures come from this node's store,
+ * which usually resembles those of the owners that refused. */
 #include "node/requests/private.h"
 
 #include <inttypes.h>
@@ -28,7 +28,7 @@ static struct phrase purge_waits_for(const struct requests *requests)
     }
     if (epoch->stage != EPOCH_STABLE)
         return (struct phrase){"purging waits for a change of members: see `shoal status`"};
-    /* Registers stay longest: see linger_ms in repair/purge.c. */
+    /* Deleted registers wait longest, twice purge_delay (repair/purge.c). */
     (void)snprintf(phrase.text, sizeof(phrase.text),
                    "that takes up to twice purge_delay (about %u s), so try again later",
                    (2 * requests->env->config.purge_delay_ms + 999) / 1000);

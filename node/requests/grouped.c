@@ -5,8 +5,9 @@
 
 #include <inttypes.h>
 
-/* Reads wait too, because another node may be one epoch further, and may already have stored the
- * key at its new position. A request that was queued meanwhile may now be in the wrong loop. */
+/* During a declaration of groups even reads must wait, because another node may be one epoch
+ * further, and may already have stored the key at its new position. A request that was queued
+ * meanwhile may now be in the wrong loop. */
 bool grouped_lacks_preflist(struct requests *requests, const struct request *request)
 {
     return request->operation->preflist == cluster_preflist &&
@@ -14,7 +15,7 @@ bool grouped_lacks_preflist(struct requests *requests, const struct request *req
             other_loop_for(requests->peers, request->preflist.partition));
 }
 
-/* A restore writes with `whole`. It is never refused, because the group that it brings back may
+/* A put with `whole`, as in a restore, is never refused, because the group that it brings back may
  * have passed the limit before its owners noticed. */
 bool grouped_fail_if_full(struct requests *requests, struct request *request, bool is_new,
                           bool is_larger)

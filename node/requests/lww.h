@@ -19,9 +19,10 @@ struct lww_write {
     uint64_t after_us; /* the highest timestamp that the client has seen on any key, or 0 */
 };
 
-/* The timestamp of the write. 0: it is a late attempt, and a newer write has replaced it. */
+/* Returns the write's timestamp, or 0 for a late attempt that a newer write has replaced. */
 uint64_t lww_timestamp_us(const struct lww_write *write);
 
-/* A version stores 48 bits of milliseconds and 16 bits of their fraction. */
+/* Convert between Unix time and a version's stamp: 48 bits of milliseconds, 16 of their
+ * fraction. */
 uint64_t lww_stamp_of_us(uint64_t unix_us);
 uint64_t lww_us_of_stamp(uint64_t stamp);

@@ -26,8 +26,8 @@ struct quorum_origin options_origin(const struct requests *requests, const struc
                           quorums_of_bucket(&requests->env->config, request->bucket), option);
 }
 
-/* Whether the value of an option would be valid if the cluster had not given a member up. Such a
- * quorum keeps its value, so a request that needs it is `unavailable`, as before the removal. */
+/* Whether `value` would be a valid quorum if no member had been removed by force. A request with
+ * such a quorum fails as `unavailable`, as before the removal, and not as a bad request. */
 static bool fits_whole_cluster(const struct request *request, int32_t value)
 {
     const unsigned copies = epoch_nominal_copies(request->preflist.epoch, request->preflist.region);
@@ -36,9 +36,8 @@ static bool fits_whole_cluster(const struct request *request, int32_t value)
            (request->options.n == 0 || value <= rpc_quorum_of(request->options.n, copies));
 }
 
-/* A default that exceeds `n` is lowered to it. A consistency level is not, because it promises a
- * number of owners. But a level's read quorums cannot fail a write, nor its write quorums a
- * read. */
+/* Whether a quorum above `n` is lowered to `n` instead of refused. Defaults are. A consistency
+ * level's quorums are not, except unused ones, such as `r` in a write. */
 static bool is_lowered(const struct request *request, enum rpc_option option)
 {
     const uint64_t used =

@@ -4,8 +4,8 @@
  *
  * A short queue smooths a burst. A standing queue delays every request until all answers come too
  * late (Nichols, Jacobson, "Controlling Queue Delay", 2012). So a loop is overloaded only while its
- * driver is never idle, and more requests are under way than it has lately answered in
- * OVERLOAD_DELAY_MS. Waiting for peers or the disk counts as idle. */
+ * driver is never idle, and more requests are under way than it can answer in OVERLOAD_DELAY_MS at
+ * its recent rate. Waiting for peers or the disk counts as idle. */
 #pragma once
 
 #include "proto/base/base.h"
@@ -20,18 +20,19 @@ enum overload_limits {
 struct overload {
     unsigned least;     /* this many requests may be under way, however slow the node is */
     unsigned under_way; /* begun and not answered */
-    unsigned far_away;  /* requests that wait for other regions: they take long without any load */
+    unsigned far_away;  /* requests that wait for other regions, and so are slow without any load */
     unsigned answered;  /* the answers in this window */
     uint64_t window_us; /* when the window began */
     uint64_t per_s;     /* answers per second, smoothed */
 };
 
 void overload_began(struct overload *overload);
-/* `done`: it did not fail. Failures are cheap, and would inflate the rate. */
+/* Counts an answer. Only successes (`done`) count toward the rate, because cheap failures would
+ * inflate it. */
 void overload_answered(struct overload *overload, bool done, uint64_t now_us);
 
-/* `busy_us` is the time since the driver was last idle. `times` multiplies the limit, for preferred
- * requests. */
+/* Whether to refuse a new request. `busy_us` is the time since the driver was last idle. `times`
+ * multiplies the limit, for preferred requests. */
 bool overload_refuses(const struct overload *overload, uint64_t busy_us, unsigned times);
 /* `refused_us`: when a client was last told `overloaded`; 0: never. */
 bool overload_refused_lately(uint64_t refused_us, uint64_t now_us);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What all stages and operations use. */
+ * Functions that all stages and operations of a request share. */
 #pragma once
 
 #include "node/env/quorums.h"
@@ -18,8 +18,8 @@ void request_refuse_client(struct requests *requests, struct request_answer to,
                            const struct rpc_request *request, enum rpc_error error,
                            const char *why);
 enum request_next admission_fail_late(struct requests *requests, struct request *request);
-/* Whether a get has turned out larger than expected, at `size` bytes, and its answer would have to
- * wait behind too many others. */
+/* Whether a get should go back into the queue: its `size` is larger than expected, and unsent
+ * answers are piling up. */
 bool request_outgrows_answers(const struct requests *requests, const struct request *request,
                               uint64_t size);
 /* Withdraws this attempt, and queues the request again. False: its client is not connected to this
@@ -82,7 +82,7 @@ static inline enum consistency request_level(const struct request *request)
                            : quorums_read_level(&request->options);
 }
 
-/* options.c. False: the request was answered with an error. */
+/* options.c. Those that return a bool return false after answering with an error. */
 void options_apply_defaults(const struct requests *requests, struct request *request);
 MUST_CHECK bool options_resolve(struct requests *requests, struct request *request);
 void options_for_other_owners(const struct request *request, struct write_options *options);
@@ -92,7 +92,7 @@ struct quorum_origin options_origin(const struct requests *requests, const struc
                                     enum rpc_option option);
 
 /* forwarding.c */
-/* The start of a write: REQUEST_WRITES if this node is to coordinate it, else REQUEST_FORWARDS. */
+/* Chooses who coordinates a write: returns REQUEST_WRITES for this node, else REQUEST_FORWARDS. */
 enum request_next forwarding_route(struct requests *requests, struct request *request);
 enum request_next forwarding_start(struct requests *requests, struct request *request);
 enum request_next forwarding_decline(struct requests *requests, struct request *request);
@@ -111,7 +111,7 @@ enum request_next forwarding_wake(struct requests *requests, struct request *req
 struct buffer *answer_buffer(struct requests *requests); /* empty, for the next answer */
 /* Like answer_buffer, but with the head of a successful answer. The caller packs the result. */
 struct buffer *answer_begin(struct requests *requests, const struct request *request);
-/* Packs "values", or with `head` "siblings" and "sizes". */
+/* Packs the entry "values". With the option `head`, packs "siblings" and "sizes" instead. */
 void answer_pack_values(struct requests *requests, const struct request *request,
                         const struct object *object, struct map_writer *map);
 /* For a get with `typed`: packs "values" and the entries that describe the data types. */
@@ -124,7 +124,7 @@ void answer_pack_context(const struct requests *requests, const struct request *
                          struct context *context, struct map_writer *map);
 void request_answer(struct requests *requests, struct request *request,
                     const struct buffer *buffer);
-/* The request counts as answered, but nothing is sent. */
+/* Marks the request as answered, without sending anything. */
 void request_withdraw(struct requests *requests, struct request *request);
 /* Answers with an error. Like the next function, it returns REQUEST_ENDS. */
 __attribute__((format(printf, 5, 6))) enum request_next
@@ -137,7 +137,8 @@ enum request_next request_fail_for_room(struct requests *requests, struct reques
  * node. */
 enum request_next request_refuse(struct requests *requests, struct request *request,
                                  enum message_outcome outcome);
-/* Call it only for an attempt that has certainly changed nothing. */
+/* Adds the detail `outright` to some errors, to say that this attempt has changed nothing. The
+ * caller must be certain of that. */
 void answer_note_outright(enum rpc_error error, struct rpc_details *details);
 /* Fails the request because the member `old` lacks the feature `what`. With `may_refuse`, it calls
  * request_refuse instead. */
@@ -156,8 +157,7 @@ void slow_log_request_end(struct requests *requests, const struct request *reque
                           enum rpc_error code);
 
 /* grouped.c */
-/* Whether the request cannot be served, because the groups of its bucket are just being declared.
- */
+/* Whether the key's owners are uncertain, because its bucket is just being divided into groups. */
 bool grouped_lacks_preflist(struct requests *requests, const struct request *request);
 /* Fails a write that would enlarge a full group, and returns whether it has done so. */
 bool grouped_fail_if_full(struct requests *requests, struct request *request, bool is_new,

@@ -10,8 +10,9 @@ struct answer_counts {
     unsigned recovering; /* Owners that have answered, but are still catching up. */
     /* Nodes whose reply is expected, without those that are down or slow. */
     unsigned pending_owners, pending_fallbacks;
-    unsigned slow_owners;  /* Owners whose reply is late, but may still come. */
-    unsigned asked_owners; /* They count towards `n`, unless they are absent or catching up. */
+    unsigned slow_owners; /* Owners whose reply is late, but may still come. */
+    /* Owners that were asked, except those absent or catching up. At most `n` are wanted. */
+    unsigned asked_owners;
     /* Owners that are down, late or have refused. A fallback may stand in for each. */
     unsigned absent_owners;
     unsigned asked_fallbacks;
@@ -109,8 +110,8 @@ static void add_ask(struct read_quorum *read, unsigned target, bool digest, uint
     effects->asks[effects->ask_count++].digest = digest;
 }
 
-/* The first replica sends its object, the others a digest. A replica whose digest differs is asked
- * again. */
+/* Asks a replica for a digest if an object has arrived or is expected. Otherwise, or when asking it
+ * again, asks for its object. */
 static void ask_replica(struct read_quorum *read, unsigned target, uint64_t now_us,
                         struct read_effects *effects)
 {
@@ -435,7 +436,7 @@ static void apply_get_event(struct read_quorum *read, const struct read_event *e
     }
 }
 
-/* Whether the read needs nothing more than the replies of its quorum. */
+/* Whether the read ends with its quorum, without a search or further owners. */
 static bool ends_with_quorum(const struct read_options *options)
 {
     return !options->context && !options->sampled && !options->ask_all;
@@ -477,7 +478,7 @@ static bool accept_digests(struct read_quorum *read)
     return true;
 }
 
-/* The general step may repeat on_reply, because the same reply changes nothing the second time. */
+/* After false, read_quorum_step passes the same reply to on_reply again, which is harmless. */
 bool read_quorum_step_short(struct read_quorum *read, const struct read_event *event)
 {
     const struct read_target *target = &read->targets[event->target];
@@ -512,7 +513,7 @@ static void ask_remaining_owners(struct read_quorum *read, uint64_t now_us,
             ask_replica(read, i, now_us, effects);
 }
 
-/* The general step. It appends to the asks that `ret_effects` has already. */
+/* Handles any event, and decides what to do next. It appends to the asks in `ret_effects`. */
 static void step_generally(struct read_quorum *read, const struct read_event *event,
                            struct read_effects *ret_effects)
 {

@@ -5,12 +5,11 @@
  * one of them has each acknowledged write.
  *
  * This state machine asks the owners that should answer soonest. One sends its object, and the
- * others only a digest. An owner whose digest differs is asked for its object too, unless it has
- * sent that at once because it was told the hash of the coordinator's own copy. The read
- * succeeds when `r` nodes have answered, of which `pr` must be owners that are caught up. With a
- * sloppy quorum, a fallback answers from its hints in place of an owner that is down. After the
- * answer, the machine waits for the remaining replies, and names the owners that need read repair
- * (read_repair.h).
+ * others only a digest. An owner whose digest differs must send its object too. (If the question
+ * has the hash of the coordinator's copy, it does so at once.) The read succeeds when `r` nodes
+ * have answered, of which `pr` must be owners that are caught up. With a sloppy quorum, a fallback
+ * answers from its hints in place of an owner that is down. After the answer, the machine waits for
+ * the remaining replies, and names the owners that need read repair (read_repair.h).
  *
  * Most gets are unanimous: the owners that were asked first all reply, are caught up, and have the
  * same copy. Such a reply takes a *short step*, which leaves the same state as the general step
@@ -59,10 +58,10 @@ struct read_target {
      * quorum. */
     bool caught_up;
     /* The node has received every write that the client's context covers. If it lacks one now, that
-     * was deleted and purged. */
+     * write was deleted and purged. */
     bool had_context;
-    /* With READ_REFUSED, an owner cannot read its record. With READ_ABSENT, it has lost a record
-     * that may have been this key's. */
+    /* An owner reports damage. In READ_REFUSED it cannot read its record. In READ_ABSENT it has
+     * lost a record, perhaps this key's. */
     bool damaged;
     bool digest_asked; /* The node was asked for a digest, and not for its object. */
     bool is_item_hash; /* The digest is the merkle_hash of its object, in `digest.low`. */
@@ -79,21 +78,20 @@ struct read_options {
     struct bytes bucket, key; /* The caller keeps these and `tree_key` alive during the read. */
     const uint8_t *tree_key;
     uint64_t position; /* The key's position on the ring. */
-    unsigned n, r, pr; /* While a member is given up, `r` and `pr` may exceed `n`. */
-    unsigned writers;  /* This many entries of the list are owners in the old or the new layout. */
+    unsigned n, r, pr; /* After a member's forced removal, `r` and `pr` may exceed `n`. */
+    unsigned writers;  /* The number of owners in the list, counting the old and the new layout. */
     bool sloppy, notfound_ok;
     bool ask_all;   /* Ask n owners at once, instead of only as many as the quorum needs. */
     bool want_full; /* Ask every node for its object, and none for a digest. */
     /* Once the read has succeeded, ask the remaining owners too, so that read repair reaches them.
-     * To ask them earlier would change the answer: the quickest reply may come from an owner that
-     * was left out because it is behind. */
+     * Asked earlier, a stale owner could reply first and so change the answer. */
     bool sampled;
     bool may_step_short; /* The caller will offer replies to read_quorum_step_short. */
     bool lww;
     bool has_far_owners; /* Other regions have replicas of the key too. */
-    /* A delete that finds nothing stores nothing, and counts the replies to its read towards `w`
-     * and `pw`. So that read tries to get this many, although `r` and `pr` alone decide its
-     * outcome. */
+    /* How many replies the read before a delete tries to get. A delete that finds nothing stores
+     * nothing, so these replies count towards its `w` and `pw`. The read's own outcome depends only
+     * on `r` and `pr`. */
     struct {
         uint8_t nodes, owners;
         bool always; /* The delete removes nothing, whatever the read finds. */
@@ -113,7 +111,7 @@ enum read_search {
     SEARCH_EXHAUSTED,    /* No node has anything newer. */
 };
 
-/* It must be zeroed before the first read_quorum_init. */
+/* The state of one read. Zero it before the first read_quorum_init. */
 struct read_quorum {
     struct read_options options;
     unsigned count, owner_count;
@@ -123,8 +121,8 @@ struct read_quorum {
     bool has_merged; /* At least one object has been merged, and the result is within the limits. */
     /* The merged object exceeds the limits, so there is nothing to answer or repair with. */
     bool too_large;
-    /* A repeated write asks whether its first attempt took effect (node/RETRIES.md). This is true
-     * if a replica whose object was merged says so. */
+    /* In the read before a retried write: a replica has reported that the first attempt took effect
+     * (node/RETRIES.md). */
     bool applied;
     bool damaged; /* An owner cannot read its own copy, or may have lost it. */
     /* A replica has both a hint and a record of its own, and has sent only one of them. */
@@ -144,8 +142,8 @@ struct read_quorum {
     uint64_t date;       /* All `replies` were stored in this epoch or earlier. */
     uint64_t first_hash; /* The merkle_hash of replies[0], or 0 if it is not known. */
     unsigned reply_count;
-    /* As long as all steps have been short: how many owners were asked, how many of them have yet
-     * to reply, and whether the others have no record. A general step sets both to 0. */
+    /* While all replies agree: how many owners were asked, how many have yet to reply, and whether
+     * the replies say "no record". A general step sets both counts to 0. */
     struct {
         uint8_t asked, awaited;
         bool absent;
@@ -176,8 +174,8 @@ struct read_event {
     bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, unpurged, partial;
     bool damaged; /* These flags are explained in struct read_target and struct read_quorum. */
     struct bytes object; /* The encoded object of a reply, which need only live during the step. */
-    /* The object need not be copied, because the caller will end the read or call read_quorum_keep
-     * while it lives. */
+    /* The read may borrow `object` without copying it. Before freeing it, the caller ends the read
+     * or calls read_quorum_keep. */
     bool lent;
     uint64_t item_hash; /* The merkle_hash of `object`, or 0 if it is not known. */
     struct hash128 digest;
@@ -202,12 +200,12 @@ void read_quorum_init(struct read_quorum *read, const struct read_options *optio
 void read_quorum_start(struct read_quorum *read, uint64_t now_us, struct read_effects *ret_effects);
 void read_quorum_step(struct read_quorum *read, const struct read_event *event,
                       struct read_effects *ret_effects);
-/* Takes the event if it is a reply that keeps the read unanimous. The last such reply makes the
- * read succeed and finish, and no owner then needs repair. After false, the same event must be
- * given to read_quorum_step. `unanimous.awaited` must not be 0. */
+/* The fast path for a reply that agrees with all earlier ones. The last such reply finishes the
+ * read, and no owner needs repair. If it returns false, pass the same event to read_quorum_step.
+ * `unanimous.awaited` must not be 0. */
 MUST_CHECK bool read_quorum_step_short(struct read_quorum *read, const struct read_event *event);
 
-/* Whether the read has finished by short steps alone. */
+/* Whether the read has finished on the fast path, read_quorum_step_short, alone. */
 static inline bool read_quorum_was_unanimous(const struct read_quorum *read)
 {
     return read->finished && read->unanimous.asked > 0;
@@ -232,8 +230,8 @@ bool read_quorum_shows(const struct read_quorum *read);
 bool read_quorum_lost_here(const struct read_quorum *read);
 /* The same, and no other region has a copy either. */
 bool read_quorum_lost(const struct read_quorum *read);
-/* Returns true if this region has nothing more to find: no write that the context covers, or
- * without a context, no other copy of the key. */
+/* Whether this region was searched completely: for the context's writes, or without a context, for
+ * any copy of the key. */
 bool read_quorum_searched(const struct read_quorum *read);
 /* Returns true if some owner has received every write that the context covers. */
 bool read_quorum_had_context(const struct read_quorum *read);
@@ -251,7 +249,7 @@ bool read_quorum_may_delete(const struct read_quorum *read);
  * true. */
 struct bytes read_quorum_bytes(const struct read_quorum *read, struct buffer *buffer);
 
-/* Returns the owners whose reply equals `merged_bytes`, the encoded form of `merged`, by bit. */
+/* Returns a bit for each owner whose reply equals `merged_bytes`, the encoded `merged`. */
 uint32_t read_quorum_holders(const struct read_quorum *read, struct bytes merged_bytes);
 /* Lists the owners that need read repair, because they have answered with less than `merged` or
  * cannot read their record. Returns their number. The read must have its outcome. */

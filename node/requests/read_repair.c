@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/read_repair.h"
 
-/* A fallback that finds one of its hints damaged reads the key from the owners, and this replaces
- * the hint with the result, even if that is empty. Enough owners must have answered to overlap
- * every majority, or the new hint could lack an acknowledged write. */
+/* Replaces a fallback's damaged hint with what it has just read from the owners, even if that is
+ * empty. At least half of the owners must have answered, or the new hint could lack an acknowledged
+ * write. */
 static void renew_hint(struct requests *requests, const struct request *request)
 {
     struct message message = {.kind = MESSAGE_APPLY,

@@ -17,7 +17,7 @@ enum {
     HEDGE_CREDIT_MAX = 20000,
     DELIVERY_MS = 50,       /* roughly how long a deliverable hint waits */
     BEHIND_COST = 1 << 30,  /* an owner that may have missed writes is asked last */
-    LARGE_BYTES = 64 << 10, /* smaller gets are never given up for their size */
+    LARGE_BYTES = 64 << 10, /* smaller gets are never aborted for their size */
 };
 
 static void read_here(struct requests *requests, struct request *request, unsigned target)
@@ -33,9 +33,9 @@ static void read_here(struct requests *requests, struct request *request, unsign
     replica_begin(requests->replica, &read->op);
 }
 
-/* A peer that is told the hash of this node's copy sends its object at once if that differs, which
- * saves the round trip for fetching it. If this node has no record, any object of the peer
- * differs. */
+/* Makes the message ask for a digest. It includes the hash of this node's copy, so that a peer with
+ * a different copy sends that at once and saves a round trip. If this node has no record, it asks
+ * for the object instead. */
 static void ask_for_digest(const struct requests *requests, const struct request *request,
                            struct message *message)
 {
@@ -75,8 +75,8 @@ static bool read_there(struct requests *requests, struct request *request, unsig
     return request->read_calls[target] != NULL;
 }
 
-/* A client's first request begins before its size is known. If it turns out too large for the free
- * memory, it fails so that the other requests can go on. */
+/* Whether a get has turned out too large for the free memory, and must stop so that others can go
+ * on. A client's first request, for example, begins with no size estimate. */
 static bool outgrows(const struct requests *requests, const struct request *request)
 {
     uint64_t max = requests->env->config.inflight_bytes_max;
@@ -93,8 +93,8 @@ static bool is_outgrown(const struct requests *requests, const struct request *r
            request_outgrows_answers(requests, request, request->held - request->admission.charged);
 }
 
-/* If the limit comes from memory_max or from unread answers, the get is queued again instead of
- * failing. */
+/* Ends a get that is too large for now. It is queued again if memory_max or unread answers are the
+ * cause, and fails otherwise. */
 static enum request_next fail_outgrown(struct requests *requests, struct request *request)
 {
     const struct rpc_details details = RPC_RETRY_AFTER(RETRY_SOON_MS, RPC_UNSAID);
@@ -122,8 +122,9 @@ static bool is_leaver(const struct request *request, const struct read_options *
            preflist_member(&request->preflist, target)->weight == 0;
 }
 
-/* A drained member may leave a moment before this loop hears of it. Once it has left, it counts as
- * having no record. Returns true to put the decision off until half of the timeout. */
+/* Handles a failed read from a leaving member, which may be gone before this loop hears of it. If
+ * it has left, it counts as having no record. Otherwise true is returned until half of the timeout,
+ * to wait for that news. */
 static bool waits_for_leaver(const struct requests *requests, struct request *request,
                              struct read_event *event)
 {
@@ -139,9 +140,9 @@ static bool waits_for_leaver(const struct requests *requests, struct request *re
     return !request->half_told;
 }
 
-/* A node that has both a hint and a record of the key shows only one, so a failed search for the
- * context proves nothing. The hint is usually delivered in a moment. Returns true if the request
- * will start again then. */
+/* Returns true if it has paused a stale read, to repeat it after a hint's delivery. A node with
+ * both a hint and a record of the key sends only one of them, so the missing write may be in the
+ * other. */
 static bool waits_for_delivery(struct requests *requests, struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
@@ -198,8 +199,8 @@ enum request_next reading_go_on(struct requests *requests, struct request *reque
     return REQUEST_ENDS;
 }
 
-/* A hedge does not go to an unfit owner, whose copy may be stale. If that is this node with a sick
- * disk, the answer would also wait for that disk, however soon the others reply. */
+/* Whether a slow read may ask one more owner. That needs credit, and an owner that is not unfit: an
+ * unfit one may be stale, or be this node with a sick disk, which would delay the answer. */
 static bool may_hedge(const struct requests *requests, const struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
@@ -212,8 +213,8 @@ static bool may_hedge(const struct requests *requests, const struct request *req
     return requests->hedge_credit >= HEDGE_COST && !(least & UNFIT_COST);
 }
 
-/* A peer's silence is reported only once, to the calls that are open then. A later call would wait
- * until the deadline, so none is made. */
+/* Whether the target has gone down since the read began. It must not be asked: only calls that were
+ * open then are told, so a new call would wait until the deadline. */
 static bool has_fallen_silent(const struct requests *requests, const struct request *request,
                               unsigned target)
 {
@@ -221,7 +222,7 @@ static bool has_fallen_silent(const struct requests *requests, const struct requ
            !is_leaver(request, &request->read_quorum.options, target);
 }
 
-/* Carries out the asks of a step. Returns the targets that cannot be asked, by bit. */
+/* Sends the reads that `effects` lists. Returns a bit for each target that cannot be asked. */
 static ALWAYS_INLINE uint32_t ask_targets(struct requests *requests, struct request *request,
                                           const struct read_effects *effects, bool starts)
 {
@@ -293,13 +294,13 @@ enum request_next reading_step(struct requests *requests, struct request *reques
     return report_failed(requests, request, next, failed);
 }
 
-/* While there is room, no get is given up for its size. */
 static bool has_room_for(const struct env *env, uint64_t size)
 {
     return !env->answers_pile_up && env->request_bytes + size <= env->config.inflight_bytes_max;
 }
 
-/* A unanimous read has nobody else to ask, no other region to wait for, and nothing to repair. */
+/* Passes a reply to the read quorum. While all replies agree, it takes a fast path that skips
+ * further asking, other regions and read repair. */
 static ALWAYS_INLINE enum request_next take_reply(struct requests *requests,
                                                   struct request *request, struct read_event *event)
 {
@@ -386,9 +387,8 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
     return take_reply(requests, request, &event);
 }
 
-/* When the read before a write stops waiting for the first `n` owners. A get does so at half of the
- * timeout, but this read must be over by then, so it waits a quarter. UINT64_MAX: no such limit
- * applies. */
+/* Returns when the read before a write stops waiting for the first `n` owners, or UINT64_MAX. That
+ * is after a quarter of the timeout, because this read must end by half of it. */
 static uint64_t patience_ms(const struct request *request)
 {
     if (!request->writes || request->n == request->preflist.list.owner_count ||
@@ -404,7 +404,8 @@ uint64_t reading_wake_ms(const struct requests *requests, const struct request *
     if (request->reading.hedged)
         return MAX(patience_ms(request), requests->env->now_ms + 1);
     if (request->read_quorum.unanimous.asked == 1 && request_reads_own_copy(request))
-        return requests->env->now_ms + HEDGE_MS_MIN; /* No peer was asked, so there is no p95. */
+        /* No peer was asked, so no peer's latency applies. */
+        return requests->env->now_ms + HEDGE_MS_MIN;
     for (unsigned i = 0; i < request->preflist.list.count; i++)
         if (request->read_calls[i])
             p95_us = MAX(p95_us, request->read_calls[i]->lane->peer->latency.p95_us);
@@ -444,8 +445,8 @@ static void prefer_first_owners(const struct request *request, uint32_t costs[st
     }
 }
 
-/* While the partition moves, a monotonic read needs its result among the old and the new owners
- * (write_back.h). It saves the write-back if it asks owners that are in both sets. */
+/* Prefers owners that are in both the old and the new layout. While the partition moves, a
+ * monotonic read needs a majority in each, so this can save a write-back (write_back.h). */
 static void prefer_staying_owners(const struct request *request,
                                   uint32_t costs[static PREFLIST_MAX])
 {
@@ -520,7 +521,7 @@ enum request_next reading_start(struct requests *requests, struct request *reque
         return fail_outgrown(requests, request);
     read_quorum_start(&request->read_quorum, requests->env->now_us, &effects);
     failed = ask_targets(requests, request, &effects, true);
-    request_arm(requests, request); /* a hedge waits for the p95 of the peers just asked */
+    request_arm(requests, request); /* the time of a hedge depends on the peers just asked */
     if (request->read_quorum.unanimous.awaited > 0 && !failed)
         return REQUEST_WAITS;
     return report_failed(requests, request, reading_go_on(requests, request, effects.answer),

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The stage of a request that reads from a quorum: all of a get, and the start of some writes. */
+ * The stage in which a request reads from a quorum. Every get has it, and some writes begin with
+ * it. */
 #pragma once
 
 #include "node/requests/private.h"

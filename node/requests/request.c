@@ -31,7 +31,7 @@ void request_prefetch(const struct request *request, bool writes)
     __builtin_prefetch(request->write_calls);
 }
 
-/* `message` is what the request was decoded from. */
+/* Creates a request, with a copy of the `message` that it was decoded from. */
 struct request *request_new(struct requests *requests, const struct rpc_request *decoded,
                             struct bytes message, uint64_t charge)
 {

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One request, from its arrival until nothing is outstanding for it. Only this folder sees it. */
+ * One request, from its arrival until nothing is outstanding for it. It is private to
+ * node/requests. */
 #pragma once
 
 #include "node/requests/operations/operation.h"
 #include "node/requests/write_quorum.h"
 
-/* `retry_after_ms` after an overload, and after a node was lost. */
+/* Values of `retry_after_ms` in errors: soon after an overload, later after the loss of a node. */
 enum { RETRY_SOON_MS = 100, RETRY_LATER_MS = 1000 };
 
 /* Each stage has a row in the table `stages` in requests.c. */
@@ -17,7 +18,7 @@ enum request_stage {
     REQUEST_WRITING,      /* this node's copy is written, then the others */
     REQUEST_WRITING_BACK, /* a get brings its result to a majority before it answers */
     REQUEST_PROPOSING,    /* it waits for a register's proposer on this node */
-    REQUEST_RIDING,       /* an increment that another request writes */
+    REQUEST_RIDING,       /* an increment that is written as part of another one */
 };
 
 struct request_admission {
@@ -32,7 +33,7 @@ struct request_admission {
 
 struct request_forwarding {
     struct call *call;
-    struct peer *hop; /* the local loop that has the key, and so does the whole request */
+    struct peer *hop; /* another loop of this node, which has the key and gets the whole request */
     uint32_t tried;   /* the targets that were asked to coordinate, by bit */
     uint32_t refusal; /* enum message_outcome: why the last one refused */
     uint8_t refusals[PREFLIST_MAX]; /* the same for each target */
@@ -52,7 +53,7 @@ struct request_answer {
 /* A read of this node's own store, for one target of the read quorum. */
 struct local_read {
     struct replica_op op;
-    uint64_t horizon; /* this loop's horizon before the read began */
+    uint64_t horizon; /* when the read began, this loop had all records from before this epoch */
     unsigned target;
     bool partial;
 };
@@ -60,14 +61,14 @@ struct local_read {
 struct request_reading {
     bool started;            /* request->read_quorum is valid */
     bool hedged;             /* the time to ask one more node has passed */
-    bool impatient;          /* it has stopped waiting for the first `n` owners */
+    bool impatient;          /* the read before a write no longer insists on the first `n` owners */
     bool expired;            /* its time is over, so no other region is asked any more */
     bool decided;            /* it has its outcome, and waits for no other region any more */
-    bool seeks_copy;         /* it is relayed from a region whose copies are all damaged */
+    bool seeks_copy;         /* it serves another region, whose own copies are all damaged */
     bool measured;           /* a sampled get was answered, so staleness.c will count it */
     uint8_t answer_replies;  /* how many of read_quorum.replies went into that answer */
     uint32_t answer_owners;  /* the owners that had replied by then, by bit */
-    uint32_t silent_leavers; /* drained members that could not be asked, by bit */
+    uint32_t silent_leavers; /* a bit for each leaving member that could not be asked */
     uint64_t hint_for;       /* the owner whose damaged hint this read renews, or 0 */
     struct local_read own;
 };
@@ -76,13 +77,14 @@ struct request_writing {
     struct replica_op op; /* locks and reads the own copy */
     uint64_t begun_us;    /* when `op` began; 0: it has not */
     uint64_t written;     /* the write number of this node's copy */
-    uint64_t predecessor; /* the item hash of the object that the write changed; 0: none */
+    uint64_t predecessor; /* the hash of the object before this write; 0: none */
     TAILQ_ENTRY(request) in_queue;
-    struct request_id name; /* the id under which the write is stored, apart from its variant */
-    uint32_t siblings;      /* live versions after the write */
-    uint16_t riders;        /* how many other increments it writes too (types/types.h) */
-    uint8_t list_count;     /* the preference list's length before a read extended it, or 0 */
-    bool started;           /* the own copy is changed, and request->write_quorum is valid */
+    /* The request id that is stored with the write; only its variant bits may still change. */
+    struct request_id name;
+    uint32_t siblings;  /* live versions after the write */
+    uint16_t riders;    /* how many other increments it writes too (types/types.h) */
+    uint8_t list_count; /* the preference list's length before a read extended it, or 0 */
+    bool started;       /* the own copy is changed, and request->write_quorum is valid */
     bool waits_written, waits_synced; /* it is in requests->unwritten, or ->unsynced */
     bool was_applied;      /* another attempt was applied, so only spread what was read */
     bool found_damage;     /* the own copy is damaged, or is a damage marker */
@@ -113,8 +115,8 @@ struct request_proposing {
     uint64_t awaited_us;     /* how long that wait was, or 0 */
 };
 
-/* Increments of one counter that wait for the key's lock together become one write. The first one
- * leads: it goes through the stages, and the others, its riders, share its outcome. */
+/* Increments that wait for the same counter's lock are combined into one write. The first, the
+ * *leader*, goes through the stages. The others, its *riders*, share its outcome. */
 struct request_increments {
     struct request_queue riders; /* valid while writing.riders > 0 */
     struct request *leader;      /* its leader in REQUEST_RIDING; NULL once it has left */
@@ -124,8 +126,9 @@ struct request_increments {
 
 struct request_regions {
     struct relays *relays; /* NULL: it waits for no other region */
-    struct epoch *late_in; /* the epoch in which a late relayed write arrived, or NULL */
-    uint64_t stamp;        /* if relayed: the epoch in which its coordinator began it */
+    /* If a relayed write is from an earlier epoch: the epoch of its arrival; else NULL. */
+    struct epoch *late_in;
+    uint64_t stamp; /* if relayed: the epoch in which its coordinator began it */
 };
 
 struct request {
@@ -144,13 +147,13 @@ struct request {
     uint64_t held;    /* its bytes in env->request_bytes, including objects, until it is freed */
     uint16_t busy;    /* its unfinished replica operations; it cannot be freed before they end */
     bool writes, answered;
-    bool done;           /* it is freed when it is no longer busy */
-    bool half_told;      /* its stage was told that half of the timeout has passed */
-    bool has_context;    /* `context` is valid */
-    bool forwarded_here; /* another node has forwarded it */
-    bool relayed;        /* the forwarding node is in another region */
-    bool paused;         /* its timer routes it again */
-    bool in_doubt;       /* an earlier attempt was proposed or lost, and may still take effect */
+    bool done;                   /* it is freed when it is no longer busy */
+    bool half_told;              /* its stage was told that half of the timeout has passed */
+    bool has_context;            /* `context` is valid */
+    bool forwarded_here;         /* another node has forwarded it */
+    bool relayed;                /* the forwarding node is in another region */
+    bool paused;                 /* it waits for its timer, and is then routed again */
+    bool in_doubt;               /* an earlier attempt may still take effect */
     TAILQ_ENTRY(request) in_all; /* also links the free requests */
 
     /* An operation that never enters a stage leaves that part all zeroes. */
@@ -162,7 +165,7 @@ struct request {
     struct request_regions regions;
 
     /* request_new does not zero the fields below, so that their memory is reused. Buffers start
-     * empty, and no calls are left. The rest is undefined until its stage sets it. */
+     * empty, and call pointers NULL. The rest is undefined until its stage sets it. */
     struct context context;
     struct buffer block;  /* the client's message */
     struct buffer object; /* for a write: the encoded object that is sent to the other owners */

@@ -18,10 +18,11 @@ enum {
 
 /* A stage has either `wake` or `fail_late`. Its other members are optional. */
 static const struct stage {
-    /* When the stage needs the timer, apart from half of the timeout and the deadline. */
+    /* Returns when to wake the stage. It is also woken at half of the timeout and at the
+     * deadline. */
     uint64_t (*wake_ms)(const struct requests *requests, const struct request *request);
-    /* Sets the timer again. `over`: the deadline has passed. `half`: half the time has just passed.
-     */
+    /* Handles the timer, and sets it again. `over`: the deadline has passed. `half`: half the time
+     * has just passed. */
     enum request_next (*wake)(struct requests *requests, struct request *request, bool over,
                               bool half);
     enum request_next (*fail_late)(struct requests *requests, struct request *request);
@@ -46,8 +47,8 @@ void request_release(struct requests *requests, struct request *request)
         stages[request->stage].leave(requests, request);
     if (request->operation->leave)
         request->operation->leave(requests, request);
-    /* A read that still waits for its turn is dropped. The client may already send further
-     * requests, which would otherwise time out behind reads that nobody needs. */
+    /* Cancel a disk read that is still queued, by making it overdue. The client's next requests
+     * could otherwise time out behind reads that nobody needs. */
     if (request->busy > 0)
         request->reading.own.op.deadline_ms = 1;
     else
@@ -90,7 +91,7 @@ void request_advance(struct requests *requests, struct request *request, enum re
     }
 }
 
-/* Passes an event about one copy to the write or the write-back. */
+/* Passes one replica's acknowledgement or failure to the write or the write-back. */
 static enum request_next take_copy_event(struct requests *requests, struct request *request,
                                          struct write_event *event)
 {
@@ -189,8 +190,8 @@ static bool stores_time(const struct request *request)
            (request->options.ttl_ms || request->options.lww || request->options.whole);
 }
 
-/* A node serves before it has connected to its peers. A request that needs them waits, for up to a
- * quarter of its timeout. So does one that needs the cluster's time while that is being agreed. */
+/* Whether the request should wait because this node is still connecting to its peers, or agreeing
+ * on the cluster's time with them. It waits for up to a quarter of its timeout. */
 static bool needs_first_links(const struct requests *requests, const struct request *request)
 {
     const bool asks_time = cluster_time_is_awaited(&requests->peers->time, requests->env);
@@ -213,7 +214,8 @@ static bool needs_first_links(const struct requests *requests, const struct requ
             lacks_links(requests, request, request->preflist.other_owners, needed));
 }
 
-/* The declaration of groups takes only a moment, unless a member fails just then. */
+/* Pauses the request while its bucket is being divided into groups, which normally takes a moment.
+ * It fails after half of its timeout, or if its key now belongs to another loop. */
 static enum request_next await_groups(struct requests *requests, struct request *request)
 {
     const uint64_t again_ms = requests->env->now_ms + LINKING_CHECK_MS;
@@ -251,7 +253,7 @@ static enum request_next route(struct requests *requests, struct request *reques
             " s apart and no majority decides; set the clocks, or start the other members",
             time->disputed_ms / 1000);
     }
-    /* The request cannot wait any longer, but a member may still tell the time in a moment. */
+    /* The wait for the cluster's time is over, and this node's own clock is not trusted yet. */
     if (!time->known && cluster_time_is_awaited(time, requests->env) &&
         (stores_time(request) || request->operation->judges_expiry)) {
         return request_fail(
@@ -362,8 +364,8 @@ void request_arm(struct requests *requests, struct request *request)
     timers_set(&requests->timers, &request->timer, at_ms);
 }
 
-/* During the request's pause, the process may have been suspended, or have learned that it was
- * removed. */
+/* Routes a request again after its pause, unless its deadline has passed or this node was removed
+ * meanwhile. */
 static enum request_next route_again(struct requests *requests, struct request *request, bool over)
 {
     const struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, request->options.retry);
@@ -445,7 +447,8 @@ void requests_fini(struct requests *requests)
 
     proposers_fini(requests);
     key_batches_fini(requests);
-    TAILQ_FOREACH(request, &requests->all, in_all) /* first, so that no rider goes on alone */
+    /* first, or releasing an increment would start those combined with it. */
+    TAILQ_FOREACH(request, &requests->all, in_all)
     {
         if (stages[request->stage].leave)
             stages[request->stage].leave(requests, request);

@@ -24,7 +24,7 @@ TAILQ_HEAD(key_batch_list, key_batch);
 struct proposers {
     struct map table; /* by position: struct proposer */
     struct timers timers;
-    TAILQ_HEAD(, proposer) unsynced; /* they wait until their own record is synced */
+    TAILQ_HEAD(, proposer) unsynced; /* proposers that wait for a disk sync */
     uint64_t synced;                 /* replica->synced when that list was last checked */
     uint64_t held;                   /* the proposers' part of env->request_bytes */
 
@@ -43,10 +43,10 @@ struct requests {
     struct request_queue all; /* oldest first */
     struct request *free_request;
     unsigned count, free_count;
-    struct request_queue queued; /* they cannot begin until others are answered */
+    struct request_queue queued; /* requests that wait for memory to begin */
     unsigned queued_count;
-    struct request_queue unwritten; /* they wait until the own copy is written */
-    struct request_queue unsynced;  /* they wait until it is synced */
+    struct request_queue unwritten; /* requests that wait until this node's copy is written */
+    struct request_queue unsynced;  /* requests that wait until it is synced */
     struct timers timers;
     struct overload overload;
     struct proposers proposers;
@@ -57,17 +57,17 @@ struct requests {
     uint64_t expected_bytes;   /* memory reserved for the requests that have begun */
     uint64_t hedge_credit;     /* in thousandths of a request */
     uint64_t checks_until_ms;  /* the end of the second that `checks` counts */
-    unsigned checks;           /* gets that read_repair_chance has chosen */
+    unsigned checks;           /* gets that read_repair_chance has chosen to ask all owners */
     uint64_t linking_until_ms; /* until then, requests wait for the first links after a start */
-    uint64_t short_gets;       /* gets that were answered after short steps only (read_quorum.h) */
-    bool never_short;          /* only tests set it, to compare the two kinds of step */
+    uint64_t short_gets;       /* gets that took only the fast path (read_quorum.h) */
+    bool never_short;          /* tests set it to turn that fast path off */
     uint64_t heal_ms;          /* requests_heal does nothing before this time */
 
     /* Scratch memory, which each step reuses. */
     struct buffer answer, relay_payload;
     struct object changed;          /* the object that a write is changing */
     struct editor editor;           /* for counters, sets and maps */
-    struct editor tidier;           /* removes their dead parts, before `editor` works */
+    struct editor tidier;           /* drops expired items and removed counters */
     struct editor spare_editor;     /* for a write that edits twice */
     struct context shown, replaced; /* the context of an answer, and what an `lww` write replaces */
 };
@@ -77,7 +77,7 @@ void requests_take_settings(struct requests *requests); /* after a reload */
 void requests_start_serving(struct requests *requests);
 void requests_fini(struct requests *requests);
 
-/* A client's request for one key, decoded from the event. `batch` may be NULL. */
+/* Begins a client's request for one key, decoded from the event. `batch` may be NULL. */
 void requests_begin(struct requests *requests, struct client *client,
                     const struct rpc_request *decoded, const struct event *event,
                     struct key_batch *batch);
@@ -86,7 +86,7 @@ void requests_begin(struct requests *requests, struct client *client,
 void requests_begin_batch(struct requests *requests, struct client *client,
                           const struct rpc_request *decoded, const struct event *event);
 bool requests_continue_batches(struct requests *requests);
-/* A FORWARD or a RELAY. */
+/* Begins a request that a peer has sent in a FORWARD or RELAY message. */
 void requests_begin_forwarded(struct requests *requests, uint64_t link,
                               const struct message *message);
 void requests_begin_queued(struct requests *requests); /* as many as there is room for */
@@ -95,19 +95,20 @@ void requests_refuse(struct requests *requests, uint64_t client, const struct rp
                      enum rpc_error error, const char *why);
 void requests_heal(struct requests *requests, struct damaged_key damaged);
 
-/* What became of a call: ARRIVAL_REPLY, ARRIVAL_LOST, ARRIVAL_DOWN. */
+/* Report what became of a call to a peer: it was answered, it was lost, or the peer is down. */
 void requests_reply(struct requests *requests, const struct call_for *call,
                     const struct message *message);
 void requests_failed(struct requests *requests, const struct call_for *call, unsigned outcome);
 void requests_down(struct requests *requests, const struct call_for *call);
-/* The same for a CALL_JOIN. `reply` is NULL if none will come. */
+/* The same for a register's call. `reply` is NULL if none will come. */
 void requests_joined(struct requests *requests, const struct call_for *call,
                      const struct message *reply);
 void requests_join_down(struct requests *requests, const struct call_for *call);
 /* The same for a relay. */
 void requests_relayed(struct requests *requests, const struct arrival *end);
 void requests_durable(struct requests *requests); /* the disk has written or synced more */
-/* Call it at the end of a turn, because a write that has changed nothing may get no disk event. */
+/* Wakes the requests whose own copy is written or synced. Call it after each turn of the event
+ * loop, because a write that has changed nothing may get no disk event. */
 void requests_written(struct requests *requests);
 void requests_wake(struct requests *requests); /* timers are due */
 uint64_t requests_wake_ms(const struct requests *requests);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes at a node that has no link to any member. It can acknowledge those with `w: 1`, and marks
- * them, so that they can be rescued if it is given up meanwhile (proto/model/solo.h). */
+ * *Solo* writes: those at a node that has no link to any member. The node acknowledges them if `w`
+ * is 1. It marks them, so that it can still hand them to the owners if it is removed meanwhile
+ * (proto/model/solo.h). */
 #include "node/requests/writing.h"
 #include "proto/model/solo.h"
 
-/* Refuses a write that needs more than this node, which would otherwise fail after it was stored.
- * It could then replace a solo value, which would be lost with it. Or it would be rescued, although
- * its client has repeated it elsewhere, and has perhaps deleted it since. */
+/* Refuses a write that needs more nodes than this one, before it is stored. Stored but failed, it
+ * could replace an acknowledged value, and both could be lost. Or it could reach the owners after
+ * its client has repeated and deleted it elsewhere. */
 enum request_next solo_refuse(struct requests *requests, struct request *request)
 {
     const unsigned needed = MAX(MAX(request->w, request->pw), MAX(request->dw, 2U));
@@ -27,7 +28,8 @@ void solo_mark(struct requests *requests, struct object_change *change)
     struct replica *replica = requests->replica;
     CLEANUP(object_fini) struct object before = {0};
 
-    /* The rescue finds records by their actor, so even a delete that issues no dot needs one. */
+    /* A removed node recognises the records to hand back by their actor, so even a delete needs
+     * one. */
     if (change->minted.e == 0)
         change->minted = replica_actor_for(replica, change->record);
     if (change->record && object_decode(&before, change->record->object))

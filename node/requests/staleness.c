@@ -19,7 +19,7 @@ void staleness_note_answer(struct request *request)
 
 static void decode_reply(struct bytes reply, struct object *ret_object)
 {
-    const bool decoded = object_decode(ret_object, reply); /* It has been merged before. */
+    const bool decoded = object_decode(ret_object, reply); /* It was decoded once already. */
 
     assert(decoded);
 }

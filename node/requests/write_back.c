@@ -61,7 +61,7 @@ static uint32_t flags_for(const struct request *request, unsigned target)
     return request->write_back.behind >> target & 1 ? MESSAGE_REPAIR : 0;
 }
 
-/* This node's copy is repaired even if the other owners have been quicker. */
+/* Stores the get's result in this node's copy, even if the get was answered meanwhile. */
 static void own_copy_run(void *owner, struct replica_op *op, int outcome,
                          const struct store_record *record)
 {
@@ -197,8 +197,8 @@ static bool needs_all_asked(const struct request *request)
     return !are_enough(request, back->holders | (request->half_told ? 0 : back->awaited & self));
 }
 
-/* Whether owners without room may count as holders. An owner with room is awaited first, for up to
- * half of the timeout. */
+/* Whether to count owners with a full disk or memory as having the result. An owner with room is
+ * awaited first, for up to half of the timeout. */
 static bool is_excused(const struct request *request)
 {
     const struct request_write_back *back = &request->write_back;

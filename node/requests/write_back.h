@@ -8,8 +8,8 @@
  * majority of the owners first sends it to the rest, and answers when a majority has it. We call
  * the owners that have the result its *holders*. Every later read of a majority meets one of them.
  *
- * The result must come as far as a write at the get's level would. While the partition moves, that
- * is a majority of the old and of the new owners. With a wide quorum it is such a majority in
+ * The result must reach as many owners as a write at the get's level. While the partition moves,
+ * that is a majority of the old and of the new owners. With a wide quorum it is such a majority in
  * enough regions, whose relays run this same stage.
  *
  * Owners that have no room count as holders when no others are left, so that full disks do not stop
@@ -42,7 +42,7 @@ enum request_next write_back_start(struct requests *requests, struct request *re
 /* An owner has stored the object or has refused it, or is now believed down. */
 enum request_next write_back_step(struct requests *requests, struct request *request,
                                   const struct write_event *event);
-/* After news of any kind: answers if the outcome is now known. */
+/* Answers the get if its outcome is known by now. */
 enum request_next write_back_go_on(struct requests *requests, struct request *request);
 enum request_next write_back_wake(struct requests *requests, struct request *request, bool over,
                                   bool half);

@@ -12,9 +12,10 @@ struct copies {
     unsigned for_pw;  /* The copies on owners that count towards `pw`; see count_copies. */
 };
 
-/* While a partition moves, the nodes that used to be its fallbacks may be owners in the other set.
- * So a copy for an owner outside `set` stands in for a failed owner inside it. Like a hint, that
- * copy stays until all owners have it. `covered` and `durably` have the owners of both sets.
+/* While a partition moves, lets each copy on an owner outside `set` stand in for a failed owner
+ * inside it. Such a node may have been a fallback before, and like a hint, its copy stays until all
+ * owners have it. `covered` has a bit for each owner with a copy or hint, and `durably` for each
+ * with a synced one.
  *
  * A set that has lost a member may have fewer owners than `w`. The missing ones count as failed. */
 static void add_outsiders(const struct write_quorum *write, const struct owner_set *set,
@@ -37,10 +38,10 @@ static void add_outsiders(const struct write_quorum *write, const struct owner_s
     copies->durable = MIN(copies->durable, most);
 }
 
-/* An owner is covered by its own copy or by a hint for it. Both together count once, because the
- * hint is removed on delivery. A coordinating fallback keeps a hint for all owners, and covers any
- * one of them. With `hoped`, nodes that have not answered yet count as if they had acknowledged,
- * which gives the best result that is still possible. */
+/* Counts the copies for one set of owners. An owner's copy and a hint for that owner count as one,
+ * because the hint is removed on delivery. A coordinating fallback's hint counts for any one owner.
+ * With `hoped`, nodes that have not answered yet count as if they had acknowledged, which gives the
+ * best result that is still possible. */
 static struct copies count_copies(const struct write_quorum *write, const struct owner_set *set,
                                   bool hoped)
 {
@@ -109,8 +110,8 @@ static bool owners_suffice(const struct write_quorum *write, const struct owner_
     return count >= MAX(quorum->w, quorum->dw);
 }
 
-/* A hint that the quorum does not need is "spare". It only saves anti-entropy some work, so a
- * fallback that is short of memory may decline it. */
+/* Whether the quorum depends on hints. A hint that it does not need is "spare". It only saves
+ * anti-entropy some work, so a fallback that is short of memory may decline it. */
 static bool needs_hints(const struct write_quorum *write)
 {
     return !write->answered && (write->late || !owners_suffice(write, &write->quorum) ||
@@ -135,7 +136,8 @@ static void send_copy(struct write_quorum *write, unsigned target, int stands_fo
 }
 
 /* Asks the next fallback to keep a hint for `owner`. If none is left, repair brings the write
- * later. A fallback would refuse a hint for a removed owner, and then be lost to the others. */
+ * later. A removed owner gets no hint: the fallback would refuse it, and could then not stand in
+ * for another owner. */
 static void stand_in(struct write_quorum *write, unsigned owner, uint64_t now_us,
                      struct write_effects *effects)
 {
@@ -313,11 +315,10 @@ static void stop_waiting(struct write_quorum *write, bool for_all)
     }
 }
 
-/* A silent node may only be paused, so its ack is normally awaited until the deadline. But if the
- * silent owners could make the quorum among themselves, this node is probably the one that is cut
- * off, for example because its large packets are lost. Then the client needs the rest of its time
- * to try another node. It stops after two silent fallbacks, because finding one silent takes
- * about a second. */
+/* Fails the write early if this node seems to be cut off, so that the client has time to try
+ * another. Normally a silent node is awaited until the deadline, because it may only be paused. But
+ * if the silent owners could make the quorum among themselves, the fault is probably here. At most
+ * two silent fallbacks are awaited, because each takes about a second. */
 static void give_up_on_silent(struct write_quorum *write)
 {
     const struct owner_set *quorum = &write->quorum;
@@ -407,9 +408,9 @@ void write_quorum_step(struct write_quorum *write, const struct write_event *eve
             write->finished = false;
 }
 
-/* A copy of the machine takes the first step, so that the refusal follows the same rules as the
- * write would. That is needless if an owner coordinates, all nodes are up, and the key has
- * as many owners as the quorum needs. */
+/* Tries the first step on a copy of the state, so that the refusal follows the same rules as the
+ * write. That is needless if an owner coordinates, all nodes are up, and the key has as many owners
+ * as the quorum needs. */
 bool write_quorum_is_in_reach(struct write_quorum *write)
 {
     const struct owner_set *quorum = &write->quorum;

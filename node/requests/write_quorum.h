@@ -61,21 +61,23 @@ struct write_options {
     /* The request's `n` if that is less than the number of owners, and otherwise 0. Reads with that
      * `n` ask the first owners of the list, so the write waits for those while they are up. */
     unsigned preferred;
-    uint32_t removed; /* Bit i is set if entry i of the preference list has been given up. */
-    /* While the partition moves, the set that reads do not ask. At other times it is all zeroes. */
+    uint32_t removed; /* Bit i is set if entry i of the preference list was removed by force. */
+    /* While the partition moves: the old or the new owners, whichever reads do not ask. Otherwise
+     * all zeroes. */
     struct owner_set other;
 };
 
 struct write_quorum {
     struct write_options options;
-    struct owner_set quorum; /* The set that reads ask. */
+    struct owner_set quorum; /* The owners that reads ask. */
     unsigned count;          /* The length of the preference list. */
     unsigned owner_count;    /* The owners of both sets, which come first in the list. */
     unsigned self;           /* This node's index in the list. */
     bool answered, finished;
-    bool some_down;  /* A node of the list was believed down at the start. */
-    bool late;       /* Half of the request's time has passed. */
-    uint32_t spared; /* Bit i is set if a fallback has declined a spare hint for owner i. */
+    bool some_down; /* A node of the list was believed down at the start. */
+    bool late;      /* Half of the request's time has passed. */
+    /* Bit i is set if a fallback has declined a hint for owner i that the quorum did not need. */
+    uint32_t spared;
     enum write_outcome outcome;
     /* The acknowledgements at the time of the answer, which the client is told. A fallback counts
      * only if its owner has not acknowledged the write as well. */

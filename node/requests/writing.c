@@ -10,7 +10,8 @@
 
 #include <inttypes.h>
 
-/* A write drops a value only this long after its expiry, because clocks differ. */
+/* A write drops an expired value only once this much more time has passed, because clocks
+ * differ. */
 enum { EXPIRED_MS = 60000 };
 
 /* --- answers --- */
@@ -71,8 +72,7 @@ static bool fail_over_limit(struct requests *requests, struct request *request,
                      plain_count(object), config->siblings_max);
         return true;
     }
-    /* Only a write that `grows` is refused, because even removing a counter makes the object
-     * larger. */
+    /* Removals are never refused, although removing a counter makes the object larger. */
     if (object_value_bytes(object) > config->object_bytes_max &&
         object_value_bytes(object) > bytes_before && request->operation->grows &&
         request->operation->grows(request)) {
@@ -188,8 +188,8 @@ static int store_object(struct requests *requests, struct request *request,
         request->writing.written = requests->replica->appended;
         return 0;
     }
-    /* `predecessor` lets the other owners skip their read. A typed object that was joined with a
-     * read gets none, because it may bring more than this one change. */
+    /* `predecessor` lets the other owners skip their read. It stays unset for a data type that was
+     * merged with other owners' copies, which may differ by more than this change. */
     if (found && (object->version_count <= 1 || (object->typed && !request->reading.started)))
         request->writing.predecessor = store_record_hash(requests->replica->store, found);
     if (object->typed)
@@ -203,8 +203,8 @@ static int store_object(struct requests *requests, struct request *request,
     return r;
 }
 
-/* With `lww`, a key whose timestamp is in the future cannot be ordered by the clock. So the write
- * reads the other owners' timestamps first. */
+/* Whether an `lww` write must first read the other owners' timestamps. It must if the key's
+ * timestamp is in the future, because the clock then cannot order the writes. */
 static bool must_read_timestamps(const struct requests *requests, const struct request *request,
                                  const struct object *object)
 {
@@ -325,8 +325,8 @@ static enum request_next write_local(struct requests *requests, struct request *
         writing_answer_nothing_stored(requests, request);
         return REQUEST_ENDS;
     }
-    /* Refuse before storing, because a stored write spreads even after it has failed, and a repeat
-     * would count again. */
+    /* Refuse before storing, because a stored write spreads even if it fails, and the client's
+     * repeat would then apply twice. */
     writing_plan(requests, request);
     if (!write_quorum_is_in_reach(&request->write_quorum))
         return writing_refuse(requests, request);
@@ -338,9 +338,9 @@ static enum request_next write_local(struct requests *requests, struct request *
     return writing_spread(requests, request);
 }
 
-/* A damaged record may have had writes that another owner still has. So a write replaces it only if
- * all owners say that they have no readable copy. A damage marker holds no writes, and can always
- * be replaced. */
+/* Writes a key whose record here is damaged. Another owner may still have that record's writes, so
+ * it is replaced only if no owner has a readable copy. A damage marker, which only notes an earlier
+ * loss, can always be replaced. */
 static enum request_next write_over_damage(struct requests *requests, struct request *request)
 {
     request->writing.found_damage = true;
@@ -391,8 +391,8 @@ enum request_next writing_lock(struct requests *requests, struct request *reques
 
 /* --- steps --- */
 
-/* A replacement node is an owner from its first moment. Until then the members have refused it
- * because its name was taken, so its links to them may still be missing. */
+/* Whether this node has just replaced a member, and still lacks a link to another owner. The
+ * members refuse its connections until the replacement takes effect, but it is an owner at once. */
 static bool is_new_and_unlinked(const struct requests *requests, const struct request *request)
 {
     const struct key_preflist *preflist = &request->preflist;
@@ -448,7 +448,8 @@ void writing_plan_read(struct requests *requests, struct request *request,
     }
 }
 
-/* The first attempt's version may have been deleted, and all evidence of it purged. */
+/* Whether it is too late to tell if a retry's first attempt was applied, because its value may have
+ * been deleted and purged since. */
 static bool retry_is_forgotten(struct requests *requests, const struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The stage of a request that changes the coordinator's copy and writes it to a quorum. */
+ * The stage in which a write changes the coordinator's copy and sends it to a quorum. */
 #pragma once
 
 #include "node/requests/private.h"
 
 enum request_next writing_start(struct requests *requests, struct request *request);
 void writing_drop_expired(const struct requests *requests, struct object *object);
-/* For a key at a limit: drops all that has expired, however recently. */
+/* Makes room in a key that is at a limit, by dropping all expired values, however recent. */
 void writing_reclaim(const struct requests *requests, struct object *object);
 void writing_plan_read(struct requests *requests, struct request *request,
                        struct read_options *options);
@@ -27,7 +27,8 @@ enum request_next writing_spread(struct requests *requests, struct request *requ
 enum request_next writing_go_on(struct requests *requests, struct request *request);
 enum request_next writing_wake(struct requests *requests, struct request *request, bool over,
                                bool half);
-/* Answers with the outcome of the leader's quorums. Most requests are their own leader. */
+/* Answers a write with the outcome of `leader`'s quorum. `leader` is the request itself, except for
+ * combined increments. */
 void writing_answer(struct requests *requests, struct request *request,
                     const struct request *leader);
 
@@ -37,16 +38,16 @@ void change_name(struct requests *requests, struct request *request); /* sets wr
 bool change_is_named(const struct request *request);
 /* Whether the object shows that another attempt of this write was applied. */
 bool change_was_applied(const struct request *request, const struct object *object);
-/* Fails a write because its read has missed its quorum. `what` names the write. */
+/* Fails a write whose preceding read has missed its quorum. `what` names the write in the error. */
 void change_fail_read(struct requests *requests, struct request *request, enum rpc_error error,
                       const char *what);
-/* Whether a write that only removes must read first because it will store nothing. The replies to
- * that read then count as its acknowledgements. */
+/* Whether a delete or remove has nothing to store, and so must read instead. The replies to that
+ * read count as its acknowledgements. */
 bool change_must_read_for_acks(const struct request *request, const struct object *object);
 /* Makes the write replace all that its read has found. */
 void change_take_read_context(struct requests *requests, struct request *request);
-/* Sets and returns writing.was_applied. Joins the read's result into the object if the write needs
- * it: to spread another attempt, or to order a last-write-wins write. */
+/* Returns whether another attempt of this write was applied, and sets writing.was_applied. If so,
+ * or with `lww`, it also merges the result of the write's read into the object. */
 bool change_find_attempt(struct requests *requests, struct request *request,
                          struct object_change *change);
 /* Adds `version`, and removes the values that the request's context covers. The caller sets its
@@ -67,5 +68,6 @@ static inline bool solo_is_enough(const struct request *request)
 }
 
 enum request_next solo_refuse(struct requests *requests, struct request *request);
-/* Call it after the change. It prepares the record for a rescue. */
+/* Marks a change that this node has made while cut off, so that the owners can still get it if the
+ * node is removed meanwhile. */
 void solo_mark(struct requests *requests, struct object_change *change);
