@@ -30,7 +30,7 @@ type Item struct {
 //
 // It takes the options of [Bucket.Get], except for Seen.
 func (b *Bucket) GetMany(ctx context.Context, keys []string, opts ...Option) ([]Object, error) {
-	r, err := b.request(ctx, opts, forGet|1<<optHead)
+	r, err := b.request(ctx, "Bucket.GetMany", opts, forGet|1<<optHead)
 	return many(r, err, methodGet, itemsOf(keys), 0, (*parser).object, (*request).get)
 }
 
@@ -40,7 +40,7 @@ func (b *Bucket) GetMany(ctx context.Context, keys []string, opts ...Option) ([]
 // It takes the write options, [Overwrite], [LWW], [TTL] and [ReturnValues]. An item that has [Seen]
 // replaces what it has seen, even with Overwrite.
 func (b *Bucket) PutMany(ctx context.Context, items []Item, opts ...Option) ([]Written, error) {
-	r, err := b.request(ctx, opts, forPut)
+	r, err := b.request(ctx, "Bucket.PutMany", opts, forPut)
 	return many(r, err, methodPut, items, 1<<optContext, (*parser).written, (*request).put)
 }
 
@@ -49,27 +49,27 @@ func (b *Bucket) PutMany(ctx context.Context, items []Item, opts ...Option) ([]W
 //
 // It takes the write options, [LWW] and [ReturnValues].
 func (b *Bucket) DeleteMany(ctx context.Context, items []Item, opts ...Option) ([]Written, error) {
-	r, err := b.request(ctx, opts, forDelete)
+	r, err := b.request(ctx, "Bucket.DeleteMany", opts, forDelete)
 	return many(r, err, methodDelete, items, 1<<optContext, (*parser).written, (*request).delete)
 }
 
 // GetMany reads any number of registers, each at a moment of its own. It fails like [Bucket.GetMany].
 func (g *Registers) GetMany(ctx context.Context, keys []string, opts ...Option) ([]Register, error) {
-	r, err := g.request(ctx, opts, forAll)
+	r, err := g.request(ctx, "Registers.GetMany", opts, forAll)
 	return many(r, err, methodRegGet, itemsOf(keys), 0, (*parser).register, (*request).getRegister)
 }
 
 // PutMany stores any number of values, and returns their versions. It is not atomic, and fails like
 // [Bucket.GetMany]. No key may occur twice. It takes [IfAbsent], [IfExists], [TTL] and [KeepTTL].
 func (g *Registers) PutMany(ctx context.Context, items []Item, opts ...Option) ([]uint64, error) {
-	r, err := g.request(ctx, opts, forRegisterPut&^(1<<optIfMatch))
+	r, err := g.request(ctx, "Registers.PutMany", opts, forRegisterPut&^(1<<optIfMatch))
 	return many(r, err, methodRegPut, items, 1<<optIfMatch, (*parser).version,
 		func(r *request) (uint64, *Error) { return r.writeRegister(methodRegPut) })
 }
 
 // DeleteMany deletes any number of registers, like [Registers.PutMany]. It takes [IfExists].
 func (g *Registers) DeleteMany(ctx context.Context, items []Item, opts ...Option) ([]uint64, error) {
-	r, err := g.request(ctx, opts, forRegisterWrite&^(1<<optIfMatch))
+	r, err := g.request(ctx, "Registers.DeleteMany", opts, forRegisterWrite&^(1<<optIfMatch))
 	return many(r, err, methodRegDelete, items, 1<<optIfMatch, (*parser).version,
 		func(r *request) (uint64, *Error) { return r.writeRegister(methodRegDelete) })
 }
@@ -111,7 +111,7 @@ func checkMembers(m *method, items []Item, allowed optionSet) *Error {
 			err = checkValue(item.Value)
 		}
 		if err == nil && item.Option.id != optNone {
-			_, err = new(options).apply([]Option{item.Option}, allowed)
+			_, err = new(options).apply("an Item of this call", []Option{item.Option}, allowed)
 		}
 		if err == nil && m.writes {
 			if named[item.Key] {

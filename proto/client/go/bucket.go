@@ -26,7 +26,7 @@ type Bucket struct{ handle }
 // [LWW], [NotFoundOK], [Overwrite], [TTL] and [KeyTTL]. If a call names a quorum while the bucket
 // has a level, the quorums that the call does not name stay at that level.
 func (c *Client) Bucket(name string, opts ...Option) *Bucket {
-	return &Bucket{c.newHandle(name, opts, forHandles, forHandles)}
+	return &Bucket{c.newHandle("Client.Bucket", name, opts, forHandles, forHandles)}
 }
 
 // A CausalContext says which versions of one key a program has seen; pass it to [Seen]. It is
@@ -70,9 +70,12 @@ type Written struct {
 
 // Get reads a key. A key that does not exist is no error: its Object has no values.
 //
+// Get does not check the key's type. For example, it shows a counter as one value of decimal digits.
+// Use [Bucket.GetTyped] for counters, sets and maps, or to learn the type of a key.
+//
 // It takes the read options, [LWW], [NotFoundOK], [Head] and [Seen].
 func (b *Bucket) Get(ctx context.Context, key string, opts ...Option) (Object, error) {
-	r, err := b.keyRequest(ctx, key, opts, forGet|1<<optHead|1<<optContext)
+	r, err := b.keyRequest(ctx, "Bucket.Get", key, opts, forGet|1<<optHead|1<<optContext)
 	if err != nil {
 		return Object{}, err
 	}
@@ -84,9 +87,12 @@ func (b *Bucket) Get(ctx context.Context, key string, opts ...Option) (Object, e
 // those that the key has now. With neither it replaces nothing, so the value becomes a sibling of
 // any that exist, unless the last write wins.
 //
+// A put cannot replace a counter, a set or a map. It fails with [ErrBadRequest] then, and not with
+// [ErrWrongType].
+//
 // It also takes the write options, [LWW], [TTL], [ReturnValues], [RequestID] and [Retry].
 func (b *Bucket) Put(ctx context.Context, key string, value []byte, opts ...Option) (Written, error) {
-	r, err := b.keyRequest(ctx, key, opts, forPut|ofRepeat|1<<optContext)
+	r, err := b.keyRequest(ctx, "Bucket.Put", key, opts, forPut|ofRepeat|1<<optContext)
 	if err == nil {
 		err = checkValue(value)
 	}
@@ -103,7 +109,7 @@ func (b *Bucket) Put(ctx context.Context, key string, value []byte, opts ...Opti
 //
 // It also takes the write options, [LWW], [ReturnValues], [RequestID] and [Retry].
 func (b *Bucket) Delete(ctx context.Context, key string, opts ...Option) (Written, error) {
-	r, err := b.keyRequest(ctx, key, opts, forDelete|ofRepeat|1<<optContext)
+	r, err := b.keyRequest(ctx, "Bucket.Delete", key, opts, forDelete|ofRepeat|1<<optContext)
 	if err != nil {
 		return Written{}, err
 	}
@@ -119,11 +125,19 @@ func (b *Bucket) Delete(ctx context.Context, key string, opts ...Option) (Writte
 // use [Bucket.Add] or [Registers.Modify] instead. After eight rounds, Update succeeds and leaves the
 // siblings to the next reader.
 //
-// An error of merge ends the update, and [errors.Is] finds it in the result. Update takes the write
-// options, [LWW], [TTL] and [ReturnValues].
+// An error of merge ends the update, and [errors.Is] finds it in the result. In the first round,
+// nothing has been written, and the error is returned as it is. In a later round, the write of the
+// round before stays stored, as a sibling. Any error then matches [ErrMayApply], and that of merge is
+// wrapped in an [Error] with the code "merge_failed". So merge cannot enforce a limit, such as the
+// size of a cart; [Registers.Modify] can.
+//
+// Update takes the write options, [LWW], [TTL] and [ReturnValues].
 func (b *Bucket) Update(ctx context.Context, key string, merge func(values [][]byte) ([]byte, error),
 	opts ...Option) (Written, error) {
-	first, err := b.keyRequest(ctx, key, opts, forPut&^(1<<optOverwrite))
+	first, err := b.keyRequest(ctx, "Bucket.Update", key, opts, forPut&^(1<<optOverwrite))
+	if err == nil && merge == nil {
+		err = badRequest("the merge function of Update is nil")
+	}
 	if err != nil {
 		return Written{}, err
 	}
@@ -141,13 +155,13 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func(values [][]b
 			seen, err = read.get()
 		}
 		if err != nil {
-			return Written{}, err.applying(round > 0)
+			return Written{}, err.inRound(round)
 		}
 		value, refusal := merge(seen.Values)
 		if refusal != nil && round == 0 {
 			return Written{}, refusal
 		} else if refusal != nil {
-			return Written{}, &Error{Code: "canceled", Message: refusal.Error(), MayApply: true, cause: refusal}
+			return Written{}, (&Error{Code: "merge_failed", Message: refusal.Error(), cause: refusal}).inRound(round)
 		}
 		if err = checkValue(value); err == nil {
 			write := first.anew()
@@ -157,7 +171,7 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func(values [][]b
 			written, err = write.write(methodPut)
 		}
 		if err != nil {
-			return Written{}, err.applying(round > 0 || err.MayApply)
+			return Written{}, err.inRound(round)
 		}
 	}
 	return written, nil

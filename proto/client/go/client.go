@@ -93,7 +93,7 @@ func New(config Config) (*Client, error) {
 	if config.Consistency != "" {
 		defaults = append(defaults, Consistency(config.Consistency))
 	}
-	if _, err := c.defaults.apply(defaults, forHandles); err != nil {
+	if _, err := c.defaults.apply("New", defaults, forHandles); err != nil {
 		return nil, fmt.Errorf("shoal: %s", err.Message)
 	}
 	var seed [8]byte
@@ -217,30 +217,32 @@ type handle struct {
 	err      *Error // it is wrong, and every call returns this
 }
 
-func (c *Client) newHandle(bucket string, opts []Option, inherited, allowed optionSet) handle {
+func (c *Client) newHandle(call, bucket string, opts []Option, inherited, allowed optionSet) handle {
 	h := handle{client: c, bucket: bucket, defaults: c.defaults}
 	h.defaults.set &= inherited
-	if _, h.err = h.defaults.apply(opts, allowed); h.err == nil {
+	if _, h.err = h.defaults.apply(call, opts, allowed); h.err == nil {
 		h.err = checkSize("the name of the bucket", bucket, bucketBytesMax)
 	}
 	return h
 }
 
 // request begins a request with those of the handle's options that are allowed, and those given.
-func (h *handle) request(ctx context.Context, opts []Option, allowed optionSet) (*request, *Error) {
+// call is the name of the method, for messages.
+func (h *handle) request(ctx context.Context, call string, opts []Option, allowed optionSet) (*request, *Error) {
 	r := &request{client: h.client, ctx: ctx, bucket: h.bucket, options: h.defaults}
 	if h.err != nil {
 		return r, h.err
 	}
 	r.options.set &= allowed
 	var err *Error
-	r.given, err = r.options.apply(opts, allowed)
+	r.given, err = r.options.apply(call, opts, allowed)
 	r.start()
 	return r, err
 }
 
-func (h *handle) keyRequest(ctx context.Context, key string, opts []Option, allowed optionSet) (*request, *Error) {
-	r, err := h.request(ctx, opts, allowed)
+func (h *handle) keyRequest(ctx context.Context, call, key string, opts []Option,
+	allowed optionSet) (*request, *Error) {
+	r, err := h.request(ctx, call, opts, allowed)
 	if r.key = key; err == nil {
 		err = checkSize("the key", key, keyBytesMax)
 	}

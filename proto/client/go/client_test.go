@@ -132,19 +132,28 @@ func TestAWriteReplacesOnlyWhatItHasSeen(t *testing.T) {
 func TestMistakesAreRefusedBeforeAnythingIsStored(t *testing.T) {
 	db, b := cluster.Client(t), bucket(t)
 	for words, err := range map[string]error{
-		"the key has 0":      failure(b.Get(ctx, "")),
-		"bucket has 0":       failure(db.Bucket("").Get(ctx, "k")),
-		"TTL has no":         failure(b.Get(ctx, "k", shoal.TTL(time.Hour))),
-		"Limit has no":       db.Bucket("b", shoal.Limit(1)).Scan(ctx).Err(),
-		"local_quorum":       failure(b.Get(ctx, "k", shoal.Consistency("most"))),
-		"W, PR and PW":       failure(b.Put(ctx, "k", nil, shoal.Consistency(shoal.One), shoal.W(1))),
-		"Overwrite and Seen": failure(b.Put(ctx, "k", nil, shoal.Overwrite(), shoal.Seen(nil))),
-		"TTL is out of":      failure(b.Put(ctx, "k", nil, shoal.TTL(-time.Nanosecond))),
-		"is no quorum":       failure(b.Put(ctx, "k", nil, shoal.W(-9))),
-		"needs RequestID":    failure(b.Put(ctx, "k", nil, shoal.Retry())),
-		"prefix of a drop":   failure(b.Drop(ctx, shoal.Prefix(""))),
-		"occurs twice":       failure(b.PutMany(ctx, []shoal.Item{{Key: "k"}, {Key: "k"}})),
-		"ttl of a lock":      failure(db.Registers("b").Lock(ctx, "k", 10)),
+		"the key has 0": failure(b.Get(ctx, "")),
+		"bucket has 0":  failure(db.Bucket("").Get(ctx, "k")),
+		"Bucket.Get does not take the option TTL": failure(b.Get(ctx, "k", shoal.TTL(time.Hour))),
+		"Client.Bucket does not take":             db.Bucket("b", shoal.Limit(1)).Scan(ctx).Err(),
+		"local_quorum":                            failure(b.Get(ctx, "k", shoal.Consistency("most"))),
+		"W, PR and PW":                            failure(b.Put(ctx, "k", nil, shoal.Consistency(shoal.One), shoal.W(1))),
+		"Overwrite and Seen":                      failure(b.Put(ctx, "k", nil, shoal.Overwrite(), shoal.Seen(nil))),
+		"not -1ns":                                failure(b.Put(ctx, "k", nil, shoal.TTL(-time.Nanosecond))),
+		"W takes a number":                        failure(b.Put(ctx, "k", nil, shoal.W(-9))),
+		"needs RequestID":                         failure(b.Put(ctx, "k", nil, shoal.Retry())),
+		"prefix of a drop":                        failure(b.Drop(ctx, shoal.Prefix(""))),
+		"occurs twice":                            failure(b.PutMany(ctx, []shoal.Item{{Key: "k"}, {Key: "k"}})),
+		"or EachMajority":                         failure(b.Put(ctx, "k", nil, shoal.W(0))),
+		"or AllReplicas":                          failure(b.Put(ctx, "k", nil, shoal.PW(shoal.EachMajority))),
+		"not 60ns":                                failure(b.Put(ctx, "k", nil, shoal.TTL(60))),
+		"not 7ns":                                 failure(b.Add(ctx, "k", 1, shoal.KeyTTL(7))),
+		"not 5ns":                                 failure(b.Get(ctx, "k", shoal.Timeout(5))),
+		"not 9ns":                                 failure(db.Registers("b").Touch(ctx, "k", 9)),
+		"Limit must be":                           b.List(ctx, shoal.Limit(0)).Err(),
+		"Update is nil":                           failure(b.Update(ctx, "k", nil)),
+		"Modify is nil":                           failure(db.Registers("b").Modify(ctx, "k", nil)),
+		"ttl of a lock":                           failure(db.Registers("b").Lock(ctx, "k", 10)),
 	} {
 		if !errors.Is(err, shoal.ErrBadRequest) || errors.Is(err, shoal.ErrMayApply) ||
 			!strings.Contains(err.Error(), words) {
@@ -175,9 +184,29 @@ func TestConcurrentWritersLoseNothing(t *testing.T) {
 	same(t, must(buckets[0].GetTyped(ctx, "count", shoal.R(3))).Count, 100)
 	same(t, string(must(sums[0].Get(ctx, "sum")).Value), "100")
 	same(t, len(must(sums[0].Get(ctx, "marks")).Value), 100)
+}
 
-	refusal := errors.New("no")
-	same(t, failure(buckets[0].Update(ctx, "cart", func([][]byte) ([]byte, error) { return nil, refusal })), refusal)
+func TestARefusalSaysWhatEarlierRoundsHaveStored(t *testing.T) {
+	b, g, full := bucket(t, shoal.W(3)), registers(t), errors.New("cart is full")
+	same(t, failure(b.Update(ctx, "k", func([][]byte) ([]byte, error) { return nil, full })), full)
+	err := failure(b.Update(ctx, "k", func(seen [][]byte) ([]byte, error) {
+		if len(seen) > 0 {
+			return nil, full
+		}
+		return []byte("mine"), failure(b.Put(ctx, "k", []byte("theirs")))
+	}))
+	is(t, err, full)
+	is(t, err, shoal.ErrMayApply)
+	same(t, err.Error(), "shoal: merge_failed: cart is full (the write of an earlier round stays stored)")
+	same(t, strings.Contains(values(b, "k"), "mine"), true)
+
+	same(t, failure(g.Modify(ctx, "k", func(seen shoal.Register) ([]byte, error) {
+		if seen.Version > 0 {
+			return nil, full
+		}
+		return []byte("mine"), failure(g.Put(ctx, "k", []byte("theirs")))
+	})), full)
+	same(t, string(must(g.Get(ctx, "k")).Value), "theirs")
 }
 
 func TestDataTypes(t *testing.T) {
@@ -198,6 +227,8 @@ func TestDataTypes(t *testing.T) {
 	same(t, must(b.ChangeMap(ctx, "map", shoal.MapChange{Remove: []string{"n"}, Add: counters})).Counters, counters)
 	must(b.Put(ctx, "plain", []byte("v")))
 	is(t, failure(b.Add(ctx, "set", 1)), shoal.ErrWrongType)
+	is(t, failure(b.Put(ctx, "counter", nil)), shoal.ErrBadRequest)
+	same(t, values(b, "counter"), "-300")
 
 	want := []shoal.Entry{{Key: "counter", Content: shoal.Content{Type: shoal.TypeCounter, Count: -300}},
 		{Key: "map", Content: shoal.Content{Type: shoal.TypeMap, Fields: map[string][]byte{"f": []byte("v")}, Counters: counters}},
@@ -224,7 +255,7 @@ func TestBatchesAndPages(t *testing.T) {
 		same(t, object.Values, [][]byte{items[i].Value})
 	}
 	same(t, []int{len(all(b.Scan(ctx))), len(all(b.List(ctx))), len(all(b.Scan(ctx, shoal.Limit(1001)))),
-		len(all(b.List(ctx, shoal.Limit(0))))}, []int{1100, 1100, 1001, 0})
+		len(all(b.List(ctx, shoal.Limit(1))))}, []int{1100, 1100, 1001, 1})
 
 	items[1].Option, items[2].Option = shoal.Seen(objects[1].Context), shoal.Seen(objects[3].Context)
 	written, err := b.PutMany(ctx, items[:3])
@@ -232,6 +263,7 @@ func TestBatchesAndPages(t *testing.T) {
 	if !errors.As(err, &partly) || errors.Is(err, shoal.ErrMayApply) {
 		t.Fatal(err)
 	}
+	same(t, strings.HasPrefix(err.Error(), "shoal: 1 of 3 keys have failed, the first with bad_request: "), true)
 	is(t, partly.Errors[2], shoal.ErrBadRequest)
 	same(t, []any{written[0].Siblings, written[1].Siblings, partly.Errors[0]}, []any{1, 1, nil})
 	must(b.DeleteMany(ctx, append(items[3:10:10], shoal.Item{Key: "never"})))
@@ -296,9 +328,12 @@ func TestALockIsRenewedUntilItIsLost(t *testing.T) {
 	for states.Next() && states.Value().Version == lock.Token() {
 	}
 	same(t, []any{states.Value().Version > lock.Token(), lock.Err()}, []any{true, nil})
-	brief, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+	brief, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	is(t, failure(g.Lock(brief, "k", time.Minute)), context.DeadlineExceeded)
+	err := failure(g.Lock(brief, "k", time.Minute))
+	is(t, err, context.DeadlineExceeded)
+	// On a very slow machine, the time is over before the put has had its answer.
+	same(t, strings.Contains(err.Error(), "was held by somebody else") || errors.Is(err, shoal.ErrMayApply), true)
 	must(g.Put(ctx, "k", []byte("somebody else")))
 	<-lock.Context().Done()
 	is(t, lock.Unlock(ctx), shoal.ErrLockLost)

@@ -59,6 +59,20 @@ type Config struct {
 	tokenProblem string // why LoadConfig could not use SHOAL_TOKEN_FILE
 }
 
+// String shows the settings without the token, so that you can log them.
+func (config Config) String() string { return config.format("%+v") }
+
+// GoString hides the token from the verb %#v.
+func (config Config) GoString() string { return config.format("%#v") }
+
+func (config Config) format(verb string) string {
+	if config.Token != "" {
+		config.Token = "[hidden]"
+	}
+	type fields Config // It has no methods, so fmt does not come back here.
+	return strings.Replace(fmt.Sprintf(verb, fields(config)), "shoal.fields", "shoal.Config", 1)
+}
+
 var (
 	urlPattern     = regexp.MustCompile(`(?i)^(shoals?)://(?:([^/?#]*)@)?([^/?#@]+)/?(?:\?([^#@]*))?$`)
 	schemePattern  = regexp.MustCompile(`(?i)^shoals?://`)
@@ -120,19 +134,42 @@ func splitList(list string) (names []string) {
 	return names
 }
 
+// wrongURL adds the right form to the fault.
+func wrongURL(fault string) error {
+	return errors.New("the URL " + fault + "; a URL is written " +
+		"shoal://[TOKEN@]HOST[:PORT][,HOST[:PORT]...][?NAME=VALUE], or shoals://... for TLS")
+}
+
+// faultOf says why urlPattern does not match. It quotes nothing, because any part may be a token.
+func faultOf(text string) string {
+	_, rest, hasScheme := strings.Cut(text, "://")
+	nodes, _, _ := strings.Cut(rest[strings.LastIndex(rest, "@")+1:], "?")
+	switch {
+	case !hasScheme:
+		return "lacks shoal:// at its beginning"
+	case !schemePattern.MatchString(text):
+		return "has another scheme than shoal:// or shoals://"
+	case strings.Trim(nodes, "/") == "":
+		return "names no node"
+	case strings.Contains(nodes, "://"):
+		return "has more than one scheme"
+	case strings.Contains(strings.TrimSuffix(nodes, "/"), "/"):
+		return "has a path, but a bucket is named with Client.Bucket"
+	}
+	return "has a /, ?, # or @ that must be percent-encoded"
+}
+
 // takeURL never shows the token in an error.
 func (config *Config) takeURL(text string) error {
-	wrong := errors.New("a URL is written shoal://[TOKEN@]HOST[:PORT][,HOST[:PORT]...][?NAME=VALUE], " +
-		"or shoals://... for TLS")
 	match := urlPattern.FindStringSubmatch(text)
 	if match == nil {
-		return wrong
+		return wrongURL(faultOf(text))
 	}
 	token, tokenErr := url.PathUnescape(match[2])
 	nodes, nodesErr := url.PathUnescape(match[3])
 	settings, settingsErr := url.ParseQuery(match[4])
 	if tokenErr != nil || nodesErr != nil || settingsErr != nil {
-		return wrong
+		return wrongURL("has a % or a ; that must be percent-encoded")
 	}
 	config.Token = token
 	for name, values := range settings {

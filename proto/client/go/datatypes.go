@@ -71,7 +71,7 @@ type Changed struct {
 //
 // It takes the read options, [NotFoundOK] and [Seen].
 func (b *Bucket) GetTyped(ctx context.Context, key string, opts ...Option) (Typed, error) {
-	r, err := b.keyRequest(ctx, key, opts, forRead|1<<optNotFoundOK|1<<optContext)
+	r, err := b.keyRequest(ctx, "Bucket.GetTyped", key, opts, forRead|1<<optNotFoundOK|1<<optContext)
 	if err != nil {
 		return Typed{}, err
 	}
@@ -89,7 +89,7 @@ func (b *Bucket) GetTyped(ctx context.Context, key string, opts ...Option) (Type
 //
 // It takes the write options, [TTL], [ExpiresAt] and [KeyTTL].
 func (b *Bucket) Add(ctx context.Context, key string, amount int64, opts ...Option) (int64, error) {
-	r, err := b.keyRequest(ctx, key, opts, forChange)
+	r, err := b.keyRequest(ctx, "Bucket.Add", key, opts, forChange)
 	if err != nil {
 		return 0, err
 	}
@@ -104,7 +104,7 @@ func (b *Bucket) Add(ctx context.Context, key string, amount int64, opts ...Opti
 //
 // It also takes the write options, [TTL], [ExpiresAt], [KeyTTL], [RequestID] and [Retry].
 func (b *Bucket) ChangeSet(ctx context.Context, key string, change SetChange, opts ...Option) (Changed, error) {
-	r, err := b.keyRequest(ctx, key, opts, forChange|ofRepeat|1<<optContext)
+	r, err := b.keyRequest(ctx, "Bucket.ChangeSet", key, opts, forChange|ofRepeat|1<<optContext)
 	if err == nil {
 		err = checkItems(len(change.Add), len(change.Remove))
 	}
@@ -119,7 +119,7 @@ func (b *Bucket) ChangeSet(ctx context.Context, key string, change SetChange, op
 // ChangeMap changes a map. It removes like [Bucket.ChangeSet], and takes the same options. A change
 // that adds to a counter is an increment: see [Bucket.Add]. It cannot have [Retry].
 func (b *Bucket) ChangeMap(ctx context.Context, key string, change MapChange, opts ...Option) (Changed, error) {
-	r, err := b.keyRequest(ctx, key, opts, forChange|ofRepeat|1<<optContext)
+	r, err := b.keyRequest(ctx, "Bucket.ChangeMap", key, opts, forChange|ofRepeat|1<<optContext)
 	if r.increments = len(change.Add) > 0; err == nil && r.increments && r.options.has(optRetry) {
 		err = badRequest("Retry excludes a change with Add: the increment would count twice")
 	}

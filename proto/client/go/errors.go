@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -26,7 +27,8 @@ var (
 	ErrLockLost = errors.New("shoal: lock is lost")
 	// ErrOverloaded asks you to try again after [Error.RetryAfter].
 	ErrOverloaded = errors.New("shoal: overloaded")
-	// ErrTimeout means that the call's timeout or the deadline of its context has passed.
+	// ErrTimeout means that the call's timeout or the deadline of its context has passed. If
+	// no node could serve the call until then, the error matches ErrUnavailable too.
 	ErrTimeout = errors.New("shoal: timeout")
 	// ErrTooLarge means that a value exceeds a limit, or that all values of the key together do.
 	ErrTooLarge = errors.New("shoal: too large")
@@ -36,7 +38,8 @@ var (
 	ErrUnauthorized = errors.New("shoal: unauthorized")
 	// ErrUnavailable means that too few nodes can be reached or can serve the call.
 	ErrUnavailable = errors.New("shoal: unavailable")
-	// ErrWrongType means that the key, or a field of the map, has another data type.
+	// ErrWrongType means that a counter, a set or a map was to be changed, but the key or the field
+	// has another type. A plain put on such a key gives ErrBadRequest instead.
 	ErrWrongType = errors.New("shoal: wrong type")
 
 	// ErrMayApply matches any error, whatever its code, after which the write may have been stored
@@ -59,7 +62,7 @@ var classes = map[string]error{
 // [context.Canceled] or [context.DeadlineExceeded].
 type Error struct {
 	// Code is one of the protocol's error codes, such as "unavailable", or one of the client's own:
-	// "unreachable", "canceled", "closed", "lock_lost" and "malformed".
+	// "unreachable", "canceled", "closed", "lock_lost", "merge_failed" and "malformed".
 	Code string
 	// Message is for people, and its wording may change.
 	Message string
@@ -69,13 +72,17 @@ type Error struct {
 	// present "version" after a conflict. Each value is a string, an int64 or a bool.
 	Details map[string]any
 
-	cause error
-	own   bool // the client has ended the call, so no further attempt may follow
+	cause  error
+	own    bool // the client has ended the call, so no further attempt may follow
+	late   bool // the time of the call was over, whatever Code says
+	stored bool // by an earlier round of Update
 }
 
 func (e *Error) Error() string {
 	text := "shoal: " + e.Code + ": " + e.Message
-	if e.MayApply {
+	if e.stored {
+		text += " (the write of an earlier round stays stored)"
+	} else if e.MayApply {
 		text += " (the write may have taken effect all the same)"
 	}
 	return text
@@ -83,10 +90,10 @@ func (e *Error) Error() string {
 
 // Is lets [errors.Is] compare e with the errors of this package.
 func (e *Error) Is(target error) bool {
-	return target == classes[e.Code] || target == ErrMayApply && e.MayApply
+	return target == classes[e.Code] || target == ErrMayApply && e.MayApply || target == ErrTimeout && e.late
 }
 
-// Unwrap returns the error of the context or of the network, if one has caused e.
+// Unwrap returns the error of the context, the network or a merge function, if one has caused e.
 func (e *Error) Unwrap() error { return e.cause }
 
 // RetryAfter returns how long the node has asked you to wait before you try again, or 0.
@@ -119,6 +126,13 @@ func (e *Error) applying(mayApply bool) *Error {
 	copied := *e
 	copied.MayApply = mayApply
 	return &copied
+}
+
+// inRound returns the error of an Update. After round 0, a write has certainly been stored.
+func (e *Error) inRound(round int) *Error {
+	copied := e.applying(e.MayApply || round > 0)
+	copied.stored = round > 0
+	return copied
 }
 
 // orNil keeps a nil pointer from becoming an error that is not nil.
@@ -191,7 +205,8 @@ func (e *BatchError) Error() string {
 			failed++
 		}
 	}
-	return fmt.Sprintf("%d of %d keys have failed, the first with: %v", failed, len(e.Errors), e.Unwrap())
+	first := strings.TrimPrefix(fmt.Sprint(e.Unwrap()), "shoal: ")
+	return fmt.Sprintf("shoal: %d of %d keys have failed, the first with %s", failed, len(e.Errors), first)
 }
 
 // Is reports whether the error of any key matches target.

@@ -61,7 +61,7 @@ type Entry struct {
 // It takes [Prefix], [After], [Before], [Reverse], [Limit], [ReturnValues], [Consistency], [R] and
 // [Timeout].
 func (b *Bucket) Scan(ctx context.Context, opts ...Option) *Iterator[Entry] {
-	r, err := b.pageRequest(ctx, opts, forPage|ofListing|1<<optAfter|1<<optBefore|1<<optReverse)
+	r, err := b.pageRequest(ctx, "Bucket.Scan", opts, forPage|ofListing|1<<optAfter|1<<optBefore|1<<optReverse)
 	return &Iterator[Entry]{fetch: pages(r, methodScan, (*parser).entry), err: err}
 }
 
@@ -69,7 +69,7 @@ func (b *Bucket) Scan(ctx context.Context, opts ...Option) *Iterator[Entry] {
 //
 // It takes [Prefix], [Limit], [ReturnValues], [Consistency], [R] and [Timeout].
 func (b *Bucket) List(ctx context.Context, opts ...Option) *Iterator[Entry] {
-	r, err := b.pageRequest(ctx, opts, forPage|ofListing)
+	r, err := b.pageRequest(ctx, "Bucket.List", opts, forPage|ofListing)
 	return &Iterator[Entry]{fetch: pages(r, methodList, (*parser).entry), err: err}
 }
 
@@ -79,15 +79,15 @@ func (b *Bucket) List(ctx context.Context, opts ...Option) *Iterator[Entry] {
 //
 // It also takes [Consistency], [R], [W], [PW], [DW] and [Timeout].
 func (b *Bucket) Drop(ctx context.Context, opts ...Option) (int, error) {
-	r, err := b.pageRequest(ctx, opts, forPage|ofWrite)
+	r, err := b.pageRequest(ctx, "Bucket.Drop", opts, forPage|ofWrite)
 	if err != nil {
 		return 0, err
 	}
 	return r.drop()
 }
 
-func (b *Bucket) pageRequest(ctx context.Context, opts []Option, allowed optionSet) (*request, *Error) {
-	r, err := b.request(ctx, opts, allowed)
+func (b *Bucket) pageRequest(ctx context.Context, call string, opts []Option, allowed optionSet) (*request, *Error) {
+	r, err := b.request(ctx, call, opts, allowed)
 	if r.given&(1<<optR) == 0 && r.options.has(optR) && r.options.quorum(optR).spansRegions() {
 		r.options.put(optR, int64(Majority)) // A page reads only its own region.
 	}
@@ -102,9 +102,6 @@ func pages[T any](first *request, m *method, read func(*parser, *request, value)
 		size = firstPageKeysMax
 	}
 	return func() ([]T, bool, *Error) {
-		if left == 0 {
-			return nil, false, nil
-		}
 		r := first.anew()
 		r.options.put(optLimit, least(left, size))
 		answer, err := r.do(m)
@@ -114,7 +111,7 @@ func pages[T any](first *request, m *method, read func(*parser, *request, value)
 			return page[:least(int64(len(page)), left)]
 		})
 		left, size = left-int64(len(page)), pageKeysMax
-		return page, first.options.cursor != nil, err
+		return page, left > 0 && first.options.cursor != nil, err
 	}
 }
 

@@ -55,7 +55,7 @@ func (g *Registers) TryLock(ctx context.Context, key string, ttl time.Duration) 
 
 func (g *Registers) lock(ctx context.Context, key string, ttl time.Duration, waits bool) (*Lock, error) {
 	c := g.client
-	if _, err := g.keyRequest(ctx, key, nil, forAll); err != nil {
+	if _, err := g.keyRequest(ctx, "Registers.Lock", key, nil, forAll); err != nil {
 		return nil, err
 	}
 	if ttl < time.Millisecond {
@@ -68,7 +68,9 @@ func (g *Registers) lock(ctx context.Context, key string, ttl time.Duration, wai
 	if waits { // Only the first of a client's waiters asks the nodes.
 		turn := c.join(lineName{"lock", g.bucket, key}, 1)
 		defer turn.leave(true)
-		err = turn.await(ctx, never, never/2)
+		if err = turn.await(ctx, never, never/2); err != nil {
+			err = l.explain(err, "was still awaited by an earlier call of this client")
+		}
 	}
 	if err == nil {
 		err = l.compete(ctx, waits)
@@ -88,6 +90,12 @@ func (g *Registers) lock(ctx context.Context, key string, ttl time.Duration, wai
 
 func (l *Lock) compete(ctx context.Context, waits bool) *Error {
 	c, foundHeld, inDoubt, expiries := l.registers.client, false, false, 0
+	fail := func(err *Error) *Error {
+		if foundHeld {
+			err = l.explain(err, "was held by somebody else")
+		}
+		return err.applying(inDoubt)
+	}
 	for round := 0; ; round++ {
 		stored, err := l.try(ctx)
 		if err == nil {
@@ -98,7 +106,7 @@ func (l *Lock) compete(ctx context.Context, waits bool) *Error {
 				l.undoUnlessEnded(ctx)
 			}
 			if !foundHeld || !err.temporary() || ctx.Err() != nil {
-				return err.applying(inDoubt)
+				return fail(err)
 			}
 		} else if stored {
 			if expiries++; expiries == expiriesMax || !waits {
@@ -116,9 +124,16 @@ func (l *Lock) compete(ctx context.Context, waits bool) *Error {
 			}
 		}
 		if err := c.sleep(ctx, c.backoff(round)); err != nil {
-			return err.applying(inDoubt)
+			return fail(err)
 		}
 	}
+}
+
+// explain adds to the error that has ended a wait why the lock could not be taken until then.
+func (l *Lock) explain(err *Error, state string) *Error {
+	copied := *err
+	copied.Message = l.title() + " " + state + ": " + err.Message
+	return &copied
 }
 
 // try also reports whether its put was stored.
@@ -153,7 +168,7 @@ func (l *Lock) awaitRelease(ctx context.Context, version int64) bool {
 }
 
 func (l *Lock) request(ctx context.Context) *request {
-	r, _ := l.registers.keyRequest(ctx, l.key, nil, forAll)
+	r, _ := l.registers.keyRequest(ctx, "Registers.Lock", l.key, nil, forAll)
 	r.urgent = true
 	return r
 }

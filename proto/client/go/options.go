@@ -12,6 +12,9 @@ import (
 //
 // The read options are [Consistency], [N], [R], [PR], [Sloppy] and [Timeout]. The write options are
 // those and [W], [PW] and [DW]; a write uses R and PR only if it reads the key first.
+//
+// Durations are rounded up to milliseconds. One between 0 and a millisecond is refused, because
+// TTL(60), for example, would mean 60 nanoseconds.
 type Option struct {
 	id     option
 	number int64
@@ -25,7 +28,7 @@ type Option struct {
 func Consistency(level Level) Option { return Option{id: optConsistency, text: string(level)} }
 
 // N sets the number of replicas from which quorums are computed. A write still goes to all owners.
-func N(n Replicas) Option { return Option{id: optN, number: int64(n)} }
+func N(n int) Option { return Option{id: optN, number: int64(n)} }
 
 // R sets how many replies a read waits for. The default is [Majority].
 func R(n Replicas) Option { return Option{id: optR, number: int64(n)} }
@@ -125,7 +128,7 @@ func Before(key string) Option { return Option{id: optBefore, text: key} }
 // Reverse makes a scan begin with the highest key.
 func Reverse() Option { return flag(optReverse, true) }
 
-// Limit ends a scan or a listing after n keys.
+// Limit ends a scan or a listing after n keys. n must be at least 1.
 func Limit(n int) Option { return Option{id: optLimit, number: int64(n)} }
 
 // OnOutage gives a watch a function that gets the error with which an outage begins, and nil at its
@@ -139,10 +142,10 @@ func flag(id option, on bool) Option {
 	return Option{id: id}
 }
 
-// duration rounds away from zero, so that a short time does not turn into "never".
+// duration marks a time below a millisecond as wrong, because its unit was probably forgotten.
 func duration(id option, d time.Duration) Option {
-	if d < 0 {
-		return Option{id: id, number: -1}
+	if d != 0 && d < time.Millisecond {
+		return Option{id: id, number: -1, text: d.String()}
 	}
 	return Option{id: id, number: ceilMS(d)}
 }
@@ -277,14 +280,14 @@ func (o *options) coversNothing() bool { return o.has(optContext) && len(o.conte
 
 // apply lays the options of a call over those of its bucket, or those of a bucket over those of
 // the client. It returns the ones that were given.
-func (o *options) apply(given []Option, allowed optionSet) (own optionSet, err *Error) {
+func (o *options) apply(call string, given []Option, allowed optionSet) (own optionSet, err *Error) {
 	for i := range given {
 		each := &given[i]
 		if each.id == optNone {
 			continue
 		}
 		if allowed&(1<<each.id) == 0 {
-			return 0, badRequest("the option %s has no meaning here", optionNames[each.id].function)
+			return 0, badRequest("%s does not take the option %s", call, optionNames[each.id].function)
 		}
 		if err := o.store(each); err != nil {
 			return 0, err
@@ -315,8 +318,15 @@ func (o *options) apply(given []Option, allowed optionSet) (own optionSet, err *
 func (o *options) store(given *Option) (err *Error) {
 	name, number := optionNames[given.id].function, given.number
 	switch id := given.id; {
-	case id <= optDW && (number < int64(EachMajority) || number > 255):
-		return badRequest("%s(%d) is no quorum: a key has 1 to 255 replicas", name, number)
+	case id == optN && (number < 1 || number > 255):
+		return badRequest("N takes a number from 1 to the number of replicas, not %d", number)
+	case id > optN && id <= optDW:
+		o.numbers[id], err = number, checkQuorum(id, Replicas(number))
+	case id >= optTimeout && id <= optKeyTTL && number < 0:
+		return badRequest("%s must be at least a millisecond, not %s; give a unit, as in 60*time.Second",
+			name, given.text)
+	case id == optLimit && number < 1:
+		return badRequest("Limit must be at least 1, not %d; leave the option out to get all keys", number)
 	case id == optTimeout && (number < 1 || number > timeoutMax.Milliseconds()):
 		return badRequest("a timeout must be above 0 and at most a minute")
 	case id >= optTimeout && id < optMin && number < 0:
@@ -343,6 +353,19 @@ func (o *options) store(given *Option) (err *Error) {
 		o.onOutage = given.report
 	}
 	return err
+}
+
+// checkQuorum is not left to the nodes, whose message would suggest the protocol's words.
+func checkQuorum(id option, q Replicas) *Error {
+	lowest, last, constants := Replicas(0), AllReplicas, "Majority or AllReplicas"
+	if id == optR || id == optW {
+		lowest, last, constants = 1, EachMajority, "Majority, AllReplicas, GlobalMajority or EachMajority"
+	}
+	if q >= lowest && q <= 255 || q < 0 && q >= last {
+		return nil
+	}
+	return badRequest("%s takes a number from %d to the number of replicas, or one of the constants %s",
+		optionNames[id].function, lowest, constants)
 }
 
 func (o *options) appendTo(b []byte) []byte {

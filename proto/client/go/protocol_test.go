@@ -10,6 +10,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -139,7 +140,7 @@ func TestSpelledOutLevels(t *testing.T) {
 	}
 	for _, each := range cases {
 		var o options
-		o.apply([]Option{Consistency(Level(each.Level))}, forRead)
+		o.apply("Bucket.Get", []Option{Consistency(Level(each.Level))}, forRead)
 		for id := optN; id <= optPW; id++ {
 			switch named := each.Named[optionNames[id].wire].(type) {
 			case float64:
@@ -291,6 +292,27 @@ func TestAnAnswerOfTheWrongFormIsAnError(t *testing.T) {
 	}
 }
 
+func TestWaitingInVainForANodeIsATimeout(t *testing.T) {
+	paused, err := net.Listen("tcp", "127.0.0.1:0") // It never answers.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer paused.Close()
+	c, _ := New(Config{Nodes: []string{paused.Addr().String()}, Timeout: 20 * time.Millisecond})
+	defer c.Close()
+	_, single := c.Bucket("b").Put(context.Background(), "k", nil)
+	_, batch := c.Bucket("b").GetMany(context.Background(), []string{"k"})
+	for _, err := range []error{single, batch} {
+		equal(t, []bool{errors.Is(err, ErrTimeout), errors.Is(err, ErrMayApply)}, []bool{true, false})
+	}
+}
+
+func TestAPrintedConfigHidesItsToken(t *testing.T) {
+	config := Config{Nodes: []string{"db1:7401"}, Token: "app.secret"}
+	text := fmt.Sprintf("%v %+[1]v %#[1]v %[1]s %v %#[2]v", config, &config)
+	equal(t, []int{strings.Count(text, "secret"), strings.Count(text, "db1:7401")}, []int{0, 6})
+}
+
 func TestSettings(t *testing.T) {
 	token, file := "app."+strings.Repeat("5e", 32), filepath.Join(t.TempDir(), "token")
 	os.WriteFile(file, []byte("\ufeff# of the app\r\n "+token+"\r\n"), 0o600)
@@ -308,8 +330,10 @@ func TestSettings(t *testing.T) {
 		Timeout: 500 * time.Millisecond, Consistency: One, CAFile: "ca.pem"})
 
 	t.Setenv("SHOAL_TOKEN_FILE", token)
-	for url, words := range map[string]string{"": "not the token itself", "a:1": "a URL is written",
-		"shoal://" + token: "must not hold a token", "shoal://" + token + "@a:0": "HOST:PORT",
+	for url, words := range map[string]string{"": "not the token itself", "a:1": "lacks shoal://",
+		"http://a": "another scheme", "shoal://a/carts": "has a path", "shoal://": "names no node",
+		"shoal://x/" + token + "@a": "percent-encoded",
+		"shoal://" + token:          "must not hold a token", "shoal://" + token + "@a:0": "HOST:PORT",
 		"shoal://a?w=1": "unknown setting", "shoal://a?timeout_ms=1s": "a number", "shoal://a?timeout_ms=60001": "a minute",
 		"shoal://a?consistency=most": "local_quorum", "shoals://a": "ca.pem"} {
 		if _, err := Open(url); err == nil || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), token) {

@@ -30,7 +30,7 @@ type Registers struct{ handle }
 // Registers returns the registers of a bucket. It makes no request. The options are the defaults
 // for all calls to which they apply, and may be [Timeout] and [TTL].
 func (c *Client) Registers(bucket string, opts ...Option) *Registers {
-	return &Registers{c.newHandle(bucket, opts, forAll, forAll|1<<optTTL)}
+	return &Registers{c.newHandle("Client.Registers", bucket, opts, forAll, forAll|1<<optTTL)}
 }
 
 // A Register is the state of one register.
@@ -49,7 +49,7 @@ var DeleteRegister = errors.New("shoal: delete this register")
 
 // Get reads a register. One that does not exist is no error: its Version is 0.
 func (g *Registers) Get(ctx context.Context, key string, opts ...Option) (Register, error) {
-	r, err := g.keyRequest(ctx, key, opts, forAll)
+	r, err := g.keyRequest(ctx, "Registers.Get", key, opts, forAll)
 	if err != nil {
 		return Register{}, err
 	}
@@ -60,7 +60,7 @@ func (g *Registers) Get(ctx context.Context, key string, opts ...Option) (Regist
 // Put stores a value, and returns its version. Without [TTL] or [KeepTTL], the new value never
 // expires, even if the old one did.
 func (g *Registers) Put(ctx context.Context, key string, value []byte, opts ...Option) (version uint64, _ error) {
-	r, err := g.keyRequest(ctx, key, opts, forRegisterPut|ofRepeat)
+	r, err := g.keyRequest(ctx, "Registers.Put", key, opts, forRegisterPut|ofRepeat)
 	if r.value = value; err == nil {
 		version, err = r.writeRegister(methodRegPut)
 	}
@@ -70,7 +70,7 @@ func (g *Registers) Put(ctx context.Context, key string, value []byte, opts ...O
 // Delete removes the value, and returns the version of that write. Without a condition, it also
 // succeeds if there is no value.
 func (g *Registers) Delete(ctx context.Context, key string, opts ...Option) (version uint64, _ error) {
-	r, err := g.keyRequest(ctx, key, opts, forRegisterWrite|ofRepeat)
+	r, err := g.keyRequest(ctx, "Registers.Delete", key, opts, forRegisterWrite|ofRepeat)
 	if err == nil {
 		version, err = r.writeRegister(methodRegDelete)
 	}
@@ -80,9 +80,9 @@ func (g *Registers) Delete(ctx context.Context, key string, opts ...Option) (ver
 // Touch makes the value expire ttl from now, or never if ttl is 0, and returns its new version. It
 // fails with [ErrConflict] if the register does not exist.
 func (g *Registers) Touch(ctx context.Context, key string, ttl time.Duration, opts ...Option) (version uint64, _ error) {
-	r, err := g.keyRequest(ctx, key, opts, forRegisterWrite|ofRepeat)
+	r, err := g.keyRequest(ctx, "Registers.Touch", key, opts, forRegisterWrite|ofRepeat)
 	if err == nil {
-		_, err = r.options.apply([]Option{TTL(ttl)}, 1<<optTTL)
+		_, err = r.options.apply("Registers.Touch", []Option{TTL(ttl)}, 1<<optTTL)
 	}
 	if err == nil {
 		version, err = r.writeRegister(methodRegTouch)
@@ -94,7 +94,7 @@ func (g *Registers) Touch(ctx context.Context, key string, ttl time.Duration, op
 // as 0, and [TTL] applies only in that case. Add fails with [ErrConflict] if the sum would be below
 // [Min] or above [Max].
 func (g *Registers) Add(ctx context.Context, key string, amount int64, opts ...Option) (sum int64, version uint64, _ error) {
-	r, err := g.keyRequest(ctx, key, opts, forRegisterPut&^(1<<optKeepTTL)|ofRepeat|1<<optMin|1<<optMax)
+	r, err := g.keyRequest(ctx, "Registers.Add", key, opts, forRegisterPut&^(1<<optKeepTTL)|ofRepeat|1<<optMin|1<<optMax)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -110,11 +110,14 @@ func (g *Registers) Add(ctx context.Context, key string, amount int64, opts ...O
 // the new value and its version. If somebody else writes in between, it reads again and calls change
 // again, so exactly one of the results is stored. The timeout covers all rounds.
 //
-// If change returns [DeleteRegister], the register is deleted. Any other error ends the call without
-// a write, and is returned as it is. Modify takes [TTL] and [KeepTTL].
+// If change returns [DeleteRegister], the register is deleted. Any other error ends the call, and is
+// returned as it is; no round has written anything then. Modify takes [TTL] and [KeepTTL].
 func (g *Registers) Modify(ctx context.Context, key string, change func(Register) ([]byte, error),
 	opts ...Option) (Register, error) {
-	whole, err := g.keyRequest(ctx, key, opts, forAll|1<<optTTL|1<<optKeepTTL)
+	whole, err := g.keyRequest(ctx, "Registers.Modify", key, opts, forAll|1<<optTTL|1<<optKeepTTL)
+	if err == nil && change == nil {
+		err = badRequest("the change function of Modify is nil")
+	}
 	if err != nil {
 		return Register{}, err
 	}
@@ -167,7 +170,7 @@ func (g *Registers) Modify(ctx context.Context, key string, change func(Register
 // List returns the registers in no particular order. It is not linearizable. It takes [Prefix],
 // [Limit], [ReturnValues], [Consistency] and [R].
 func (g *Registers) List(ctx context.Context, opts ...Option) *Iterator[Register] {
-	r, err := g.request(ctx, opts, forPage|ofListing)
+	r, err := g.request(ctx, "Registers.List", opts, forPage|ofListing)
 	r.options.put(optRegisters, 1)
 	return &Iterator[Register]{err: err, fetch: pages(r, methodList, func(p *parser, _ *request, entry value) Register {
 		register := p.register(r, entry.get("values").at(0))
@@ -178,7 +181,7 @@ func (g *Registers) List(ctx context.Context, opts ...Option) *Iterator[Register
 
 // Drop is [Bucket.Drop] for registers. It takes [Prefix].
 func (g *Registers) Drop(ctx context.Context, opts ...Option) (int, error) {
-	r, err := g.request(ctx, opts, forAll|1<<optPrefix)
+	r, err := g.request(ctx, "Registers.Drop", opts, forAll|1<<optPrefix)
 	if err != nil {
 		return 0, err
 	}

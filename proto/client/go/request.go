@@ -125,7 +125,9 @@ func (r *request) outcome(err *Error) *Error {
 	err = err.applying(r.mayApply)
 	// The nodes work to the same deadline as the context, so they may notice its end first.
 	if r.byContext && now()+lookEvery >= r.deadline && err.temporary() {
-		err.cause = context.DeadlineExceeded
+		err.cause, err.late = context.DeadlineExceeded, true
+	} else if now() >= r.deadline && err.temporary() {
+		err.late = true
 	}
 	return err
 }

@@ -17,20 +17,20 @@ const waitMax = 30 * time.Second
 //
 // It also takes the read options, [LWW] and [NotFoundOK].
 func (b *Bucket) Watch(ctx context.Context, key string, opts ...Option) *Iterator[Object] {
-	r, err := b.keyRequest(ctx, key, opts, forGet|1<<optOnOutage)
+	r, err := b.keyRequest(ctx, "Bucket.Watch", key, opts, forGet|1<<optOnOutage)
 	return watch(r, err, methodGet, (*parser).object)
 }
 
 // WatchTyped is [Bucket.Watch] for a key of any type. It does not take LWW.
 func (b *Bucket) WatchTyped(ctx context.Context, key string, opts ...Option) *Iterator[Typed] {
-	r, err := b.keyRequest(ctx, key, opts, forRead|1<<optNotFoundOK|1<<optOnOutage)
+	r, err := b.keyRequest(ctx, "Bucket.WatchTyped", key, opts, forRead|1<<optNotFoundOK|1<<optOnOutage)
 	r.options.put(optTyped, 1)
 	return watch(r, err, methodGet, (*parser).typed)
 }
 
 // Watch is [Bucket.Watch] for a register. It takes [OnOutage] and [Timeout].
 func (g *Registers) Watch(ctx context.Context, key string, opts ...Option) *Iterator[Register] {
-	r, err := g.keyRequest(ctx, key, opts, forAll|1<<optOnOutage)
+	r, err := g.keyRequest(ctx, "Registers.Watch", key, opts, forAll|1<<optOnOutage)
 	return watch(r, err, methodRegGet, (*parser).register)
 }
 

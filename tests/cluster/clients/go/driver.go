@@ -137,7 +137,7 @@ func optionsOf(named map[string]any) (opts []shoal.Option) {
 			"all": shoal.AllReplicas, "global_quorum": shoal.GlobalMajority, "each_quorum": shoal.EachMajority}[text]
 		ms := time.Duration(number) * time.Millisecond
 		option, known := map[string]shoal.Option{
-			"consistency": shoal.Consistency(shoal.Level(text)), "n": shoal.N(quorum), "r": shoal.R(quorum),
+			"consistency": shoal.Consistency(shoal.Level(text)), "n": shoal.N(int(number)), "r": shoal.R(quorum),
 			"w": shoal.W(quorum), "pr": shoal.PR(quorum), "pw": shoal.PW(quorum), "dw": shoal.DW(quorum),
 			"sloppy": shoal.Sloppy(given == true), "lww": shoal.LWW(given == true),
 			"notfound_ok": shoal.NotFoundOK(given == true), "timeout_ms": shoal.Timeout(ms),
