@@ -243,7 +243,7 @@ func (c *Client) noNode() *Error {
 	case !elsewhere || g.active == "" || err.Code != "unreachable":
 		err.Message = "no node can be used: " + err.Message
 	case len(g.failover) == 0:
-		err.Message = "no node of region " + g.active + " answers (the setting failover allows another " +
+		err.Message = "no node of region " + g.active + " answers (the setting `failover` allows another " +
 			"region): " + err.Message
 	default:
 		err.Message = "no node of region " + g.active + " answers: " + err.Message

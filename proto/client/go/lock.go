@@ -11,6 +11,7 @@ import (
 )
 
 const (
+	lockTTLMin  = 100 * time.Millisecond
 	undoFor     = 250 * time.Millisecond
 	expiriesMax = 3 // of its own puts, before the first renewal has arrived
 )
@@ -42,8 +43,8 @@ type Lock struct {
 // Lock takes the lock of this name. While somebody else holds it, Lock waits until ctx ends, also
 // through outages. Once Lock has returned, ctx has no effect on the lock.
 //
-// ttl is how long the lock outlives a holder that has died. It should be several seconds, so that a
-// renewal has time to get past a failed node.
+// ttl is how long the lock outlives a holder that has died. It must be at least 100 ms, and should
+// be several seconds, so that a renewal has time to get past a failed node.
 func (g *Registers) Lock(ctx context.Context, key string, ttl time.Duration) (*Lock, error) {
 	return g.lock(ctx, key, ttl, true)
 }
@@ -58,8 +59,8 @@ func (g *Registers) lock(ctx context.Context, key string, ttl time.Duration, wai
 	if _, err := g.keyRequest(ctx, "Registers.Lock", key, nil, forAll); err != nil {
 		return nil, err
 	}
-	if ttl < time.Millisecond {
-		return nil, badRequest("the ttl of a lock must be at least a millisecond, not %v", ttl)
+	if ttl < lockTTLMin {
+		return nil, badRequest("the ttl of a lock must be at least %v, not %v", lockTTLMin, ttl)
 	}
 	host, _ := os.Hostname()
 	l := &Lock{registers: g, key: key, ttl: ttl, renewed: make(chan struct{}),

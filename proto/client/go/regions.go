@@ -92,7 +92,7 @@ func (c *Client) admits(n *node, hello value, now moment) bool {
 	problem := ""
 	for _, name := range g.allowed() {
 		if problem == "" && name != "" && !contains(serving, name) {
-			problem = fmt.Sprintf("region %q is unknown or does not serve; known: %s", name,
+			problem = fmt.Sprintf("region '%s' is unknown or does not serve; known: %s", name,
 				strings.Join(serving, ", "))
 		}
 	}
