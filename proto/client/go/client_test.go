@@ -310,7 +310,6 @@ func TestALockHasOneHolder(t *testing.T) {
 		select {
 		case last := <-tokens:
 			same(t, lock.Token() > last, true)
-			is(t, failure(clients[0].TryLock(ctx, "k", time.Minute)), shoal.ErrConflict)
 			tokens <- lock.Token()
 		default:
 			t.Error("two hold the lock")
@@ -321,7 +320,7 @@ func TestALockHasOneHolder(t *testing.T) {
 	})
 }
 
-func TestALockIsRenewedUntilItIsLost(t *testing.T) {
+func TestALockEndsItsContextWhenItIsLost(t *testing.T) {
 	g := registers(t)
 	lock := must(g.Lock(ctx, "k", 3*time.Second))
 	states := g.Watch(ctx, "k")
@@ -336,8 +335,7 @@ func TestALockIsRenewedUntilItIsLost(t *testing.T) {
 	same(t, strings.Contains(err.Error(), "was held by somebody else") || errors.Is(err, shoal.ErrMayApply), true)
 	must(g.Put(ctx, "k", []byte("somebody else")))
 	<-lock.Context().Done()
-	is(t, lock.Unlock(ctx), shoal.ErrLockLost)
-	same(t, string(must(g.Get(ctx, "k")).Value), "somebody else")
+	is(t, lock.Err(), shoal.ErrLockLost)
 }
 
 func TestManyWatchesShareAClientAndEndWithTheirContext(t *testing.T) {

@@ -313,30 +313,20 @@ func TestAPrintedConfigHidesItsToken(t *testing.T) {
 	equal(t, []int{strings.Count(text, "secret"), strings.Count(text, "db1:7401")}, []int{0, 6})
 }
 
-func TestSettings(t *testing.T) {
-	token, file := "app."+strings.Repeat("5e", 32), filepath.Join(t.TempDir(), "token")
-	os.WriteFile(file, []byte("\ufeff# of the app\r\n "+token+"\r\n"), 0o600)
-	for name, text := range map[string]string{"NODES": " a, [::1]:9 ", "TOKEN_FILE": file, "FAILOVER": "us, asia",
-		"CLIENT_REGION": "eu", "CLIENT_ZONE": "z", "CLIENT_CONSISTENCY": "All\r", "CA_FILE": "ca.pem"} {
+// The other cases are in client_settings.txt, which all clients run.
+func TestLoadConfig(t *testing.T) {
+	for name, text := range map[string]string{"NODES": "a, [::1]:9", "FAILOVER": "us, asia", "CLIENT_REGION": "eu",
+		"CLIENT_ZONE": "z", "CLIENT_CONSISTENCY": "", "TOKEN_FILE": ""} {
 		t.Setenv("SHOAL_"+name, text)
 	}
 	config, _ := LoadConfig("")
-	equal(t, config, Config{Nodes: []string{"a:7401", "[::1]:9"}, Token: token, Consistency: "All", Zone: "z",
-		Region: "eu", Failover: []string{"us", "asia"}})
-	config, _ = LoadConfig("SHOALS://t%2Ex@[::1],b:1/?timeout_ms=500&zone=&failover=&region=us&consistency=one&cluster_id=c")
-	equal(t, config.TLS != nil, true)
-	config.TLS = nil
-	equal(t, config, Config{Nodes: []string{"[::1]:7401", "b:1"}, Token: "t.x", ClusterID: "c", Region: "us",
-		Timeout: 500 * time.Millisecond, Consistency: One, CAFile: "ca.pem"})
+	equal(t, config, Config{Nodes: []string{"a:7401", "[::1]:9"}, Zone: "z", Region: "eu", Failover: []string{"us", "asia"}})
+	config, _ = LoadConfig("SHOALS://[::1]?zone=y")
+	equal(t, []any{config.Nodes, config.Zone, config.TLS != nil}, []any{[]string{"[::1]:7401"}, "y", true})
 
-	t.Setenv("SHOAL_TOKEN_FILE", token)
-	for url, words := range map[string]string{"": "not the token itself", "a:1": "lacks shoal://",
-		"http://a": "another scheme", "shoal://a/carts": "has a path", "shoal://": "names no node",
-		"shoal://x/" + token + "@a": "percent-encoded",
-		"shoal://" + token:          "must not hold a token", "shoal://" + token + "@a:0": "HOST:PORT",
-		"shoal://a?w=1": "unknown setting", "shoal://a?timeout_ms=1s": "a number", "shoal://a?timeout_ms=60001": "a minute",
-		"shoal://a?consistency=most": "local_quorum", "shoals://a": "ca.pem"} {
-		if _, err := Open(url); err == nil || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), token) {
+	for url, words := range map[string]string{"a:1": "lacks shoal://", "http://a": "another scheme",
+		"shoal://a/carts": "has a path", "shoal://": "names no node", "shoal://x/y@a": "percent-encoded"} {
+		if _, err := LoadConfig(url); err == nil || !strings.Contains(err.Error(), words) {
 			t.Errorf("%s: got %v, want %q", url, err, words)
 		}
 	}

@@ -107,12 +107,10 @@ async function waitingForALock() {
 }
 
 async function losingALock() {
-  const [renewed, released] = await times(2, (i) => db.lock('b', `taken${i}`, { ttlMs: i ? 60000 : 1000 }));
-  await times(2, (i) => registers.put('b', `taken${i}`, 'other'));
-  await until(() => renewed.lost);
-  ok(/has changed/.test(renewed.signal.reason.message));
-  for (const lock of [renewed, released]) await rejects(lock.release(), LockLost);
-  equal([await text('taken0'), await text('taken1'), released.lost], ['other', 'other', true]);
+  const lock = await db.lock('b', 'taken', { ttlMs: 1000 });
+  await registers.put('b', 'taken', 'other');
+  await until(() => lock.lost);
+  ok(/has changed/.test(lock.signal.reason.message));
 }
 
 /** The first renewal is applied, but the lock is told that it timed out. */

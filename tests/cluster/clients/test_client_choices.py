@@ -4,24 +4,17 @@ folder choices. It reads lines, which are `open SEEDS ZONE` (with - for no zone)
 and answers each with a line: `ok`, or the code of the error."""
 import contextlib
 import os
-import pathlib
 import signal
 import subprocess
 import sys
 import time
 
+from harness.client_tables import HERE, scripts
 from harness.cluster import SLOW_S, environment
 from harness.go_client import driver
 from harness.mock_nodes import MockNodes
 
-HERE = pathlib.Path(__file__).parent
 STALL_S, RUNS_MAX = 0.02, 10
-
-
-def cases():
-    lines = [line for line in (HERE / 'client_choices.txt').read_text().splitlines() if line[:1] != '#']
-    blocks = [block.splitlines() for block in '\n'.join(lines).strip().split('\n\n')]
-    return [(title, [step.split() for step in ';'.join(steps).split(';')]) for title, *steps in blocks]
 
 
 class Case:
@@ -128,7 +121,7 @@ def check(*command):
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
                           env=environment()) as process:
         try:
-            for title, steps in cases():
+            for title, steps in scripts('client_choices.txt'):
                 run(process, title, steps)
         finally:
             process.kill()

@@ -4,11 +4,11 @@ libshoal."""
 import base64
 import contextlib
 import json
-import pathlib
 
 import pytest
 
 from harness.client_rules import behind_proxies
+from harness.client_tables import rows
 from harness.cluster import shoal as tool
 from harness.node_client import NodeClient
 from harness.proxy import WITHHOLD
@@ -37,11 +37,8 @@ def key_for(request):
 
 
 def cases():
-    lines = pathlib.Path(__file__).with_name('client_repeats.txt').read_text().splitlines()
-    rows = [line.split('|') for line in lines if line and not line.startswith('#')]
-    assert rows
-    return [(request.strip(), words(answers), words(calls), result.strip())
-            for request, answers, calls, result in rows]
+    return [(request, words(answers), words(calls), result)
+            for request, answers, calls, result in rows('client_repeats.txt')]
 
 
 def time_of(options):

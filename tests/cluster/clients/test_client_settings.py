@@ -5,7 +5,7 @@ import types
 
 import pytest
 
-from harness.client_rules import CLIENTS, behind_proxies, execute, fails
+from harness.client_rules import CLIENTS, behind_proxies, execute
 from harness.cluster import shoal as tool, wait_until
 from harness.gateway import Gateway
 from harness.node_client import NodeClient
@@ -77,11 +77,6 @@ def test_the_url_and_the_variables_give_a_level_and_a_zone(cluster, monkeypatch)
                          ('get b k --r 1', None), ('register get b k', None), ('export b', None)]:
         assert levels(proxies, tool, *words.split(), variables=variables) == {level}, words
 
-    monkeypatch.setenv('SHOAL_CLIENT_CONSISTENCY', 'most')
-    fails('ValueError', 'SHOAL_CLIENT_CONSISTENCY', shoal.Client)
-    fails('ValueError', '63 bytes', shoal.Client, consistency='one', zone='z' * 64)
-    refused = tool('get', 'b', 'k', variables={'SHOAL_CLIENT_CONSISTENCY': 'most'})
-    assert 'SHOAL_CLIENT_CONSISTENCY' in refused.stderr
     assert 'no meaning' in tool('status', '--zone', 'a').stderr
 
 

@@ -15,7 +15,6 @@ from harness.certificates import Authority, replace, use_tls
 from harness.client_rules import LICENCE, execute
 from harness.cluster import SLOW_S, environment, wait_delivered, wait_whole
 from harness.go_client import DRIVER, PACKAGE, driver, go, run_own_tests
-from harness.regions import delaying, found
 from harness.tokens import start_with_tokens
 from harness.ways import Go
 
@@ -56,19 +55,15 @@ def test_a_module_outside_the_checkout_follows_the_readme(cluster):
     go(module, 'test', '-vet=off', '.')
 
 
-def test_tokens_and_the_cluster_id(cluster, monkeypatch):
+def test_a_refusal_names_the_token_file_that_could_not_be_used(cluster, monkeypatch):
     monkeypatch.setattr('harness.ways.environment', lambda: {**environment(), 'SHOAL_TOKEN_FILE': 'missing'})
     (node,), tokens = start_with_tokens(cluster, 'a')
     token = tokens.tokens['app']
     with opened(f'shoal://{token}@{node.address}') as way:
         assert way('put', 'carts.eu', 'k', {}).code == 'ok'
         assert way('put', 'other', 'k', {}).code == 'unauthorized'
-        for url, code, words in ((node.address, 'unauthorized', 'SHOAL_TOKEN_FILE: open missing'),
-                                 (f'{token}x@{node.address}', 'unauthorized', 'token'),
-                                 (f'{token}@{node.address}?cluster_id=0', 'unreachable', 'another cluster')):
-            way('open', f'shoal://{url}', '', {})
-            outcome = way('put', 'carts.eu', 'k', {})
-            assert outcome.code == code and words in outcome.message, outcome
+        way('open', f'shoal://{node.address}', '', {})
+        assert 'SHOAL_TOKEN_FILE: open missing' in way('put', 'carts.eu', 'k', {}).message
 
 
 def test_tls_with_a_name_and_a_renewed_authority(cluster, monkeypatch):
@@ -86,18 +81,6 @@ def test_tls_with_a_name_and_a_renewed_authority(cluster, monkeypatch):
             replace(trusted, Authority(cluster.directory).file.read_bytes())
             way('open', url, '', {})
             assert words in way('get', 'b', 'k', {}).message
-
-
-def test_a_client_leaves_its_region_only_if_it_may(cluster):
-    with delaying(cluster, 1) as wan:
-        eu, us = (wan.add(region, f'{region}1', loops=1, n_max=1) for region in ('eu', 'us'))
-        found([[eu], [us]])
-        url = f'shoal://{us.address}?region=eu&timeout_ms=30000'
-        with opened(url) as staying, opened(f'{url}&failover=us') as moving:
-            assert staying('put', 'b', 'k', {}).message == moving('put', 'b', 'k', {}).message == 'eu'
-            eu.kill()
-            assert moving('put', 'b', 'k', {}).message == 'us'
-            assert 'no node of region eu answers' in staying('put', 'b', 'k', {}).message
 
 
 def test_nothing_is_lost_or_counted_twice_while_nodes_fail(cluster):

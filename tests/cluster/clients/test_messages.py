@@ -33,17 +33,6 @@ def test_the_tool_and_the_gateway_do_not_repeat_a_misplaced_token():
         assert refuses_silently(shoal('status', '--node=127.0.0.1:1', word)), word
 
 
-@pytest.mark.slow
-def test_the_libraries_do_not_repeat_a_misplaced_token():
-    script = f'import {{ Client }} from "{(CLIENTS / "node/lib/client.js").as_uri()}"; new Client();'
-    for program in [sys.executable, '-Bc', 'import shoal; shoal.Client()'], \
-            ['node', '--input-type=module', '-e', script]:
-        for variables in MISPLACED:
-            done = subprocess.run(program, cwd=CLIENTS / 'python', env={**environment(), **variables},
-                                  capture_output=True, text=True, timeout=SLOW_S)
-            assert refuses_silently(done) and 'SHOAL_' in done.stderr, done
-
-
 def test_a_node_does_not_repeat_a_secret_that_is_given_in_place_of_its_file(cluster):
     start = '--data-dir', cluster.directory / 'data', '--print-config'
     for flags in (('--cluster-key-file', SECRET), ('--insecure', '--client-auth-file', TOKEN), (TOKEN,)):

@@ -133,10 +133,9 @@ deepEqual(decode(Buffer.from('cfffffffffffffffff', 'hex')), 2n ** 64n - 1n);
 
 CONVENIENCES = """
 import { deepEqual, rejects, throws } from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
 import { Client } from 'shoal-client';
 
-const [address, token, file] = process.argv.slice(1);
+const [address, token] = process.argv.slice(1);
 const [reports, warnings] = [[], []];
 const db = Client.fromUrl(`shoal://${token}@${address}/?timeout_ms=30000`, {
   onRequest: (report) => { reports.push(report); throw new Error('of the hook'); },
@@ -163,18 +162,6 @@ await rejects(carts.delete('k', { context: undefined }), TypeError);
 deepEqual((await carts.delete('k', { context: done.context })).siblings, 0);
 await rejects(db.bucket('carts.x', { w: 2 }).put('k', 'v'), { code: 'bad_request' });
 throws(() => db.bucket('carts.x', { tll: 1 }), /tll/);
-
-Object.assign(process.env, { SHOAL_NODES: ` ${address} ,`, SHOAL_TOKEN_FILE: file });
-for (const encoding of ['utf8', 'utf16le']) {
-  writeFileSync(file, `\\ufeff# for the shop\\r\\n${token}\\r\\n`, encoding);
-  await new Client().ping();
-}
-writeFileSync(file, 'f'.repeat(64));
-throws(() => new Client(), /SHOAL_TOKEN_FILE.*holds no token/);
-await rejects(new Client(address).ping(), { code: 'unauthorized' });
-for (const url of ['http://secret@a', 'shoal://secret@', 'shoal://secret@a:0', 'shoal://secret@a?w=1']) {
-  throws(() => Client.fromUrl(url), (error) => error instanceof TypeError && !/secret/.test(error));
-}
 """
 
 OVERLOAD = """
@@ -199,10 +186,9 @@ def test_values_are_encoded_as_a_library_does_it():
     execute(PACKAGE, 'node', '--input-type=module', '-e', CODEC)
 
 
-def test_urls_variables_hooks_and_buckets(cluster):
+def test_hooks_and_buckets(cluster):
     (node,), tokens = start_with_tokens(cluster, 'a')
-    execute(PACKAGE, 'node', '--input-type=module', '-e', CONVENIENCES, node.address, tokens.tokens['app'],
-            cluster.directory / 'token')
+    execute(PACKAGE, 'node', '--input-type=module', '-e', CONVENIENCES, node.address, tokens.tokens['app'])
 
 
 def test_under_overload_the_newest_request_goes_first_and_queued_ones_expire():

@@ -5,7 +5,6 @@ import collections
 import json
 import logging
 import multiprocessing
-import os
 import shlex
 import sys
 import threading
@@ -20,9 +19,8 @@ import pytest
 
 from harness.client_rules import (CACHE, CLIENTS, LICENCE, adding, behind_proxies, examples, execute, fails,
                                   publish)
-from harness.cluster import SLOW_S, free_port, shoal as tool, wait_until
+from harness.cluster import SLOW_S, shoal as tool, wait_until
 from harness.python_client import shoal
-from harness.tokens import start_with_tokens
 
 pytestmark = pytest.mark.quick
 
@@ -143,25 +141,9 @@ def test_only_a_series_of_small_gets_may_go_to_any_node(cluster):
         wait_until('large values come from owners', lambda: not asks_the_other_node())
 
 
-def test_urls_and_variables_name_nodes_and_token(cluster):
-    (node,), tokens = start_with_tokens(cluster, 'a')
-    token, file = tokens.tokens['app'], cluster.directory / 'token'
-    with shoal.Client.from_url(f'shoal://{token}@127.0.0.1:{free_port()},{node.address}') as db:
-        assert db.ping() is True
-    with shoal.Client.from_url(f'shoal://{token}@{node.address}/?cluster_id={"0" * 16}&timeout_ms=900') as db:
-        fails('Unavailable', 'another cluster', db.ping)
+def test_a_url_has_a_default_port():
     assert shoal._settings.parse_url('shoal://a%2Fb@one,[::1],two:1') == (
         ['one:7401', '[::1]:7401', 'two:1'], {'token': 'a/b'})
-    for url in 'http://secret@a', 'shoal://secret@', 'shoal://secret@a:0', 'shoal://secret@a?w=1':
-        assert 'secret' not in str(fails('ValueError', '', shoal.Client.from_url, url))
-    with mock.patch.dict(os.environ, SHOAL_NODES=f' {node.address} ,\r', SHOAL_TOKEN_FILE=str(file)):
-        fails('ValueError', f'{file}: No such file', shoal.Client)
-        fails('Unauthorized', 'token', shoal.Client(node.address).ping)
-        for encoding in 'utf-8', 'utf-8-sig', 'utf-16':
-            file.write_text(f'# for the shop\r\n{token}\r\n', encoding)
-            assert shoal.Client().ping()
-        file.write_bytes(cluster.key().read_bytes())
-        fails('ValueError', 'holds no token', shoal.Client)
 
 
 def test_requests_are_reported_and_failures_are_logged(cluster):

@@ -34,6 +34,8 @@ class MockNodes:
         self.greeted = set()
         self.requests = []  # the names of the nodes that got them, with ! for a retry
         self.longest_stall_s = 0  # of this process, which makes all nodes really slow
+        self.options = {}  # of the last request
+        self.token = None  # that they ask for
         self.on_request = None
         self._selector = selectors.DefaultSelector()
         self._answers = []  # a heap, by the time at which they are due
@@ -100,9 +102,12 @@ class MockNodes:
         options = params[-1] if params and isinstance(params[-1], dict) else {}
         unfit = {'unfit': UNFIT[state]} if state in UNFIT else {}
         error, result = None, self._result(name, method, params) | unfit
-        if method == 'hello':
+        if method == 'hello' and self.token and options.get('token') not in (self.token, self.token.encode()):
+            error, result = ['unauthorized', 'a token is needed', {'cluster_id': result['cluster_id']}], None
+        elif method == 'hello':
             self.greeted.add(name)
         elif method not in UPKEEP:
+            self.options = options
             of_key = params[1][0][-1] if method == 'put_many' else {}
             self.requests.append(name + '!' * bool(options.get('retry') or of_key.get('retry')))
             if self.on_request:

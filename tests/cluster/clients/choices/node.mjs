@@ -1,14 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lets test_client_choices.py call the Node.js client.
+// Lets test_client_choices.py and test_client_tables.py call the Node.js client.
 import { createInterface } from 'node:readline';
 import { Client } from '../../../../proto/client/node/lib/client.js';
 
-let db;
+let db, lock;
 const requests = {
   open(seeds, zone) {
     db?.close();
     db = new Client(seeds, { zone: zone === '-' ? '' : zone });
   },
+  configure(text) {
+    const { url, variables } = JSON.parse(text);
+    db?.close();
+    Object.assign(process.env, variables);
+    try {
+      db = url ? Client.fromUrl(url) : new Client();
+    } catch (error) {
+      throw { code: `refused ${error.message}` };
+    } finally {
+      for (const name in variables) delete process.env[name];
+    }
+  },
+  async take(ttlMs) {
+    lock = await db.lock('b', 'k', { ttlMs: Number(ttlMs), waitMs: 0 });
+  },
+  release: () => lock.release(),
+  check: () => lock.signal.throwIfAborted(),
   get: () => db.get('b', 'k', { r: 1 }),
   put: () => db.put('b', 'k', 'v'),
   add: () => db.add('b', 'k'),

@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Lets test_client_choices.py call the Python client, or with an argument its AsyncClient."""
+"""Lets test_client_choices.py and test_client_tables.py call the Python client, or with an argument its
+AsyncClient."""
 import asyncio
 import inspect
+import json
+import os
 import pathlib
 import sys
+from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[4] / 'proto/client/python'))
 import shoal  # noqa: E402
@@ -27,6 +31,11 @@ async def finish(call):
             next(call, None)
 
 
+def configure(url, variables):
+    with mock.patch.dict(os.environ, variables):
+        return shoal.Client.from_url(url) if url else shoal.Client()
+
+
 async def main():
     lines, db = asyncio.StreamReader(), None
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
@@ -36,6 +45,20 @@ async def main():
             if name == 'open':
                 await finish(db and db.close())
                 db = (shoal.AsyncClient if sys.argv[1:] else shoal.Client)(words[0], zone=words[1].strip('-'))
+            elif name == 'configure':
+                await finish(db and db.close())
+                try:
+                    db = configure(**json.loads(words[0]))
+                except (ValueError, shoal.ShoalError) as error:
+                    print('refused', error, flush=True)
+                    continue
+            elif name == 'take':
+                lock = db.lock('b', 'k', ttl_ms=int(words[0]), wait_ms=0).acquire()
+            elif name == 'release':
+                lock.release()
+            elif name == 'check':
+                if lock.lost:
+                    raise shoal.LockLost('lock_lost', '')
             else:
                 await finish(REQUESTS[name](db))
             print('ok', flush=True)

@@ -3,7 +3,7 @@
 // The driver lets the tests that all clients share call the Go client. Its first argument says whose
 // lines it answers:
 //
-//	driver choices                   ../test_client_choices.py
+//	driver choices                   ../test_client_choices.py and ../test_client_tables.py
 //	driver calls [NODE TIMEOUT_MS]   the class Go in harness/ways.py
 //	driver load CLIENTS NODE...      harness/mixed_load.py
 //	driver soak URL                  ../test_go_client.py; see soak.go
@@ -67,8 +67,22 @@ func main() {
 	}
 }
 
+func configure(text string) (*shoal.Client, error) {
+	var given struct {
+		URL       string
+		Variables map[string]string
+	}
+	must(0, json.Unmarshal([]byte(text), &given))
+	for name, value := range given.Variables {
+		os.Setenv(name, value)
+		defer os.Unsetenv(name)
+	}
+	return shoal.Open(given.URL)
+}
+
 func choices(lines *bufio.Scanner) {
 	var db *shoal.Client
+	var lock *shoal.Lock
 	for lines.Scan() {
 		var err error
 		switch words := strings.Fields(lines.Text()); words[0] {
@@ -77,6 +91,20 @@ func choices(lines *bufio.Scanner) {
 				db.Close()
 			}
 			db = must(shoal.New(shoal.Config{Nodes: strings.Split(words[1], ","), Zone: strings.Trim(words[2], "-")}))
+		case "configure":
+			if db != nil {
+				db.Close()
+			}
+			if db, err = configure(words[1]); err != nil {
+				fmt.Println("refused", err)
+				continue
+			}
+		case "take":
+			lock, err = db.Registers("b").TryLock(ctx, "k", must(time.ParseDuration(words[1]+"ms")))
+		case "release":
+			err = lock.Unlock(ctx)
+		case "check":
+			err = lock.Err()
 		case "watch":
 			err = take(db.Bucket("b").Watch(ctx, "k"), 2)
 		case "register":
@@ -184,18 +212,20 @@ func perform(db *shoal.Client, call, bucket, key string, opts, defaults []shoal.
 		"map_reset": func() error {
 			return changed(b.ChangeMap(ctx, key, shoal.MapChange{Add: counters, Remove: []string{"n"}}, opts...))
 		},
-		"get_many":      func() error { return failure(b.GetMany(ctx, []string{key}, opts...)) },
-		"put_many":      func() error { return failure(b.PutMany(ctx, items, append(opts, shoal.Overwrite())...)) },
-		"delete_many":   func() error { return failure(b.DeleteMany(ctx, items, opts...)) },
-		"watch":         func() error { return take(b.Watch(ctx, key, opts...), 1) },
-		"list":          func() error { return take(b.List(ctx, prefixed...), 1000) },
-		"scan":          func() error { return take(b.Scan(ctx, opts...), 1000) },
-		"drop":          func() error { return failure(b.Drop(ctx, prefixed...)) },
-		"register_get":  func() error { return failure(g.Get(ctx, key, opts...)) },
-		"register_put":  func() error { return failure(g.Put(ctx, key, value, opts...)) },
-		"register_list": func() error { return take(g.List(ctx, opts...), 1) },
-		"register_add":  add,
-		"register":      add,
+		"get_many":       func() error { return failure(b.GetMany(ctx, []string{key}, opts...)) },
+		"put_many":       func() error { return failure(b.PutMany(ctx, items, append(opts, shoal.Overwrite())...)) },
+		"delete_many":    func() error { return failure(b.DeleteMany(ctx, items, opts...)) },
+		"watch":          func() error { return take(b.Watch(ctx, key, opts...), 1) },
+		"list":           func() error { return take(b.List(ctx, prefixed...), 1000) },
+		"scan":           func() error { return take(b.Scan(ctx, opts...), 1000) },
+		"drop":           func() error { return failure(b.Drop(ctx, prefixed...)) },
+		"register_get":   func() error { return failure(g.Get(ctx, key, opts...)) },
+		"register_put":   func() error { return failure(g.Put(ctx, key, value, opts...)) },
+		"register_list":  func() error { return take(g.List(ctx, opts...), 1) },
+		"short_lock":     func() error { return failure(g.Lock(ctx, key, 100*time.Millisecond)) },
+		"short_try_lock": func() error { return failure(g.TryLock(ctx, key, 100*time.Millisecond)) },
+		"register_add":   add,
+		"register":       add,
 	}[call]()
 	return replies, err
 }
