@@ -19,7 +19,7 @@ static const struct pace {
     unsigned records, bytes; /* of a portion */
     unsigned portions;       /* in flight */
     unsigned least, most;    /* the bounds of the share */
-    unsigned steepness;      /* share = most * room ^ steepness; see share_for_room */
+    unsigned steepness;      /* how fast the share falls as requests take more of the time */
     unsigned delay_us;       /* how much longer than usual requests may wait, on average */
     unsigned disk_ms;        /* how long a sync may take; one is requested every 100 ms */
 } paces[PACE_COUNT] = {

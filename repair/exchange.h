@@ -48,8 +48,9 @@ static inline uint64_t exchange_digest(uint64_t hash, uint32_t salt)
                         : hash;
 }
 
-/* The cost of summing `items` into ranges with a prefix of `bits`, in the budget's unit of records.
- * The tree's top levels are free, because the store keeps their sums. */
+/* The cost of Merkle sums over `items` index entries, for ranges whose prefix is `bits` long. The
+ * budget counts all work in records. The tree's top levels are free, because the store keeps their
+ * sums. */
 static inline unsigned exchange_scan_work(unsigned bits, uint64_t items)
 {
     return bits <= MERKLE_STORED_BITS ? 0 : (unsigned)(items / 128);

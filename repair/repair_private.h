@@ -17,7 +17,7 @@ struct partner {
     bool stood_back;        /* in this pass, it has yielded to a partner that `waits` */
     bool demanded, exact;   /* use full 8-byte sums: in the next pass, and in this one */
     uint64_t work, changed; /* this pass's cost in records, and the records that changed */
-    uint64_t bytes_more;    /* how many more bytes it has, per differing sixteenth */
+    uint64_t bytes_more;    /* its bytes minus ours, averaged over the ranges that differ */
     uint64_t rest_until_ms; /* back-off after a failed pass that changed nothing */
     bool failed;            /* a record of this pass was not merged */
     bool up;

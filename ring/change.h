@@ -19,7 +19,7 @@ enum change_kind {
     CHANGE_REMOVE,
     CHANGE_HOLD,      /* value = Unix time in ms until which the epoch must not end */
     CHANGE_FULL,      /* `value` 1 keeps new partitions off member `id`; 0 undoes that */
-    CHANGE_REGION,    /* gives `region` (new or not) `value` replicas; 0 drains its members */
+    CHANGE_REGION,    /* sets the replica count of `region`, which may be new; 0 drains it */
     CHANGE_KEEP,      /* cancels the removals of member `id` earlier in this set */
     CHANGE_GROUP,     /* starts giving `bucket` key groups (declaration.h) */
     CHANGE_NOT_EMPTY, /* aborts a CHANGE_GROUP: a member has a record in `bucket` */

@@ -58,8 +58,8 @@ struct epoch {
 
 /* Epochs are reference-counted within one thread. Release each result with epoch_free. */
 struct epoch *epoch_first(struct layout *first); /* takes its own reference to the layout */
-/* Computes the next epoch. Without changes, it only advances the stage, or stays stable. The
- * changes must not remove every member. */
+/* Computes the next epoch. With no changes, new or queued, a stable epoch stays stable, and any
+ * other goes to its next stage. The changes must not remove every member. */
 struct epoch *epoch_next(const struct epoch *epoch, const struct changes *changes);
 struct epoch *epoch_ref(struct epoch *epoch);
 void epoch_free(struct epoch *epoch);

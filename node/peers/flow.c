@@ -69,8 +69,8 @@ bool flow_has_kept_up(const struct flow *flow, uint64_t round_trip_ms)
     return flow->window <= window_for(flow, 2 * round_trip_ms + SMOOTHING_MS);
 }
 
-/* Cuts the window to the part in use. In each round trip, it then subtracts twice the bytes that
- * queue beyond the target delay, but at most a third of the window. */
+/* Cuts the window to the part in use, and then shrinks it further. Per round trip, it loses twice
+ * the bytes that cause the excess delay, but at most a third. */
 static void shrink(struct flow *flow, struct flow_sample sample, uint64_t round_ms)
 {
     const uint64_t took_ms = round_ms + sample.queue_ms;

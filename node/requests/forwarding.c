@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Forwards a write to an owner, which coordinates it. If no owner can be reached, the first live
- * fallback gets it. If that fallback can reach an owner, it forwards the write again. Otherwise
- * each put would create a short-lived hint with a new actor, and the version vector would keep
- * growing. */
+ * fallback gets it. If that fallback can reach an owner, it forwards the write again. If it
+ * coordinated such writes itself, each put would create a short-lived hint with a new actor, and
+ * the version vector would keep growing. */
 #include "node/requests/private.h"
 
 #include <inttypes.h>

@@ -26,7 +26,7 @@ struct quorum_origin options_origin(const struct requests *requests, const struc
                           quorums_of_bucket(&requests->env->config, request->bucket), option);
 }
 
-/* Whether `value` would be a valid quorum if no member had been removed by force. A request with
+/* Whether `value` would be a valid quorum if no member had been given up. A request with
  * such a quorum fails as `unavailable`, as before the removal, and not as a bad request. */
 static bool fits_whole_cluster(const struct request *request, int32_t value)
 {

@@ -213,8 +213,9 @@ static bool may_hedge(const struct requests *requests, const struct request *req
     return requests->hedge_credit >= HEDGE_COST && !(least & UNFIT_COST);
 }
 
-/* Whether the target has gone down since the read began. It must not be asked: only calls that were
- * open then are told, so a new call would wait until the deadline. */
+/* Whether the target has gone down since the read began. It must not be asked. A peer's silence is
+ * reported once, to the calls that are open at that moment, so a later call would wait until the
+ * deadline. */
 static bool has_fallen_silent(const struct requests *requests, const struct request *request,
                               unsigned target)
 {

@@ -61,7 +61,7 @@ struct write_options {
     /* The request's `n` if that is less than the number of owners, and otherwise 0. Reads with that
      * `n` ask the first owners of the list, so the write waits for those while they are up. */
     unsigned preferred;
-    uint32_t removed; /* Bit i is set if entry i of the preference list was removed by force. */
+    uint32_t removed; /* Bit i is set if entry i of the preference list was given up. */
     /* While the partition moves: the old or the new owners, whichever reads do not ask. Otherwise
      * all zeroes. */
     struct owner_set other;

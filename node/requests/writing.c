@@ -188,8 +188,8 @@ static int store_object(struct requests *requests, struct request *request,
         request->writing.written = requests->replica->appended;
         return 0;
     }
-    /* `predecessor` lets the other owners skip their read. It stays unset for a data type that was
-     * merged with other owners' copies, which may differ by more than this change. */
+    /* An owner whose copy has the hash `predecessor` can skip its read. It stays unset if several
+     * versions remain, except for a data type that was not merged with other copies. */
     if (found && (object->version_count <= 1 || (object->typed && !request->reading.started)))
         request->writing.predecessor = store_record_hash(requests->replica->store, found);
     if (object->typed)

@@ -30,7 +30,7 @@ static unsigned regions_with_owners(const struct layout *layout)
     return regions;
 }
 
-/* Returns a bit for each region, except those whose members were all removed by force. */
+/* Returns a bit for each region, except those whose members were all given up. */
 static unsigned regions_with_members(const struct layout *layout)
 {
     unsigned regions = 0;
