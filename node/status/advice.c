@@ -305,6 +305,7 @@ static void advise_on_fitness(struct adviser *adviser, unsigned index)
 {
     const struct layout_member *member = &adviser->layout->members[index];
     const struct cluster_member *gossiped = cluster_find(&adviser->node->cluster, member->id);
+    const bool owns_data = member->weight > 0; /* A new member that is full only stops a change. */
     unsigned unfit = gossiped ? gossiped->meta.unfit : 0;
 
     if (!stays(adviser, index) || !is_in_state(adviser, index, "alive"))
@@ -318,8 +319,9 @@ static void advise_on_fitness(struct adviser *adviser, unsigned index)
             advise_on_broken_links(adviser, member, text);
         } else if (unfit & reason) {
             advise(adviser,
-                   (struct subject){text->about, member->name, reason & UNFIT_MISSES_WRITES}, "",
-                   "%s%s%s. %s", text->before_name, member->name, text->after_name, text->cure);
+                   (struct subject){text->about, member->name,
+                                    owns_data && reason & UNFIT_MISSES_WRITES},
+                   "", "%s%s%s. %s", text->before_name, member->name, text->after_name, text->cure);
         }
     }
 }

@@ -18,9 +18,9 @@ static bool is_soon(uint64_t left_ms)
 
 static bool is_in_danger(const struct node *node, const struct loop_status *sum)
 {
-    return node->env.unfit & UNFIT_MISSES_WRITES || sum->unreadable_keys > 0 ||
-           sum->corrupt_bytes > 0 || is_soon(sum->memory_left_ms) || is_soon(sum->disk_left_ms) ||
-           node->peers.alone || node->clients.tokens_error[0] || node->env.tls.refusal[0];
+    return sum->unreadable_keys > 0 || sum->corrupt_bytes > 0 || is_soon(sum->memory_left_ms) ||
+           is_soon(sum->disk_left_ms) || node->peers.alone || node->clients.tokens_error[0] ||
+           node->env.tls.refusal[0];
 }
 
 static bool has_wrong_settings(const struct node *node)
