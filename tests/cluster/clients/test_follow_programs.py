@@ -139,7 +139,8 @@ def test_a_reader_saves_the_printed_cursor(cluster, node):
     assert change['items'] == [{'element': base64.b64encode(b'tea').decode()}]
     assert caught_up == {'event': 'caught-up'} and saved['cursor'] != cursor
     file.write_text(saved['cursor'])
-    assert command(node, words) == 'caught-up\n'
+    said = command(node, words).splitlines()  # A cursor may move on although no key has changed.
+    assert [line for line in said if not line.startswith('cursor\t')] == ['caught-up']
     file.write_text(saved['cursor'][:-4])
     assert 'delete that file' in command(node, words, code=2)
 

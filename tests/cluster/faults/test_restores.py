@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from harness.admin import metrics, with_admin
-from harness.cluster import free_block, shoal, wait_until, wait_whole
+from harness.cluster import free_block, patiently, shoal, wait_until, wait_whole
 from harness.old_stores import import_aside
 
 pytestmark = pytest.mark.quick
@@ -129,7 +129,8 @@ def test_last_copies_that_were_set_aside_can_be_exported(cluster):
     wait_until('the store is set aside', lambda: 'store-set-aside' in old.log())
     pass_epochs(nodes, 1)
     wait_whole(nodes)
-    assert not all(other.call('get', 'b', key)['values'] for key in keys)
+    # The wiped node can call a key absent only when it has caught up.
+    assert not all(patiently(other.call, 'get', 'b', key, despite='incomplete')['values'] for key in keys)
 
     def warned():
         return [('aside', 'a') in [(each['about'], each['name']) for each in node.status()['advice']]

@@ -212,6 +212,8 @@ def test_a_register_that_full_disks_cannot_settle_is_named_and_the_rest_is_saved
     for disk in disks.values():
         disk.no_space = 0
     wait_until('the register can be read', lambda: a.call('register_get', 'b', 'lock'))
+    wait_until('all have room', lambda: not any(each['unfit'] for each in a.status()['members']))
+    assert shoal('repair', '--wait', '--node', a.address).returncode == 0  # spreads the stalled puts
     assert Backups(cluster, a).take_exact()['damaged'] == 0
 
 
