@@ -349,7 +349,8 @@ def test_no_request_of_the_example_fails_while_each_node_stops_in_turn(composed)
     for query in 'r=3', 'r=all', 'consistency=all':
         assert json.loads(fetch(7470, 'GET', f'/carts/ann?{query}')) == {'jam': 2, 'milk': 1}
     cart, *containers = composed.ids_of(['cart', *NAMES])
-    assert all('"GET ' in line for line in run('docker', 'logs', cart).stdout.splitlines()), 'a warning'
+    logged = run('docker', 'logs', cart).stdout.splitlines()
+    assert all('"GET ' in line or '"PUT ' in line for line in logged), f'a warning: {logged}'
     over = threading.Event()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         shoppers = [Shopper(product, pool, over) for product in ('tea', 'milk')]

@@ -94,6 +94,7 @@ def test_every_release_opens_with_compression_on_and_then_off(cluster):
         for node in nodes:
             node.settings['compression'] = 'true'
         start_unpacked(nodes)
+        wait_voting(nodes)
         check(nodes[0], release)
         put_documents(nodes[0], 600)
     for nodes in clusters.values():
@@ -106,6 +107,7 @@ def test_every_release_opens_with_compression_on_and_then_off(cluster):
         checked = shoald('--check', nodes[0].data)
         assert checked.returncode == 0 and 'compressed' in checked.stdout, checked
         start_unpacked(nodes)
+        wait_voting(nodes)
         check(nodes[2], release)
         for node in nodes:
             node.kill()
