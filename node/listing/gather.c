@@ -481,6 +481,13 @@ void gather_reply(struct listing *listing, const struct call_for *call, const st
     advance_gather(listing, gather);
 }
 
+static void give_up_on_down_peer(struct ask *ask)
+{
+    call_abandon(TAKE(ask->call));
+    ask->outcome = MESSAGE_NOT_READY;
+    refuse_ask(ask, "is down");
+}
+
 static void wake_gather(struct listing *listing, struct gather *gather)
 {
     const bool hedges = listing->env->now_ms >= gather->hedge_ms;
@@ -492,9 +499,7 @@ static void wake_gather(struct listing *listing, struct gather *gather)
         struct ask *ask = &gather->asks[i];
 
         if (ask->call && !peer_usable(ask->call->lane->peer)) {
-            call_abandon(TAKE(ask->call));
-            ask->outcome = MESSAGE_NOT_READY;
-            refuse_ask(ask, "is down");
+            give_up_on_down_peer(ask);
         } else if (ask->state == ASK_SENT && hedges) {
             ask->state = ASK_LATE;
         } else if (ask->state == ASK_BUILDING && !ask->call) {

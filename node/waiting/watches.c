@@ -91,13 +91,14 @@ struct watch *watch_for(struct waiting *waiting, const struct rpc_request *reque
     struct watch *watch;
     struct key_preflist preflist;
 
-    if (request->method == RPC_FOLLOW)
+    if (request->method == RPC_FOLLOW) {
         follower_preflist(cluster, request, &preflist);
-    else if (rpc_method_is(request->method, RPC_ON_REGISTER))
+    } else if (rpc_method_is(request->method, RPC_ON_REGISTER)) {
         cluster_register_preflist(cluster, cluster->epoch, request->bucket, request->key,
                                   &preflist);
-    else
+    } else {
         cluster_preflist(cluster, cluster->epoch, request->bucket, request->key, &preflist);
+    }
     read.id = read.options.wait_ms = 0;
     rpc_request_encode(&read, &encoded);
     key = map_get(&waiting->by_position, map_key(preflist.position));

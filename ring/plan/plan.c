@@ -542,10 +542,11 @@ static void describe_members(const struct planner *planner)
         struct plan_load *load = &planner->plan->loads[i];
 
         load->awaited = !member->removed && !running(planner, member->id);
-        for (unsigned k = 0; k < now->member_count; k++)
+        for (unsigned k = 0; k < now->member_count; k++) {
             if (now->members[k].placement_id == member->placement_id &&
                 now->members[k].id != member->id)
                 memcpy(load->replaces, now->members[k].name, sizeof(load->replaces));
+        }
     }
 }
 

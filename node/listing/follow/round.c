@@ -276,11 +276,12 @@ static void end_row(struct listing *listing, struct follow_round *round, unsigne
 {
     const unsigned partition = follow_partition(listing, round, row);
 
-    if (follow_is_majority(round, follow_owners(round, row, REPORTED_CUT)))
+    if (follow_is_majority(round, follow_owners(round, row, REPORTED_CUT))) {
         move_bookmarks(round, follow_reports(round, row),
                        cursor_bookmarks(&round->cursor, partition));
-    else if (!round->page.takes_news)
+    } else if (!round->page.takes_news) {
         resets_end_row(listing, round, row);
+    }
 }
 
 /* The older keys get only the room that the news leave. Otherwise a slow follower would not get a
