@@ -123,8 +123,9 @@ def test_its_figures_match_a_known_delay(cluster):
         found([nodes])
         pairs = measure(nodes[0], '--seconds', 3, '--rate', 600)['pairs']
     one_one, _, quorum_one, quorum_quorum, _, all_one = pairs
-    assert abs(quorum_one['missed'] / quorum_one['samples'] - 2 / 6) <= 0.02, quorum_one
-    assert one_one['missed'] / one_one['samples'] >= 4 / 6 - 0.02, one_one
+    # The tool takes the six ways in turn, and its last turn may be incomplete.
+    assert abs(quorum_one['missed'] - quorum_one['samples'] * 2 / 6) <= 2, quorum_one
+    assert one_one['missed'] >= one_one['samples'] * 4 / 6 - 2 > 0, one_one
     assert 0.9 * delay_ms <= quorum_one['fresh_after_us'] / 1000 <= 2 * delay_ms, quorum_one
     assert quorum_one['fresh_per_mille'] < 999, 'so few samples cannot show 99.9 %'
     assert quorum_quorum['samples'] and not quorum_quorum['missed']
