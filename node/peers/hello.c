@@ -12,8 +12,9 @@
 /* What a member said in its last hello. */
 struct last_hello {
     uint64_t incarnation, store_id;
-    bool older;   /* that process runs on an older copy of its data directory */
-    bool forgets; /* it is `older` and read-only, so its next start will not know */
+    bool older;                /* that process runs on an older copy of its data directory */
+    bool forgets;              /* it is `older` and read-only, so its next start will not know */
+    uint64_t good_incarnation; /* of the last process that was not `older` */
 };
 
 static uint64_t known_start(const struct peers *peers, uint64_t id, unsigned loop)
@@ -267,11 +268,15 @@ bool hello_check(const struct peers *peers, const struct link *link, const struc
 }
 
 /* Detects a peer that runs on a restored data directory, and so lacks writes that it acknowledged.
- * A normal start would have raised its incarnation by INCARNATION_STEP. */
+ * A normal start would have raised its incarnation by INCARNATION_STEP.
+ *
+ * After a pause, this node may read the hello of a read-only run that has ended, after that of its
+ * successor. The successor is known to be good then, and must not inherit the suspicion. */
 static void meet_incarnation(struct peers *peers, const struct cluster_member *member,
                              struct last_hello *last, const struct message *hello)
 {
     last->older = last->store_id == hello->store_id &&
+                  hello->incarnation != last->good_incarnation &&
                   (last->forgets ||
                    hello->incarnation / INCARNATION_STEP <= last->incarnation / INCARNATION_STEP);
     if (last->older && peers->env->config.loop == 0) {
@@ -281,6 +286,8 @@ static void meet_incarnation(struct peers *peers, const struct cluster_member *m
                     "catch up\"",
                     member->id, member->meta.name);
     }
+    if (!last->older)
+        last->good_incarnation = hello->incarnation;
     last->incarnation = hello->incarnation;
     last->store_id = hello->store_id;
 }

@@ -269,6 +269,48 @@ static void test_a_comparison_counts_until_the_peer_has_other_loops(void **state
     assert_int_equal(peer_find(&peers, PEER, 0)->compared_ms, 0);
 }
 
+/* The peer dials this node. Returns whether the answer calls its data directory an older copy. */
+static bool is_called_older(uint64_t incarnation, uint32_t flags)
+{
+    const struct effect *sent;
+    struct message answer;
+
+    (void)take_effects(&env, EFFECT_LINK_SEND);
+    peers_link_up(&peers, &(struct event){.kind = EVENT_LINK_UP, .from = LINK});
+    (void)receive((struct message){.kind = MESSAGE_HELLO,
+                                   .flags = flags,
+                                   .version_min = LINK_VERSION,
+                                   .version_max = LINK_VERSION,
+                                   .node_id = PEER,
+                                   .incarnation = incarnation,
+                                   .store_id = 1,
+                                   .name = bytes_of_string("b"),
+                                   .cluster = bytes_of_string("test"),
+                                   .partitions = PARTITIONS,
+                                   .n_max = 3,
+                                   .expect = bytes_of_string("a\nb\nd\n")});
+    sent = &effects.at[effects.count - 1];
+    assert_true(
+        message_decode(bytes_of(effects.bytes.data + sent->bytes_at, sent->bytes_size), &answer));
+    assert_int_equal(answer.kind, MESSAGE_HELLO);
+    peers_link_down(&peers, &(struct event){.kind = EVENT_LINK_DOWN, .from = LINK});
+    (void)take_arrivals();
+    return answer.flags & MESSAGE_OLDER;
+}
+
+static void test_a_late_hello_of_a_read_only_run_casts_no_doubt_on_its_successor(void **state)
+{
+    const uint64_t first = INCARNATION_STEP + 5, second = 2 * INCARNATION_STEP + 9;
+
+    (void)state;
+    assert_false(is_called_older(second, 0));
+    assert_true(is_called_older(first, MESSAGE_READ_ONLY));
+    assert_false(is_called_older(second, 0));
+    /* Another process, in contrast, may well run on the copy that the read-only run had. */
+    assert_true(is_called_older(first, MESSAGE_READ_ONLY));
+    assert_true(is_called_older(second + 1, 0));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -276,6 +318,7 @@ int main(void)
         MODULE_TEST(test_a_far_peer_has_eight_round_trips_more_to_answer),
         MODULE_TEST(test_a_far_peer_has_eight_round_trips_more_for_a_new_link),
         MODULE_TEST(test_a_late_hello_costs_no_second_handshake),
+        MODULE_TEST(test_a_late_hello_of_a_read_only_run_casts_no_doubt_on_its_successor),
         MODULE_TEST(test_first_dials_take_turns_but_silent_peers_block_nobody),
         MODULE_TEST(test_a_busy_peer_does_not_count_as_far),
         MODULE_TEST(test_a_stall_of_this_loop_is_no_silence_of_the_peer),
