@@ -95,7 +95,9 @@ void cluster_on_purge(void *context, const struct driver_part *part,
         struct log_record record;
         unsigned key;
 
-        cluster->stored_us = cluster->heap.now_us;
+        /* A strip counts when it stores its record, which a full disk may refuse. */
+        if (answer->kind == PURGE_ERASE)
+            cluster->stored_us = cluster->heap.now_us;
         if (!cluster_peek(part, &answer->items[i], &record))
             continue; /* damaged: the other owners show it */
         if (record.record.key.bucket.size == 0 && record.record.object.size > 0) {
