@@ -129,8 +129,9 @@ def test_last_copies_that_were_set_aside_can_be_exported(cluster):
     wait_until('the store is set aside', lambda: 'store-set-aside' in old.log())
     pass_epochs(nodes, 1)
     wait_whole(nodes)
-    # The wiped node can call a key absent only when it has caught up.
-    assert not all(patiently(other.call, 'get', 'b', key, despite='incomplete')['values'] for key in keys)
+    # Both nodes have new stores, which count for a quorum only when they have caught up.
+    assert not all(patiently(other.call, 'get', 'b', key, despite='incomplete unavailable')['values']
+                   for key in keys)
 
     def warned():
         return [('aside', 'a') in [(each['about'], each['name']) for each in node.status()['advice']]

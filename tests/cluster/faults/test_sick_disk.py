@@ -107,6 +107,7 @@ def test_a_node_writes_again_when_write_errors_end(cluster):
     wait_until('it has tried again', lambda: a.log().count('write-failed') >= 3)
     faults.writes_fail = 0
     wait_recovered(a)
+    wait_whole(nodes)
     b.call('put', BUCKET, 'all', b'all', {'pw': 3, 'dw': 3, 'overwrite': True})
     check_values(a, keys, r='all')
 
