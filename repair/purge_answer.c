@@ -130,9 +130,9 @@ static void answer_items(const struct purge *purge, enum purge_step step, uint64
             partition = layout_partition(purge->layout, item.position);
             voting = votes(purge, self, item.position);
         }
+        /* A pending write may carry an old value, so a locked key gets PURGE_NO. */
         if (!voting)
             verdict = PURGE_NO_VOTE;
-        /* A pending write may carry an old value, so a locked key gets PURGE_NO. */
         else if (!config->locked(config->context, item.position))
             match = config->source.match(config->source.context, &item, mark);
         if (match == PURGE_SAME || (match == PURGE_ABSENT && answer->kind == PURGE_ERASE))
