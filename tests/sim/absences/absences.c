@@ -207,19 +207,30 @@ static bool await_listed(struct sim_cluster *cluster, unsigned machine, bool lis
     return false;
 }
 
-/* The rule of the manual, for a first layout in which all members have a weight. */
+static bool owns_nothing(const struct layout *layout, unsigned member)
+{
+    for (size_t i = 0; i < (size_t)layout->parameters.partitions * layout->owner_count; i++)
+        if (layout->owners[i] == member)
+            return false;
+    return true;
+}
+
+/* The rule of the manual, for a first layout in which all members have a weight. With few
+ * partitions, a member may still own none, and then its removal is safe with any number of copies.
+ */
 static bool must_be_given_up(const struct sim_cluster *cluster, unsigned victim)
 {
     const struct layout *layout = cluster->membership.epoch->from;
-    const unsigned region =
-        layout->members[layout_find(layout, cluster->driver.machines[victim].id)].region;
+    const unsigned member = (unsigned)layout_find(layout, cluster->driver.machines[victim].id);
+    const unsigned region = layout->members[member].region;
     const unsigned copies = layout->regions[region].copies;
     unsigned staying = 0;
 
     for (unsigned i = 0; i < layout->member_count; i++)
         staying += layout->members[i].region == region &&
                    layout->members[i].id != cluster->driver.machines[victim].id;
-    return layout->regions[region].owner_count >= 3 && 2 * staying > copies &&
+    return (layout->regions[region].owner_count >= 3 || owns_nothing(layout, member)) &&
+           2 * staying > copies &&
            (staying >= layout->regions[region].owner_count || cluster->absences.threatens);
 }
 
