@@ -268,3 +268,24 @@ def test_three_members_become_two_only_before_tombstones_fill_them_and_never_one
     wait_whole([first, second])
     victim.start()
     wait_returned(victim, nodes)
+
+
+def test_with_one_replica_only_a_member_that_owns_nothing_is_given_up(cluster):
+    *others, owner, idle = nodes = with_admin(cluster, 'abcde', **FAST, n_max=1, partitions=16)
+    first, keys = nodes[0], [f'key{number}' for number in range(200)]
+    idle.settings['weight'] = 1  # too little for one of the 16 partitions
+    for node in nodes:
+        node.start()
+    wait_recovered(nodes)
+    for key in keys:
+        first.call('put', 'b', key, key.encode(), ALL)
+    owners = {each['name'] for key in keys for each in first.call('locate', 'b', key)['owners']}
+    assert owner.name in owners and idle.name not in owners
+
+    idle.stop()
+    wait_given_up(idle, [*others, owner])
+    command(first, 'status --wait')
+    assert all(first.call('get', 'b', key, READ_ALL)['values'] == [key.encode()] for key in keys)
+    owner.stop()
+    wait_advice(first, 'd does not answer, and cannot be given up automatically')
+    assert owner.name not in given_up(first)
