@@ -70,6 +70,28 @@ static const char *source_of(const struct rpc_options *options, const struct rpc
     return of_bucket && of_bucket->set & option ? "the bucket's settings" : "the default";
 }
 
+/* The level that alone has set this option, or CONSISTENCY_NONE. */
+static enum consistency level_behind(const struct rpc_options *options, enum rpc_option option)
+{
+    if (option & (RPC_OPTION_R | RPC_OPTION_PR))
+        return quorums_read_level(options);
+    return option & (RPC_OPTION_W | RPC_OPTION_PW) ? quorums_write_level(options)
+                                                   : CONSISTENCY_NONE;
+}
+
+static struct quorum_origin origin_in_level(const struct rpc_options *options)
+{
+    const char *whose = options->set & RPC_OPTION_CONSISTENCY ? "the" : "the bucket's";
+    const char *name = consistency_name(options->consistency);
+    struct quorum_origin origin = {0};
+
+    (void)snprintf(origin.subject, sizeof(origin.subject), "%s consistency level \"%s\"", whose,
+                   name);
+    (void)snprintf(origin.text, sizeof(origin.text), "; %s consistency level is \"%s\"", whose,
+                   name);
+    return origin;
+}
+
 struct quorum_origin quorums_origin(const struct rpc_options *options,
                                     const struct rpc_options *of_bucket, enum rpc_option option)
 {
@@ -77,13 +99,15 @@ struct quorum_origin quorums_origin(const struct rpc_options *options,
     const char *source = source_of(options, of_bucket, option);
     const char *word = rpc_quorum_word((int32_t)rpc_option_number(row, options));
     const bool depends_on_n = word && options->n != 0;
-    struct quorum_origin origin;
+    struct quorum_origin origin = {0};
     int size;
 
+    if (level_behind(options, option) != CONSISTENCY_NONE)
+        return origin_in_level(options);
+    (void)snprintf(origin.label, sizeof(origin.label), "%s=", row->name);
     if (options->consistency != CONSISTENCY_NONE && option != RPC_OPTION_N &&
         option & RPC_OPTIONS_OF_LEVEL & ~options->set) {
-        source = options->set & RPC_OPTION_CONSISTENCY ? "the request's consistency level"
-                                                       : "the bucket's consistency level";
+        source = "the bucket's consistency level"; /* of which the request has changed a part */
         word = consistency_name(options->consistency);
     }
     size = snprintf(origin.text, sizeof(origin.text), "; %s comes from %s%s%s%s", row->name, source,
@@ -94,4 +118,18 @@ struct quorum_origin quorums_origin(const struct rpc_options *options,
                        options->n, source_of(options, of_bucket, RPC_OPTION_N));
     }
     return origin;
+}
+
+struct quorum_shortfall quorums_shortfall(const struct quorum_origin *origin, unsigned needed,
+                                          const char *who, unsigned got)
+{
+    struct quorum_shortfall words;
+    char some[16] = "none";
+
+    assert(origin->subject[0] && got < needed);
+    if (got > 0)
+        (void)snprintf(some, sizeof(some), "only %u", got);
+    (void)snprintf(words.text, sizeof(words.text), "%s needs %u %.*s, but %s", origin->subject,
+                   needed, (int)strlen(who) - (needed == 1), who, some);
+    return words;
 }

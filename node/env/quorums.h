@@ -44,12 +44,24 @@ static inline enum consistency quorums_write_level(const struct rpc_options *opt
                                                                         : options->consistency;
 }
 
-/* The end of an error message, such as `; w comes from the default, "quorum"`. */
+/* The words with which an error names a quorum. A client that has chosen a level may never have
+ * heard of `pr` or `w`, so its errors speak only of the level. */
 struct quorum_origin {
-    char text[144];
+    char subject[48]; /* such as `the consistency level "all"`; empty if no level has set it */
+    char label[8];    /* goes before its value, such as `pr=`; empty if there is a subject */
+    char text[144];   /* ends a message, such as `; w comes from the default, "quorum"` */
 };
 
 /* Says where the value of a quorum or of `n` comes from. `of_bucket` is NULL if no settings of a
  * bucket apply. */
 struct quorum_origin quorums_origin(const struct rpc_options *options,
                                     const struct rpc_options *of_bucket, enum rpc_option option);
+
+struct quorum_shortfall {
+    char text[112];
+};
+
+/* Begins a message for an origin that has a subject: `the consistency level "all" needs 3 owners,
+ * but only 2`. `who` is a plural. */
+struct quorum_shortfall quorums_shortfall(const struct quorum_origin *origin, unsigned needed,
+                                          const char *who, unsigned got);

@@ -34,11 +34,12 @@ void change_fail_read(struct requests *requests, struct request *request, enum r
                                         .may_apply = false,
                                         .retry_after_ms =
                                             error == RPC_INCOMPLETE ? RPC_UNSAID : RETRY_LATER_MS};
+    const struct quorum_origin origin =
+        options_origin(requests, request, lacks_pr ? RPC_OPTION_PR : RPC_OPTION_R);
 
     request_fail(requests, request, error, &details,
-                 "%s reads first, and fewer than %s=%d %s answered%s", what, lacks_pr ? "pr" : "r",
-                 details.needed, lacks_pr ? "owners" : "replicas",
-                 options_origin(requests, request, lacks_pr ? RPC_OPTION_PR : RPC_OPTION_R).text);
+                 "%s reads first, and fewer than %s%d %s answered%s", what, origin.label,
+                 details.needed, lacks_pr ? "owners" : "replicas", origin.text);
 }
 
 bool change_must_read_for_acks(const struct request *request, const struct object *object)

@@ -21,7 +21,7 @@ struct quorum_origin options_origin(const struct requests *requests, const struc
                                     enum rpc_option option)
 {
     if (request->relayed)
-        return (struct quorum_origin){""};
+        return (struct quorum_origin){.subject = "the request"};
     return quorums_origin(&request->options,
                           quorums_of_bucket(&requests->env->config, request->bucket), option);
 }
@@ -52,6 +52,8 @@ static void fail_excess(struct requests *requests, struct request *request, enum
 {
     const char *name = rpc_option_first(option)->name;
     const struct quorum_origin origin = options_origin(requests, request, option);
+    const char *replicas = request->n == 1 ? "replica" : "replicas";
+    const char *where = request->preflist.epoch->from->region_count > 1 ? " in this region" : "";
 
     if (request->n < request->preflist.list.owner_count) {
         request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
@@ -59,11 +61,15 @@ static void fail_excess(struct requests *requests, struct request *request, enum
                      request->n, origin.text, options_origin(requests, request, RPC_OPTION_N).text);
         return;
     }
+    if (origin.subject[0]) {
+        request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
+                     "%s needs %d owners, but the key has only %u %s%s", origin.subject, value,
+                     request->n, replicas, where);
+        return;
+    }
     request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
-                 "`%s` is %d, but the key has only %u %s%s%s", name, value, request->n,
-                 request->n == 1 ? "replica" : "replicas",
-                 request->preflist.epoch->from->region_count > 1 ? " in this region" : "",
-                 origin.text);
+                 "`%s` is %d, but the key has only %u %s%s%s", name, value, request->n, replicas,
+                 where, origin.text);
 }
 
 /* Turns one of n, r, w, pr, pw and dw into a number. False: the request has failed. */

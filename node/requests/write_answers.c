@@ -55,14 +55,21 @@ static void answer_write_failed(struct requests *requests, struct request *reque
                                   .may_apply = may_apply,
                                   .retry_after_ms = RETRY_LATER_MS};
     const bool late = write->outcome == WRITE_E_TIMEOUT;
+    const enum rpc_error error = late ? RPC_TIMEOUT : RPC_UNAVAILABLE;
+    const char *who = lacks[write->lacks].who;
+    const struct quorum_origin origin = options_origin(requests, request, option);
 
     assert(write->outcome != WRITE_OK);
     assert(write->got < write->needed);
-    request_fail(requests, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, &details,
-                 "%s=%u %s; %s that %s it: %u%s", rpc_option_first(option)->name, write->needed,
-                 late ? "was not met in time" : "cannot be met", lacks[write->lacks].who,
-                 late ? "took" : "can take", write->got,
-                 options_origin(requests, request, option).text);
+    if (origin.subject[0]) {
+        request_fail(requests, request, error, &details, "%s %s",
+                     quorums_shortfall(&origin, write->needed, who, write->got).text,
+                     late ? "took the write in time" : "can take the write");
+        return;
+    }
+    request_fail(requests, request, error, &details, "%s%u %s; %s that %s it: %u%s", origin.label,
+                 write->needed, late ? "was not met in time" : "cannot be met", who,
+                 late ? "took" : "can take", write->got, origin.text);
 }
 
 enum request_next writing_refuse(struct requests *requests, struct request *request)

@@ -42,9 +42,8 @@ static const char *advice(const struct shoal_reply *reply)
     } advices[] = {
         {"unreachable", "does a node run there, and is it its client port (listen_client)? Name "
                         "others with --node or SHOAL_NODES"},
-        {"unavailable",
-         "ask for a weaker --consistency or smaller quorums, or try again when more nodes are up"},
-        {"incomplete", "try again, or ask for less: --r 1"},
+        {"unavailable", "try again when more nodes are up, or ask for less"},
+        {"incomplete", "try again, or ask for less: --consistency one"},
         {"timeout", "try again"},
         {"unknown", "read the key to see; repeating the put is safe with --request-id and --retry"},
         {"context_expired", "get the key again and use its new context"},
@@ -89,12 +88,12 @@ static const char *advice(const struct shoal_reply *reply)
     if (is_register && strcmp(code, "unavailable") == 0)
         return "try again when a majority of the owners is up";
     if (reply->method == SHOAL_GET && strcmp(code, "incomplete") == 0)
-        return "try again, or ask for less: --r 1, or shoal get --notfound-ok";
+        return "try again, or ask for less: --consistency one, or shoal get --notfound-ok";
     if (tool_lacks_types(reply))
         code = "unknown_method";
     if ((reply->method == SHOAL_LIST || reply->method == SHOAL_SCAN) &&
         strcmp(code, "unavailable") == 0)
-        return "try again when more nodes answer; --r 1 needs fewer, but may miss recent changes";
+        return "try again when more nodes are up, or ask for less and risk missing recent changes";
     if (reply->method == SHOAL_DROP && reply->retry_after_ms >= 0)
         return NULL;
     if (strcmp(code, "timeout") == 0 && reply->method != SHOAL_DROP && reply->may_apply == 1)

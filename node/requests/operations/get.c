@@ -99,13 +99,17 @@ static void answer_values(struct requests *requests, struct request *request)
     request_answer(requests, request, answer);
 }
 
-/* Answers a get that has missed its quorum. The error names `r` or `pr`, or says that digests
- * arrived but the values did not. */
+/* Answers a get that has missed its quorum. The error names the level, `r` or `pr`, or says that
+ * digests arrived but the values did not. */
 static void fail_quorum(struct requests *requests, struct request *request,
                         struct rpc_details *details, const char *lacking)
 {
     const bool late = request->read_quorum.outcome == READ_E_TIMEOUT;
     const bool owners = details->got >= details->needed;
+    const enum rpc_error error = late ? RPC_TIMEOUT : RPC_UNAVAILABLE;
+    const char *who = owners ? "owners" : "nodes";
+    const struct quorum_origin origin =
+        options_origin(requests, request, owners ? RPC_OPTION_PR : RPC_OPTION_R);
 
     assert(late || request->read_quorum.outcome == READ_E_UNAVAILABLE);
     if (owners) {
@@ -115,13 +119,16 @@ static void fail_quorum(struct requests *requests, struct request *request,
     if (details->got >= details->needed) {
         request_fail(requests, request, RPC_TIMEOUT, details, "the values did not arrive in time%s",
                      lacking);
-        return;
+    } else if (origin.subject[0]) {
+        request_fail(
+            requests, request, error, details, "%s answered%s%s",
+            quorums_shortfall(&origin, (unsigned)details->needed, who, (unsigned)details->got).text,
+            late ? " in time" : "", lacking);
+    } else {
+        request_fail(requests, request, error, details, "%s%d %s; %s that answered: %d%s%s",
+                     origin.label, details->needed, late ? "was not met in time" : "cannot be met",
+                     who, details->got, origin.text, lacking);
     }
-    request_fail(
-        requests, request, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, details,
-        "%s=%d %s; %s that answered: %d%s%s", owners ? "pr" : "r", details->needed,
-        late ? "was not met in time" : "cannot be met", owners ? "owners" : "nodes", details->got,
-        options_origin(requests, request, owners ? RPC_OPTION_PR : RPC_OPTION_R).text, lacking);
 }
 
 /* Names the owners that are catching up, so that an operator need not guess why their answers were
@@ -152,6 +159,7 @@ static void answer_failure(struct requests *requests, struct request *request)
                                   .got = (int)read_quorum_counted(&request->read_quorum),
                                   .may_apply = RPC_UNSAID,
                                   .retry_after_ms = RETRY_LATER_MS};
+    const struct quorum_origin origin = options_origin(requests, request, RPC_OPTION_R);
     const char *lacking;
 
     assert(request->read_quorum.answered);
@@ -169,8 +177,8 @@ static void answer_failure(struct requests *requests, struct request *request)
     case READ_E_INCOMPLETE:
         details.got = (int)read_quorum_owners(&request->read_quorum);
         request_fail(requests, request, RPC_INCOMPLETE, &details,
-                     "nothing was found, but fewer than r=%u owners could say so%s%s", request->r,
-                     options_origin(requests, request, RPC_OPTION_R).text, lacking);
+                     "nothing was found, but fewer than %s%u owners could say so%s%s", origin.label,
+                     request->r, origin.text, lacking);
         break;
     case READ_E_DAMAGED:
         details.got = 0;

@@ -35,12 +35,14 @@ static uint64_t whole_hash_content(const struct request *request)
 static bool whole_after_read(struct requests *requests, struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
+    struct quorum_origin origin;
 
     if (read->outcome == READ_OK || read_quorum_may_delete(read))
         return true;
+    origin = options_origin(requests, request, RPC_OPTION_R);
     request_fail(requests, request, RPC_INCOMPLETE, &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
-                 "a put with `whole` reads first, and fewer than r=%u owners answered%s",
-                 request->r, options_origin(requests, request, RPC_OPTION_R).text);
+                 "a put with `whole` reads first, and fewer than %s%u owners answered%s",
+                 origin.label, request->r, origin.text);
     return false;
 }
 

@@ -82,7 +82,7 @@ def test_a_quorum_that_cannot_be_met_is_named(cluster):
     assert 'r=2 cannot be met; nodes that answered: 1' in tool(ERROR, 'get', 'b', 'k').stderr
     tool(DONE, 'get', 'b', 'k', '--r', '1')
     for words in ('del', 'b', 'k'), ('set', 'remove', 'b', 's', 'x'):
-        assert tool(ERROR, *words, '--w', '1').stderr.endswith('ask for less: --r 1\n')
+        assert tool(ERROR, *words, '--w', '1').stderr.endswith('ask for less: --consistency one\n')
         tool(DONE, *words, '--w', '1', '--r', '1')
 
 
