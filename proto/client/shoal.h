@@ -647,8 +647,10 @@ struct shoal_regions shoal_regions_of(const struct shoal_reply *reply);
 uint64_t shoal_timestamp_us(const struct shoal *shoal);
 SHOAL_MUST_CHECK int shoal_write_after(struct shoal *shoal, uint64_t timestamp_us);
 
-const char *shoal_outcome_text(int outcome); /* of any int above: a phrase, never NULL */
-const char *shoal_version(void);             /* of the library, such as "0.4.0" */
+/* Puts any int above into a phrase, and never returns NULL. For SHOAL_E_OPTIONS, the phrase names
+ * the mistake of the last call in this thread that returned that outcome. */
+const char *shoal_outcome_text(int outcome);
+const char *shoal_version(void); /* of the library, such as "0.4.0" */
 /* The clock of timeouts and latencies: microseconds, monotonic. It counts the time in which the
  * machine is suspended. */
 uint64_t shoal_now_us(void);

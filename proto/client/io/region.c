@@ -2,6 +2,7 @@
  *
  * The settings of a handle that struct shoal_config has no room for. */
 #include "proto/client/io/handle.h"
+#include "proto/client/lib/outcome.h"
 #include "proto/client/lib/regions/regions.h"
 #include "proto/client/lib/wire/numbers.h"
 
@@ -31,7 +32,7 @@ int shoal_set_consistency(struct shoal *shoal, enum shoal_consistency level)
     if (!shoal)
         return SHOAL_E_ARGUMENT;
     if (level != 0 && level_to_wire(level) == CONSISTENCY_NONE)
-        return SHOAL_E_OPTIONS;
+        return options_refused(NO_LEVEL_TEXT);
     shoal->client.level = level_to_wire(level);
     return 0;
 }

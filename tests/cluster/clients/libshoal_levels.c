@@ -128,22 +128,31 @@ static int make_call(const char *call, struct shoal_request request, struct shoa
     return call_for_many(call, request, ret_reply);
 }
 
-/* Returns whether libshoal refuses all of these mistakes before it sends anything. */
+/* Returns whether libshoal refuses each of these mistakes before it sends anything, and names it.
+ */
 static bool refuses_mistakes(void)
 {
     const uint32_t level = SHOAL_OPTION_CONSISTENCY;
-    const struct shoal_options mistakes[] = {
-        {.consistency = SHOAL_CONSISTENCY_ALL},
-        {.set = SHOAL_OPTION_R, .r = SHOAL_CONSISTENCY_ALL},
-        {.set = level},
-        {.set = level, .r = SHOAL_QUORUM},
-        {.set = level | SHOAL_OPTION_R, .consistency = SHOAL_CONSISTENCY_ALL},
-        {.set = level | SHOAL_OPTION_W, .consistency = SHOAL_CONSISTENCY_ALL, .w = 1}};
+    const struct {
+        struct shoal_options options;
+        const char *words;
+    } mistakes[] = {
+        {{.consistency = SHOAL_CONSISTENCY_ALL}, "`set` lacks SHOAL_OPTION_CONSISTENCY"},
+        {{.set = SHOAL_OPTION_R, .r = SHOAL_CONSISTENCY_ALL}, "a level is given as a quorum"},
+        {{.set = level}, "`consistency` is not given"},
+        {{.set = SHOAL_OPTION_W, .w = SHOAL_CONSISTENCY_ALL}, "a level is given as a quorum"},
+        {{.set = level, .r = SHOAL_QUORUM}, "not a number or a quorum"},
+        {{.set = level | SHOAL_OPTION_R, .consistency = SHOAL_CONSISTENCY_ALL}, "excludes n, r"},
+        {{.set = level, .r = 5000}, "one of the constants"},
+        {{.set = level | SHOAL_OPTION_W, .consistency = SHOAL_CONSISTENCY_ALL, .w = 1},
+         "excludes n, r"}};
     struct shoal_reply reply;
 
     for (size_t i = 0; i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
-        if (shoal_delete(shoal, shoal_text("b"), shoal_text("k"), &mistakes[i], &reply) !=
-            SHOAL_E_OPTIONS)
+        const int r =
+            shoal_delete(shoal, shoal_text("b"), shoal_text("k"), &mistakes[i].options, &reply);
+
+        if (r != SHOAL_E_OPTIONS || !strstr(shoal_outcome_text(r), mistakes[i].words))
             return false;
     }
     return true;
