@@ -5,6 +5,7 @@
  * each time, so that every owner keeps its sorted indexes. */
 #include "node/listing/gather.h"
 
+#include "node/cluster/region_sets.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_options.h"
 
@@ -27,6 +28,7 @@ struct ask {
     unsigned member;         /* in the gather's layout */
     const struct peer *peer; /* while it is unsent */
     struct call *call;
+    uint64_t far_until_ms; /* an owner in another region is not late before this time */
     struct buffer partitions;
     struct buffer answer;
     struct scan_part part;        /* looks into these two; without partitions, none counts */
@@ -43,14 +45,18 @@ struct gather {
     uint64_t charged;    /* in env->request_bytes */
     struct epoch *epoch; /* held, so that it cannot end before this work does */
     const struct layout *layout;
-    unsigned region, needed, first_member;
+    unsigned home, first_member;
+    unsigned regions;             /* those that are asked, as a bit mask */
+    int32_t word;                 /* how many of them are enough; see regions_suffice */
+    unsigned needed[REGIONS_MAX]; /* votes for each partition */
     const struct gather_kind *kind;
     struct buffer question;
     struct ask *asks;
     unsigned ask_count;
     size_t size; /* of a set of partitions */
     /* Such sets: the partitions to leave out; those that lack an answer; a scratch set; and for
-     * each number below `needed`, those that have more answers. */
+     * each number below `needed`, those that have more answers. All but the first describe the
+     * region that was counted last. */
     uint8_t sets[];
 };
 
@@ -61,9 +67,14 @@ static uint8_t *set_at(struct gather *gather, unsigned number)
     return gather->sets + number * gather->size;
 }
 
-static void count_answer(struct gather *gather, struct bytes partitions)
+static unsigned region_of(const struct gather *gather, unsigned member)
 {
-    for (unsigned level = gather->needed; level-- > 0;) {
+    return gather->layout->members[member].region;
+}
+
+static void count_answer(struct gather *gather, unsigned region, struct bytes partitions)
+{
+    for (unsigned level = gather->needed[region]; level-- > 0;) {
         uint8_t *more = set_at(gather, SET_COUNTS + level);
         const uint8_t *fewer = level > 0 ? more - gather->size : partitions.data;
 
@@ -73,10 +84,10 @@ static void count_answer(struct gather *gather, struct bytes partitions)
 }
 
 /* The partitions whose count is below `r`. */
-static struct bytes lacking_now(struct gather *gather)
+static struct bytes lacking_now(struct gather *gather, unsigned region)
 {
     const uint8_t *others = set_at(gather, SET_OTHERS);
-    const uint8_t *enough = set_at(gather, SET_COUNTS + gather->needed - 1);
+    const uint8_t *enough = set_at(gather, SET_COUNTS + gather->needed[region] - 1);
     uint8_t *lacking = set_at(gather, SET_LACKING);
 
     for (size_t i = 0, size = gather->size; i < size; i++)
@@ -84,20 +95,39 @@ static struct bytes lacking_now(struct gather *gather)
     return bytes_of(lacking, gather->size);
 }
 
-/* Counts anew. Returns the first partition that is short of `r`; UINT32_MAX: none is. */
-static unsigned first_lacking(struct gather *gather, enum counting counting)
+/* Counts one region anew. Returns the first partition that is short of `r`; UINT32_MAX: none is. */
+static unsigned first_lacking(struct gather *gather, unsigned region, enum counting counting)
 {
-    memset(set_at(gather, SET_COUNTS), 0, gather->needed * gather->size);
+    memset(set_at(gather, SET_COUNTS), 0, gather->needed[region] * gather->size);
     for (unsigned i = 0; i < gather->ask_count; i++) {
         const struct ask *ask = &gather->asks[i];
 
+        if (region_of(gather, ask->member) != region)
+            continue;
         if (ask->state == ASK_ENDED)
-            count_answer(gather, ask->part.partitions);
+            count_answer(gather, region, ask->part.partitions);
         else if (counting == COUNT_POSSIBLE ||
                  (counting == COUNT_EXPECTED && ask->state <= ASK_SENT))
-            count_answer(gather, buffer_bytes(&ask->partitions));
+            count_answer(gather, region, buffer_bytes(&ask->partitions));
     }
-    return partitions_next(lacking_now(gather), 0);
+    return partitions_next(lacking_now(gather, region), 0);
+}
+
+/* The regions in which no partition is short of `r`. */
+static unsigned regions_met(struct gather *gather, enum counting counting)
+{
+    unsigned met = 0;
+
+    for (unsigned left = gather->regions; left; left &= left - 1) {
+        if (first_lacking(gather, (unsigned)__builtin_ctz(left), counting) == UINT32_MAX)
+            met |= left & -left;
+    }
+    return met;
+}
+
+static bool are_enough(const struct gather *gather, unsigned regions)
+{
+    return regions >> gather->home & 1 && regions_suffice(gather->word, gather->regions, regions);
 }
 
 /* By id: the members' indexes may have changed since the gather began. NULL: it is not known. */
@@ -135,7 +165,7 @@ static struct ask *unsent_ask(struct gather *gather, unsigned member, const stru
 /* The member's partitions that lack an answer, and that it was not asked about. */
 static struct bytes untried(struct listing *listing, struct gather *gather, unsigned member)
 {
-    const struct bytes owned = ownership_of_member(listing, gather->layout, gather->region, member);
+    const struct bytes owned = ownership_of_member(listing, gather->layout, member);
     const uint8_t *lacking = set_at(gather, SET_LACKING);
     uint8_t *left = set_at(gather, SET_SCRATCH);
 
@@ -175,13 +205,15 @@ static int compare_ranks(const void *left, const void *right)
 
 /* Adds the lacking partitions to the asks of their best untried owners, as far as they need them.
  */
-static void choose_owners(struct listing *listing, struct gather *gather)
+static void choose_owners(struct listing *listing, struct gather *gather, unsigned region)
 {
     uint64_t ranks[LAYOUT_MEMBERS_MAX];
     unsigned count = 0;
 
     for (unsigned member = 0; member < gather->layout->member_count; member++) {
-        const unsigned partition = partitions_next(untried(listing, gather, member), 0);
+        const unsigned partition = region_of(gather, member) == region
+                                       ? partitions_next(untried(listing, gather, member), 0)
+                                       : UINT32_MAX;
         const struct peer *peer;
         uint64_t cost;
 
@@ -198,8 +230,8 @@ static void choose_owners(struct listing *listing, struct gather *gather)
         if (partitions_next(partitions, 0) == UINT32_MAX)
             continue;
         add_asks(listing, gather, (uint16_t)ranks[i], partitions);
-        count_answer(gather, partitions);
-        (void)lacking_now(gather);
+        count_answer(gather, region, partitions);
+        (void)lacking_now(gather, region);
     }
 }
 
@@ -232,6 +264,8 @@ static bool send_ask(struct listing *listing, struct gather *gather, unsigned nu
         gather->kind->narrow(message.payload, partitions, &listing->env->scratch);
         message.payload = buffer_bytes(&listing->env->scratch);
     }
+    if (peer->path)
+        ask->far_until_ms = listing->env->now_ms + HEDGE_MS + 2 * peer->path->round_trip_ms;
     cluster_stamp(gather->epoch, &message);
     ask->call = peers_call(listing->peers, peer, (struct call_for){CALL_GATHER, gather, number},
                            &message, (struct after){0});
@@ -242,16 +276,22 @@ static bool send_ask(struct listing *listing, struct gather *gather, unsigned nu
     return ask->call != NULL;
 }
 
-static void ask_owners(struct listing *listing, struct gather *gather)
+static void ask_region(struct listing *listing, struct gather *gather, unsigned region)
 {
-    for (bool again = true; again && first_lacking(gather, COUNT_EXPECTED) != UINT32_MAX;) {
+    for (bool again = true; again && first_lacking(gather, region, COUNT_EXPECTED) != UINT32_MAX;) {
         const unsigned first = gather->ask_count;
 
         again = false;
-        choose_owners(listing, gather);
+        choose_owners(listing, gather, region);
         for (unsigned i = first; i < gather->ask_count; i++)
             again |= !send_ask(listing, gather, i);
     }
+}
+
+static void ask_owners(struct listing *listing, struct gather *gather)
+{
+    for (unsigned left = gather->regions; left; left &= left - 1)
+        ask_region(listing, gather, (unsigned)__builtin_ctz(left));
 }
 
 static void gather_free(struct listing *listing, struct gather *gather)
@@ -283,40 +323,46 @@ static void finish_gather(struct listing *listing, struct gather *gather,
 }
 
 static void fail_gather(struct listing *listing, struct gather *gather,
-                        const struct rpc_refusal *why)
+                        const struct gather_failure *failure)
 {
-    assert(why->error != RPC_OK);
-    finish_gather(listing, gather, MESSAGE_NOT_READY, bytes_of(why, sizeof(*why)));
+    assert(failure->why.error != RPC_OK);
+    finish_gather(listing, gather, MESSAGE_NOT_READY, bytes_of(failure, sizeof(*failure)));
 }
 
-/* `late`: the time is over. Otherwise too many owners have refused. */
-static void fail_quorum(struct listing *listing, struct gather *gather, unsigned partition,
-                        bool late)
+/* `late`: the time is over. Otherwise too many owners have refused. The error names one of the
+ * regions that have `failed`, and prefers this one. */
+static void fail_quorum(struct listing *listing, struct gather *gather, unsigned failed, bool late)
 {
-    struct rpc_refusal why = {0};
+    const unsigned region =
+        failed >> gather->home & 1 ? gather->home : (unsigned)__builtin_ctz(failed);
+    const unsigned partition = first_lacking(gather, region, late ? COUNT_VOTES : COUNT_POSSIBLE);
+    struct gather_failure failure = {.needed = gather->needed[region]};
+    struct rpc_refusal *why = &failure.why;
 
-    (void)rpc_refuse(&why, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, "r=%u is not met in partition %u",
-                     gather->needed, partition);
+    if (region != gather->home)
+        memcpy(failure.region, gather->layout->regions[region].name, sizeof(failure.region));
+    (void)rpc_refuse(why, late ? RPC_TIMEOUT : RPC_UNAVAILABLE, "partition %u%s%s", partition,
+                     failure.region[0] ? " of region " : "", failure.region);
     for (unsigned i = 0; i < gather->ask_count; i++) {
         const struct ask *ask = &gather->asks[i];
-        const size_t size = strlen(why.message);
+        const size_t size = strlen(why->message);
 
-        if (!partitions_have(buffer_bytes(&ask->partitions), partition) ||
+        if (region_of(gather, ask->member) != region ||
+            !partitions_have(buffer_bytes(&ask->partitions), partition) ||
             partitions_have(ask->part.partitions, partition) || (!late && ask->state != ASK_ENDED))
             continue;
-        (void)snprintf(why.message + size, sizeof(why.message) - size, "%c %s %s",
-                       strchr(why.message, ':') ? ',' : ':',
+        (void)snprintf(why->message + size, sizeof(why->message) - size, "%c %s %s",
+                       strchr(why->message, ':') ? ',' : ':',
                        gather->layout->members[ask->member].name,
                        ask->trouble[0] ? ask->trouble : "has not answered");
         if (ask->state == ASK_BUILDING)
-            why.error = RPC_NOT_READY;
+            why->error = RPC_NOT_READY;
         else if (ask->outcome == MESSAGE_MEMORY_FULL && !late)
-            why.error = RPC_MEMORY_FULL;
+            why->error = RPC_MEMORY_FULL;
         else if (ask->outcome == MESSAGE_UNREADABLE)
-            why.reason = REASON_DAMAGED;
+            why->reason = REASON_DAMAGED;
     }
-    text_make_readable(why.message, strlen(why.message)); /* a name may be cut off */
-    fail_gather(listing, gather, &why);
+    fail_gather(listing, gather, &failure);
 }
 
 static void send_merged(struct listing *listing, struct gather *gather)
@@ -324,15 +370,15 @@ static void send_merged(struct listing *listing, struct gather *gather)
     CLEANUP(mem_freep) struct scan_part *parts = mem_alloc(gather->ask_count * sizeof(*parts));
     CLEANUP(buffer_fini) struct buffer merged = {0};
     struct merge_parts all = {.at = parts, .partitions = listing->env->config.partitions};
-    struct rpc_refusal why = {0};
+    struct gather_failure failure = {0};
 
     for (unsigned i = 0; i < gather->ask_count; i++)
         if (gather->asks[i].part.partitions.size > 0)
             parts[all.count++] = gather->asks[i].part;
-    if (gather->kind->merge(buffer_bytes(&gather->question), all, &merged, &why))
+    if (gather->kind->merge(buffer_bytes(&gather->question), all, &merged, &failure.why))
         finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&merged));
     else
-        fail_gather(listing, gather, &why);
+        fail_gather(listing, gather, &failure);
 }
 
 /* An owner that builds its index is asked again soon, and then less and less often. */
@@ -346,10 +392,11 @@ static uint64_t next_wake_ms(const struct listing *listing, const struct gather 
     return wake_ms;
 }
 
-/* A probe only saves time, so it asks no further owners and waits for no late ones. */
+/* A probe only saves time, so it asks no further owners and waits for no late ones. It calls a
+ * partition empty only if all the regions that it has asked do. */
 static void advance_probe(struct listing *listing, struct gather *gather)
 {
-    uint8_t *empty = set_at(gather, SET_COUNTS + gather->needed - 1);
+    uint8_t *empty = set_at(gather, SET_SCRATCH);
 
     if (gather->ask_count == 0)
         ask_owners(listing, gather);
@@ -359,28 +406,36 @@ static void advance_probe(struct listing *listing, struct gather *gather)
             return;
         }
     }
-    (void)first_lacking(gather, COUNT_VOTES);
+    memset(empty, UINT8_MAX, gather->size);
+    for (unsigned left = gather->regions; left; left &= left - 1) {
+        const unsigned region = (unsigned)__builtin_ctz(left);
+        const uint8_t *voted = set_at(gather, SET_COUNTS + gather->needed[region] - 1);
+
+        (void)first_lacking(gather, region, COUNT_VOTES);
+        for (size_t i = 0; i < gather->size; i++)
+            empty[i] &= voted[i];
+    }
     finish_gather(listing, gather, MESSAGE_DONE, bytes_of(empty, gather->size));
 }
 
 static void advance_gather(struct listing *listing, struct gather *gather)
 {
     const bool late = listing->env->now_ms >= gather->deadline_ms;
-    unsigned failed;
+    unsigned possible;
 
     if (!gather->kind->merge) {
         advance_probe(listing, gather);
         return;
     }
-    if (first_lacking(gather, COUNT_VOTES) == UINT32_MAX) {
+    if (are_enough(gather, regions_met(gather, COUNT_VOTES))) {
         send_merged(listing, gather);
         return;
     }
     if (!late)
         ask_owners(listing, gather);
-    failed = first_lacking(gather, late ? COUNT_VOTES : COUNT_POSSIBLE);
-    if (failed != UINT32_MAX)
-        fail_quorum(listing, gather, failed, late);
+    possible = regions_met(gather, late ? COUNT_VOTES : COUNT_POSSIBLE);
+    if (!are_enough(gather, possible))
+        fail_quorum(listing, gather, gather->regions & ~possible, late);
     else
         timers_set(&listing->gathers, &gather->timer, next_wake_ms(listing, gather));
 }
@@ -398,6 +453,24 @@ static void leave_out_others(const struct node_config *config, struct gather *ga
         others[p / 8] &= (uint8_t) ~(1U << p % 8);
 }
 
+static void choose_regions(struct gather *gather, int32_t r)
+{
+    const struct layout *layout = gather->layout;
+
+    gather->word = r == RPC_QUORUM_GLOBAL ? RPC_QUORUM_GLOBAL : RPC_QUORUM_EACH;
+    gather->regions = 1U << gather->home;
+    if (rpc_quorum_is_wide(r))
+        gather->regions |=
+            regions_with_owners(layout) & regions_counted(gather->epoch, gather->word);
+    for (unsigned i = 0; i < layout->region_count; i++) {
+        const unsigned owners = layout->regions[i].owner_count;
+
+        gather->needed[i] =
+            r == QUORUM_EVERY_OWNER ? owners : MIN((unsigned)rpc_quorum_of(r, owners), owners);
+        assert(gather->needed[i] > 0 || !(gather->regions >> i & 1));
+    }
+}
+
 void gather_begin(struct listing *listing, uint64_t link, const struct message *message,
                   struct gather_scope scope)
 {
@@ -406,7 +479,6 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
     const struct layout *layout = listing->cluster->layout;
     const size_t size = config->partitions / 8;
     struct gather *gather = mem_alloc(sizeof(*gather) + (SET_COUNTS + LAYOUT_OWNERS_MAX) * size);
-    unsigned owner_count;
 
     *gather = (struct gather){.link = link,
                               .call = message->id,
@@ -416,18 +488,17 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
                               .size = size,
                               .kind = scope.kind};
     if (env->phase != NODE_SERVING || !cluster_region_serves(listing->cluster)) {
-        fail_gather(listing, gather,
-                    &(struct rpc_refusal){.error = RPC_NOT_READY,
-                                          .message = "this node is not serving; use another"});
+        fail_gather(
+            listing, gather,
+            &(struct gather_failure){.why.error = RPC_NOT_READY,
+                                     .why.message = "this node is not serving; use another"});
         return;
     }
     buffer_append(&gather->question, message->payload.data, message->payload.size);
     gather->epoch = epoch_ref(listing->cluster->epoch);
     gather->layout = layout;
-    gather->region = listing->cluster->region;
-    owner_count = layout->regions[gather->region].owner_count;
-    gather->needed = MIN((unsigned)rpc_quorum_of(scope.r, owner_count), owner_count);
-    assert(gather->needed > 0);
+    gather->home = listing->cluster->region;
+    choose_regions(gather, scope.r);
     gather->first_member = (unsigned)prng_below(&env->prng, layout->member_count);
     leave_out_others(config, gather, scope.partition);
     advance_gather(listing, gather);
@@ -500,7 +571,7 @@ static void wake_gather(struct listing *listing, struct gather *gather)
 
         if (ask->call && !peer_usable(ask->call->lane->peer)) {
             give_up_on_down_peer(ask);
-        } else if (ask->state == ASK_SENT && hedges) {
+        } else if (ask->state == ASK_SENT && hedges && listing->env->now_ms >= ask->far_until_ms) {
             ask->state = ASK_LATE;
         } else if (ask->state == ASK_BUILDING && !ask->call) {
             (void)send_ask(listing, gather, i);

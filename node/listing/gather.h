@@ -3,7 +3,10 @@
  * A gather asks the owners of some partitions one question, until each partition has `r` answers
  * that vote. It runs in the loop that has these partitions, because only that loop has links to the
  * owners' loops. gather.c chooses owners, hedges and words the errors. A `struct gather_kind` has
- * all that depends on the question. */
+ * all that depends on the question.
+ *
+ * With a wide `r`, the gather asks the owners of every region, and counts each region by itself. It
+ * needs this region, and as many others as a get would. */
 #pragma once
 
 #include "node/listing/merge.h"
@@ -30,12 +33,12 @@ struct gather_kind {
 
 struct gather_scope {
     const struct gather_kind *kind;
-    int32_t r;     /* a number or an enum rpc_quorum */
+    int32_t r;     /* a number, an enum rpc_quorum or QUORUM_EVERY_OWNER */
     int partition; /* or GATHER_WHOLE_LOOP */
 };
 
 /* `message` is from a loop of this node, which gets the result as its reply. If the gather fails,
- * the reply's payload is a struct rpc_refusal. */
+ * the reply's payload is a struct gather_failure. */
 void gather_begin(struct listing *listing, uint64_t link, const struct message *message,
                   struct gather_scope scope);
 void gather_reply(struct listing *listing, const struct call_for *call,

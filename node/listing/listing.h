@@ -25,7 +25,6 @@
 
 struct ownership {
     uint64_t layout, epoch; /* the digests for which the sets were made */
-    unsigned region;
     struct buffer members, held;
 };
 

@@ -6,21 +6,20 @@
 #include "node/listing/scan_query.h"
 
 struct bytes ownership_of_member(struct listing *listing, const struct layout *layout,
-                                 unsigned region, unsigned member)
+                                 unsigned member)
 {
     const struct node_config *config = &listing->env->config;
     struct ownership *known = &listing->ownership;
     const size_t size = config->partitions / 8;
 
-    if (known->layout != layout->digest || known->region != region) {
+    if (known->layout != layout->digest) {
         known->layout = layout->digest;
-        known->region = region;
         buffer_clear(&known->members);
         partitions_init(&known->members, layout->member_count * config->partitions);
         for (unsigned p = config->loop; p < config->partitions; p += config->loops) {
-            const uint16_t *row = layout_region_owners(layout, region, p);
+            const uint16_t *row = layout->owners + (size_t)p * layout->owner_count;
 
-            for (unsigned i = 0; i < layout->regions[region].owner_count; i++)
+            for (unsigned i = 0; i < layout->owner_count; i++)
                 partitions_add(&known->members, row[i] * config->partitions + p);
         }
     }

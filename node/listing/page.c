@@ -95,6 +95,7 @@ static void pack_failure(struct listing *listing, const struct page *page, struc
 
     assert(error != RPC_OK);
     details.reason = page->failure.reason;
+    details.region = page->failed_region[0] ? page->failed_region : NULL;
     rpc_error_encode(answer, page->request.id, error, page->failure.message, &details);
     client_note_error(listing->clients, error, page->failure.message, page->client);
 }

@@ -22,6 +22,7 @@ struct page {
     unsigned records_left; /* list and drop: how many more an owner may be asked to read */
     struct buffer entries; /* counted in env->request_bytes */
     struct rpc_refusal failure;
+    char failed_region[REGION_NAME_SIZE_MAX + 1]; /* the other region that has caused it, or "" */
 
     /* drop: the deletes for the present slice */
     unsigned delete_count, deletes_waiting;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The quorums of the methods that work on pages. They ask only the voting owners of this region, so
- * they refuse a consistency level that promises more. */
+ * The quorums of the methods that work on pages. They count only owners that vote. `list`, `scan`
+ * and `drop` read as many regions as their consistency level needs. `changes` and `follow` read
+ * only this region, so they refuse a level that promises more. */
 #include "node/env/quorums.h"
 #include "node/listing/page.h"
 #include "proto/wire/rpc_options.h"
@@ -38,18 +39,18 @@ static int check_count(const struct cluster *cluster, struct page *page)
 {
     const unsigned owners = owners_here(cluster);
     const int32_t r = page->query.r;
+    struct quorum_origin origin;
+    bool lasts;
 
     if (r <= (int32_t)owners)
         return 0;
-    if (r > (int32_t)epoch_nominal_copies(cluster->epoch, cluster->region)) {
-        return rpc_refuse(&page->failure, RPC_BAD_REQUEST,
-                          "`r` is %d, but each key has %u copies%s", r, owners,
-                          origin_of_r(page).text);
-    }
+    origin = origin_of_r(page);
+    lasts = r > (int32_t)epoch_nominal_copies(cluster->epoch, cluster->region);
     return rpc_refuse(
-        &page->failure, RPC_UNAVAILABLE,
-        "`r` is %d, but each key has only %u copies until another member has its data%s", r, owners,
-        origin_of_r(page).text);
+        &page->failure, lasts ? RPC_BAD_REQUEST : RPC_UNAVAILABLE,
+        "%s needs %d owners, but each key has only %u %s%s%s",
+        origin.subject[0] ? origin.subject : "`r`", r, owners, owners == 1 ? "replica" : "replicas",
+        lasts ? "" : " until another member has its data", origin.subject[0] ? "" : origin.text);
 }
 
 /* A delete that has missed its quorum still leaves tombstones. If the next attempt of the drop
@@ -58,7 +59,7 @@ static int check_count(const struct cluster *cluster, struct page *page)
 static bool must_confirm_tombstones(const struct cluster *cluster, const struct page *page,
                                     const struct rpc_options *writes)
 {
-    const int32_t shown_by = count_here(cluster, page->query.r);
+    const int32_t shown_by = count_here(cluster, page->request.options.r);
     const bool has_regions = cluster->layout->region_count > 1;
 
     if (page->query.registers)
@@ -67,27 +68,41 @@ static bool must_confirm_tombstones(const struct cluster *cluster, const struct 
            shown_by < MAX(count_here(cluster, writes->w), count_here(cluster, writes->pw));
 }
 
+/* Sets the quorum in this region. True: it comes from a level. */
+static bool take_level(const struct cluster *cluster, struct rpc_options *options,
+                       const struct rpc_options *resolved)
+{
+    if (options->set & RPC_OPTION_CONSISTENCY) {
+        options->r = resolved->pr != 0 ? resolved->pr : resolved->r;
+        return true;
+    }
+    /* Exports rely on the default majority, so a bucket's level may only raise it. */
+    if (quorums_read_level(resolved) == CONSISTENCY_NONE ||
+        count_here(cluster, resolved->pr) < count_here(cluster, options->r))
+        return false;
+    options->consistency = resolved->consistency;
+    options->r = resolved->pr;
+    return true;
+}
+
 int page_resolve_quorums(const struct listing *listing, struct page *page)
 {
     const struct cluster *cluster = listing->cluster;
     const struct rpc_options *of_bucket =
         page->query.registers ? NULL : quorums_of_bucket(&listing->env->config, page->query.bucket);
     struct rpc_options *options = &page->request.options, resolved = *options;
+    bool is_wide;
 
     if (of_bucket)
         quorums_take_defaults(&resolved, of_bucket, RPC_OPTION_R);
     if (resolved.consistency != CONSISTENCY_NONE)
         quorums_expand_level(&resolved, owners_here(cluster), cluster->layout->region_count > 1);
-    if (options->set & RPC_OPTION_CONSISTENCY) {
-        options->r = resolved.r;
-    } else if (resolved.consistency != CONSISTENCY_NONE &&
-               count_here(cluster, resolved.pr) > count_here(cluster, options->r)) {
-        /* Exports rely on the default majority, so a bucket's level may only raise it. */
-        options->consistency = resolved.consistency;
-        options->r = resolved.pr;
-    }
+    is_wide = take_level(cluster, options, &resolved) && rpc_quorum_is_wide(resolved.r);
     page->query.r = options->r;
-    if (check_region(&page->request, options->r, &page->failure) != 0)
+    if (is_wide && page->request.method != RPC_CHANGES)
+        page->query.r = resolved.pr == RPC_QUORUM_ALL ? QUORUM_EVERY_OWNER : resolved.r;
+    else if (options->set & RPC_OPTION_CONSISTENCY &&
+             check_region(&page->request, resolved.r, &page->failure) != 0)
         return RPC_E_REFUSED;
     page->confirms_tombstones = must_confirm_tombstones(cluster, page, &resolved);
     return check_count(cluster, page);
@@ -95,16 +110,27 @@ int page_resolve_quorums(const struct listing *listing, struct page *page)
 
 void page_take_refusal(struct page *page, const struct message *reply)
 {
-    struct rpc_refusal *failure = &page->failure;
+    const struct quorum_origin origin = origin_of_r(page);
+    struct rpc_refusal *why = &page->failure;
+    struct gather_failure failure;
 
-    assert(reply->payload.size == sizeof(*failure));
-    memcpy(failure, reply->payload.data, sizeof(*failure));
-    if (failure->error == RPC_UNAVAILABLE || failure->error == RPC_TIMEOUT) {
-        const size_t size = strlen(failure->message);
+    assert(reply->payload.size == sizeof(failure));
+    memcpy(&failure, reply->payload.data, sizeof(failure));
+    memcpy(page->failed_region, failure.region, sizeof(failure.region));
+    if (failure.needed == 0) {
+        *why = failure.why;
+    } else if (origin.subject[0]) {
+        (void)rpc_refuse(why, failure.why.error, "%s is not met in %s", origin.subject,
+                         failure.why.message);
+    } else {
+        const bool lacks_nodes =
+            failure.why.error == RPC_UNAVAILABLE || failure.why.error == RPC_TIMEOUT;
 
-        (void)snprintf(failure->message + size, sizeof(failure->message) - size, "%s",
-                       origin_of_r(page).text);
+        (void)rpc_refuse(why, failure.why.error, "r=%u is not met in %s%s", failure.needed,
+                         failure.why.message, lacks_nodes ? origin.text : "");
     }
+    why->reason = failure.why.reason;
+    text_make_readable(why->message, strlen(why->message)); /* a name may be cut off */
 }
 
 int listing_check_follow_level(const struct listing *listing, const struct rpc_request *request,

@@ -7,6 +7,17 @@
 
 enum { HEDGE_MS = 100 }; /* then a further owner is asked */
 
+/* The `r` of a query at the level `all` in a cluster with several regions. No word of enum
+ * rpc_quorum means that, and owners ignore a query's `r`. */
+enum { QUORUM_EVERY_OWNER = RPC_QUORUM_EACH - 1 };
+
+/* The payload of the reply when a gather has failed. */
+struct gather_failure {
+    struct rpc_refusal why;
+    unsigned needed; /* Not 0: a partition lacked this `r`, and the message says only which. */
+    char region[REGION_NAME_SIZE_MAX + 1]; /* the other region that lacked them, or "" */
+};
+
 struct page;
 
 void page_take_slice(struct listing *listing, const struct call_for *call,
@@ -28,7 +39,7 @@ void refuse_oversized(struct rpc_refusal *why, struct bytes key);
 
 /* ownership.c. The sets are valid until the next call. */
 struct bytes ownership_of_member(struct listing *listing, const struct layout *layout,
-                                 unsigned region, unsigned member);
+                                 unsigned member);
 struct bytes ownership_held(struct listing *listing); /* by this node, before or after a change */
 /* MESSAGE_DONE: this loop has the partition, and its answer counts. */
 enum message_outcome listing_vote(struct listing *listing, unsigned partition);

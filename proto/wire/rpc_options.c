@@ -436,9 +436,11 @@ static int check_paging(const struct rpc_options *options, enum rpc_method metho
                           options->cursor.size);
     }
     if (rpc_quorum_is_wide(options->r)) {
-        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
-                          "'%s' reads only this region, so option 'r' cannot be \"%s\"",
-                          rpc_method_text(method), rpc_quorum_word(options->r));
+        return rpc_refuse(
+            ret_refusal, RPC_BAD_REQUEST,
+            "the option 'r' of '%s' counts only this region, so it cannot be \"%s\"%s",
+            rpc_method_text(method), rpc_quorum_word(options->r),
+            method == RPC_CHANGES ? "" : "; use a consistency level");
     }
     return 0;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Sends a write or a read to one owner of each other region, and counts the regions that answer. */
+#include "node/cluster/region_sets.h"
 #include "node/requests/reading.h"
 #include "node/requests/regions/regions.h"
 #include "node/requests/write_back.h"
@@ -21,25 +22,6 @@ enum {
 
 /* --- sets of regions --- */
 
-static unsigned regions_with_owners(const struct layout *layout)
-{
-    unsigned regions = 0;
-
-    for (unsigned i = 0; i < layout->region_count; i++)
-        regions |= (unsigned)(layout->regions[i].owner_count > 0) << i;
-    return regions;
-}
-
-/* Returns a bit for each region, except those whose members were all given up. */
-static unsigned regions_with_members(const struct layout *layout)
-{
-    unsigned regions = 0;
-
-    for (unsigned i = 0; i < layout->member_count; i++)
-        regions |= (unsigned)!layout->members[i].removed << layout->members[i].region;
-    return regions;
-}
-
 static unsigned others_among(const struct request *request, unsigned regions)
 {
     return regions & ~(1U << request->preflist.region);
@@ -48,7 +30,7 @@ static unsigned others_among(const struct request *request, unsigned regions)
 static struct region_quorum quorum_of(const struct request *request, bool writes, int32_t word)
 {
     const struct epoch *epoch = request->preflist.epoch;
-    const unsigned counted = word == RPC_QUORUM_EACH ? regions_with_members(epoch->from) : ~0U;
+    const unsigned counted = regions_counted(epoch, word);
     const unsigned read = regions_with_owners(epoch_read_layout(epoch));
     const unsigned from = writes ? regions_with_owners(epoch->from) : read;
     const unsigned to = writes ? regions_with_owners(epoch->to) : read;
@@ -67,10 +49,7 @@ static bool are_enough(const struct request *request, const struct region_quorum
 {
     regions |= 1U << request->preflist.region;
     for (unsigned i = 0; quorum->word != 0 && i < ARRAY_SIZE(quorum->voters); i++) {
-        const int all = __builtin_popcount(quorum->voters[i]);
-        const int some = __builtin_popcount(quorum->voters[i] & regions);
-
-        if (quorum->word == RPC_QUORUM_EACH ? some < all : 2 * some <= all)
+        if (!regions_suffice(quorum->word, quorum->voters[i], regions))
             return false;
     }
     return true;
@@ -165,10 +144,22 @@ static const char *why_out_of_reach(const struct requests *requests, const struc
     return NULL;
 }
 
+/* Begins the error for a wide quorum that was missed, and returns the words that end it. */
+static const char *name_missed(const struct quorum_origin *origin, int32_t word,
+                               char ret_what[static RPC_MESSAGE_SIZE_MAX])
+{
+    (void)snprintf(ret_what, RPC_MESSAGE_SIZE_MAX, "%s%s cannot be met", origin->label,
+                   origin->subject[0] ? origin->subject : rpc_quorum_word(word));
+    return origin->subject[0] ? "" : origin->text;
+}
+
 bool relays_refuse_write(struct requests *requests, struct request *request)
 {
     const struct region_quorum quorum = quorum_of(request, true, request->options.w);
     struct rpc_details details = RPC_RETRY_AFTER(RETRY_LATER_MS, request->writing.was_applied);
+    struct quorum_origin origin;
+    char what[RPC_MESSAGE_SIZE_MAX];
+    const char *ending;
     unsigned lost = 0, first;
 
     for (unsigned left = others_among(request, quorum.voters[0] | quorum.voters[1]); left;
@@ -180,10 +171,10 @@ bool relays_refuse_write(struct requests *requests, struct request *request)
         return false;
     first = (unsigned)__builtin_ctz(lost);
     details.region = request->preflist.epoch->from->regions[first].name;
-    request_fail(requests, request, RPC_UNAVAILABLE, &details, "w=%s cannot be met: region %s %s%s",
-                 rpc_quorum_word(quorum.word), details.region,
-                 why_out_of_reach(requests, request, first),
-                 options_origin(requests, request, RPC_OPTION_W).text);
+    origin = options_origin(requests, request, RPC_OPTION_W);
+    ending = name_missed(&origin, quorum.word, what);
+    request_fail(requests, request, RPC_UNAVAILABLE, &details, "%s: region %s %s%s", what,
+                 details.region, why_out_of_reach(requests, request, first), ending);
     return true;
 }
 
@@ -589,12 +580,11 @@ void relays_fail_quorum(struct requests *requests, struct request *request,
     const enum rpc_option option = relays->writes && !relays->of_read ? RPC_OPTION_W : RPC_OPTION_R;
     const struct quorum_origin origin = options_origin(requests, request, option);
     char what[RPC_MESSAGE_SIZE_MAX];
+    const char *ending = name_missed(&origin, relays->quorum.word, what);
 
     assert(region >= 0);
-    (void)snprintf(what, sizeof(what), "%s=%s cannot be met", option == RPC_OPTION_W ? "w" : "r",
-                   rpc_quorum_word(relays->quorum.word));
     fail_for_region(requests, request, leader, (unsigned)region,
-                    (struct relay_failure){RPC_UNAVAILABLE, what, origin.text});
+                    (struct relay_failure){RPC_UNAVAILABLE, what, ending});
 }
 
 void relays_pack(const struct request *request, struct map_writer *map)

@@ -14,8 +14,8 @@ const (
 	One         Level = "one"          // one owner
 	Two         Level = "two"          // two owners in the client's region
 	Three       Level = "three"        // three owners in the client's region
-	Quorum      Level = "quorum"       // a majority of the owners of all regions together
-	All         Level = "all"          // all owners in the client's region, and a majority in each other
+	Quorum      Level = "quorum"       // a majority of the owners in the client's region, and in most regions
+	All         Level = "all"          // all owners in every region
 	LocalOne    Level = "local_one"    // one owner in the client's region
 	LocalQuorum Level = "local_quorum" // a majority of the owners in the client's region
 	EachQuorum  Level = "each_quorum"  // a majority of the owners in each region
@@ -28,7 +28,7 @@ type Replicas int
 const (
 	Majority       Replicas = -1 - iota // more than half of the replicas in the client's region
 	AllReplicas                         // all of them
-	GlobalMajority                      // more than half of the replicas of all regions together
+	GlobalMajority                      // more than half of the replicas in most regions
 	EachMajority                        // more than half of the replicas in each region
 )
 
@@ -76,7 +76,7 @@ func (o *options) spellOutLevel(m *method, replicas int) {
 	}
 	level := levels[o.numbers[optConsistency]]
 	o.remove(optConsistency)
-	if m.paged { // A page reads only owners, and only in this region.
+	if m.paged { // A page reads only owners, and its r counts only this region.
 		if level.owners == 0 {
 			o.putDefault(optR, 1)
 		}

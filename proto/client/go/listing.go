@@ -89,7 +89,7 @@ func (b *Bucket) Drop(ctx context.Context, opts ...Option) (int, error) {
 func (b *Bucket) pageRequest(ctx context.Context, call string, opts []Option, allowed optionSet) (*request, *Error) {
 	r, err := b.request(ctx, call, opts, allowed)
 	if r.given&(1<<optR) == 0 && r.options.has(optR) && r.options.quorum(optR).spansRegions() {
-		r.options.put(optR, int64(Majority)) // A page reads only its own region.
+		r.options.put(optR, int64(Majority)) // The r of a page counts only its own region.
 	}
 	return r, err
 }

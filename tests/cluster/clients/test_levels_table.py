@@ -6,8 +6,9 @@ import itertools
 
 import pytest
 
-from harness.cluster import located, wait_until
+from harness.cluster import located, refused, wait_until
 from harness.python_client import shoal
+from harness.regions import found
 from harness.ways import ways_through
 
 REPLICAS = 3
@@ -142,6 +143,25 @@ def test_every_call_meets_its_level_or_fails(cluster):
             if down == 1:
                 check_one_owner_down(ways, make, key_of_victims('strict', 'k'))
     assert not wrong, '\n'.join(wrong[:40])
+
+
+@pytest.mark.slow
+def test_pages_meet_a_level_that_spans_regions_or_fail(cluster):
+    def codes(level):
+        return {(name, call): way(call, 'b', 'k', {'consistency': level}).code for name, way in ways.items()
+                for call in ('list', 'scan', 'export', 'drop') if call in way.calls}
+
+    near, far = (cluster.add(name, region=name, n_max=1, partitions=16) for name in ('eu', 'us'))
+    found([[near], [far]])
+    near.call('put', 'b', 'k', 'v', {'consistency': 'all'})
+    with ways_through(cluster, near) as ways:
+        for level in 'quorum', 'each_quorum', 'all':
+            assert set(codes(level).values()) == {'ok'}, codes(level)
+        far.kill()
+        assert set(codes('quorum').values()) == {'unavailable'}, codes('quorum')
+        assert set(codes('local_quorum').values()) == {'ok'}, codes('local_quorum')
+    error = refused('unavailable', 'of region us', near.call, 'list', 'b', {'consistency': 'quorum'})
+    assert error.details['region'] == 'us'
 
 
 def test_the_counts_do_not_change_what_a_result_of_python_equals():

@@ -288,7 +288,7 @@ export class Bucket {
     if (expiresMs !== undefined) delete defaults.ttlMs;
     if (context) delete defaults.overwrite;
     if (method === 'list') delete defaults.returnBody;
-    // A listing reads only its own region.
+    // The `r` of a listing counts only its own region.
     if (KNOWN[method].includes('limit') && /^(global|each)_quorum$/i.test(defaults.r)) defaults.r = 'quorum';
     if (((method === 'put' || method === 'putMany') && !overwrite) || (method === 'delete' && context)) {
       delete defaults.r; // a node refuses them where nothing is read

@@ -75,7 +75,7 @@ export function spellOutLevel(method, options, replicas = USUAL_REPLICAS) {
   if (!OF_LEVEL.some((name) => name in options)) return;
   const [nodes, owners] = LEVELS[options.consistency];
   delete options.consistency;
-  // These read only owners, and only in this region.
+  // These read only owners, and their `r` counts only this region.
   if (['list', 'scan', 'drop'].includes(method)) options.r ??= owners || 1;
   if (method === 'list' || method === 'scan') return;
   const [count, among] = method === 'get' ? ['r', 'pr'] : ['w', 'pw'];

@@ -64,7 +64,7 @@ class _Handle:
         if method == 'list':
             defaults.pop('return_body', None)
         if method in ('list', 'scan', 'drop') and defaults.get('r') in ('global_quorum', 'each_quorum'):
-            defaults['r'] = 'quorum'  # a listing reads only its own region
+            defaults['r'] = 'quorum'  # the `r` of a listing counts only its own region
         overwrites = checked.get('overwrite', defaults.get('overwrite'))
         puts = method in ('put', 'put_many')
         if (puts and not overwrites) or (method == 'delete' and 'context' in checked):

@@ -64,7 +64,7 @@ def spell_out_level(method: str, options: dict[str, Any], layout: Layout | None)
     if not any(name in options for name in OF_LEVEL):
         return
     nodes, owners = _LEVELS[options.pop('consistency')]
-    if method in ('list', 'scan', 'drop'):  # They read only owners, and only in this region.
+    if method in ('list', 'scan', 'drop'):  # They read only owners, and `r` counts only this region.
         options.setdefault('r', owners or 1)
     if method in ('list', 'scan'):
         return

@@ -235,12 +235,14 @@ static void test_a_request_changes_only_the_quorums_of_a_level_that_it_names(voi
     kill_node(f, 1);
     kill_node(f, 2);
     assert_string_equal(try_put(f, 0, NULL), "unavailable");
-    assert_last_says(f, "comes from the bucket's consistency level, \"all\"");
+    assert_last_says(f,
+                     "the bucket's consistency level \"all\" needs 3 owners, but only 1 can take");
     assert_string_equal(try_put(f, 0, with(f, RPC_OPTION_W, 1)), "");
     assert_string_equal(try_get(f, 0, with(f, RPC_OPTION_R, 1)), "");
     assert_string_equal(try_put(f, 0, at(f, CONSISTENCY_ONE)), "");
     /* The two nodes must still be owners, and the read is still at the bucket's level. */
     assert_string_equal(try_put(f, 0, with(f, RPC_OPTION_W, 2)), "unavailable");
+    assert_last_says(f, "pw comes from the bucket's consistency level, \"all\"");
     assert_string_equal(try_put(f, 0, overwriting(with(f, RPC_OPTION_W, 1))), "unavailable");
     assert_string_equal(try_put(f, 0, with(f, RPC_OPTION_PW, 1)), "");
     assert_int_equal(last_number(f, "acks", "fallbacks"), 2);
@@ -258,8 +260,9 @@ static void test_a_level_replaces_the_quorums_and_the_n_of_a_bucket(void **state
     kill_node(f, 2);
     assert_string_equal(try_put(f, 0, NULL), "");
     assert_string_equal(try_put(f, 0, at(f, CONSISTENCY_QUORUM)), "unavailable");
-    assert_last_says(f, "pw comes from the request's consistency level, \"quorum\"");
+    assert_last_says(f, "the consistency level \"quorum\" needs 2 owners, but only 1 can take");
     assert_string_equal(try_get(f, 0, at(f, CONSISTENCY_QUORUM)), "unavailable");
+    assert_last_says(f, "the consistency level \"quorum\" needs 2 owners, but only 1 answered");
 }
 
 static void test_a_level_is_refused_where_it_cannot_hold(void **state)
@@ -277,10 +280,10 @@ static void test_a_level_is_refused_where_it_cannot_hold(void **state)
         assert_last_says(f, "exclude each other");
     }
     assert_string_equal(try_put(f, 0, at(f, CONSISTENCY_THREE)), "bad_request");
-    assert_last_says(f, "the key has only 2 replicas");
+    assert_last_says(f, "level \"three\" needs 3 owners, but the key has only 2 replicas");
     assert_string_equal(try_get(f, 0, at(f, CONSISTENCY_THREE)), "bad_request");
     assert_string_equal(try_page(f, RPC_LIST, at(f, CONSISTENCY_THREE)), "bad_request");
-    assert_last_says(f, "r comes from the request's consistency level, \"three\"");
+    assert_last_says(f, "level \"three\" needs 3 owners, but each key has only 2 replicas");
     kill_node(f, 1);
     assert_string_equal(try_get(f, 0, NULL), "unavailable");
     assert_last_says(f, "r comes from the default, \"quorum\"");
@@ -405,7 +408,7 @@ static void test_pages_take_a_level(void **state)
     kill_node(f, 2);
     for (unsigned i = 0; i < ARRAY_SIZE(methods); i++) {
         assert_string_equal(try_page(f, methods[i], at(f, CONSISTENCY_QUORUM)), "unavailable");
-        assert_last_says(f, "r comes from the request's consistency level");
+        assert_last_says(f, "the consistency level \"quorum\" is not met in partition");
         assert_string_equal(try_page(f, methods[i], at(f, CONSISTENCY_ONE)), "");
     }
     assert_int_equal(last_number(f, "dropped", NULL), 1);
@@ -421,7 +424,7 @@ static void test_the_level_of_a_bucket_only_raises_the_quorum_of_a_listing(void 
     f = form_three_with_key(state, &bucket);
     kill_node(f, 2);
     assert_string_equal(try_page(f, RPC_LIST, NULL), "unavailable");
-    assert_last_says(f, "r comes from the bucket's consistency level");
+    assert_last_says(f, "the bucket's consistency level \"all\" is not met in partition");
     assert_string_equal(try_page(f, RPC_LIST, with(f, RPC_OPTION_R, 2)), "");
     in_use = (struct node_bucket *)node_of(f, 0)->env.config.buckets;
     in_use->options.consistency = CONSISTENCY_ONE;
@@ -440,6 +443,8 @@ static void assert_levels(struct fixture *f, const char *outcomes)
 
         assert_string_equal(try_put(f, 0, at(f, levels[i])), expected);
         assert_string_equal(try_get(f, 0, at(f, levels[i])), expected);
+        assert_string_equal(try_page(f, RPC_LIST, at(f, levels[i])), expected);
+        assert_string_equal(try_page(f, RPC_SCAN, at(f, levels[i])), expected);
     }
 }
 
@@ -449,8 +454,6 @@ static void test_levels_span_regions(void **state)
 
     strcpy(key, "k");
     assert_levels(f, "yyyy");
-    assert_string_equal(try_page(f, RPC_LIST, at(f, CONSISTENCY_LOCAL_QUORUM)), "");
-    assert_string_equal(try_page(f, RPC_LIST, at(f, CONSISTENCY_QUORUM)), "bad_request");
     assert_string_equal(try_page(f, RPC_FOLLOW, at(f, CONSISTENCY_QUORUM)), "bad_request");
     kill_node(f, 8);
     assert_levels(f, "yyyn");
@@ -459,6 +462,60 @@ static void test_levels_span_regions(void **state)
     kill_node(f, 5);
     kill_node(f, 4);
     assert_levels(f, "ynnn");
+    assert_last_says(f, "of region b: ");
+}
+
+static void test_a_listing_needs_its_own_region_too(void **state)
+{
+    struct fixture *f = form_regions(state, 3, 3, set_region);
+
+    kill_node(f, 1);
+    kill_node(f, 2);
+    assert_string_equal(try_page(f, RPC_LIST, at(f, CONSISTENCY_QUORUM)), "unavailable");
+}
+
+static bool lists_key(struct fixture *f, enum rpc_method method, const struct rpc_options *options)
+{
+    assert_string_equal(try_page(f, method, options), "");
+    return says(f, f->rig.requests, key);
+}
+
+static void assert_only_wide_pages_show(struct fixture *f, bool exists)
+{
+    assert_int_equal(lists_key(f, RPC_LIST, at(f, CONSISTENCY_LOCAL_QUORUM)), !exists);
+    assert_int_equal(lists_key(f, RPC_LIST, with(f, RPC_OPTION_R, 1)), !exists);
+    assert_int_equal(lists_key(f, RPC_LIST, at(f, CONSISTENCY_EACH_QUORUM)), exists);
+    assert_int_equal(lists_key(f, RPC_SCAN, at(f, CONSISTENCY_EACH_QUORUM)), exists);
+    assert_int_equal(lists_key(f, RPC_LIST, NULL), exists); /* at the bucket's level */
+}
+
+static void test_pages_at_a_wide_level_see_the_writes_of_another_region(void **state)
+{
+    static const struct node_bucket bucket = {
+        .name = "b", .options = {.set = RPC_OPTION_CONSISTENCY, .consistency = CONSISTENCY_QUORUM}};
+    struct fixture *f = *state;
+
+    copies = 1;
+    node_rig_init(&f->rig, 2, 1);
+    f->rig.configure = set_region;
+    f->rig.machines[0].bucket = &bucket;
+    node_rig_form(&f->rig);
+    node_rig_run(&f->rig, 3000);
+    f->rig.no_exchange = true;
+    f->rig.filter = swallow_relayed_writes;
+    strcpy(key, "far away");
+    assert_string_equal(try_put(f, 1, NULL), "");
+    assert_only_wide_pages_show(f, true);
+
+    f->rig.filter = NULL;
+    assert_string_equal(try_page(f, RPC_DROP, at(f, CONSISTENCY_QUORUM)), "");
+    assert_int_equal(last_number(f, "dropped", NULL), 1);
+    assert_int_equal(node_rig_values(&f->rig, get(f, 1, key, RPC_QUORUM_ONE)), 0);
+
+    assert_string_equal(try_put(f, 1, at(f, CONSISTENCY_ALL)), "");
+    f->rig.filter = swallow_relayed_writes;
+    assert_string_equal(try_delete(f, 1, NULL), "");
+    assert_only_wide_pages_show(f, false);
 }
 
 static void test_a_write_that_another_region_cannot_take_is_not_stored(void **state)
@@ -472,7 +529,7 @@ static void test_a_write_that_another_region_cannot_take_is_not_stored(void **st
     assert_last_says(f, "region b has too few nodes that are up");
     lose_region(f, 1);
     assert_refused(f, try_put(f, 0, at(f, CONSISTENCY_QUORUM)), 0);
-    assert_last_says(f, "region b cannot be reached");
+    assert_last_says(f, "level \"quorum\" cannot be met: region b cannot be reached");
 }
 
 static void test_a_remove_at_a_wide_level_finds_the_element_in_another_region(void **state)
@@ -508,6 +565,8 @@ int main(void)
         TEST(test_pages_take_a_level),
         TEST(test_the_level_of_a_bucket_only_raises_the_quorum_of_a_listing),
         TEST(test_levels_span_regions),
+        TEST(test_a_listing_needs_its_own_region_too),
+        TEST(test_pages_at_a_wide_level_see_the_writes_of_another_region),
         TEST(test_a_write_that_another_region_cannot_take_is_not_stored),
         TEST(test_a_remove_at_a_wide_level_finds_the_element_in_another_region),
     };

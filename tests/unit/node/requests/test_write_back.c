@@ -245,7 +245,7 @@ static void test_a_wide_get_brings_its_result_to_the_regions_of_its_level(void *
     assert_int_equal(values_at(f, 0, CONSISTENCY_LOCAL_QUORUM), 1);
     request = get_at(f, 0, CONSISTENCY_QUORUM);
     assert_string_equal(code(f, request), "timeout");
-    assert_true(says(f, request, "r=global_quorum cannot be met: region b"));
+    assert_true(says(f, request, "level \"quorum\" cannot be met: region b"));
     f->rig.filter = NULL;
     request = get_at(f, 0, CONSISTENCY_EACH_QUORUM);
     assert_true(says(f, request, "\xa7regions\x82"));
