@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [nightly, debian, kubernetes, manifests, arm64, redis]
+        suite: [nightly, debian, downloads, kubernetes, manifests, arm64, redis]
     env:
       SUITE: ${{ matrix.suite }}
       TESTS_ENGINE: install

@@ -26,6 +26,7 @@ side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 6 ? 3 * jobs : 16))}" -
 
 # The marks of the files that have suites of their own, also for their slow and timed tests.
 elsewhere='ailments or long_use or soak or upgrade or compose or kubernetes or manifests or debian or redis or java'
+elsewhere+=' or downloads'
 slow_cases="slow and not (timed or $elsewhere)"
 
 # The nightly suites draw from this seed. It follows from the date, so no two nights share one.
@@ -198,6 +199,11 @@ suite_all_mutants()
 suite_debian()
 {
     pytest_marked debian --exitfirst
+}
+
+suite_downloads()
+{
+    BUILD=build/quick pytest_marked downloads
 }
 
 suite_kubernetes()

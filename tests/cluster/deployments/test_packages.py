@@ -3,8 +3,9 @@
 
     tests/run debian
 
-It builds the packages, unless TESTS_PACKAGES names a directory that has them. The system is a container
-without a network, whose base is kept in build/debian. Each test goes on where the one before it ended."""
+It builds the packages, unless TESTS_PACKAGES names a directory in which deploy/package or deploy/release
+has put them. The system is a container without a network, whose base is kept in build/debian. Each test
+goes on where the one before it ended."""
 import contextlib
 import os
 import pathlib
@@ -35,7 +36,8 @@ def make_system(root, packages):
         shutil.move(root, BASE)
     run('cp', '-a', BASE, root)
     for name in PACKAGES:
-        shutil.copy(packages / f'{name}.deb', root / 'root')
+        file, = *packages.glob(f'{name}.deb'), *packages.glob(f'{name}_*.deb')
+        shutil.copy(file, root / f'root/{name}.deb')
     (root / 'etc/apt/apt.conf.d/99host').write_text(run('apt-config', 'dump', 'Acquire').stdout)
     (root / 'etc/dpkg/dpkg.cfg.d/unsafe-io').write_text('force-unsafe-io\n')
     for name in 'hosts', 'resolv.conf':

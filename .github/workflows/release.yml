@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: Apache-2.0
+# For a tag such as v0.8.0, deploy/release builds the downloads, and they are attached to a draft of a
+# release. Users see nothing until a maintainer publishes that draft.
+name: release
+
+on:
+  push:
+    tags: ['v[0-9]*']
+
+permissions: {}
+
+jobs:
+  build:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    # The Debian packages fit the system that builds them. The container is privileged because it starts
+    # a Docker engine of its own: Debian's client is too old for the runner's engine.
+    container:
+      image: debian:12
+      options: --privileged --init
+      volumes: [/tmp]  # Docker cannot keep its layers on the overlay file system of a container.
+    env:
+      DOCKER_HOST: unix:///tmp/docker.sock
+      DEBFULLNAME: ${{ github.repository_owner }}
+      DEBEMAIL: ${{ github.repository_owner }}@users.noreply.github.com
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates docker.io git
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      # The checkout belongs to the runner's user, and this job runs as root.
+      - run: git config --global --add safe.directory "$PWD"
+      - run: |
+          dockerd --host "$DOCKER_HOST" --data-root /tmp/docker >/tmp/dockerd.log 2>&1 &
+          timeout 60 sh -c 'until docker version >/dev/null 2>&1; do sleep 1; done' || cat /tmp/dockerd.log
+          deploy/release --tag "$GITHUB_REF_NAME" build/downloads
+      - uses: actions/upload-artifact@v4
+        with:
+          name: downloads
+          path: build/downloads
+          if-no-files-found: error
+
+  # Only this job may write to the repository, and it runs none of the project's code.
+  draft:
+    needs: build
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+      GH_REPO: ${{ github.repository }}
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: downloads
+      - run: sha256sum --check --strict SHA256SUMS
+      - run: |
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "Shoal ${GITHUB_REF_NAME#v}" \
+              --notes 'deploy/manual/operate/install.md says which file you need, and how to check it.' ./*
