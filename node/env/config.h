@@ -90,6 +90,7 @@ struct node_config {
 
     /* Only tests set these, to reach the limits of registers. 0: as in register_state.h. */
     uint32_t register_receipts_max, register_epoch_versions;
+    bool register_deltas_always; /* even a record with few receipts is sent as a delta */
     /* The same for data types. 0: as in proto/model/typed.h, and 1,024 joined increments. */
     uint32_t type_items_max, counter_idle_max, counter_shares_max, counter_joined_max;
     uint32_t context_bytes_max;

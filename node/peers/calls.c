@@ -12,6 +12,8 @@ enum {
     CALL_OVERHEAD = 128,
     CALLS_MAX = 1 << 20,
     CALL_SLOT_BITS = 20,
+    NO_DELTAS_MS = 1000, /* a register with many receipts is written several times a second */
+    DELTA_LAG_MS = 250,
 };
 static_assert(PEER_CALLS_MAX == 65536 && PEER_BYTES_MAX >> 20 == 48, "PEER_LIMITS_TEXT says so");
 
@@ -136,6 +138,18 @@ uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer)
     return MAX(peer->latency.mean_us, owed_us);
 }
 
+/* A delta is small, but makes the peer write a whole record. A peer that falls behind therefore
+ * gets whole records, so that the limits on queued bytes also bound the work that it owes. */
+bool peer_takes_deltas(const struct peers *peers, const struct peer *peer)
+{
+    const struct call *oldest = TAILQ_FIRST(&peer->interactive.calls);
+    const uint64_t owed_ms = oldest ? (peers->env->now_us - oldest->sent_us) / 1000 : 0;
+
+    return (peer->features & MESSAGE_FEATURE_DELTAS) &&
+           peers->env->now_ms >= peer->no_deltas_until_ms &&
+           owed_ms < DELTA_LAG_MS + (uint64_t)peer_round_trip_ms(peer);
+}
+
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer)
 {
     return (peer_latency_us(peers, peer) + 1) * (peer->interactive.outstanding + 1) +
@@ -213,6 +227,9 @@ bool call_answered(struct peers *peers, struct lane *lane, const struct message 
         return false;
     if (message->kind == MESSAGE_READ_REPLY) /* late replies count too */
         latency_add(&lane->peer->latency, peers->env->now_us - call->sent_us);
+    /* If the round has ended without this peer, a later write must bring it the whole record. */
+    if (message->kind == MESSAGE_JOINED && (message->flags & MESSAGE_BEHIND))
+        lane->peer->no_deltas_until_ms = peers->env->now_ms + NO_DELTAS_MS;
     if (peers->env->now_us - call->sent_us >= LATE_US && lane == &lane->peer->interactive)
         lane->peer->slowness.suspected = true;
     if (call->kind == CALL_PING && lane == &lane->peer->interactive) {

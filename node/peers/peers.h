@@ -104,6 +104,7 @@ struct peer {
     struct peer_wall wall;
     /* For a peer in another region: it has everything that this loop held at this time. */
     uint64_t compared_ms;
+    uint64_t no_deltas_until_ms; /* it has lacked the base of a register's delta */
 };
 
 /* Why a call was made. One kind of message can serve several purposes. */
@@ -286,6 +287,8 @@ static inline uint64_t peer_round_trip_ms(const struct peer *peer)
 
 /* The peer's recent read latency, or the age of its oldest call if that is more; 0: not known. */
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
+/* Whether to send it a register's record as a delta (proto/model/register_delta.h). */
+bool peer_takes_deltas(const struct peers *peers, const struct peer *peer);
 /* Ranks peers: the one with the lowest cost is asked first. */
 uint64_t peer_cost(const struct peers *peers, const struct peer *peer);
 /* What being unfit adds to the cost of a node, so that it is asked after all others. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 #include "proto/model/register.h"
+#include "proto/model/register_delta.h"
 
 struct after replica_after_register(const struct replica *replica, const struct store_key *key)
 {
@@ -81,6 +82,20 @@ static int join_record(struct replica *replica, const struct replica_op *op, str
     return changes ? replica_write_register(replica, &op->key, encoded) : 0;
 }
 
+/* Replaces the delta by the record that it describes, in env->scratch. False: this owner lacks the
+ * state from which the delta was made. */
+static bool expand_delta(struct replica *replica, const struct store_record *found,
+                         struct bytes *delta)
+{
+    struct register_record own;
+
+    if (!found || !register_decode(found->object, &own) ||
+        !register_delta_apply(own.state, *delta, FRAME_SIZE_MAX, &replica->env->scratch))
+        return false;
+    *delta = buffer_bytes(&replica->env->scratch);
+    return true;
+}
+
 struct after join_serve(struct replica *replica, const struct replica_op *op, int outcome,
                         const struct store_record *found, struct join_request join,
                         struct message *reply)
@@ -88,6 +103,10 @@ struct after join_serve(struct replica *replica, const struct replica_op *op, in
     const bool absent = outcome == STORE_E_ABSENT;
     int r = replica_register_outcome(replica, op, outcome);
 
+    if (r == 0 && register_is_delta(join.record) && !expand_delta(replica, found, &join.record)) {
+        reply->flags |= MESSAGE_BEHIND;
+        return (struct after){0};
+    }
     if (r == 0 && join.record.size > 0)
         r = join_record(replica, op, join.record, found, reply);
     else if (r == 0 && absent == (join.predecessor == 0) && op->item_hash == join.predecessor)

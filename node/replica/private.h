@@ -40,7 +40,7 @@ void serve_free_ops(struct replica_op *op);
 /* A Paxos proposer's request for a register. */
 struct join_request {
     uint64_t predecessor;
-    struct bytes record; /* empty for a read */
+    struct bytes record; /* or a delta; empty for a read */
 };
 
 /* join.c. join_skips_read says whether the index alone can answer the request. join_serve fills in

@@ -65,7 +65,7 @@ enum {
     ROW(list, BULK_IF_UP, 1 << 4,                                                                  \
         (LIST, 17, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
         (LISTED, 18, F(id) | F(outcome), F(payload)))                                              \
-    /* A round of a register. The objects are records of proto/model/register.h. */                \
+    /* A round of a register. The objects are records (proto/model/register.h) or deltas. */       \
     ROW(join, INTERACTIVE, MESSAGE_FEATURE_REGISTERS,                                              \
         (JOIN, 19, F(id) | F(cluster_id) | F(key), F(object) | F(predecessor) | F(epoch)),         \
         (JOINED, 20, F(id) | F(outcome),                                                           \
@@ -125,6 +125,7 @@ enum {
     MESSAGE_FEATURE_AES = 1 << 1,       /* the sender can decrypt AES-GCM */
     MESSAGE_FEATURE_REGISTERS = 1 << 5, /* it can store their records */
     MESSAGE_FEATURE_LEVELS = 1 << 13,   /* it knows the option `consistency` in a FORWARD */
+    MESSAGE_FEATURE_DELTAS = 1 << 14,   /* it takes a delta as the object of a JOIN */
     MESSAGE_FEATURES_OF_REQUESTS = 0 MESSAGE_TABLE(MESSAGE_FEATURE),
 };
 
@@ -159,7 +160,8 @@ enum message_flag {
     MESSAGE_REQUEST_ID = 1 << 6, /* READ: request_id is asked for too; READ_REPLY: it was applied */
     MESSAGE_HOP = 1 << 7, /* FORWARD, within a node: as if the client had asked the receiver */
     MESSAGE_FORGOTTEN = 1 << 8, /* READ_REPLY: request_id is too old to be looked up */
-    MESSAGE_BEHIND = 1 << 9, /* EXCHANGED: the sender may lack writes; reads should ask it last */
+    MESSAGE_BEHIND = 1 << 9,    /* EXCHANGED: the sender may lack writes; reads should ask it last;
+                                   JOINED: it lacks the base of the delta, and has done nothing */
     MESSAGE_OLDER = 1 << 10, /* HELLO: the receiver runs on an older copy of its data directory */
     MESSAGE_ITEM_HASH = 1 << 11, /* READ, READ_REPLY: the digest may be, or is, the item hash;
                                     APPLY: reply with the item hash after the merge */

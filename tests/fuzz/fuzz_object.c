@@ -2,8 +2,9 @@
  *
  * What object_decode accepts has exactly these bytes, and every operation holds on it. The input
  * is one object, or a u16 size, an object of that size and a second one: those are joined.
- * The same holds for the records of registers. */
+ * The same holds for the records of registers. Two inputs are also a base and a delta. */
 #include "proto/base/memory.h"
+#include "proto/model/register_delta.h"
 #include "proto/model/register_state.h"
 
 /* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
@@ -111,6 +112,21 @@ static void use_register(struct bytes bytes)
         apply_to_register(&record, (enum register_action)action);
 }
 
+/* Takes `other` for a delta, and then for a record, which its own delta must give back. */
+static void use_delta(struct bytes base, struct bytes other)
+{
+    enum { RECORD_SIZE_MAX = 1 << 20 };
+    CLEANUP(buffer_fini) struct buffer delta = {0}, record = {0};
+
+    if (register_delta_apply(base, other, RECORD_SIZE_MAX, &record))
+        assert(record.size <= RECORD_SIZE_MAX);
+    if (other.size == 0)
+        return;
+    assert(register_delta_make(base, other, other.size, &delta));
+    assert(register_delta_apply(base, buffer_bytes(&delta), other.size, &record));
+    assert(bytes_equal(buffer_bytes(&record), other));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     CLEANUP(object_fini) struct object a = {0};
@@ -127,5 +143,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         use(&b);
     }
     use_register(bytes_of(data, size));
+    use_delta(first, reader.rest);
     return 0;
 }

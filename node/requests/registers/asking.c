@@ -3,6 +3,7 @@
  * Sends a round's JOIN message to the other owners, and counts their replies and this node's
  * own. */
 #include "node/requests/registers/private.h"
+#include "proto/model/register_delta.h"
 
 static struct peer *peer_of_voter(const struct requests *requests, const struct proposer *proposer,
                                   unsigned owner)
@@ -13,10 +14,8 @@ static struct peer *peer_of_voter(const struct requests *requests, const struct 
 static void ask(struct requests *requests, struct proposer *proposer, owner_bits owners,
                 struct bytes record)
 {
-    struct message join = {.kind = MESSAGE_JOIN,
-                           .key = proposer->op.key.key,
-                           .object = record,
-                           .predecessor = proposer->predecessor};
+    struct message join = {
+        .kind = MESSAGE_JOIN, .key = proposer->op.key.key, .predecessor = proposer->predecessor};
     /* An accept waits until the own record is written, or this node could crash and forget a
      * proposal that others have. */
     const struct after written = proposer->round.kind == ROUND_ACCEPT
@@ -30,6 +29,11 @@ static void ask(struct requests *requests, struct proposer *proposer, owner_bits
         struct peer *peer = peer_of_voter(requests, proposer, owner);
 
         if (peer_usable(peer)) {
+            const bool as_delta =
+                proposer->delta.size > 0 && peer_takes_deltas(requests->peers, peer);
+
+            join.object = as_delta ? buffer_bytes(&proposer->delta) : record;
+            proposer->got_delta |= as_delta ? owner_bit(owner) : 0;
             proposer->calls[owner] =
                 peers_call(requests->peers, peer, (struct call_for){CALL_JOIN, proposer, owner},
                            &join, written);
@@ -125,6 +129,23 @@ static void count_own_reply(struct proposer *proposer)
     round_reply(&proposer->round, (unsigned)proposer->preflist.self, true, true);
 }
 
+/* A delta makes each owner read its record, so it pays only for a long list of receipts. */
+void asking_prepare_delta(const struct requests *requests, struct proposer *proposer,
+                          struct bytes base, struct bytes proposal)
+{
+    const bool always = requests->env->config.register_deltas_always;
+
+    assert(proposer->delta.size == 0 && proposer->whole.size == 0);
+    if (!register_state_has_packed_receipts(base) && !(always && base.size > 0))
+        return;
+    if (!register_delta_make(base, proposal, proposal.size / (always ? 1 : 2), &proposer->delta)) {
+        buffer_fini(&proposer->delta);
+        return;
+    }
+    buffer_fini(&proposer->promised); /* `whole` takes its place in the reserved memory */
+    buffer_append(&proposer->whole, proposal.data, proposal.size);
+}
+
 void asking_begin(struct requests *requests, struct proposer *proposer, struct bytes record)
 {
     const enum round_kind kind = proposer->round.kind;
@@ -138,6 +159,7 @@ void asking_begin(struct requests *requests, struct proposer *proposer, struct b
     proposer->unasked = proposer->round.open & ~owner_bit((unsigned)proposer->preflist.self);
     ask(requests, proposer, few_suffice ? enough_owners(requests, proposer) : proposer->unasked,
         record);
+    buffer_fini(&proposer->delta); /* an owner that is asked again gets the whole record */
     proposer->own_write = own.write;
     if (own.write == 0) {
         count_own_reply(proposer);
@@ -165,6 +187,9 @@ void asking_end(struct requests *requests, struct proposer *proposer)
 {
     stop_waiting_for_sync(requests, proposer);
     timers_cancel(&requests->proposers.timers, &proposer->timer);
+    buffer_fini(&proposer->delta);
+    buffer_fini(&proposer->whole);
+    proposer->got_delta = 0;
     for (unsigned i = 0; i < proposer->voters.count; i++) {
         if (proposer->calls[i])
             call_abandon(TAKE(proposer->calls[i]));
@@ -222,6 +247,9 @@ void requests_joined(struct requests *requests, const struct call_for *call,
     proposer->calls[call->target] = NULL;
     if (!reply || reply->outcome != MESSAGE_DONE) {
         round_refusal(round, call->target, reply ? reply->outcome : MESSAGE_DONE);
+    } else if ((reply->flags & MESSAGE_BEHIND) && (proposer->got_delta & owner_bit(call->target))) {
+        proposer->got_delta &= ~owner_bit(call->target);
+        ask(requests, proposer, owner_bit(call->target), buffer_bytes(&proposer->whole));
     } else if ((reply->object.size > 0 || round->kind == ROUND_PREPARE) &&
                !learn(proposer, reply->object)) {
         round_refusal(round, call->target, MESSAGE_UNREADABLE);

@@ -79,6 +79,9 @@ struct proposer {
     uint64_t predecessor; /* the hash of this node's record before the round; 0: none */
     owner_bits unasked;   /* a read asks these owners only if the others do not suffice */
     struct call *calls[VOTERS_MAX];
+    struct buffer delta;  /* of the proposal; empty: all owners get the whole record */
+    struct buffer whole;  /* the proposal, for an owner that lacks the delta's base */
+    owner_bits got_delta; /* the owners that were sent only the delta */
     /* The log write that must be synced before this node's vote counts; 0: none. */
     uint64_t own_write;
     TAILQ_ENTRY(proposer) in_unsynced;
@@ -114,6 +117,10 @@ void cohort_fail_without_quorum(struct requests *requests, struct proposer *prop
 /* asking.c */
 void asking_find_voters(const struct requests *requests, struct proposer *proposer);
 bool asking_reaches_quorum(const struct requests *requests, const struct proposer *proposer);
+/* Lets the next accept round send `proposal` as a delta from the state `base`, if that is
+ * worthwhile. `base` is invalid afterwards. */
+void asking_prepare_delta(const struct requests *requests, struct proposer *proposer,
+                          struct bytes base, struct bytes proposal);
 /* Sends a round's messages. Call it after round_init, and after this node has stored `record`
  * (empty for a read). */
 void asking_begin(struct requests *requests, struct proposer *proposer, struct bytes record);

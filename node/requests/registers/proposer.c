@@ -303,6 +303,7 @@ static void propose(struct requests *requests, struct proposer *proposer,
     assert(!TAILQ_EMPTY(&proposer->cohort));
     proposer->ballot = base->promised;
     cohort_save(requests, proposer, proposal);
+    asking_prepare_delta(requests, proposer, base->state, buffer_bytes(proposal));
     if (!write_own(requests, proposer, buffer_bytes(proposal)))
         return;
     cohort_mark_proposed(proposer);

@@ -21,7 +21,8 @@ from harness.admin import wait_advice, with_admin
 from harness.backups import Backups
 from harness.c_programs import CC, FLAGS, run_program
 from harness.changes import command, filled, repeating
-from harness.cluster import SHOALD, Skipped, refused, shoal as tool, wait_until, wait_voting, wait_whole
+from harness.cluster import (SHOALD, Skipped, patiently, refused, shoal as tool, wait_until, wait_voting,
+                             wait_whole)
 from harness.gateway import uuid7
 from harness.last_release import LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7
 from harness.node_client import NodeClient
@@ -294,6 +295,29 @@ def test_the_first_releases_serve_beside_this_one_during_a_rolling_upgrade(clust
     for node in nodes[1:]:
         node.stop()
     assert {key: nodes[0].call('get', 'b', key, {'r': 1})['values'] for key in expected} == expected
+
+
+def test_a_busy_register_works_beside_a_node_that_takes_no_deltas(cluster):
+    """Each node is away in turn, so that each release proposes, and must agree to the other."""
+    def sell(node, request_id):
+        options = {'request_id': request_id, 'retry': True}
+        return patiently(node.call, 'register_add', 'b', 'sold', 1, options, despite='unavailable')['value']
+
+    nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'], old=V0_7)
+    wait_features(nodes)
+    ids = []
+    for away, count in (None, 150), *((node, 10) for node in nodes):
+        wait_voting(nodes)
+        if away:
+            away.stop()
+        asked = next(node for node in nodes if node is not away)
+        for _ in range(count):
+            ids.append(bytes.fromhex(uuid7()))
+            assert sell(asked, ids[-1]) == len(ids)
+        assert sell(asked, ids[-count]) == len(ids) - count + 1
+        if away:
+            away.start()
+    wait_voting(nodes)
 
 
 @pytest.mark.old_releases

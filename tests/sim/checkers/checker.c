@@ -3,6 +3,7 @@
 
 #include "proto/base/memory.h"
 #include "proto/model/register.h"
+#include "proto/model/register_delta.h"
 #include "proto/wire/message.h"
 #include "proto/wire/rpc.h"
 #include "tests/sim/checkers/parts.h"
@@ -398,7 +399,8 @@ void checker_frame(struct checker *checker, struct bytes content, bool between_n
         note_forward(checker, message.payload);
     if (!message.object.data)
         return;
-    if (message.bucket.size == 0 && register_decode(message.object, &(struct register_record){0}))
+    if ((message.kind == MESSAGE_JOIN && register_is_delta(message.object)) ||
+        (message.bucket.size == 0 && register_decode(message.object, &(struct register_record){0})))
         return; /* register_checker.h sees it when it is stored */
     if (!object_decode(object, message.object)) {
         checker_broken(checker, 14, -1, "a node sent an object that cannot be decoded");

@@ -49,6 +49,7 @@ struct cluster_options {
     bool backups;      /* a client takes backups and restores keys */
     bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
     bool groups;       /* most buckets have groups, and more are declared during the run */
+    bool deltas;       /* even small records of registers are sent as deltas */
     bool levels;       /* many requests name a consistency level */
     bool wrong_clock;  /* one machine's clock is wrong by hours, and so is that of libshoal */
     bool sick_disks;   /* disks are slow, hang and fail, and the power fails */

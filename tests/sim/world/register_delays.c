@@ -5,6 +5,7 @@
  * rounds. Here a node can take a live owner for down, and single messages can be late. */
 #include "node/requests/private.h"
 #include "proto/base/memory.h"
+#include "proto/model/register_delta.h"
 #include "repair/purge_private.h"
 #include "tests/sim/world/cluster.h"
 
@@ -71,6 +72,8 @@ static unsigned kinds_of(struct bytes content)
 
     if (!message_decode(content, &message))
         return 0;
+    if (message.kind == MESSAGE_JOIN && register_is_delta(message.object))
+        return HOLD_ACCEPTS;
     if (message.kind == MESSAGE_JOIN)
         return register_decode(message.object, &record) && record.step > 0 ? HOLD_ACCEPTS
                                                                            : HOLD_QUESTIONS;

@@ -37,6 +37,7 @@ void registers_init(struct sim_cluster *cluster)
     if (!(prng_chance(prng, 333333) && !cluster->options.scripted) && !cluster->options.registers)
         return;
     cluster->register_checker.enabled = true;
+    config->register_deltas_always = cluster->options.deltas;
     registers_watch_routing(cluster);
     for (unsigned i = 0; i < REGISTER_CLIENTS; i++)
         bytes_store64(registers->clients[i].last_id.bytes + 8, prng_next(prng));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Requests for registers in whole nodes, when owners freeze or values are large. */
+#include "proto/model/register_delta.h"
 #include "tests/unit/node/machine_fixture.h"
 
 #include <stdio.h>
@@ -314,6 +315,124 @@ static void test_the_records_of_proposers_are_counted_and_limited(void **state)
     assert_int_equal(env->request_bytes, 0);
 }
 
+/* --- deltas --- */
+
+/* The latest accept that each machine was sent. */
+static struct {
+    size_t size;
+    bool is_delta;
+} accepts[3];
+static unsigned deaf; /* machines, by bit: the accepts to these are lost */
+
+static bool watch_accepts(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)context;
+    (void)from;
+    if (message->kind != MESSAGE_JOIN || message->object.size == 0)
+        return true;
+    accepts[to].size = message->object.size;
+    accepts[to].is_delta = register_is_delta(message->object);
+    return !(deaf >> to & 1);
+}
+
+/* A write by a new caller, as with an Idempotency-Key. */
+static uint32_t put_named(struct fixture *f)
+{
+    f->options.set |= RPC_OPTION_REQUEST_ID;
+    bytes_store64(f->options.request_id.bytes + 8, prng_mix(f->rig.requests));
+    request_id_stamp(&f->options.request_id, node_rig_wall_ms(&f->rig));
+    return node_rig_ask(&f->rig, first, RPC_REGISTER_PUT, &f->options);
+}
+
+static struct fixture *with_many_receipts(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+
+    deaf = 0;
+    f->rig.no_exchange = true;
+    f->rig.filter = watch_accepts;
+    for (unsigned i = 0; i < 300; i++)
+        assert_string_equal(code(f, put_named(f)), "");
+    assert_true(accepts[second].is_delta && accepts[third].is_delta);
+    return f;
+}
+
+static bool has_latest(struct fixture *f, unsigned machine)
+{
+    const struct merkle_sum own = root_of(f, machine), latest = root_of(f, first);
+
+    return own.hash == latest.hash;
+}
+
+static void test_many_receipts_are_not_sent_again(void **state)
+{
+    struct fixture *f = with_many_receipts(state);
+
+    assert_in_range(accepts[second].size, 1, 200);
+    assert_true(has_latest(f, second) && has_latest(f, third));
+}
+
+static void miss_a_write(struct fixture *f, unsigned machine)
+{
+    deaf = 1U << machine;
+    assert_string_equal(code(f, put_named(f)), "");
+    deaf = 0;
+}
+
+static void test_an_owner_without_the_base_agrees_only_to_the_whole_record(void **state)
+{
+    struct fixture *f = with_many_receipts(state);
+    const uint64_t rounds = rounds_at(f, first);
+
+    miss_a_write(f, third);
+    f->rig.machines[second].frozen = true;
+    assert_string_equal(code(f, put_named(f)), "");
+    assert_true(has_latest(f, third));
+    assert_int_equal(rounds_at(f, first) - rounds, 2);
+}
+
+static void test_an_owner_that_no_round_waits_for_catches_up_with_the_next_write(void **state)
+{
+    struct fixture *f = with_many_receipts(state);
+
+    miss_a_write(f, third);
+    f->rig.machines[third].frozen = true;
+    assert_string_equal(code(f, put_named(f)), "");
+    f->rig.machines[third].frozen = false;
+    node_rig_release(&f->rig);
+    assert_false(has_latest(f, third));
+    f->rig.machines[third].frozen = true;
+    assert_string_equal(code(f, put_named(f)), "");
+    f->rig.machines[third].frozen = false;
+    node_rig_release(&f->rig);
+    assert_true(has_latest(f, third));
+}
+
+static void test_an_owner_that_falls_behind_gets_whole_records_for_a_while(void **state)
+{
+    struct fixture *f = with_many_receipts(state);
+
+    f->rig.machines[third].writes_stall = true;
+    assert_string_equal(code(f, put_named(f)), "");
+    node_rig_run(&f->rig, 300);
+    assert_string_equal(code(f, put_named(f)), "");
+    assert_true(accepts[second].is_delta && !accepts[third].is_delta);
+    f->rig.machines[third].writes_stall = false;
+    node_rig_release(&f->rig);
+    assert_string_equal(code(f, put_named(f)), "");
+    assert_true(accepts[third].is_delta && has_latest(f, third));
+}
+
+static void test_a_node_before_0_8_gets_whole_records(void **state)
+{
+    struct fixture *f = with_many_receipts(state);
+
+    peer_of(&node_of(f, first)->peers, node_rig_id(third))->features &=
+        ~(uint64_t)MESSAGE_FEATURE_DELTAS;
+    assert_string_equal(code(f, put_named(f)), "");
+    assert_true(accepts[second].is_delta && !accepts[third].is_delta);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -331,6 +450,11 @@ int main(void)
         TEST(test_a_claim_and_a_hurried_loser_are_answered_at_once),
         TEST(test_a_large_answer_waits_while_answers_pile_up),
         TEST(test_the_records_of_proposers_are_counted_and_limited),
+        TEST(test_many_receipts_are_not_sent_again),
+        TEST(test_an_owner_without_the_base_agrees_only_to_the_whole_record),
+        TEST(test_an_owner_that_no_round_waits_for_catches_up_with_the_next_write),
+        TEST(test_an_owner_that_falls_behind_gets_whole_records_for_a_while),
+        TEST(test_a_node_before_0_8_gets_whole_records),
     };
 
     if (hash_start() < 0)
