@@ -6,12 +6,15 @@
 #include <shoal.h>
 #include <shoal_batch.h>
 #include <shoal_follow.h>
+#include <shoal_register.h>
 #include <shoal_scan.h>
 #include <shoal_types.h>
 #include <shoal_watch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum { HOUR_MS = 3600000 };
 
 static struct shoal *shoal;
 
@@ -94,6 +97,30 @@ static int call_for_many(const char *call, struct shoal_request request,
     return walk(request, ret_reply);
 }
 
+static enum shoal_change toggle(void *context, const struct shoal_register *old,
+                                struct shoal_bytes *ret_value)
+{
+    (void)context;
+    *ret_value = shoal_text(old->value.size == 1 ? "vv" : "v");
+    return SHOAL_CHANGE_PUT;
+}
+
+/* The reply is that of a get after the release. */
+static int lock_once(struct shoal_bytes bucket, struct shoal_bytes key,
+                     struct shoal_reply *ret_reply)
+{
+    struct shoal_lock *lock;
+    bool worked;
+
+    if (shoal_lock_open(shoal, bucket, key, NULL, -1, &lock))
+        return -1;
+    worked = shoal_lock_wait(lock) == 0 && shoal_lock_state(lock) == SHOAL_LOCK_HELD;
+    shoal_lock_release(lock);
+    worked &= shoal_lock_wait(lock) == 0 && shoal_lock_state(lock) == SHOAL_LOCK_RELEASED;
+    shoal_lock_close(lock);
+    return worked ? shoal_register_get(shoal, bucket, key, NULL, ret_reply) : -1;
+}
+
 static int make_call(const char *call, struct shoal_request request, struct shoal_reply *ret_reply)
 {
     const struct shoal_bytes bucket = request.bucket, key = request.key, value = shoal_text("v");
@@ -103,26 +130,41 @@ static int make_call(const char *call, struct shoal_request request, struct shoa
     struct shoal_edit edit = {.action = SHOAL_EDIT_ADD, .name = value};
     const struct shoal_edits edits = {&edit, 1};
 
-    if (is(call, "overwrite"))
+    if (is(call, "overwrite") || is(call, "cache"))
         options->set |= SHOAL_OPTION_OVERWRITE;
-    if (is(call, "set_remove"))
+    if (is(call, "lww"))
+        options->set |= SHOAL_OPTION_LWW;
+    if (is(call, "cache") || is(call, "rate")) {
+        options->set |= SHOAL_OPTION_TTL_MS;
+        options->ttl_ms = HOUR_MS;
+    }
+    if (is(call, "map_add"))
+        edit.amount = 1;
+    if (is(call, "set_remove") || is(call, "map_remove"))
         edit.action = SHOAL_EDIT_REMOVE;
     if (is(call, "map_set"))
         edit = (struct shoal_edit){.action = SHOAL_EDIT_SET, .name = value, .value = value};
     if (is(call, "get"))
         return shoal_get(shoal, bucket, key, options, ret_reply);
-    if (is(call, "put") || is(call, "overwrite"))
+    if (is(call, "put") || is(call, "overwrite") || is(call, "lww") || is(call, "cache"))
         return shoal_put(shoal, bucket, key, value, options, ret_reply);
     if (is(call, "delete"))
         return shoal_delete(shoal, bucket, key, options, ret_reply);
     if (is(call, "read"))
         return shoal_read(shoal, bucket, key, options, ret_reply);
-    if (is(call, "add"))
+    if (is(call, "add") || is(call, "rate"))
         return shoal_add(shoal, bucket, key, 1, options, ret_reply);
     if (is(call, "set_add") || is(call, "set_remove"))
         return shoal_change_set(shoal, bucket, key, edits, options, ret_reply);
-    if (is(call, "map_set"))
+    if (is(call, "map_set") || is(call, "map_add") || is(call, "map_remove"))
         return shoal_change_map(shoal, bucket, key, edits, options, ret_reply);
+    if (is(call, "register"))
+        return shoal_register_add(shoal, bucket, key, 1, NULL, ret_reply);
+    if (is(call, "modify"))
+        return shoal_register_modify(shoal, bucket, key, &(struct shoal_modifier){.decide = toggle},
+                                     ret_reply);
+    if (is(call, "lock"))
+        return lock_once(bucket, key, ret_reply);
     if (is(call, "watch"))
         return wait_for(&watch, ret_reply);
     return call_for_many(call, request, ret_reply);
@@ -172,7 +214,9 @@ int main(int argc, const char **argv)
             .key = shoal_text(key),
             .options = {.set = SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_TIMEOUT_MS,
                         .consistency = level_named(level),
-                        .overwrite = is(call, "overwrite") || is(call, "put_many"),
+                        .overwrite =
+                            is(call, "overwrite") || is(call, "put_many") || is(call, "cache"),
+                        .lww = is(call, "lww"),
                         .timeout_ms = (uint32_t)strtoul(argv[2], NULL, 10)}};
         struct shoal_reply reply;
 

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { createInterface } from 'node:readline';
 import { Client, ShoalError } from '../../../proto/client/node/lib/client.js';
 
+const HOUR_MS = 3600000;
 const db = new Client(process.argv[2], { timeoutMs: Number(process.argv[3]) });
 
 async function last(states) {
@@ -32,13 +33,24 @@ const CALLS = {
   scan: (run, key, options) => last(run('scan', options)),
   follow: (run, key, options) => last(run('follow', { ...options, waitMs: 0 })),
   drop: (run, key, options) => run('drop', { ...options, prefix: key }),
+  lww: (run, key, options) => run('put', key, 'v', { ...options, lww: true }),
+  cache: (run, key, options) => run('put', key, 'v', { ...options, overwrite: true, ttlMs: HOUR_MS }),
+  rate: (run, key, options) => run('add', key, 1, { ...options, ttlMs: HOUR_MS }),
+  map_add: (run, key, options) => run('changeMap', key, { add: { n: 1 } }, options),
+  map_remove: (run, key, options) => run('changeMap', key, { remove: 'n' }, options),
+};
+
+const REGISTER_CALLS = {
+  register: (bucket, key, defaults) => db.bucket(bucket, defaults ?? {}).registers.add(key),
+  modify: (bucket, key) => db.registers.modify(bucket, key, (old) => String(old) === 'v' ? 'w' : 'v'),
+  lock: async (bucket, key) => (await db.lock(bucket, key)).release(),
 };
 
 for await (const line of createInterface(process.stdin)) {
   const [call, bucket, key, options, defaults] = JSON.parse(line);
   const run = (method, ...rest) => defaults ? db.bucket(bucket, defaults)[method](...rest) : db[method](bucket, ...rest);
   try {
-    const result = call === 'register' ? await db.bucket(bucket, defaults).registers.add(key)
+    const result = call in REGISTER_CALLS ? await REGISTER_CALLS[call](bucket, key, defaults)
       : await CALLS[call](run, key, options);
     assert(!Object.keys(result ?? {}).includes('owners'), 'the counts must not change what a result equals');
     console.log(`ok ${result?.owners ?? -1} ${result?.fallbacks ?? -1} `);

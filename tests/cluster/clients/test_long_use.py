@@ -6,6 +6,7 @@ import contextlib
 
 import pytest
 
+from harness.admin import metrics, start_with_admin
 from harness.cluster import wait_until
 from harness.gateway import Gateway, uuid7
 from harness.redis_port import Error, add_gateway
@@ -18,8 +19,14 @@ DEAD_IDS, RECEIPTS = (16, 256), (33, 2000)  # up to 4,250 receipts, which are th
 NOTHING = 0, 0
 PATTERNS = [['overwrite'], ['update'], ['put', 'delete'], ['put_many'], ['add'], ['set_add', 'set_remove'],
             ['map_set'], ['register']]
+REGISTER_CALLS = 'register', 'modify', 'lock'
+# They use the same code in the nodes as the patterns above, so the short form tries them in Python only.
+RECIPES = [['lww'], ['cache'], ['rate'], ['map_add', 'map_remove'], ['modify'], ['lock']]
+WAYS = ['protocol', 'Python', 'asyncio handle', 'Node.js', 'Node.js handle', 'Go', 'Go handle', 'C', 'tool',
+        'HTTP']
 NIGHTLY = pytest.mark.long_use, pytest.mark.timeout(3600)
-ROUNDS = pytest.mark.parametrize('rounds', [20, pytest.param(3000, marks=NIGHTLY)])
+SHORT = 20
+ROUNDS = pytest.mark.parametrize('rounds', [SHORT, pytest.param(3000, marks=NIGHTLY)])
 
 
 def start(cluster):
@@ -41,21 +48,28 @@ def check_growth(node, key, write, rounds, kept=NOTHING, bucket='b'):
     assert record - record_before <= SLACK + id_size * min(rounds, ids_max), f'the record of {key} has grown'
 
 
-@ROUNDS
-def test_nothing_grows_through_the_protocol_the_libraries_the_tool_and_http(cluster, rounds):
+@pytest.mark.parametrize('rounds, names', [
+    pytest.param(SHORT, WAYS, id='short'),
+    # The tool starts a process for each write, which takes ten times as long.
+    *(pytest.param(1000 if name == 'tool' else 3000, [name], marks=NIGHTLY, id=name) for name in WAYS)])
+def test_nothing_grows_through_the_protocol_the_libraries_the_tool_and_http(cluster, rounds, names):
     def write():
         for call in pattern:
-            options = {'consistency': 'quorum'} if call != 'register' else {}
+            options = {'consistency': 'quorum'} if call not in REGISTER_CALLS else {}
             outcome = way(call, 'b', key, options)
             assert outcome.code == 'ok', (key, outcome)
 
     node = start(cluster)[0]
     with ways_through(cluster, node) as ways:
-        for name, way in ways.items():
-            for pattern in PATTERNS:
+        assert set(ways) == set(WAYS)
+        for name in names:
+            way = ways[name]
+            for pattern in PATTERNS + (RECIPES if rounds > SHORT or name == 'Python' else []):
                 key = f'{name.replace(" ", "-")}-{pattern[0]}'
-                if all(call in way.calls or (call == 'register' and 'handle' in name) for call in pattern):
-                    check_growth(node, key, write, rounds)
+                # Each run of the tool is a new caller, whose outcome the register remembers.
+                kept = RECEIPTS if name == 'tool' and pattern[0] in REGISTER_CALLS else NOTHING
+                if all(call in way.calls or call in way.recipes for call in pattern):
+                    check_growth(node, key, write, rounds, kept)
 
 
 @ROUNDS
@@ -81,14 +95,28 @@ def test_only_the_remembered_ids_grow_with_idempotency_keys(cluster, rounds):
         lease = send('POST', f'locks/b/{key}?ttl_ms=60000').json['lease']
         send('DELETE', f'locks/b/{key}?lease={lease}')
 
+    def cart(key):
+        http(200, 'POST', f'/v1/maps/b/{key}', {'add': [{'name': 'n', 'amount': 1}]})  # cannot be repeated
+        context = http(200, 'GET', f'/v1/maps/b/{key}').json['context']
+        send('POST', f'maps/b/{key}', {'remove': ['n'], 'context': context})
+
+    def modify(key):
+        seen = http(None, 'GET', f'/v1/registers/b/{key}')
+        condition = {'If_Match': seen.headers['ETag']} if seen.status == 200 else {'If_None_Match': '*'}
+        send('PUT', f'registers/b/{key}', 'v', **condition)
+
     patterns = {
         'update': (lambda key: send('PUT', f'keys/b/{key}', 'v', Shoal_Context=context_of(key)), DEAD_IDS),
         'overwrite': (lambda key: send('PUT', f'keys/b/{key}', 'v'), DEAD_IDS),
         'lww': (lambda key: send('PUT', f'keys/b/{key}?lww=true', 'v'), DEAD_IDS),
+        'cache': (lambda key: send('PUT', f'keys/b/{key}?ttl_ms=3600000', 'v'), DEAD_IDS),
+        'rate': (lambda key: http(200, 'POST', f'/v1/counters/b/{key}?ttl_ms=3600000', {'add': 1}), NOTHING),
+        'cart': (cart, DEAD_IDS),
         'delete': (put_and_delete, DEAD_IDS),
         'set': (add_and_remove, DEAD_IDS),
         'map': (lambda key: send('POST', f'maps/b/{key}', {'set': [{'name': 'n', 'value': 'v'}]}), DEAD_IDS),
         'register': (lambda key: send('POST', f'registers/b/{key}', {'add': 1}), RECEIPTS),
+        'modify': (modify, RECEIPTS),
         'lock': (lock, (2 * RECEIPTS[0], RECEIPTS[1] // 2))}
     node = start(cluster)[0]
     http = Gateway(cluster, [node]).start().http()
@@ -101,6 +129,38 @@ def test_only_the_remembered_ids_grow_with_idempotency_keys(cluster, rounds):
             check_growth(node, key, lambda: write(key), rounds, kept if with_key else NOTHING)
 
 
+@pytest.mark.long_use
+@pytest.mark.timeout(3600)
+def test_the_cost_of_a_write_with_an_idempotency_key_is_bounded(cluster):
+    """The bounds are those of reference/limits.md, for three replicas."""
+    def costs(count, method, path, body):
+        """The mean bytes of one write: between all nodes, and in the log of one node."""
+        before = totals()
+        for _ in range(count):
+            assert http(None, method, path, body, Idempotency_Key=uuid7()).status in (200, 201, 204)
+        return [(now - then) / count for now, then in zip(totals(), before)]
+
+    def totals():
+        for node in nodes:  # the metrics are a snapshot, so wait for one that has a new request
+            seen = metrics(node)[received]
+            node.call('ping')
+            wait_until('the metrics are new', lambda: metrics(node)[received] > seen)
+        return (sum(metrics(node)['shoal_peer_bytes_total{direction="sent"}'] for node in nodes),
+                metrics(nodes[0])['shoal_disk_written_bytes_total'])
+
+    received = 'shoal_client_bytes_total{direction="received"}'
+    nodes = start_with_admin(cluster, purge_delay='1 h', epoch_ms=3600000)
+    http = Gateway(cluster, nodes).start().http()
+    http.check = lambda *_: None
+    for write, warm_up, peers_max, disk_max in (
+            # A register needs 600 B. The rest allows for pauses, after which owners get whole records.
+            (('POST', '/v1/registers/b/sold', {'add': 1}), 6000, 10000, 64000),
+            (('PUT', '/v1/keys/b/cart', 'v'), 1000, 20000, 5000)):
+        costs(warm_up, *write)
+        between_peers, on_disk = costs(2000, *write)
+        assert 0 < between_peers <= peers_max and 0 < on_disk <= disk_max, write
+
+
 @ROUNDS
 def test_nothing_grows_through_the_redis_port(cluster, rounds):
     def write():
@@ -111,5 +171,8 @@ def test_nothing_grows_through_the_redis_port(cluster, rounds):
     with contextlib.closing(add_gateway(cluster, [node]).start().connect()) as redis:
         wait_until('the gateway serves', lambda: redis('SET', 'first', 'v') == 'OK')
         for key, commands in {'cache': ['SET {} v EX 600'], 'count': ['INCR {}'],
-                              'lock': ['SET {} v NX PX 60000', 'DEL {}']}.items():
+                              'lock': ['SET {} v NX PX 60000', 'DEL {}'],
+                              'window': ['MULTI', 'INCR {}', 'EXPIRE {} 600', 'EXEC'],
+                              'watched': ['WATCH {}', 'MULTI', 'SET {} v', 'EXEC'],
+                              'script': ["EVAL return(redis.call('incr',KEYS[1])) 1 {}"]}.items():
             check_growth(node, key, write, rounds, bucket='redis')

@@ -2,7 +2,8 @@
 """The ways into a cluster, behind one interface: the protocol, the four libraries, the tool and HTTP.
 
 way(call, bucket, key, options) makes one call, and returns its Outcome. `way.calls` names the calls that a
-way has. Each way but the tool keeps its connections, and its process if it needs one."""
+way has, and `way.recipes` further ones that the manual's recipes need. Each way but the tool keeps its
+connections, and its process if it needs one."""
 import asyncio
 import collections
 import contextlib
@@ -23,6 +24,7 @@ from harness.python_client import shoal
 
 # `code` is 'ok' or that of the error. The counts are -1 if the result has none.
 Outcome = collections.namedtuple('Outcome', 'code owners fallbacks message', defaults=(-1, -1, ''))
+HOUR_MS = 3600000
 
 
 class Protocol:
@@ -45,14 +47,22 @@ class Protocol:
         'follow': lambda key: ('follow', {}),
         'drop': lambda key: ('drop', {'prefix': key}),
     }
-    calls = PARAMETERS.keys()
+    RECIPES = {
+        'lww': lambda key: ('put', key, 'v', {'lww': True}),
+        'cache': lambda key: ('put', key, 'v', {'overwrite': True, 'ttl_ms': HOUR_MS}),
+        'rate': lambda key: ('change', key, 'counter', {'add': 1}, {'ttl_ms': HOUR_MS}),
+        'map_add': lambda key: ('change', key, 'map', {'add': {'n': 1}}, {}),
+        'map_remove': lambda key: ('change', key, 'map', {'remove': ['n']}, {}),
+        'register': lambda key: ('register_add', key, 1, {}),
+    }
+    calls, recipes = PARAMETERS.keys(), RECIPES.keys()
 
     def __init__(self, node):
         self.node = node
 
     @without_repeats()
     def __call__(self, call, bucket, key, options):
-        method, *parameters, own = self.PARAMETERS[call](key)
+        method, *parameters, own = (self.PARAMETERS | self.RECIPES)[call](key)
         try:
             answer = self.node.call(method, bucket, *parameters, {**own, **options})
             while method in ('list', 'drop') and answer['cursor']:
@@ -88,16 +98,34 @@ class Python:
         'follow': lambda key: ('follow', {'wait_ms': 0}),
         'drop': lambda key: ('drop', {'prefix': key}),
     }
-    calls = ARGUMENTS.keys()
+    RECIPES = {
+        'lww': lambda key: ('put', key, 'v', {'lww': True}),
+        'cache': lambda key: ('put', key, 'v', {'overwrite': True, 'ttl_ms': HOUR_MS}),
+        'rate': lambda key: ('add', key, {'ttl_ms': HOUR_MS}),
+        'map_add': lambda key: ('change_map', key, {'add': {'n': 1}}),
+        'map_remove': lambda key: ('change_map', key, {'remove': 'n'}),
+    }
+    calls, recipes = ARGUMENTS.keys(), {*RECIPES, 'register', 'modify', 'lock'}
 
     def __init__(self, db, loop):
         self.db, self.loop = db, loop
 
+    async def _lock(self, bucket, key):
+        async with contextlib.AsyncExitStack() as stack:
+            if isinstance(self.db, shoal.AsyncClient):
+                await stack.enter_async_context(self.db.lock(bucket, key))
+            else:
+                stack.enter_context(self.db.lock(bucket, key))
+
     async def _result(self, call, bucket, key, options, defaults):
         if call == 'register':
-            result = self.db.bucket(bucket, **defaults).registers.add(key)
+            result = self.db.bucket(bucket, **defaults or {}).registers.add(key)
+        elif call == 'modify':
+            result = self.db.registers.modify(bucket, key, lambda old: 'w' if old == b'v' else 'v')
+        elif call == 'lock':
+            result = self._lock(bucket, key)
         else:
-            method, *arguments, own = self.ARGUMENTS[call](key)
+            method, *arguments, own = (self.ARGUMENTS | self.RECIPES)[call](key)
             result = (getattr(self.db.bucket(bucket, **defaults), method)(*arguments, **own, **options)
                       if defaults else getattr(self.db, method)(bucket, *arguments, **own, **options))
         if inspect.iscoroutine(result):
@@ -137,7 +165,7 @@ class Program:
 
 class NodeJs(Program):
     COMMAND = 'node', pathlib.Path(__file__).parents[1] / 'clients/node_levels.mjs'
-    calls = Python.calls
+    calls, recipes = Python.calls, Python.recipes
 
     def __call__(self, call, bucket, key, options, defaults=None):
         return self.ask(json.dumps([call, bucket, key, options, defaults]))
@@ -161,10 +189,10 @@ class Go(NodeJs):
 class C(Program):
     """It takes no options but a level."""
     COMMAND = f'{os.environ["BUILD"]}/tests/cluster/libshoal_levels',
-    calls = Protocol.calls
+    calls, recipes = Protocol.calls, Python.recipes
 
     def __call__(self, call, bucket, key, options):
-        level, = options.values()
+        level, = options.values() or ['quorum']
         return self.ask(f'{call} {level} {bucket} {key}')
 
 
@@ -172,7 +200,7 @@ class Handle:
     """Gives the options to a bucket handle of Python, Node.js or Go, and none to the call."""
 
     def __init__(self, way):
-        self.way, self.calls = way, way.calls
+        self.way, self.calls, self.recipes = way, way.calls, way.recipes
 
     def __call__(self, call, bucket, key, options):
         return self.way(call, bucket, key, {}, options)
@@ -201,15 +229,27 @@ class Tool:
         'backup': 'backup {backups} {bucket}' + ONCE,
         'restore': 'restore {backups} --prefix {key} --bucket {bucket} --exact' + ONCE,
     }
-    calls = WORDS.keys()
+    RECIPES = {
+        'set_add': 'set add {bucket} {key} v',
+        'lww': 'put {bucket} {key} v --lww',
+        'cache': f'put {{bucket}} {{key}} v --ttl-ms {HOUR_MS}',
+        'rate': f'counter add {{bucket}} {{key}} --ttl-ms {HOUR_MS}',
+        'map_add': 'map add {bucket} {key} n',
+        'map_remove': 'map remove {bucket} {key} n',
+        'register': 'register add {bucket} {key} 1',
+        'lock': 'lock {bucket} {key}',
+    }
+    calls, recipes = WORDS.keys(), RECIPES.keys()
 
     def __init__(self, node):
         self.node, self.exported = node, ''
 
     def __call__(self, call, bucket, key, options):
-        words = self.WORDS[call].format(bucket=bucket, key=key, backups=self.node.directory / 'backups')
+        words = (self.WORDS | self.RECIPES)[call].format(bucket=bucket, key=key,
+                                                         backups=self.node.directory / 'backups')
         done = tool(*words.split(), *(f'--{name}={value}' for name, value in options.items()), '--verbose',
-                    '--node', self.node.address, stdin=self.exported if call == 'import' else key)
+                    '--node', self.node.address, *(('--', 'true') if call == 'lock' else ()),
+                    stdin=self.exported if call == 'import' else key)
         if done.returncode == 2:
             code = re.search('bad_request|unavailable|incomplete', done.stderr)
             return Outcome(code[0] if code else 'other', message=done.stderr)
@@ -239,7 +279,7 @@ class Http:
         'scan': lambda key: ('GET', 'scan/{}?', None),
         'follow': lambda key: ('POST', 'follow/{}?', {}),
     }
-    calls = REQUESTS.keys()
+    calls, recipes = REQUESTS.keys(), ()  # test_long_use.py has its own requests, with Idempotency-Key
 
     def __init__(self, gateway):
         self.gateway = gateway

@@ -226,6 +226,26 @@ func perform(db *shoal.Client, call, bucket, key string, opts, defaults []shoal.
 		"short_try_lock": func() error { return failure(g.TryLock(ctx, key, 100*time.Millisecond)) },
 		"register_add":   add,
 		"register":       add,
+		"modify": func() error {
+			return failure(g.Modify(ctx, key, func(old shoal.Register) ([]byte, error) {
+				return []byte(strconv.FormatUint(old.Version%10, 10)), nil
+			}))
+		},
+		"lock": func() error {
+			lock, err := g.Lock(ctx, key, time.Minute)
+			if err != nil {
+				return err
+			}
+			return lock.Unlock(ctx)
+		},
+		"lww": func() error { return written(b.Put(ctx, key, value, append(opts, shoal.LWW(true))...)) },
+		"cache": func() error {
+			return written(b.Put(ctx, key, value, append(opts, shoal.Overwrite(), shoal.TTL(time.Hour))...))
+		},
+		"rate": func() error { return failure(b.Add(ctx, key, 1, append(opts, shoal.TTL(time.Hour))...)) },
+		"map_remove": func() error {
+			return changed(b.ChangeMap(ctx, key, shoal.MapChange{Remove: []string{"n"}}, opts...))
+		},
 	}[call]()
 	return replies, err
 }
