@@ -48,16 +48,26 @@ const command = (words, member) => [
 /** The lines whose condition holds. @param {[unknown, string, string][]} cases @returns {Line[]} */
 const applying = (cases) => cases.filter(([holds]) => holds).map(([, text, next]) => [text, next]);
 
-/** Two pieces of advice can begin by saying that a member is silent, and once is enough.
- * @param {Status} status @param {string} text */
-const withoutRepeat = ({ advice }, text) => text.replace(/^(\S+) does not answer, and /, (whole, name) => (
-  advice.some((other) => other.text.startsWith(`${name} does not answer: `)) ? `${name} ` : whole));
+/** @param {Status} status @param {string} name @param {...string} topics */
+const isAdvisedOn = ({ advice }, name, ...topics) => advice
+  .some((each) => each.name === name && topics.includes(each.about));
+
+/** The advice on a silent member comes before its outlook, which then need not say again that it is silent.
+ * @param {Status} status */
+const inReadingOrder = (status) => [
+  ...status.advice.filter(({ about }) => about !== 'give_up'),
+  ...status.advice.filter(({ about }) => about === 'give_up').map((outlook) => (
+    isAdvisedOn(status, outlook.name, 'member') ? {
+      ...outlook,
+      text: outlook.text.replace(' does not answer, and ', ' ').replace(' does not answer. ', ' stays a member. '),
+    } : outlook)),
+];
 
 /** The node's advice, which `shoal status` shows too.
  * @param {Status} status @param {boolean} urgent @param {Member} [self] @returns {Line[]} */
-const adviceOf = (status, urgent, self) => status.advice.filter(({ alarm }) => alarm === urgent)
+const adviceOf = (status, urgent, self) => inReadingOrder(status).filter(({ alarm }) => alarm === urgent)
   .map(({ name, text, command: words }) => [
-    `${name && text.startsWith(`${name} `) ? withoutRepeat(status, text) : text[0].toUpperCase() + text.slice(1)}`
+    `${name && text.startsWith(`${name} `) ? text : text[0].toUpperCase() + text.slice(1)}`
       + (words ? ':' : '.'),
     command(words || 'status', self)]);
 
@@ -219,9 +229,13 @@ function stuckMember(answer, member, self) {
 function memberWarnings(answer, member, self) {
   const [{ name }, [tone, state], has] = [member, stateOf(member), gaugesOf(answer, member)];
   const differs = member.differs.filter((setting) => setting !== 'bucket');
+  // `shoal add` refuses a name that is taken. If that member is away, the node's advice has the command.
+  const waits = member.stray && !isAdvisedOn(answer.status, name, 'member', 'given_up');
+  const isTaken = answer.status.members.some((other) => other.name === name && !other.stray);
   return applying([
-    [member.stray, `${name} runs, but has not been added. Stop it, or add it:`,
+    [waits && !isTaken, `${name} runs, but has not been added. Stop it, or add it:`,
       command(`add ${shellWord(name)} --wait`, self)],
+    [waits && isTaken, `A second node is called ${name}. Stop it, or give it another name.`, command('status', self)],
     [tone !== 'good' && !member.stray && !isAway(member) && member.unfit.length === 0, `${name} is ${state}. To follow its repair:`,
       command('repair --wait', self)],
     [tone === 'good' && has?.registers_waiting,
