@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The consistency levels in use, and how often their gets may have been stale (node/requests/staleness.h).
 
-/** A rare event must not be rounded to 0. @param {number} count @param {number} total */
-const shareOf = (count, total) => `${Number((100 * count / total).toPrecision(2))}%`;
+/** A rare event must not be rounded to 0, but a few of them justify only one digit.
+ * @param {number} count @param {number} total */
+function shareOf(count, total) {
+  const share = 100 * count / total;
+  return `${Number(share.toPrecision(count < 10 && share < 10 ? 1 : 2))}%`;
+}
 
 /** @param {number} count @param {number} total */
 const amount = (count, total) => (count ? `${exact(count)} (${shareOf(count, total)})` : '–');

@@ -13,6 +13,9 @@ const cpuOf = (interval) => perSecond(interval, 'cpu_us') / 1e6;
 /** @param {number} value */
 const cores = (value) => `${Number(value.toPrecision(2))}\u00a0${value === 1 ? 'core' : 'cores'}`;
 
+/** As `top` shows it, so 100% is one core. @param {number} value */
+const shareOfCore = (value) => (value < 0.01 ? '<\u00a01%' : `${Math.round(100 * value)}%`);
+
 /** @param {Interval} interval */
 const requestsOf = ({ gets, writes }) => gets + writes; // without health checks, `status` and the like
 
@@ -109,7 +112,7 @@ function nodeRow(answer, member) {
   const cells = has ? [
     frequency(1000 * requestsOf(has) / has.ms), frequency(perSecond(has, 'errors')),
     timeOrDash(has.get_p99_us), timeOrDash(has.write_p99_us), exact(has.keys), percent(diskUsed(has)),
-    bytes(has.memory_bytes), has.cpu_us ? cores(cpuOf(has)) : '–',
+    bytes(has.memory_bytes), has.cpu_us ? shareOfCore(cpuOf(has)) : '–',
   ].map((text) => element('td', text))
     : [Object.assign(element('td.quiet.none', whyNoFigures(answer, member)), { colSpan: 8 })];
   return element('tr',
