@@ -219,24 +219,15 @@ static bool only_unexpected_serve(const struct formation_input *input)
     return input->expect.size > 0;
 }
 
-static bool has_namesake(const struct formation_input *input, const char *self)
-{
-    for (unsigned i = 0; i < input->member_count; i++) {
-        if (input->members[i].id != input->self_id && strcmp(input->members[i].name, self) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* Tells the operator what to do, because the node `serving` already serves a cluster. That node
  * cannot be ignored: it may be a leftover, but may also hold the last copy of wanted data. */
 static void explain_served(struct formation *f, const struct formation_input *input,
                            const char *self, const char *serving)
 {
-    if (has_namesake(input, self)) {
+    if (input->name_is_taken) {
         (void)conflict(f,
-                       "this node is not a member yet, and another node has its name. To take the "
-                       "place of a lost member, run `shoal replace %s %s` at a member",
+                       "this node is not a member yet, and has the name of one. If that member has "
+                       "lost its data_dir, run `shoal replace %s %s`; otherwise rename this node",
                        self, self);
         return;
     }
@@ -246,6 +237,13 @@ static void explain_served(struct formation *f, const struct formation_input *in
                        "node is left over from an earlier one, stop it and restart the new nodes. "
                        "Otherwise run `shoal add` or `shoal replace` there",
                        serving);
+        return;
+    }
+    if (input->joins) {
+        (void)conflict(f,
+                       "this node is not a member yet, and has asked to join. The members add it "
+                       "when all of them answer and no other change is under way; if it stays "
+                       "out, see `shoal status` at a member");
         return;
     }
     (void)conflict(f,

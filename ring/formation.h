@@ -38,6 +38,8 @@ struct formation_input {
     const struct layout_parameters *parameters;
     struct bytes expect; /* the founders' names, from formation_expect; may be empty */
     bool seeds;          /* this node was given seeds */
+    bool joins;          /* it asks a running cluster to add it */
+    bool name_is_taken;  /* a running cluster has said that one of its members has this name */
     uint64_t self_id;
     const struct formation_member *members; /* includes this node, but no removed nodes */
     unsigned member_count;

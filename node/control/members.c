@@ -209,6 +209,22 @@ static const char *why_alone(const struct control *control)
                   : "; `seed` names this node alone";
 }
 
+/* Gossip cannot tell this: it still shows removed nodes for a while, and forgets members that were
+ * given up. */
+static bool name_is_taken(const struct control *control)
+{
+    for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
+        const struct announcement *said;
+        struct gossip_member member;
+
+        gossip_at(control->gossip, i, &member);
+        said = agreement_heard(&control->agreement, member.id);
+        if (said && said->flags & ANNOUNCES_NAMESAKE)
+            return true;
+    }
+    return false;
+}
+
 void control_form(struct control *control)
 {
     CLEANUP(mem_freep) struct formation_member *members = NULL;
@@ -218,6 +234,7 @@ void control_form(struct control *control)
     struct formation_input input = {.parameters = &parameters,
                                     .expect = buffer_bytes(&control->expect),
                                     .seeds = control->config.has_seeds,
+                                    .joins = control->config.join,
                                     .self_id = control->config.node_id,
                                     .layout = control->layout,
                                     .formed = control->formed};
@@ -239,6 +256,7 @@ void control_form(struct control *control)
     memcpy(parameters.ring_seed, control->keys.ring_seed, HASH_KEY_SIZE);
     memcpy(parameters.tree_key, control->keys.tree_key, HASH_KEY_SIZE);
     members = mem_alloc(gossip_count(control->gossip) * sizeof(*members));
+    input.name_is_taken = name_is_taken(control);
     input.members = members;
     input.member_count = list_members(control, members);
     input.objection = control->layout ? NULL : control_founding_objection(control, text);

@@ -23,10 +23,12 @@ static void stop_serving(struct control *control)
                        "an empty store, and rejoins by itself");
     } else if (agreement->removed_in) {
         (void)snprintf(control->forming, sizeof(control->forming),
-                       "this node was removed from the cluster and may be stopped; if it was given "
-                       "up, keep its data_dir, which may hold last copies "
-                       "(manual/operate/recovery.md); to use "
-                       "it again, start it with an empty data_dir and add it");
+                       "this node was removed from the cluster and may be stopped%s; to use it "
+                       "again, start it with an empty data_dir, and %s",
+                       drained ? ""
+                               : "; if it was given up, keep its data_dir, which may hold last "
+                                 "copies (manual/operate/recovery.md)",
+                       control->config.join ? "it joins by itself" : "run `shoal add`");
         control_persist(control);
     } else if (agreement->epoch->number == control->epoch->number) {
         (void)snprintf(control->forming, sizeof(control->forming),

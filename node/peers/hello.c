@@ -161,8 +161,8 @@ static bool check_name_unique(const struct peers *peers, const struct message *h
             !bytes_equal(hello->name, bytes_of_string(member->name)))
             continue;
         return refuse(ret_why,
-                      "two nodes are called '%s': rename the new one, run `shoal replace`, or put "
-                      "the member's file `identity` back",
+                      "two nodes are called '%s': if the member has lost its data_dir, run `shoal "
+                      "replace` or put its file `identity` back; otherwise rename the new node",
                       member->name);
     }
     return true;

@@ -235,6 +235,18 @@ static bool is_newcomer(const struct adviser *adviser, const struct cluster_memb
            strcmp(status_state_of(adviser->node, node->id), "alive") == 0;
 }
 
+static bool has_new_namesake(const struct adviser *adviser, const char *name)
+{
+    const struct cluster *cluster = &adviser->node->cluster;
+
+    for (unsigned i = 0; i < cluster->member_count; i++) {
+        if (is_newcomer(adviser, &cluster->members[i]) &&
+            strcmp(cluster->members[i].meta.name, name) == 0)
+            return true;
+    }
+    return false;
+}
+
 /* The name of a new node that waits in the member's region, if there is no doubt which one is
  * meant. Otherwise the member's own, which a new node may have too. */
 static const char *successor_of(const struct adviser *adviser, const struct layout_member *member)
@@ -267,7 +279,11 @@ static bool some_region_is_away(const struct adviser *adviser)
     return false;
 }
 
-#define START_IT "%s does not answer: start it, or check its network"
+#define CHECK_IT ": start it, or check its network"
+#define START_IT "%s does not answer" CHECK_IT
+#define HAS_NAMESAKE                                                                               \
+    "a new node with its name runs without its data_dir. If that disk is only not mounted, stop "  \
+    "the node and mount it"
 
 /* True: the member runs, so neither starting nor replacing it would help. */
 static bool advise_on_udp(struct adviser *adviser, const struct layout_member *member)
@@ -368,17 +384,22 @@ static void advise_to_replace(struct adviser *adviser, const struct layout_membe
     const struct subject subject = {"member", member->name, false};
     const struct command replace = command_with("replace", member->name, "");
     const char *successor = successor_of(adviser, member);
-    const char *step = successor == member->name ? "start a new node with the same name and"
-                                                 : "keep the new node running and";
+    const bool has_namesake = has_new_namesake(adviser, member->name);
+    const char *remedy = has_namesake ? ", and " HAS_NAMESAKE : CHECK_IT;
+    const char *step = successor == member->name ? "start a new node with the same name and "
+                                                 : "keep the new node running and ";
     const bool weakens = count_weakened(adviser, member->id) > 0 || is_second_loss(adviser, member);
 
+    if (has_namesake)
+        step = "";
     if (!weakens && !is_held(adviser->node)) {
         advise(adviser, subject, command_with(replace.words, successor, "").words,
-               START_IT ". If it is lost, %s run", member->name, step);
+               "%s does not answer%s. If it is lost, %srun", member->name, remedy, step);
         return;
     }
     advise(adviser, subject, command_with(replace.words, successor, "--force --plan").words,
-           START_IT ". %s Only if its disk is lost for good, %s see the risk with", member->name,
+           "%s does not answer%s. %s Only if its disk is lost for good, %ssee the risk with",
+           member->name, remedy,
            weakens ? "It may have the last copies of acknowledged writes."
                    : "Replacing it ends the hold.",
            step);
@@ -471,18 +492,6 @@ static void advise_on_slow_copy(struct adviser *adviser)
     }
 }
 
-static bool has_new_namesake(const struct adviser *adviser, const struct given_up_member *member)
-{
-    const struct cluster *cluster = &adviser->node->cluster;
-
-    for (unsigned i = 0; i < cluster->member_count; i++) {
-        if (is_newcomer(adviser, &cluster->members[i]) &&
-            strcmp(cluster->members[i].meta.name, member->name) == 0)
-            return true;
-    }
-    return false;
-}
-
 #define WAITS_FOR_ABSENT                                                                           \
     "%s was given up %s ago, and runs again. It cannot be taken back while %s is away"
 
@@ -535,11 +544,10 @@ static void advise_on_given_up(struct adviser *adviser, const struct given_up_me
     } else if (gossiped && gossiped->state == GOSSIP_ALIVE &&
                !(gossiped->meta.flags & MEMBER_REMOVED)) {
         advise_on_return(adviser, subject, ago.text);
-    } else if (has_new_namesake(adviser, member)) {
+    } else if (has_new_namesake(adviser, member->name)) {
         advise(adviser, subject, command_with(replace.words, member->name, "").words,
-               "%s was given up %s ago, and a new node with its name runs without its data_dir. If "
-               "that disk is only not mounted, stop the node and mount it. If it is lost, run",
-               member->name, ago.text);
+               "%s was given up %s ago, and " HAS_NAMESAKE ". If it is lost, run", member->name,
+               ago.text);
     } else {
         advise(adviser, subject, command_with("remove", member->name, "--lost").words,
                "%s was given up %s ago, and rejoins by itself when it is started. If it is lost, "

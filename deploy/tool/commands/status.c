@@ -577,7 +577,8 @@ static void print_health(const json_t *health)
             printf(", but its disk failed");
         else if (json_get_string(node, "unfit")[0] && !json_get_string(node, "waiting_for")[0])
             printf(", but is unfit: %s", json_get_string(node, "unfit"));
-        else if (json_get_bool(node, "building_indexes"))
+        else if (json_get_bool(node, "building_indexes") &&
+                 !json_get_string(node, "waiting_for")[0])
             printf(", but still builds sorted indexes for scans");
         if (json_get_string(node, "tls_refusal")[0])
             printf(", but TLS handshakes fail: %s", json_get_string(node, "tls_refusal"));

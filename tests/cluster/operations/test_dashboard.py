@@ -2,6 +2,7 @@
 """The dashboard in Chromium. SCREENSHOTS=DIRECTORY saves a picture of each state."""
 import json
 import re
+import shutil
 
 from selenium.webdriver import Keys
 
@@ -50,7 +51,7 @@ def check_changed_answers(page):
     page.wait_for('#coverage', '2 of 3 nodes, without b')
     page.wait_for('#tiles', 'Requests per second\n0\n0 reads · 0 writes\nErrors per second\n0.1\n')
     page.wait_for('#levels-coverage', 'c (older version)')
-    page.wait_for('#levels', '≤\xa00.0033% (3 of 90,000)\tnone of 90,000')
+    page.wait_for('#levels', '≤\xa00.003% (3 of 90,000)\tnone of 90,000')
     page.wait_for('#movement', '30 records/s · 2\xa0KiB/s · about 1\xa0min 19\xa0s left')
     page.wait_for('#movement', 'All owners answer')
     page.wait_for('#regions', f'{MARKUP}\n80\xa0ms lag\nserving · 3 copies · 3 of 3 nodes up')
@@ -97,6 +98,7 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         page.wait_for('#verdict', 'c does not answer')
         page.wait_for('#verdict', 'Degraded')
         page.wait_for('#verdict', f'shoal replace c c --node {first.address}')
+        page.wait_for('#verdict', 'c stays a member. Too few members are left')
         page.wait_for('#events', 'c went down')
         page.wait_for('#ring', '1,024 with an owner away')
         page.wait_for('#coverage', '2 of 3 nodes, without c')
@@ -128,3 +130,10 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         page.wait_for('#verdict', 'Healthy')
         page.wait_for('#keys', 'hidden', lambda: first.call('get', 'b', 'k'))
         assert page.value('document.activeElement.role') == 'slider', 'updates took the focus'
+
+        dead.kill()
+        shutil.rmtree(dead.data)
+        dead.start()
+        page.wait_for('#nodes', 'not added')
+        page.wait_for('#verdict', 'a new node with its name runs without its data_dir')
+        assert 'shoal add' not in page.value('document.getElementById("verdict").innerText')

@@ -7,6 +7,7 @@ import shutil
 
 import pytest
 
+from harness.admin import wait_advice
 from harness.cluster import Refused, free_port, mounted, obey_modes, refused, shoald, wait_until, wait_whole
 from harness.faults import Faults
 
@@ -98,9 +99,10 @@ def test_a_node_that_lost_its_data_directory_is_told_what_it_needs(cluster):
     nodes[1].kill()
     kept = nodes[1].data.rename(nodes[1].directory / 'kept')
     nodes[1].start()
-    wait_logged(nodes[0], "called 'b': rename .*`identity` back")
+    wait_logged(nodes[0], "called 'b': if the member has lost .*`identity` back")
     wait_logged(nodes[1], 'the peer says: .*`identity` back')
     wait_logged(nodes[1], 'not a member yet.*`shoal replace b b`')
+    wait_advice(nodes[0], 'b does not answer, and a new node with its name runs without its data_dir')
     nodes[1].stop()
     shutil.rmtree(nodes[1].data)
     nodes[1].data.mkdir()

@@ -159,6 +159,31 @@ static void test_a_refused_link_makes_them_call_before_gossip_misses_the_founder
     assert_waits(rig, A, "shoal replace");
 }
 
+static void test_a_node_that_asks_to_join_is_told_what_it_waits_for(void **state)
+{
+    struct control_rig *rig = *state;
+
+    grow(rig, 3);
+    assert_int_equal(control_rig_ask(rig, A, RPC_REMOVE, "n4", 0), 0);
+    control_rig_run(rig, CHANGE_MS);
+    assert_non_null(strstr(rig->machines[E].why, "an empty data_dir, and it joins by itself"));
+
+    /* Nobody is added while D has lost its disk. Gossip still shows the removed namesake of E. */
+    for (unsigned i = D; i <= E; i++) {
+        lose_disk(rig, i);
+        rig->machines[i].joins = true;
+    }
+    control_rig_start(rig, D, AT(A));
+    control_rig_run(rig, CHANGE_MS);
+    control_rig_start(rig, E, AT(A));
+    control_rig_run(rig, CHANGE_MS);
+    assert_waits(rig, D, "run `shoal replace n3 n3`");
+    assert_waits(rig, E, "has asked to join");
+    assert_int_equal(control_rig_ask(rig, A, RPC_REPLACE, "n3 n3", 0), 0);
+    control_rig_run(rig, CHANGE_MS);
+    assert_true(control_rig_united(rig, first(5)));
+}
+
 static void test_a_node_remembers_its_cluster_when_that_goes_down(void **state)
 {
     struct control_rig *rig = *state;
@@ -314,6 +339,7 @@ int main(void)
         TEST(test_founders_that_find_each_other_still_ask_all_seeds),
         TEST(test_later_members_call_founders_that_are_their_own_only_seeds),
         TEST(test_a_refused_link_makes_them_call_before_gossip_misses_the_founder),
+        TEST(test_a_node_that_asks_to_join_is_told_what_it_waits_for),
         TEST(test_a_node_remembers_its_cluster_when_that_goes_down),
         TEST(test_a_second_cluster_gives_way_to_a_seed_at_any_time),
         TEST(test_a_young_one_gives_way_to_any_member_even_after_a_restart),
