@@ -3,9 +3,19 @@
 # Shoal from source: the two programs, the libraries they need, and a shell and openssl for the script
 # that makes key, tokens and certificates. 14 MB, of which OpenSSL is half. It is linked
 # dynamically, so that the programs share one copy. deploy/compose.yaml shows how it is run.
-# Its services need `sleep`, and `rm` is there to remove the files of a stopped node.
+# Its services need `sleep` and `nc`, and `rm` is there to remove the files of a stopped node.
 #
 #   docker build -f deploy/Dockerfile -t shoal .
+
+# Finds the commit for --version. That is a stage of its own, so that other changes in .git, such as
+# a fetch, cause no new build. Without git's objects, it cannot tell whether files have been edited.
+FROM debian:bookworm-slim AS source
+COPY . /src
+RUN cd /src && head=$(cat .git/HEAD 2>/dev/null); branch=${head#ref: }; \
+    { cat ".git/$branch" || sed -n "s| $branch\$||p" .git/packed-refs; echo "$head"; } 2>/dev/null | \
+        grep -m 1 -x '[0-9a-f]*' >commit; \
+    rm -rf .git
+
 FROM debian:bookworm-slim AS build
 # BUILD_PGO=no builds sooner, and gives slower programs. With BUILD_TYPE=plain as well, the compiler
 # does not optimise at all, which is meant for tests. docker-compose 1.29 passes an unset variable as
@@ -15,21 +25,24 @@ ARG BUILD_TYPE
 COPY deploy/install-packages /src/deploy/
 RUN /src/deploy/install-packages image
 
-COPY . /src
-# For --version, as .git is not copied: --build-arg SOURCE_COMMIT=$(proto/commit.sh)
+COPY --from=source /src /src
+# To mark edited files in --version, too: --build-arg SOURCE_COMMIT=$(proto/commit.sh)
 ARG SOURCE_COMMIT
-RUN CC=$(command -v clang || echo gcc) \
+RUN SOURCE_COMMIT=${SOURCE_COMMIT:-$(cat /src/commit)} CC=$(command -v clang || echo gcc) \
         /src/deploy/build /build --buildtype="${BUILD_TYPE:-release}" --auto-features=disabled && \
     install --strip /build/node/io/shoald /build/proto/client/shoal /usr/bin/
 
 # Everything goes to /image under the name that the programs look for. The libraries' licences are
 # those of the packages that they come from. OpenSSL looks for the certificate authorities in
 # /usr/lib/ssl, and programs in Go, such as an added rclone, in /etc/ssl/certs.
-RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/rm /bin/sleep"; \
+RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/nc /bin/rm /bin/sleep"; \
     libraries=$(ldd $programs | grep -o '/[^ ]*\.so[^ ]*' | sort -u) && \
     mkdir -p /image/etc /image/usr/share/doc/shoal && \
     cp --parents --dereference $programs $libraries /image && \
-    install -m 755 /src/deploy/shoal-check-settings /src/deploy/shoal-secrets /image/usr/bin/ && \
+    for script in check-settings health-check secrets wait-ready; do \
+        install -m 755 /src/deploy/shoal-$script /image/usr/bin/ || exit; \
+    done && \
+    install -D -m 755 /src/deploy/shoal-on-host /image/host/shoal && \
     install -m 755 /src/deploy/portable-shoald /image/ && \
     ln -s dash /image/bin/sh && \
     install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/usr/lib/ssl/cert.pem && \
@@ -38,7 +51,7 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/rm 
     : >/image/usr/lib/ssl/openssl.cnf && \
     cp --parents /usr/share/doc/ca-certificates/copyright /usr/share/doc/node-llhttp/copyright /image && \
     cp /src/deploy/LICENSE /image/usr/share/doc/shoal/ && \
-    for file in /bin/dash /bin/sleep $(realpath $libraries); do \
+    for file in /bin/dash /bin/sleep $(realpath /bin/nc $libraries); do \
         package=$(dpkg-query -S "$file" "${file#/usr}" 2>/dev/null | head -n 1) && \
         cp --parents "/usr/share/doc/${package%%:*}/copyright" /image || exit; \
     done && \
@@ -49,7 +62,21 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/rm 
     chroot /image /usr/bin/shoald --version && \
     chroot /image /usr/bin/shoal --version
 
-FROM scratch
+# Compose projects of 0.7 and before run whichever image has the name shoal:local. So that our build does
+# not upgrade their nodes, the image that we give that name refuses them: their `keygen` calls
+# shoal-secrets, which only prints the message below. A project of 0.7 also mounts /settings, and that
+# path leads through this file. So Docker fails to create the new containers and leaves the old ones
+# running, and its error shows the file's name.
+RUN refusal=another-project-has-built-shoal:local.Run-docker-compose-up---build && \
+    mkdir -p /shared/usr/bin && \
+    printf '#!/bin/sh\necho "%s %s" >&2\nexit 1\n' \
+        "Another project has built shoal:local from a later release of Shoal." \
+        "To go on with your own release, run: docker compose up --build -d" >"/shared/$refusal" && \
+    chmod 755 "/shared/$refusal" && \
+    ln -s "/$refusal" /shared/usr/bin/shoal-secrets && \
+    ln -s "/$refusal/settings" /shared/settings
+
+FROM scratch AS image
 COPY --from=build /image /
 # A volume that is mounted there takes over whose directory it is.
 COPY --from=build --chown=7400:7400 /owned/etc/shoal /etc/shoal
@@ -57,3 +84,9 @@ COPY --from=build --chown=7400:7400 /owned/var/lib/shoal /var/lib/shoal
 ENV PATH=/usr/bin:/bin SHOAL_DATA_DIR=/var/lib/shoal
 USER 7400:7400
 CMD ["shoald"]
+
+FROM image AS shared
+COPY --from=build /shared /
+
+# The last stage is the one that a plain `docker build` gives.
+FROM image

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Six nodes in three zones, from source. In this folder (docker-compose 1.29 does as well):
+# Six nodes in three zones, from source. In this folder:
 #
 #   docker compose up --build -d
-#   docker compose exec cluster shoal put fruit apple red
+#   docker compose cp cluster:/host/shoal . && ./shoal put fruit apple red
 #   docker compose --profile '*' down       (-v: and remove what they stored, also the backups)
 #
 # Clients on this machine find node N at 127.0.0.1:740N, and clients in containers at nodeN:7401. The
@@ -13,7 +13,8 @@
 # settings. manual/operate/compose-cluster.md lists the variables that this file reads from `.env`, and
 # says how to change one node at a time: `up -d` without a service restarts all changed nodes at once.
 #
-# This file sets no project name, because a new name would hide the volumes of existing clusters.
+# This file must also work with docker-compose 1.29, which refuses keys that it does not know.
+# It sets no project name, because a new name would hide the volumes of existing clusters.
 #
 # A container that starts again may have another address. Its name is looked up when it starts, and
 # gossip tells the others.
@@ -101,7 +102,9 @@ x-tool: &tool
   SHOAL_NODES: node1:7401,node2:7401,node3:7401,node4:7401,node5:7401,node6:7401
 
 x-confined: &confined
-  image: shoal:local
+  # Each project has an image of its own, so that no other project's build changes its release.
+  # docker-compose 1.29 does not set this variable by itself.
+  image: shoal:for-${COMPOSE_PROJECT_NAME:-deploy}
   pull_policy: never          # no registry has it
   init: true
   read_only: true
@@ -114,58 +117,118 @@ x-confined: &confined
 x-node: &node
   <<: *confined
   depends_on:
-    keygen:
-      condition: service_completed_successfully
+    shoal-setup: {condition: service_completed_successfully}
   command: [sh, -c, "exec shoald $${SETTINGS_DIR:+--config /settings/shoald.conf}"]
   restart: unless-stopped
   stop_grace_period: 20s      # more than stop_timeout, within which a node drains
-  healthcheck:
-    test: [CMD, shoal, health]
-    interval: 2s
-    timeout: 3s
+  healthcheck: &healthcheck
+    test: [CMD, shoal-health-check, node]
+    interval: 2s              # while the container is healthy, each check waits 20 s by itself
+    timeout: 25s
     retries: 3
     start_period: 1m
 
+x-build: &build
+  context: ..
+  dockerfile: deploy/Dockerfile
+  args:   # the Dockerfile explains them
+    SOURCE_COMMIT: ${SOURCE_COMMIT:-}
+    BUILD_PGO: ${BUILD_PGO:-yes}
+    BUILD_TYPE: ${SHOAL_BUILD_TYPE:-}
+
+# The check of the settings needs the nodes' variables, and the files that those name.
+x-check: &check
+  <<: *confined
+  build: *build
+  network_mode: none
+  environment: &check-environment
+    <<: [*settings, *certify]
+    SHOAL_ADVERTISE_NODE: localhost:7501
+    SHOAL_LISTEN_CLIENT: 0.0.0.0:7400
+    SHOAL_ADVERTISE_CLIENT: localhost:7400
+  command:
+    - sh
+    - -ec
+    - |
+      shoal-secrets /etc/shoal init
+      unset SHOAL_CERTIFICATE_NAMES   # shoald would warn that it has no such setting
+      exec shoal-check-settings /settings/shoald.conf "$$SETTINGS_DIR" /nodes/*
+
 services:
-  # Makes the cluster key, and tokens for the health checks and the services below, unless they exist.
-  # With SHOAL_TLS it also makes an authority and the nodes' certificate. Before that, it checks the
-  # user's settings.
+  # Builds the image. Makes the cluster key, and tokens for the health checks and the services below,
+  # unless they exist. With SHOAL_TLS it also makes an authority and the nodes' certificate. Then it
+  # checks the user's settings, as far as it can without the nodes' volumes. It does not mount those,
+  # because its stopped container would keep users from removing one.
+  shoal-setup:
+    <<: *check
+    environment:
+      <<: *check-environment
+      # These may name files that a user mounts only into the nodes.
+      SHOAL_CLIENT_AUTH_FILE: ""
+      SHOAL_TLS_CLIENT_CA_FILE: ""
+      SHOAL_TLS_KEY_FILE: ""
+    volumes: ["key:/etc/shoal", *settings-dir, "gateway:/var/lib/shoal"]
+
+  # The whole check, before a change of settings: docker compose run --rm shoal-check
+  shoal-check:
+    <<: *check
+    profiles: [check]
+    volumes:
+      - key:/etc/shoal
+      - *settings-dir
+      - gateway:/var/lib/shoal
+      - data1:/nodes/node1
+      - data2:/nodes/node2
+      - data3:/nodes/node3
+      - data4:/nodes/node4
+      - data5:/nodes/node5
+      - data6:/nodes/node6
+
+  # For files and scripts that were written for 0.7 or before. As then, `up` and `build keygen` make
+  # the image shoal:local, and `run keygen` fails for wrong settings. `up` starts no such container.
   keygen:
     <<: *confined
+    image: shoal:local
     build:
-      context: ..
-      dockerfile: deploy/Dockerfile
-      args:   # the Dockerfile explains them
-        SOURCE_COMMIT: ${SOURCE_COMMIT:-}
-        BUILD_PGO: ${BUILD_PGO:-yes}
-        BUILD_TYPE: ${BUILD_TYPE:-}
+      <<: *build
+      target: shared
+    scale: 0
+    depends_on:
+      shoal-setup: {condition: service_completed_successfully}
     network_mode: none
-    volumes: ["key:/etc/shoal", *settings-dir, "gateway:/var/lib/shoal"]
-    environment:
-      <<: *certify
-      SETTINGS_DIR: ${SHOAL_SETTINGS_DIR:-}
-    command:
-      - sh
-      - -ec
-      - |
-        [ -z "$$SETTINGS_DIR" ] || shoal-check-settings /settings/shoald.conf "$$SETTINGS_DIR"
-        exec shoal-secrets /etc/shoal init
+    command: [sh, -c, ":"]
 
-  # Starts when all six nodes serve, so an application needs only `depends_on: [cluster]`. It is also
+  # Ends when the cluster serves, even if a node does not.
+  shoal-ready:
+    <<: *confined
+    depends_on: [node1, node2, node3, node4, node5, node6]
+    environment: &operator
+      <<: *tool
+      SHOAL_TOKEN_FILE: /etc/shoal/compose-keys.token
+    volumes: ["key:/etc/shoal:ro"]
+    command: [shoal-wait-ready]
+
+  # Starts when the cluster serves, so an application needs only `depends_on: [cluster]`. It is also
   # the place for the tool, whichever node is down: docker compose exec cluster shoal status
   cluster:
     <<: *confined
     depends_on:
-      node1: {condition: service_healthy}
-      node2: {condition: service_healthy}
-      node3: {condition: service_healthy}
-      node4: {condition: service_healthy}
-      node5: {condition: service_healthy}
-      node6: {condition: service_healthy}
+      shoal-ready: {condition: service_completed_successfully}
     restart: unless-stopped
     environment:
-      <<: *tool
-      SHOAL_TOKEN_FILE: /etc/shoal/compose-keys.token
+      <<: *operator
+      # For the script /host/shoal, which runs the tool on the host.
+      HOST_ADDRESSES: >-
+        node1=127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_1:-7401}
+        node2=127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_2:-7402}
+        node3=127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_3:-7403}
+        node4=127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_4:-7404}
+        node5=127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_5:-7405}
+        node6=127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_6:-7406}
+        node7=127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_7:-7407}
+        west1=127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_WEST1:-7411}
+        west2=127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_WEST2:-7412}
+        west3=127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_WEST3:-7413}
     volumes: ["key:/etc/shoal:ro"]
     command: [sleep, infinity]
 
@@ -174,8 +237,7 @@ services:
     <<: *confined
     profiles: [tls]
     depends_on:
-      keygen:
-        condition: service_completed_successfully
+      shoal-setup: {condition: service_completed_successfully}
     network_mode: none
     volumes: ["key:/etc/shoal", "gateway:/var/lib/shoal"]
     environment: *certify
@@ -193,19 +255,20 @@ services:
   keys:
     <<: *confined
     profiles: [keys]
-    environment:
-      <<: *tool
-      SHOAL_TOKEN_FILE: /etc/shoal/compose-keys.token
+    environment: *operator
     volumes: ["key:/etc/shoal"]
     entrypoint: [shoal, key]
 
-  # The gateway, for clients of this machine: docker compose up -d gateway
+  # The gateway, at gateway:7480 for containers: docker compose up -d gateway
+  # For a service of yours to depend on it, put COMPOSE_PROFILES=gateway in .env.
   # With SHOAL_TLS=required it serves TLS too.
   gateway:
     <<: *node
     profiles: [gateway]
     stop_grace_period: 25s
-    healthcheck: {disable: true}
+    healthcheck:
+      <<: *healthcheck
+      test: [CMD, shoal-health-check, gateway]
     environment: *tool
     command:
       - sh
@@ -261,7 +324,7 @@ services:
   cart:
     <<: *confined
     profiles: [cart]
-    image: shoal-cart:local
+    image: shoal-cart:for-${COMPOSE_PROJECT_NAME:-deploy}
     build:
       context: ..
       dockerfile: deploy/cart/Dockerfile

@@ -9,7 +9,7 @@ import re
 from harness.checkout import make_checkout
 from harness.cluster import free_block
 from harness.manual import CONTENTS, links, read, snippet
-from harness.reader import CLIENT, TUTORIAL, Reader, matches_exactly, matches_loosely
+from harness.reader import ALIAS, CLIENT, TUTORIAL, Reader, matches_exactly, matches_loosely
 
 PORT = free_block(207)
 RECIPES = 'deploy/manual/use/recipes.md'
@@ -48,7 +48,7 @@ class LocalReader(Reader):
 def test_the_examples_work_in_reading_order_on_one_cluster(cluster):
     reader = LocalReader(cluster.directory)
     try:
-        for command in 'docker compose up --build -d', "alias shoal='docker compose exec cluster shoal'":
+        for command in 'docker compose up --build -d', ALIAS:
             assert command in read('README.md')
             reader.must(reader.adapt(command))
         counts = {page: reader.follow(page) for page in reading_order()}

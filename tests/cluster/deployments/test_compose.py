@@ -35,7 +35,7 @@ from harness.cluster import (Client, Node, environment, free_port, is_free, refu
 from harness.engine import BASE, ROOT, compose_command, engine_or_skip, run
 from harness.manual import read, snippet
 from harness.memory_load import MEMORY_MAX, bear_crowds, load
-from harness.reader import TUTORIAL, Reader
+from harness.reader import ALIAS, TUTORIAL, Reader
 from harness.soak_absences import given_up, wait_given_up
 from harness.writers import WRITERS, Writer, check_present
 
@@ -43,8 +43,10 @@ pytestmark = [pytest.mark.compose, pytest.mark.timeout(3600)]
 
 PROJECT = 'shoal-test'
 LABEL = f'label=com.docker.compose.project={PROJECT}'
-IMAGE = 'shoal:local'
+IMAGE = f'shoal:for-{PROJECT}'
+SHARED_IMAGE = 'shoal:local'  # for files that were written for 0.7 or before
 FILE = ROOT / 'deploy/compose.yaml'
+TOOL = ROOT / 'deploy/shoal'  # where the tutorial puts it
 PAGE = 'deploy/manual/operate/compose.md'
 SECOND_PAGE = 'deploy/manual/operate/compose-cluster.md'
 NUMBERS = range(1, 7)
@@ -52,17 +54,20 @@ NAMES = [f'node{number}' for number in NUMBERS]
 VICTIMS = ['node2', 'node6']  # of different zones, so that every key keeps an owner
 USER = 7400
 IMAGE_BYTES_MAX = 15_000_000  # OpenSSL takes 6.4 MB, and zstd 0.8
-UNOPTIMISED_BYTES = 1_000_000  # what BUILD_TYPE=plain may add
+UNOPTIMISED_BYTES = 1_000_000  # what SHOAL_BUILD_TYPE=plain may add
 ACKS_PER_STEP = 300
-# Stands in for `docker compose` where there is only docker-compose 1.29. That takes a second to start,
-# so the tutorial's many calls of the tool go straight to the container.
+# Stands in for `docker compose` where there is only docker-compose 1.29. That has no `cp`, and takes a
+# second to start, so the question that comes before each call of the tool goes straight to the engine.
 OLD_COMPOSE = '''#!/bin/sh
 [ "$1" = compose ] || exec {docker} "$@"
 shift
-[ "$1 $2" = "exec cluster" ] || exec docker-compose "$@"
-shift 2
-[ ! -t 1 ] || terminal=--tty
-exec {docker} exec $terminal "$COMPOSE_PROJECT_NAME"_cluster_1 "$@"
+cluster="$COMPOSE_PROJECT_NAME"_cluster_1
+case $* in
+version) ;;
+"cp cluster:"*) exec {docker} cp "$cluster:${{2#*:}}" "$3" ;;
+"ps -q cluster") exec {docker} inspect --format '{{{{.Id}}}}' "$cluster" ;;
+*) exec docker-compose "$@" ;;
+esac
 '''
 
 
@@ -90,12 +95,15 @@ class ComposeReader(Reader):
     interactive = True  # Compose gives a container a terminal only if it has one as its input
 
     def __init__(self, directory):
-        variables = {**os.environ, 'COMPOSE_PROJECT_NAME': PROJECT}
-        if compose_command() == ['docker-compose']:
-            (directory / 'docker').write_text(OLD_COMPOSE.format(docker=shutil.which('docker')))
-            (directory / 'docker').chmod(0o755)
-            variables['PATH'] = f'{directory}:{variables["PATH"]}'
+        variables = {**os.environ, 'XDG_CACHE_HOME': str(directory / 'cache')}
+        variables['PATH'] = f'{directory}:{variables["PATH"]}'
         super().__init__(directory, variables, FILE.parent)
+        if compose_command() == ['docker-compose']:
+            self.pretend('docker', OLD_COMPOSE.format(docker=shutil.which('docker')))
+
+    def pretend(self, program, script):
+        (self.directory / program).write_text(script)
+        (self.directory / program).chmod(0o755)
 
     def adapt(self, text):
         return text.replace(' --build', '') if os.environ.get('TESTS_IMAGE') else text
@@ -129,6 +137,9 @@ class Composed:
 
     def inspect(self, *names):
         return json.loads(run('docker', 'inspect', *self.ids_of(names)).stdout)
+
+    def health_of(self, name):
+        return self.inspect(name)[0]['State']['Health']['Status']
 
     def wait_healthy(self, names=tuple(NAMES)):
         """Returns how long it took from when the first of them was started."""
@@ -192,18 +203,20 @@ class Composed:
 
 @pytest.fixture(scope='module')
 def project():
+    build_type = os.environ.get('SHOAL_BUILD_TYPE', 'plain')
     # The caller's variables would change what compose.yaml says.
     for variable in [name for name in os.environ if name.startswith(('SHOAL_', 'COMPOSE_'))]:
         del os.environ[variable]
     # Optimising takes minutes, and the suite `release` builds with it.
     os.environ.setdefault('BUILD_PGO', 'no')
-    os.environ.setdefault('BUILD_TYPE', 'plain')
+    os.environ.update(SHOAL_BUILD_TYPE=build_type, COMPOSE_PROJECT_NAME=PROJECT)
     with engine_or_skip():
         composed = Composed()
         yield composed
         for writer in composed.writers:
             writer.over = True
         composed.compose('--profile', '*', 'down', '-v', '--remove-orphans', check=False)
+        TOOL.unlink(missing_ok=True)
 
 
 @pytest.fixture
@@ -236,6 +249,7 @@ def test_the_tutorial_works_as_printed_with_an_image_built_from_source(composed,
         assert is_free(node.client_port), f'something listens on 127.0.0.1:{node.client_port}'
     if given := os.environ.get('TESTS_IMAGE'):
         run('docker', 'tag', given, IMAGE)
+        run('docker', 'tag', given, SHARED_IMAGE)
     reader = ComposeReader(tmp_path)
     with concurrent.futures.ThreadPoolExecutor() as pool:  # both builds begin with a wait for apt
         cart = pool.submit(composed.compose, '--profile', 'cart', 'build', 'cart')
@@ -243,6 +257,46 @@ def test_the_tutorial_works_as_printed_with_an_image_built_from_source(composed,
         assert reader.follow(TUTORIAL) > 10
     cart.result()
     composed.wait_healthy()
+
+
+@pytest.mark.parametrize('system', ['Linux', 'Darwin'])
+def test_the_tutorials_tool_takes_pipes_files_and_the_dashboards_commands(composed, tmp_path, system):
+    reader = ComposeReader(tmp_path)
+    reader.pretend('uname', f'#!/bin/sh\necho {system}\n')
+    reader.must(ALIAS)
+    reader.cwd = tmp_path / 'my data'
+    reader.cwd.mkdir()
+    (reader.cwd / 'towns.csv').write_text('id,country\nrome,it\n')
+    reader.must(f"""echo '{{"id": "oslo"}}' | shoal load {system} - --key id""")
+    reader.must(f'shoal load {system} towns.csv --key id')
+    reader.must(f'printf "a\\nb\\n" | while read -r key; do shoal put --value - {system} $key; done')
+    reader.must(f'shoal list {system} | shoal get-many {system} --file - >found')
+    found = (reader.cwd / 'found').read_text()
+    assert sorted(line.split()[0] for line in found.splitlines()) == ['a', 'b', 'oslo', 'rome'], found
+    reader.must(f'shoal backup saved {system}')
+    assert any((reader.cwd / 'saved').iterdir())
+    assert 'node3 of cluster' in reader.must('shoal status --node 127.0.0.1:7403')
+    if system == 'Linux':
+        reader.must('shoal lock jobs one -- cp towns.csv copy.csv && cmp towns.csv copy.csv')
+    else:
+        status, said = reader.type(f'shoal backup /tmp/unseen {system}')
+        assert status == 2, f'a backup went into the container, and is lost: {said}'
+
+
+def test_a_healthy_node_is_seldom_checked(composed):
+    def gap():
+        checks = composed.inspect('node1')[0]['State']['Health']['Log'][-2:]
+        return [check['ExitCode'] for check in checks] == [0, 0] and (
+            stamp(checks[1]['End']) - stamp(checks[0]['End']))
+    wait_until('two checks have passed', gap, 90)
+    assert gap() > 20
+
+
+def test_the_image_knows_its_commit(composed):
+    if os.environ.get('TESTS_IMAGE') or not (ROOT / '.git').is_dir():
+        pytest.skip('the image was not built from a clone')
+    commit = run('git', 'rev-parse', '--short=12', 'HEAD', cwd=ROOT).stdout.strip()
+    assert commit in run('docker', 'run', '--rm', IMAGE, 'shoald', '--version').stdout
 
 
 def test_one_variable_moves_every_port_of_the_host(composed):
@@ -257,7 +311,7 @@ def test_one_variable_moves_every_port_of_the_host(composed):
 def test_the_image_is_small_and_runs_as_nobody_of_note(composed):
     image = json.loads(run('docker', 'image', 'inspect', IMAGE).stdout)[0]
     print(f'# image of {image["Size"]:,} bytes')
-    allowed = IMAGE_BYTES_MAX + (UNOPTIMISED_BYTES if os.environ['BUILD_TYPE'] == 'plain' else 0)
+    allowed = IMAGE_BYTES_MAX + (UNOPTIMISED_BYTES if os.environ['SHOAL_BUILD_TYPE'] == 'plain' else 0)
     assert image['Size'] <= allowed, image['Size']
     assert image['Config']['User'] == f'{USER}:{USER}', image['Config']
     licence = run('docker', 'exec', *composed.ids_of(['node1']), 'sh', '-c',
@@ -274,10 +328,9 @@ def test_the_key_is_made_once_and_the_nodes_cannot_change_it(composed):
         assert mounts == {'/etc/shoal': False, '/settings': False, '/var/lib/shoal': True}, mounts
         assert state['HostConfig']['ReadonlyRootfs'] and state['HostConfig']['Init']
         assert state['HostConfig']['LogConfig']['Config'] == {'max-size': '10m', 'max-file': '3'}
-    composed.compose('up', '-d', '--no-deps', '--force-recreate', 'keygen')
-    wait_until('keygen has ended well', lambda: composed.inspect('keygen')[0]['State']['Status'] ==
-               'exited')
-    assert composed.inspect('keygen')[0]['State']['ExitCode'] == 0
+    composed.compose('up', '-d', '--no-deps', '--force-recreate', 'shoal-setup')
+    wait_until('it has ended', lambda: composed.inspect('shoal-setup')[0]['State']['Status'] == 'exited')
+    assert composed.inspect('shoal-setup')[0]['State']['ExitCode'] == 0
     assert composed.read_key('node1')[1] == composed.key
 
 
@@ -343,7 +396,7 @@ class Shopper:
 def test_no_request_of_the_example_fails_while_each_node_stops_in_turn(composed):
     # It is given only one node, and must learn the addresses of the others.
     composed.compose('run', '-d', '--no-deps', '--service-ports', '-e', 'SHOAL_NODES=node1:7401', 'cart')
-    wait_until('it is healthy', lambda: composed.inspect('cart')[0]['State']['Health']['Status'] == 'healthy')
+    wait_until('it is healthy', lambda: composed.health_of('cart') == 'healthy')
     for change in 'tea/1', 'jam/2', 'tea/0', 'milk/1':
         fetch(7470, 'PUT', f'/carts/ann/{change}')
     for query in 'r=3', 'r=all', 'consistency=all':
@@ -383,6 +436,23 @@ def test_two_that_are_killed_and_come_back_at_other_addresses_lose_nothing(compo
     composed.wait_acks('writes go on with all')
     composed.stop_writers()
     print(f'# {composed.check_nothing_lost()} acknowledged writes')
+
+
+def test_an_application_starts_without_a_node_that_has_lost_its_volume(composed, tmp_path):
+    composed.compose('rm', '-sf', 'node3')
+    run('docker', 'volume', 'rm', f'{PROJECT}_data3')
+    run('docker', 'rm', '-f', *composed.ids_of(['cluster']))
+    composed.compose('up', '-d', 'cart')
+    assert 'node3' in composed.compose('logs', 'shoal-ready')
+    assert wait_until('the application serves', lambda: fetch(7470, 'GET', '/carts/ann?consistency=quorum'))
+    run('docker', 'rm', '-f', *composed.ids_of(['cart']))
+    reader = ComposeReader(tmp_path)
+    reader.must(ALIAS)
+    cure = re.search(r'^ +(shoal replace .*) --wait$', read(SECOND_PAGE), re.M)[1]
+    wait_until('the status names the cure', lambda: cure in reader.must('shoal status --node 127.0.0.1:7401'))
+    reader.must(f'{cure} --wait')
+    composed.wait_healthy()
+    composed.check_nothing_lost()
 
 
 def test_a_seventh_container_joins_and_leaves_under_load(composed):
@@ -431,6 +501,17 @@ def test_stopping_under_load_drains(composed):
     print(f'# stopped in {took:.1f} s')
 
 
+def test_the_gateway_is_healthy_only_once_a_node_answers(composed):
+    """The nodes are still stopped."""
+    composed.compose('up', '-d', '--no-deps', 'gateway')
+    wait_until('a check has found it not ready', lambda: any(
+        ' 503 ' in check['Output'] for check in composed.inspect('gateway')[0]['State']['Health']['Log']))
+    assert composed.health_of('gateway') != 'healthy'
+    run('docker', 'start', *composed.ids_of(NAMES))
+    wait_until('it is healthy', lambda: composed.health_of('gateway') == 'healthy')
+    run('docker', 'rm', '-f', *composed.ids_of(['gateway']))
+
+
 @pytest.fixture(scope='module')
 def settings(tmp_path_factory):
     """The user's own file, in a folder that the nodes may read."""
@@ -447,16 +528,25 @@ def save(path, text):
     fresh.replace(path)
 
 
-def test_settings_that_would_have_no_effect_are_refused_before_the_nodes_start(composed, settings):
+def test_settings_that_would_stop_the_nodes_or_have_no_effect_are_refused(composed, settings):
+    def check(service, **variables):
+        return run(*composed.command, 'run', '-T', '--rm', service, check=False,
+                   env={**os.environ, 'SHOAL_SETTINGS_DIR': str(settings.parent), **variables})
     for text, words in ((None, 'no shoald.conf in it'),
                         ('\ufefftls = required\r\n', 'shoald.conf:1: under Compose, set SHOAL_TLS'),
                         ('weight = 50\nseed = node4:7501', 'shoald.conf:2: seed would have no effect'),
-                        ('sibling_max = 5\n', "did you mean 'siblings_max'")):
+                        ('sibling_max = 5\n', "did you mean 'siblings_max'"),
+                        ('n_max = 5\n', 'the cluster was formed with'),
+                        ('client_auth_file = /home/ann/tokens\n', 'the folder /settings')):
         if text:
             save(settings, text)
-        done = run(*composed.command, 'run', '-T', '--rm', 'keygen', check=False,
-                   env={**os.environ, 'SHOAL_SETTINGS_DIR': str(settings.parent)})
+        done = check('shoal-check')
         assert done.returncode == 1 and words in done.stdout, done.stdout
+    assert check('keygen').returncode != 0
+    done = check('shoal-check', SHOAL_SETTINGS_DIR='', SHOAL_MEMORY_MAX='512')
+    assert done.returncode == 1 and 'give a unit' in done.stdout, done.stdout
+    save(settings, snippet(PAGE, 'ini'))
+    assert [check(service).returncode for service in ('shoal-check', 'keygen')] == [0, 0]
 
 
 def test_what_was_stored_is_there_after_down_and_up_with_tokens_and_another_port(composed, settings):
@@ -474,11 +564,11 @@ def test_what_was_stored_is_there_after_down_and_up_with_tokens_and_another_port
     print(f'# {composed.check_nothing_lost()} acknowledged writes; healthy in {took:.1f} s')
 
 
-def test_the_users_settings_hold_and_are_reloaded(composed, settings):
+def test_the_users_settings_hold_and_are_reloaded(composed, settings, tmp_path):
     node = composed.nodes[0]
     refused('too_large', '1024', node.call, 'put', 'orders', 'k', bytes(2000))
     save(settings, snippet(PAGE, 'ini'))
-    said = composed.tool('reload')
+    said = ComposeReader(tmp_path).must(f'{shlex.quote(str(TOOL))} reload')  # with a token, at another port
     assert all(re.search(f'{name}: applied .*siblings_max.*bucket', said) for name in NAMES), said
     node.call('put', 'orders', 'k', bytes(2000))
 
@@ -559,7 +649,8 @@ def check_gateway(composed, authority):
             connection.sendall(request)
             return connection.recv(4096)
     composed.compose('--profile', 'gateway', 'up', '-d', '--no-deps', 'gateway')
-    wait_until('the gateway serves', lambda: ask(7479, b'SET greeting hello\r\n') == b'+OK\r\n')
+    wait_until('the gateway is healthy', lambda: composed.health_of('gateway') == 'healthy')
+    assert ask(7479, b'SET greeting hello\r\n') == b'+OK\r\n'
     answer = ask(7480, b'GET /v1/keys/compose/key HTTP/1.1\r\nHost: localhost\r\n\r\n')
     assert answer.startswith(b'HTTP/1.1 200') and answer.endswith(b'value'), answer
     files = run('docker', 'exec', *composed.ids_of(['gateway']), 'sh', '-c', 'cd /etc/shoal; echo *').stdout
@@ -567,7 +658,7 @@ def check_gateway(composed, authority):
     composed.compose('--profile', 'gateway', 'rm', '-sf', 'gateway')
 
 
-def test_the_profile_tls_makes_certificates_that_clients_verify(composed):
+def test_the_profile_tls_makes_certificates_that_clients_verify(composed, tmp_path):
     """The commands are those of deploy/manual/operate/tls.md."""
     os.environ.update(SHOAL_TLS='required', SHOAL_CLIENT_AUTH_FILE='', SHOAL_PORT_1='7401')
     composed.compose('--profile', 'tls', 'up', '-d')
@@ -584,6 +675,7 @@ def test_the_profile_tls_makes_certificates_that_clients_verify(composed):
     wait_until('the renewed certificate is in use',
                lambda: 'certificate-loaded' in run('docker', 'logs', ids[0]).stdout)
     assert 'node6' in composed.compose('run', '-T', '--rm', '--entrypoint', 'shoal', 'keys', 'status')
+    assert 'node6' in ComposeReader(tmp_path).must(f'{shlex.quote(str(TOOL))} status')
     composed.start_over()
 
 
@@ -599,6 +691,7 @@ def test_one_container_survives_being_recreated_and_explains_a_folder_of_root(co
     (tmp_path / '.vendor').mkdir()
     (tmp_path / '.vendor/shoal').symlink_to(ROOT)
     service = snippet(PAGE, 'yaml', '## One container, for small uses')
+    service = service.replace('    build:', f'    image: {IMAGE}\n    build:')  # spares a second build
     (tmp_path / 'compose.yaml').write_text(service)
     try:
         recreate_and_ask('put fruit apple red')
@@ -609,14 +702,39 @@ def test_one_container_survives_being_recreated_and_explains_a_folder_of_root(co
         compose('down', '-v', check=False)
 
 
+def test_a_project_of_an_older_release_is_not_upgraded_by_our_build(composed, tmp_path):
+    old = run('git', 'show', '4287676:deploy/compose.yaml', cwd=ROOT, check=False)
+    if old.returncode != 0 or os.environ.get('TESTS_IMAGE'):
+        pytest.skip("this needs git's history, and our own build")
+    (tmp_path / 'compose.yaml').write_text(old.stdout)
+
+    def compose(*arguments, check=True):
+        return run(*compose_command(), '-p', f'{PROJECT}-old', *arguments, cwd=tmp_path, env=environment(),
+                   check=check)
+    ours = run('docker', 'inspect', '--format', '{{.Id}}', SHARED_IMAGE).stdout.strip()
+    run('docker', 'tag', IMAGE, SHARED_IMAGE)  # stands for the image that the old project has built
+    try:
+        compose('up', '-d', 'node1')
+        running = run('docker', 'ps', '-q', '--filter', f'{LABEL}-old').stdout
+        run('docker', 'tag', ours, SHARED_IMAGE)
+        said = compose('up', '-d', 'node1', check=False)
+        assert said.returncode != 0 and 'up---build' in said.stdout, said.stdout
+        assert running and run('docker', 'ps', '-q', '--filter', f'{LABEL}-old').stdout == running
+    finally:
+        run('docker', 'tag', ours, SHARED_IMAGE)
+        compose('down', '-v', '-t', '0', check=False)
+
+
 def test_the_fixture_for_pytest_runs_a_throwaway_cluster_from_the_image(composed, tmp_path):
     (tmp_path / 'test_app.py').write_text(snippet('deploy/manual/use/testing.md', 'python'))
     run(sys.executable, '-Bm', 'pytest', '-p', 'shoal.pytest_plugin', cwd=tmp_path,
-        env={**environment(), 'SHOALD_IMAGE': IMAGE, 'PYTHONPATH': str(ROOT / 'proto/client/python')})
+        env={**environment(), 'SHOALD_IMAGE': SHARED_IMAGE,
+             'PYTHONPATH': str(ROOT / 'proto/client/python')})
 
 
-def test_a_throwaway_cluster_runs_inside_the_image_of_an_application(composed, tmp_path):
-    recipe = snippet('deploy/manual/use/testing.md', 'dockerfile')
+@pytest.mark.parametrize('name', [IMAGE, SHARED_IMAGE])
+def test_a_throwaway_cluster_runs_inside_the_image_of_an_application(composed, tmp_path, name):
+    recipe = snippet('deploy/manual/use/testing.md', 'dockerfile').replace('--from=shoal', f'--from={name}')
     (tmp_path / 'Dockerfile').write_text(
         f'FROM {BASE}\n{recipe}RUN ln -s $SHOALD /usr/local/bin/shoald\nUSER nobody\n')
     image = run('docker', 'build', '--quiet', tmp_path).stdout.split()[-1]

@@ -28,6 +28,7 @@ from harness.manual import ROOT, read
 
 CLIENT = ROOT / 'proto/client'
 TUTORIAL = 'deploy/manual/tutorial.md'
+ALIAS = """alias shoal="'$PWD/shoal'" && docker compose cp cluster:/host/shoal ."""
 BLOCK = r'^(?:<!-- ([^\n]*) -->\n)?```(\w*)\n(.*?)^```'
 
 
