@@ -337,6 +337,7 @@ static void on_sync(struct driver *driver, struct driver_part *part)
     part->synced = part->sync_covers;
     part->written = MAX(part->written, part->synced);
     part->unsynced_since_us = 0;
+    part->lost_sync_since_us = 0;
     if (part->synced < part->written) {
         part->unsynced_since_us = part->sync_began_us;
         driver_push(driver, part, DRIVER_SYNC_DUE, driver->heap->now_us + SYNC_EVERY_US, NULL);
@@ -392,6 +393,8 @@ void driver_disk_end(struct driver *driver, struct driver_part *part)
             part->unsynced_since_us = driver->heap->now_us;
     }
     part->lost_sync |= part->doubted > part->synced;
+    if (part->doubted > part->synced && part->lost_sync_since_us == 0)
+        part->lost_sync_since_us = part->unsynced_since_us;
     drop_writes(part);
     drop_held(part);
     mem_free(part->held);

@@ -74,6 +74,8 @@ struct driver_part {
     struct disk disk;
     bool state_copied; /* store/state was restored, and not written since */
     bool lost_sync;    /* a process has ended before it had made up for a failed sync */
+    /* When the oldest write of that failed sync was made. 0: a later process has synced. */
+    uint64_t lost_sync_since_us;
 
     /* the process; all of it ends with it */
     struct control *control;     /* of MACHINE_CONTROL; NULL: none runs */

@@ -249,6 +249,7 @@ static void lose_unsynced(struct driver *driver, struct driver_part *part, bool 
         disk_power_loss(&part->disk);
     }
     part->unsynced_since_us = 0;
+    part->lost_sync_since_us = 0;
 }
 
 void driver_power_loss(struct driver *driver, unsigned index, bool ordered)
@@ -261,7 +262,9 @@ void driver_power_loss(struct driver *driver, unsigned index, bool ordered)
         end_process(driver, machine);
     }
     for (unsigned i = MACHINE_LOOP; i < part_count(machine); i++) {
-        uint64_t since = machine->parts[i].unsynced_since_us;
+        const struct driver_part *part = &machine->parts[i];
+        const uint64_t since =
+            part->lost_sync_since_us > 0 ? part->lost_sync_since_us : part->unsynced_since_us;
 
         if (since > 0 && (since_us == 0 || since < since_us))
             since_us = since;
