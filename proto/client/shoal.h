@@ -59,7 +59,8 @@
  * with a code, a sentence and details. Functions that return int give 0, or why the call did
  * nothing: a positive enum shoal_outcome is a mistake or a limit of the caller's, a negative value
  * an errno of the system
- * (-ENOMEM, -EMFILE, ...). shoal_outcome_text puts either into words.
+ * (-ENOMEM, -EMFILE, ...). shoal_outcome_text puts either into words, and after SHOAL_E_OPTIONS,
+ * shoal_options_mistake names the cause.
  *
  * WHAT IS REPEATED. A get whose connection broke is sent to another node. So is a put or delete,
  * under its request id and with `retry: true`, so that it is not done twice by nodes that know the
@@ -647,9 +648,10 @@ struct shoal_regions shoal_regions_of(const struct shoal_reply *reply);
 uint64_t shoal_timestamp_us(const struct shoal *shoal);
 SHOAL_MUST_CHECK int shoal_write_after(struct shoal *shoal, uint64_t timestamp_us);
 
-/* Puts any int above into a phrase, and never returns NULL. For SHOAL_E_OPTIONS, the phrase names
- * the mistake of the last call in this thread that returned that outcome. */
-const char *shoal_outcome_text(int outcome);
+const char *shoal_outcome_text(int outcome); /* of any int above: a phrase, never NULL */
+/* Names the mistake for which these options get SHOAL_E_OPTIONS, such as a level that `set` does
+ * not name. NULL: they have none, so that outcome was about another argument of the call. */
+const char *shoal_options_mistake(const struct shoal_options *options);
 const char *shoal_version(void); /* of the library, such as "0.4.0" */
 /* The clock of timeouts and latencies: microseconds, monotonic. It counts the time in which the
  * machine is suspended. */

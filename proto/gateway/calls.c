@@ -57,7 +57,6 @@ void gateway_submitted(struct gateway_call *call, int outcome)
         call->outcome = REFUSED_NO_TOKEN;
     else
         call->outcome = outcome < 0 || !connection->tenant ? SHOAL_E_FULL : outcome;
-    call->cause = shoal_outcome_text(outcome);
     STAILQ_INSERT_TAIL(&connection->gateway->refusals, call, link);
 }
 
@@ -93,7 +92,7 @@ static void refuse(struct gateway_call *call)
         i++;
     reply_init(&reply, SHOAL_PING);
     reply_fail(&reply, rows[i].code, REASON_NONE, "",
-               rows[i].message ? rows[i].message : call->cause);
+               rows[i].message ? rows[i].message : shoal_outcome_text(call->outcome));
     reply.may_apply = 0;
     reply.retry_after_ms = rows[i].retry_after_ms;
     end_call(call, &reply);

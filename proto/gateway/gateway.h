@@ -133,9 +133,8 @@ struct gateway_call {
     void (*done)(struct gateway_call *call, struct shoal_reply *reply);
 
     STAILQ_ENTRY(gateway_call) link;
-    uint64_t due_us;   /* of a pause */
-    int outcome;       /* of a refusal */
-    const char *cause; /* libshoal's words for it, which a later refusal would change */
+    uint64_t due_us; /* of a pause */
+    int outcome;     /* of a refusal */
 };
 
 /* Later calls of the connection use this token's rights; empty: no token, as at the start. Only the

@@ -4,7 +4,6 @@
 #include "proto/client/io/handle.h"
 #include "proto/client/io/many.h"
 #include "proto/client/lib/greeting.h"
-#include "proto/client/lib/outcome.h"
 
 int shoal_batch_submit(struct shoal *shoal, const struct shoal_request *request, uint64_t *ret_id)
 {
@@ -136,7 +135,7 @@ static int call_alike(struct shoal *shoal, struct many many, enum shoal_method m
     struct shoal_request common = {.method = method, .bucket = bucket};
 
     if (options && (options->set & (SHOAL_OPTION_CONTEXT | SHOAL_OPTION_REQUEST_ID)))
-        return options_refused("the keys of a batch cannot share a `context` or a `request_id`");
+        return SHOAL_E_OPTIONS;
     if (options)
         common.options = *options;
     many.kind = &plain_keys;

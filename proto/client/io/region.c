@@ -2,7 +2,6 @@
  *
  * The settings of a handle that struct shoal_config has no room for. */
 #include "proto/client/io/handle.h"
-#include "proto/client/lib/outcome.h"
 #include "proto/client/lib/regions/regions.h"
 #include "proto/client/lib/wire/numbers.h"
 
@@ -32,7 +31,7 @@ int shoal_set_consistency(struct shoal *shoal, enum shoal_consistency level)
     if (!shoal)
         return SHOAL_E_ARGUMENT;
     if (level != 0 && level_to_wire(level) == CONSISTENCY_NONE)
-        return options_refused(NO_LEVEL_TEXT);
+        return SHOAL_E_OPTIONS;
     shoal->client.level = level_to_wire(level);
     return 0;
 }

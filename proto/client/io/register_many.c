@@ -3,7 +3,6 @@
  * The calls of shoal_batch.h for registers. */
 #include "proto/client/io/handle.h"
 #include "proto/client/io/many.h"
-#include "proto/client/lib/outcome.h"
 #include "proto/client/lib/wire/numbers.h"
 
 int shoal_register_batch_submit(struct shoal *shoal, const struct shoal_register_request *request,
@@ -85,8 +84,7 @@ static int call_alike(struct shoal *shoal, struct many many, enum shoal_method m
     struct shoal_register_request common = {.method = method, .bucket = bucket};
 
     if (options && (options->condition == SHOAL_IF_MATCH || is_retry(options)))
-        return options_refused(
-            "the keys of a batch cannot share a `version` to match or a `retry_of`");
+        return SHOAL_E_OPTIONS;
     if (options)
         common.options = *options;
     many.kind = &registers;

@@ -7,7 +7,6 @@
 #include "proto/base/hash.h"
 #include "proto/base/memory.h"
 #include "proto/client/io/handle.h"
-#include "proto/client/lib/outcome.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -65,7 +64,7 @@ static int open_plain(const struct shoal_config *config, struct shoal **ret_shoa
     int r;
 
     if (config->connections > SHOAL_CONNECTIONS_MAX)
-        return options_refused("`connections` can be at most 64");
+        return SHOAL_E_OPTIONS;
     machine = (struct client_config){.nodes = config->nodes,
                                      .node_count = config->node_count,
                                      .lanes = MAX(config->connections, 1U),
@@ -583,7 +582,7 @@ int shoal_write_after(struct shoal *shoal, uint64_t timestamp_us)
     if (!shoal)
         return SHOAL_E_ARGUMENT;
     if (timestamp_us > RPC_TIME_MAX)
-        return options_refused("a timestamp can be at most 2^53");
+        return SHOAL_E_OPTIONS;
     shoal->client.timestamp_us = MAX(shoal->client.timestamp_us, timestamp_us);
     return 0;
 }

@@ -6,7 +6,6 @@
 #include "proto/client/lib/dispatch.h"
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/health.h"
-#include "proto/client/lib/outcome.h"
 #include "proto/client/lib/pick.h"
 #include "proto/client/lib/refresh.h"
 #include "proto/client/lib/regions/regions.h"
@@ -26,7 +25,7 @@ int client_init(struct client *client, const struct client_config *config)
     if (config->node_count == 0 || config->node_count > SHOAL_NODES_MAX)
         return SHOAL_E_NODES;
     if (config->token && (!*config->token || strlen(config->token) > AUTH_TOKEN_SIZE_MAX))
-        return options_refused("a token has 1 to 256 bytes");
+        return SHOAL_E_OPTIONS;
     for (unsigned i = 0; i < config->node_count; i++) {
         if (!config->nodes[i] || !endpoint_address_valid(config->nodes[i]))
             return SHOAL_E_NODES;
@@ -67,10 +66,9 @@ void client_fini(struct client *client)
 
 int client_expect_cluster(struct client *client, const char *cluster_id)
 {
-    if (client->pending.serial > 0)
-        return options_refused("the cluster must be named before the first request");
-    if (*cluster_id && !cluster_id_valid(bytes_of_string(cluster_id)))
-        return options_refused("that is not a cluster's id");
+    if (client->pending.serial > 0 ||
+        (*cluster_id && !cluster_id_valid(bytes_of_string(cluster_id))))
+        return SHOAL_E_OPTIONS;
     memcpy(client->cluster_id, cluster_id, strlen(cluster_id) + 1);
     return 0;
 }
@@ -83,10 +81,8 @@ int client_set_zone(struct client *client, const char *zone)
 
     while (size > 0 && strchr(blanks, name[size - 1]))
         size--;
-    if (client->pending.serial > 0)
-        return options_refused("the zone must be named before the first request");
-    if (size >= sizeof(client->zone))
-        return options_refused("the name of a zone has at most 63 bytes");
+    if (client->pending.serial > 0 || size >= sizeof(client->zone))
+        return SHOAL_E_OPTIONS;
     memcpy(client->zone, name, size);
     client->zone[size] = '\0';
     return 0;

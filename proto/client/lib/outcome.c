@@ -1,18 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/client/lib/outcome.h"
-
 #include "proto/base/base.h"
 #include "proto/base/value_limit.h"
+#include "proto/client/shoal.h"
 #include "proto/version.h"
 
 #include <string.h>
-
-static _Thread_local const char *last_cause;
-
-void outcome_note_cause(const char *cause)
-{
-    last_cause = cause;
-}
 
 const char *shoal_outcome_text(int outcome)
 {
@@ -24,15 +16,15 @@ const char *shoal_outcome_text(int outcome)
                          "under way or not taken yet",
         [SHOAL_E_SIZE] = "a bucket has 1 to 255 bytes, a key 1 to 1024, a set or map at most 256 "
                          "KiB, and " VALUE_LIMIT_TEXT,
-        [SHOAL_E_OPTIONS] = "an option is out of its range, excludes another, or is not in `set`",
+        [SHOAL_E_OPTIONS] =
+            "an option is wrong, and shoal_options_mistake says why; or a number is "
+            "out of its range, such as a lock's ttl_ms (100 to 86,400,000)",
         [SHOAL_E_ARGUMENT] = "an argument is missing, or there is no such method",
         [SHOAL_E_TLS] = "a certificate, a key or a CA file cannot be used",
         [SHOAL_E_REGION] = "a client has one region and at most 5 for failover, each with a name "
                            "of 1 to 31 bytes; failover needs routing",
     };
 
-    if (outcome == SHOAL_E_OPTIONS && last_cause)
-        return last_cause;
     if (outcome < 0)
         return strerror(-outcome);
     return (unsigned)outcome < ARRAY_SIZE(texts) ? texts[outcome] : "an outcome of a later version";

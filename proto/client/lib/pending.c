@@ -2,7 +2,6 @@
 #include "proto/client/lib/pending.h"
 
 #include "proto/base/memory.h"
-#include "proto/client/lib/outcome.h"
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/msgpack/read.h"
@@ -167,100 +166,16 @@ static int check_sizes(const struct shoal_request *request)
     return 0;
 }
 
-#define TIMEOUT_TEXT "`timeout_ms` is 1 to 60,000"
-
-/* A context or another of these that is given and would not be sent is a slip that costs data. */
-static int check_named(const struct shoal_options *options)
-{
-    const uint32_t known = option_bits_from_wire(RPC_OPTIONS_ALL) | SHOAL_OPTION_NODE_READS;
-
-    if (options->set & ~known)
-        return options_refused("`set` has a bit that this version of libshoal does not know");
-    if (options->context.size && !(options->set & SHOAL_OPTION_CONTEXT))
-        return options_refused("`context` is given, but `set` lacks SHOAL_OPTION_CONTEXT");
-    if (options->ttl_ms && !(options->set & SHOAL_OPTION_TTL_MS))
-        return options_refused("`ttl_ms` is given, but `set` lacks SHOAL_OPTION_TTL_MS");
-    if (options->lww && !(options->set & SHOAL_OPTION_LWW))
-        return options_refused("`lww` is given, but `set` lacks SHOAL_OPTION_LWW");
-    return 0;
-}
-
-/* For options that name a level. `consistency` and `r` share their place. */
-static int check_level(const struct shoal_options *options)
-{
-    if (level_has_rival(options))
-        return options_refused("SHOAL_OPTION_CONSISTENCY excludes n, r, w, pr and pw, because a "
-                               "level takes their place");
-    if (level_to_wire(options->consistency) != CONSISTENCY_NONE)
-        return 0;
-    if (options->r == 0)
-        return options_refused(
-            "`set` has SHOAL_OPTION_CONSISTENCY, but `consistency` is not given");
-    if (options->r >= SHOAL_EACH_QUORUM && options->r <= RPC_COPIES_MAX)
-        return options_refused("`consistency` takes a level such as SHOAL_CONSISTENCY_QUORUM, and "
-                               "not a number or a quorum such as SHOAL_QUORUM");
-    return options_refused(NO_LEVEL_TEXT);
-}
-
-/* Says what is wrong with `count`, which is the value of `option` and is out of its range. */
-static int refuse_count(const struct shoal_options *options, enum shoal_option option,
-                        int32_t count)
-{
-    const bool is_level = level_to_wire((enum shoal_consistency)count) != CONSISTENCY_NONE;
-
-    if (is_level && option == SHOAL_OPTION_R && !(options->set & SHOAL_OPTION_R))
-        return options_refused("`consistency` is given, but `set` lacks SHOAL_OPTION_CONSISTENCY");
-    if (is_level)
-        return options_refused("a level is given as a quorum; put it into `consistency`, and name "
-                               "SHOAL_OPTION_CONSISTENCY in `set`");
-    if (count == SHOAL_GLOBAL_QUORUM || count == SHOAL_EACH_QUORUM)
-        return options_refused("only `r` and `w` take SHOAL_GLOBAL_QUORUM or SHOAL_EACH_QUORUM");
-    return options_refused(
-        "`n` and each quorum must be a number up to 255, or a word such as SHOAL_QUORUM");
-}
-
-static int check_counts(const struct shoal_options *options)
-{
-    const struct {
-        enum shoal_option option;
-        int32_t count, least;
-    } rows[] = {
-        {SHOAL_OPTION_N, options->set & SHOAL_OPTION_LIMIT ? 0 : options->n, SHOAL_ALL},
-        {SHOAL_OPTION_R, options->set & SHOAL_OPTION_CONSISTENCY ? 0 : options->r,
-         SHOAL_EACH_QUORUM},
-        {SHOAL_OPTION_W, options->w, SHOAL_EACH_QUORUM},
-        {SHOAL_OPTION_PR, options->pr, SHOAL_ALL},
-        {SHOAL_OPTION_PW, options->pw, SHOAL_ALL},
-        {SHOAL_OPTION_DW, options->dw, SHOAL_ALL},
-    };
-
-    for (unsigned i = 0; i < ARRAY_SIZE(rows); i++) {
-        if (rows[i].count < rows[i].least || rows[i].count > RPC_COPIES_MAX)
-            return refuse_count(options, rows[i].option, rows[i].count);
-    }
-    return options->n < 0 ? options_refused("`n` must be a number, and not negative") : 0;
-}
-
 int pending_check(const struct shoal_request *request)
 {
-    const struct shoal_options *options = &request->options;
     int r;
 
     if (!method_has_form(request->method, FORM_PLAIN))
         return SHOAL_E_ARGUMENT;
     r = check_sizes(request);
-    if (r == 0)
-        r = check_named(options);
-    if (r == 0 && options->set & SHOAL_OPTION_CONSISTENCY)
-        r = check_level(options);
-    if (r == 0)
-        r = check_counts(options);
     if (r)
         return r;
-    if (options->timeout_ms > SHOAL_TIMEOUT_MS_MAX ||
-        ((options->set & SHOAL_OPTION_TIMEOUT_MS) && options->timeout_ms == 0))
-        return options_refused(TIMEOUT_TEXT);
-    return 0;
+    return shoal_options_mistake(&request->options) ? SHOAL_E_OPTIONS : 0;
 }
 
 int pending_check_batched(const struct shoal_request *request)
@@ -286,14 +201,11 @@ int pending_check_register(const struct shoal_register_request *request,
 
     if (!method_has_form(request->method, FORM_REGISTER))
         return SHOAL_E_ARGUMENT;
-    if ((unsigned)options->condition > SHOAL_IF_MATCH)
-        return options_refused("there is no such `condition`");
-    if (options->version && options->condition != SHOAL_IF_MATCH)
-        return options_refused("`version` is given, but `condition` is not SHOAL_IF_MATCH");
-    if ((options->min && !options->has_min) || (options->max && !options->has_max))
-        return options_refused("`min` or `max` is given without `has_min` or `has_max`");
-    if (options->timeout_ms > SHOAL_TIMEOUT_MS_MAX)
-        return options_refused(TIMEOUT_TEXT);
+    if ((unsigned)options->condition > SHOAL_IF_MATCH ||
+        (options->version && options->condition != SHOAL_IF_MATCH) ||
+        (options->min && !options->has_min) || (options->max && !options->has_max) ||
+        options->timeout_ms > SHOAL_TIMEOUT_MS_MAX)
+        return SHOAL_E_OPTIONS;
     if (options->timeout_ms)
         plain.options.set |= SHOAL_OPTION_TIMEOUT_MS;
     if (options->ttl_ms || request->method == SHOAL_REGISTER_TOUCH)

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/scan.h"
 
-#include "proto/client/lib/outcome.h"
-
 static_assert((int)SHOAL_SCAN_LIMIT_MAX == (int)RPC_PAGE_KEYS_MAX, "the limit is the protocol's");
 
 /* It is checked and copied as a listing, whose cursor holds `after`, `before` and the cursor. */
@@ -31,8 +29,7 @@ int scan_add_pending(struct pending_table *table, const struct shoal_scan_reques
     if (request->bucket.size == 0)
         return SHOAL_E_SIZE;
     plain.value = shoal_view(joined, (size_t)(end - joined));
-    r = request->limit > SHOAL_SCAN_LIMIT_MAX ? options_refused("`limit` can be at most 1,000")
-                                              : pending_check(&plain);
+    r = request->limit > SHOAL_SCAN_LIMIT_MAX ? SHOAL_E_OPTIONS : pending_check(&plain);
     plain.method = SHOAL_SCAN;
     if (r == 0)
         r = pending_add(table, &plain, now_us, ret_pending);

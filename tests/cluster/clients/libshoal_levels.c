@@ -193,8 +193,9 @@ static bool refuses_mistakes(void)
     for (size_t i = 0; i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
         const int r =
             shoal_delete(shoal, shoal_text("b"), shoal_text("k"), &mistakes[i].options, &reply);
+        const char *cause = shoal_options_mistake(&mistakes[i].options);
 
-        if (r != SHOAL_E_OPTIONS || !strstr(shoal_outcome_text(r), mistakes[i].words))
+        if (r != SHOAL_E_OPTIONS || !cause || !strstr(cause, mistakes[i].words))
             return false;
     }
     return true;

@@ -2,7 +2,6 @@
 #include "proto/client/lib/lock/locks.h"
 
 #include "proto/base/memory.h"
-#include "proto/client/lib/outcome.h"
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/watch/waits.h"
 
@@ -63,10 +62,9 @@ int locks_add(struct locks *locks, const struct lock_wish *wish, uint64_t entrop
 
     if (r)
         return r;
-    if (ttl_ms < SHOAL_LOCK_TTL_MS_MIN || ttl_ms > LOCK_TTL_MS_MAX)
-        return options_refused("a lock's ttl_ms is 100 to 86,400,000");
-    if (options->holder.size > LOCK_HOLDER_SIZE_MAX)
-        return options_refused("a lock's `holder` has at most 255 bytes");
+    if (ttl_ms < SHOAL_LOCK_TTL_MS_MIN || ttl_ms > LOCK_TTL_MS_MAX ||
+        options->holder.size > LOCK_HOLDER_SIZE_MAX)
+        return SHOAL_E_OPTIONS;
     lock = mem_alloc(sizeof(*lock));
     lease_init(&lock->lease, ttl_ms, wish->wait_ms, entropy, now_us);
     (void)snprintf(unique, sizeof(unique), ":%016" PRIx64, entropy);

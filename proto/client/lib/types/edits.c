@@ -2,7 +2,6 @@
 #include "proto/client/lib/types/edits.h"
 
 #include "proto/base/memory.h"
-#include "proto/client/lib/outcome.h"
 
 #include <errno.h>
 
@@ -104,13 +103,10 @@ int edits_pack(const struct shoal_change_request *request, struct buffer *packed
 
     if (r)
         return r;
-    if (request->expires_ms && !request->has_expiry)
-        return options_refused("`expires_ms` is given, but `has_expiry` is false");
-    if ((options->set & SHOAL_OPTION_KEY_TTL_MS) && (options->set & SHOAL_OPTION_TTL_MS))
-        return options_refused(
-            "SHOAL_OPTION_KEY_TTL_MS and SHOAL_OPTION_TTL_MS exclude each other");
-    if ((options->set & SHOAL_OPTION_RETRY) && options->retry && increments(request))
-        return options_refused("an increment cannot have `retry`, because it could count twice");
+    if ((request->expires_ms && !request->has_expiry) ||
+        ((options->set & SHOAL_OPTION_KEY_TTL_MS) && (options->set & SHOAL_OPTION_TTL_MS)) ||
+        ((options->set & SHOAL_OPTION_RETRY) && options->retry && increments(request)))
+        return SHOAL_E_OPTIONS;
     pack_change(request, packed);
     *ret_plain = (struct shoal_request){.method = SHOAL_PUT, /* it has the same limits */
                                         .bucket = request->bucket,

@@ -2,7 +2,6 @@
 #include "proto/client/lib/watch/waits.h"
 
 #include "proto/base/prng.h"
-#include "proto/client/lib/outcome.h"
 #include "proto/msgpack/read.h"
 
 int waits_check(const struct shoal_watch_request *request, struct shoal_request *ret_get)
@@ -19,17 +18,12 @@ int waits_check(const struct shoal_watch_request *request, struct shoal_request 
     r = pending_check(ret_get);
     if (r)
         return r;
-    if (request->wait_ms > SHOAL_WAIT_MS_MAX)
-        return options_refused("`wait_ms` can be at most 60,000");
-    if (request->version > RPC_TIME_MAX)
-        return options_refused("`version` can be at most 2^53");
+    if (request->wait_ms > SHOAL_WAIT_MS_MAX || request->version > RPC_TIME_MAX)
+        return SHOAL_E_OPTIONS;
     if (!(set & SHOAL_OPTION_REGISTERS))
         return 0;
     ret_get->method = SHOAL_REGISTER_GET;
-    if (ret_get->options.set & ~(uint32_t)SHOAL_OPTION_TIMEOUT_MS)
-        return options_refused(
-            "a wait for a register takes no level, and no option but `timeout_ms`");
-    return 0;
+    return ret_get->options.set & ~(uint32_t)SHOAL_OPTION_TIMEOUT_MS ? SHOAL_E_OPTIONS : 0;
 }
 
 static void let_wait(struct pending *pending, uint32_t wait_ms)
@@ -53,10 +47,8 @@ int waits_add_follow(struct pending_table *table, const struct shoal_follow_requ
 
     if (request->bucket.size == 0 || request->cursor.size > SHOAL_FOLLOW_CURSOR_SIZE_MAX)
         return SHOAL_E_SIZE;
-    if (request->limit > RPC_PAGE_KEYS_MAX)
-        return options_refused("`limit` can be at most 1,000");
-    if (request->wait_ms > SHOAL_WAIT_MS_MAX)
-        return options_refused("`wait_ms` can be at most 60,000");
+    if (request->limit > RPC_PAGE_KEYS_MAX || request->wait_ms > SHOAL_WAIT_MS_MAX)
+        return SHOAL_E_OPTIONS;
     plain.method = SHOAL_FOLLOW;
     if (r == 0)
         r = pending_add(table, &plain, now_us, ret_pending);
