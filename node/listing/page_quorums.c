@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The quorums of the methods that work on pages. They count only owners that vote. `list`, `scan`
- * and `drop` read as many regions as their consistency level needs. `changes` and `follow` read
+ * and `drop` read as many regions as the request's level needs. `changes` and `follow` read
  * only this region, so they refuse a level that promises more. */
 #include "node/env/quorums.h"
 #include "node/listing/page.h"
@@ -68,21 +68,18 @@ static bool must_confirm_tombstones(const struct cluster *cluster, const struct 
            shown_by < MAX(count_here(cluster, writes->w), count_here(cluster, writes->pw));
 }
 
-/* Sets the quorum in this region. True: it comes from a level. */
-static bool take_level(const struct cluster *cluster, struct rpc_options *options,
+/* Sets the quorum in this region. */
+static void take_level(const struct cluster *cluster, struct rpc_options *options,
                        const struct rpc_options *resolved)
 {
     if (options->set & RPC_OPTION_CONSISTENCY) {
         options->r = resolved->pr != 0 ? resolved->pr : resolved->r;
-        return true;
+    } else if (resolved->consistency != CONSISTENCY_NONE &&
+               count_here(cluster, resolved->pr) > count_here(cluster, options->r)) {
+        /* Exports rely on the default majority, so a bucket's level may only raise it. */
+        options->consistency = resolved->consistency;
+        options->r = resolved->pr;
     }
-    /* Exports rely on the default majority, so a bucket's level may only raise it. */
-    if (quorums_read_level(resolved) == CONSISTENCY_NONE ||
-        count_here(cluster, resolved->pr) < count_here(cluster, options->r))
-        return false;
-    options->consistency = resolved->consistency;
-    options->r = resolved->pr;
-    return true;
 }
 
 int page_resolve_quorums(const struct listing *listing, struct page *page)
@@ -91,19 +88,20 @@ int page_resolve_quorums(const struct listing *listing, struct page *page)
     const struct rpc_options *of_bucket =
         page->query.registers ? NULL : quorums_of_bucket(&listing->env->config, page->query.bucket);
     struct rpc_options *options = &page->request.options, resolved = *options;
-    bool is_wide;
 
     if (of_bucket)
         quorums_take_defaults(&resolved, of_bucket, RPC_OPTION_R);
     if (resolved.consistency != CONSISTENCY_NONE)
         quorums_expand_level(&resolved, owners_here(cluster), cluster->layout->region_count > 1);
-    is_wide = take_level(cluster, options, &resolved) && rpc_quorum_is_wide(resolved.r);
+    take_level(cluster, options, &resolved);
     page->query.r = options->r;
-    if (is_wide && page->request.method != RPC_CHANGES)
-        page->query.r = resolved.pr == RPC_QUORUM_ALL ? QUORUM_EVERY_OWNER : resolved.r;
-    else if (options->set & RPC_OPTION_CONSISTENCY &&
-             check_region(&page->request, resolved.r, &page->failure) != 0)
-        return RPC_E_REFUSED;
+    /* A bucket's level stays in this region, so that its exports go on while others are cut off. */
+    if (options->set & RPC_OPTION_CONSISTENCY) {
+        if (rpc_quorum_is_wide(resolved.r) && page->request.method != RPC_CHANGES)
+            page->query.r = resolved.pr == RPC_QUORUM_ALL ? QUORUM_EVERY_OWNER : resolved.r;
+        else if (check_region(&page->request, resolved.r, &page->failure) != 0)
+            return RPC_E_REFUSED;
+    }
     page->confirms_tombstones = must_confirm_tombstones(cluster, page, &resolved);
     return check_count(cluster, page);
 }

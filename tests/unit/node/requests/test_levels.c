@@ -486,7 +486,7 @@ static void assert_only_wide_pages_show(struct fixture *f, bool exists)
     assert_int_equal(lists_key(f, RPC_LIST, with(f, RPC_OPTION_R, 1)), !exists);
     assert_int_equal(lists_key(f, RPC_LIST, at(f, CONSISTENCY_EACH_QUORUM)), exists);
     assert_int_equal(lists_key(f, RPC_SCAN, at(f, CONSISTENCY_EACH_QUORUM)), exists);
-    assert_int_equal(lists_key(f, RPC_LIST, NULL), exists); /* at the bucket's level */
+    assert_int_equal(lists_key(f, RPC_LIST, NULL), !exists); /* the bucket's level stays local */
 }
 
 static void test_pages_at_a_wide_level_see_the_writes_of_another_region(void **state)
