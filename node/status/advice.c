@@ -440,12 +440,16 @@ static void advise_on_absence(struct adviser *adviser)
     const int index = layout_find_name(adviser->layout, outlook->name);
 
     if (outlook->state == GIVE_UP_PLANNED) {
+        const char *prospect = "It rejoins by itself when it works again";
+
+        if (index >= 0 && !adviser->doubts.silent[index])
+            prospect = "That is called off once it has worked steadily for a while";
+        else if (has_new_namesake(adviser, outlook->name))
+            prospect = "The new node with its name does not take its place by itself";
         advise(adviser, subject, "", "%s %s, and will be given up in %s%s. %s", outlook->name,
                outlook->ailment, rough_time(MAX(outlook->due_ms, now_ms) - now_ms).text,
                outlook->urgent ? ", because the tombstones that wait for it fill a node" : "",
-               index >= 0 && !adviser->doubts.silent[index]
-                   ? "That is called off once it has worked steadily for a while"
-                   : "It rejoins by itself when it works again");
+               prospect);
     } else if (outlook->state == GIVE_UP_IF_NEEDED) {
         advise(
             adviser, subject, "",
