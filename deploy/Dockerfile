@@ -64,17 +64,15 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/nc 
 
 # Compose projects of 0.7 and before run whichever image has the name shoal:local. So that our build does
 # not upgrade their nodes, the image that we give that name refuses them: their `keygen` calls
-# shoal-secrets, which only prints the message below. A project of 0.7 also mounts /settings, and that
-# path leads through this file. So Docker fails to create the new containers and leaves the old ones
-# running, and its error shows the file's name.
-RUN refusal=another-project-has-built-shoal:local.Run-docker-compose-up---build && \
+# shoal-secrets, which here only prints a message. A project of 0.7 also mounts /settings, and that path
+# leads through a file that is named with the same message. So Docker fails to create the new containers
+# and leaves the old ones running, and its error shows that name.
+RUN message="Another project has replaced shoal:local. Run 'docker compose build keygen' and try again" && \
     mkdir -p /shared/usr/bin && \
-    printf '#!/bin/sh\necho "%s %s" >&2\nexit 1\n' \
-        "Another project has built shoal:local from a later release of Shoal." \
-        "To go on with your own release, run: docker compose up --build -d" >"/shared/$refusal" && \
-    chmod 755 "/shared/$refusal" && \
-    ln -s "/$refusal" /shared/usr/bin/shoal-secrets && \
-    ln -s "/$refusal/settings" /shared/settings
+    printf '#!/bin/sh\necho "%s" >&2\nexit 1\n' "$message" >"/shared/$message" && \
+    chmod 755 "/shared/$message" && \
+    ln -s "/$message" /shared/usr/bin/shoal-secrets && \
+    ln -s "/$message/settings" /shared/settings
 
 FROM scratch AS image
 COPY --from=build /image /

@@ -278,6 +278,9 @@ def test_the_tutorials_tool_takes_pipes_files_and_the_dashboards_commands(compos
     assert 'node3 of cluster' in reader.must('shoal status --node 127.0.0.1:7403')
     if system == 'Linux':
         reader.must('shoal lock jobs one -- cp towns.csv copy.csv && cmp towns.csv copy.csv')
+        # As if the command ran under `shoal lock` of a project that has another cluster.
+        other = f'SHOAL_NODES=127.0.0.1:{free_port()}'
+        reader.must(f"(export {other} DEFAULTS_OF_SHOAL='<{other}>'; shoal health)")
     else:
         status, said = reader.type(f'shoal backup /tmp/unseen {system}')
         assert status == 2, f'a backup went into the container, and is lost: {said}'
@@ -501,6 +504,13 @@ def test_stopping_under_load_drains(composed):
     print(f'# stopped in {took:.1f} s')
 
 
+def test_the_tool_asks_nobody_while_its_project_has_no_nodes(composed, tmp_path):
+    for words in 'the cluster is not running', 'no node is running':
+        status, said = ComposeReader(tmp_path).type(f'{shlex.quote(str(TOOL))} status')
+        assert status == 2 and words in said, said
+        run('docker', 'start', *composed.ids_of(['cluster']))
+
+
 def test_the_gateway_is_healthy_only_once_a_node_answers(composed):
     """The nodes are still stopped."""
     composed.compose('up', '-d', '--no-deps', 'gateway')
@@ -718,7 +728,7 @@ def test_a_project_of_an_older_release_is_not_upgraded_by_our_build(composed, tm
         running = run('docker', 'ps', '-q', '--filter', f'{LABEL}-old').stdout
         run('docker', 'tag', ours, SHARED_IMAGE)
         said = compose('up', '-d', 'node1', check=False)
-        assert said.returncode != 0 and 'up---build' in said.stdout, said.stdout
+        assert said.returncode != 0 and 'docker compose build keygen' in said.stdout, said.stdout
         assert running and run('docker', 'ps', '-q', '--filter', f'{LABEL}-old').stdout == running
     finally:
         run('docker', 'tag', ours, SHARED_IMAGE)
