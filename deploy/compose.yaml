@@ -123,8 +123,8 @@ x-node: &node
   stop_grace_period: 20s      # more than stop_timeout, within which a node drains
   healthcheck: &healthcheck
     test: [CMD, shoal-health-check, node]
-    interval: 2s              # while the container is healthy, each check waits 20 s by itself
-    timeout: 25s
+    interval: 2s              # while the container is healthy, each check waits 40 s by itself
+    timeout: 45s
     retries: 3
     start_period: 1m
 

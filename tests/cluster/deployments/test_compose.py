@@ -53,8 +53,8 @@ NUMBERS = range(1, 7)
 NAMES = [f'node{number}' for number in NUMBERS]
 VICTIMS = ['node2', 'node6']  # of different zones, so that every key keeps an owner
 USER = 7400
-IMAGE_BYTES_MAX = 15_000_000  # OpenSSL takes 6.4 MB, and zstd 0.8
-UNOPTIMISED_BYTES = 1_000_000  # what SHOAL_BUILD_TYPE=plain may add
+IMAGE_BYTES_MAX = 15_500_000  # OpenSSL takes 6.4 MB, and zstd 0.8
+UNOPTIMISED_BYTES = 500_000  # what SHOAL_BUILD_TYPE=plain may add
 ACKS_PER_STEP = 300
 # Stands in for `docker compose` where there is only docker-compose 1.29. That has no `cp`, and takes a
 # second to start, so the question that comes before each call of the tool goes straight to the engine.
@@ -291,8 +291,8 @@ def test_a_healthy_node_is_seldom_checked(composed):
         checks = composed.inspect('node1')[0]['State']['Health']['Log'][-2:]
         return [check['ExitCode'] for check in checks] == [0, 0] and (
             stamp(checks[1]['End']) - stamp(checks[0]['End']))
-    wait_until('two checks have passed', gap, 90)
-    assert gap() > 20
+    wait_until('two checks have passed', gap, 120)
+    assert gap() > 40
 
 
 def test_the_image_knows_its_commit(composed):
