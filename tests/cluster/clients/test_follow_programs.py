@@ -43,6 +43,7 @@ def test_the_python_cache_survives_a_write_during_its_fill_an_expiry_and_an_outa
 
     with recipe['db'] as db:
         assert following.wait(SLOW_S)
+        cache.clear()  # The page's own call has filled it, if the follower was quick.
         recipe['db'] = types.SimpleNamespace(get=overtaken_get)
         assert price('tea') == []
         recipe['db'] = db
