@@ -552,7 +552,13 @@ def test_settings_that_would_stop_the_nodes_or_have_no_effect_are_refused(compos
             save(settings, text)
         done = check('shoal-check')
         assert done.returncode == 1 and words in done.stdout, done.stdout
-    assert check('keygen').returncode != 0
+    if compose_command() == ['docker-compose']:  # Its `run` ignores a failed dependency, but its `up` stops.
+        before = composed.ids_of(NAMES)
+        done = run(*composed.command, 'up', '-d', check=False,
+                   env={**os.environ, 'SHOAL_SETTINGS_DIR': str(settings.parent)})
+        assert done.returncode != 0 and composed.ids_of(NAMES) == before, done.stdout
+    else:
+        assert check('keygen').returncode != 0
     done = check('shoal-check', SHOAL_SETTINGS_DIR='', SHOAL_MEMORY_MAX='512')
     assert done.returncode == 1 and 'give a unit' in done.stdout, done.stdout
     save(settings, snippet(PAGE, 'ini'))
@@ -671,6 +677,7 @@ def check_gateway(composed, authority):
 def test_the_profile_tls_makes_certificates_that_clients_verify(composed, tmp_path):
     """The commands are those of deploy/manual/operate/tls.md."""
     os.environ.update(SHOAL_TLS='required', SHOAL_CLIENT_AUTH_FILE='', SHOAL_PORT_1='7401')
+    composed.compose('run', '-T', '--rm', 'shoal-check')  # makes the data volumes before the nodes do
     composed.compose('--profile', 'tls', 'up', '-d')
     ids = composed.ids_of(NAMES)
     wait_until('all are healthy', lambda: run(
