@@ -61,6 +61,7 @@ struct op {
     bool has_context;
     enum consistency level;
     unsigned attempts;
+    unsigned other_gets[LEDGER_KEYS];               /* that its batches had beside it, by key */
     unsigned needed, needed_owners, needed_durable; /* what the options come to */
     unsigned value;                                 /* of a put: its number; else 0 */
     struct context context; /* what a write replaces, what a get must cover */

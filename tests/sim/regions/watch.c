@@ -97,9 +97,9 @@ static void check_crossings(struct sim_cluster *cluster, unsigned key, unsigned 
     unsigned least = 0, most = 0, wide_gets = 0;
 
     for (const struct op *op = ledger->ops; op < ledger->ops + ledger->op_count; op++) {
-        if (op->key == key && op->kind == OP_GET && op->level != CONSISTENCY_NONE &&
+        if (op->kind == OP_GET && op->level != CONSISTENCY_NONE &&
             rpc_quorum_is_wide(op->reach.quorum))
-            wide_gets += op->attempts;
+            wide_gets += (op->key == key ? op->attempts : 0) + op->other_gets[key];
         if (op->key != key || op->kind == OP_GET || op->state == OP_REFUSED)
             continue;
         least += op->kind == OP_PUT && op->state == OP_DONE && op->attempts == 1 &&

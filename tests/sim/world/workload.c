@@ -142,10 +142,13 @@ static void send_request(struct workload *workload, struct workload_client *clie
     request->id = ++client->attempt;
     client->sent_us = workload->heap->now_us;
     client->batch.keys = 0;
-    if (request == &client->request && request->method != RPC_SCAN && draws_batch(workload))
+    if (request == &client->request && request->method != RPC_SCAN && draws_batch(workload)) {
         workload_encode_batch(&workload->prng, request, &client->batch, &message);
-    else
+        for (unsigned key = 0; key < LEDGER_KEYS; key++)
+            op_of(workload, client)->other_gets[key] += client->batch.other_gets[key];
+    } else {
         rpc_request_encode(request, &message);
+    }
     network_write(workload->network, client->stream, client->endpoint, buffer_bytes(&message));
 }
 

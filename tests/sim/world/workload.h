@@ -44,6 +44,7 @@ struct workload_style {
 /* A request is this key of so many. With 0 keys it is in no batch. */
 struct workload_batch {
     unsigned keys, index;
+    unsigned other_gets[LEDGER_KEYS]; /* the gets that surround it, by key */
 };
 
 struct workload_client {

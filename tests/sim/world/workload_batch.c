@@ -28,16 +28,22 @@ void workload_encode_batch(struct prng *prng, const struct rpc_request *request,
     CLEANUP(buffer_fini) struct buffer keys = {0};
     struct rpc_request batch = *request;
 
-    place->keys = 1 + (unsigned)prng_below(prng, KEYS_MAX);
+    *place = (struct workload_batch){.keys = 1 + (unsigned)prng_below(prng, KEYS_MAX)};
     place->index = (unsigned)prng_below(prng, place->keys);
     pack_array(&keys, place->keys);
     for (unsigned i = 0; i < place->keys; i++) {
-        if (i == place->index)
+        if (i == place->index) {
             pack_own_key(request, request->options.set & own, &keys);
-        else if (request->method == RPC_GET)
-            pack_bin(&keys, ledger_key_bytes((unsigned)prng_below(prng, LEDGER_KEYS)));
-        else
+        } else if (request->method == RPC_GET) {
+            const struct bytes name = ledger_key_bytes((unsigned)prng_below(prng, LEDGER_KEYS));
+            const int key = ledger_key_find(request->bucket, name);
+
+            pack_bin(&keys, name);
+            if (key >= 0)
+                place->other_gets[key]++;
+        } else {
             pack_nil(&keys);
+        }
     }
     batch.method = rpc_batch_method(request->method);
     batch.value = buffer_bytes(&keys);
