@@ -51,11 +51,26 @@ void regions_note_epoch(struct sim_cluster *cluster, const struct epoch *epoch)
     sites_note_layout(sites, epoch->number, to);
 }
 
+static bool is_given_up(const struct layout *layout, const char *name)
+{
+    const int region = layout_find_region(layout, name);
+
+    for (unsigned i = 0; region >= 0 && i < layout->member_count; i++) {
+        if (layout->members[i].region == (unsigned)region && !layout->members[i].removed)
+            return false;
+    }
+    return region >= 0 && layout->regions[region].owner_count > 0;
+}
+
 void regions_note_removal(struct sim_cluster *cluster)
 {
-    const struct sites *sites = &cluster->checker.sites;
+    struct sites *sites = &cluster->checker.sites;
     bool lasts = false;
 
+    sites->given_up = 0;
+    for (unsigned site = 0; site < sites->count; site++)
+        sites->given_up |=
+            (unsigned)is_given_up(cluster->membership.epoch->from, sites->names[site]) << site;
     for (unsigned site = 0; site < sites->count; site++) {
         lasts |= cluster->regions.leaving >> site & 1 &&
                  cluster->membership.listed & sites->machines[site] &&

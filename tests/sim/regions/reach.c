@@ -121,6 +121,7 @@ void reach_answered(struct reach *reach, const struct sites *sites, unsigned mac
         at->most = (uint8_t)(31 - __builtin_clz(copies_since(sites, site, since_us)));
         at->fewest = (uint8_t)fewest_but_none(sites, site, since_us);
         at->lasts = sites_fewest(sites, site, since_us) > 0;
+        at->given_up = sites->given_up >> site & 1;
     }
 }
 
@@ -157,7 +158,7 @@ bool reach_is_enough(const struct reach *reach, const struct sites *sites)
             at->owners >= needs.owners && at->durable >= needs.durable)
             met++;
         else
-            missed += at->lasts;
+            missed += at->lasts && !(at->given_up && reach->quorum == RPC_QUORUM_EACH);
     }
     return reach->quorum == RPC_QUORUM_EACH ? missed == 0
                                             : reach->quorum != RPC_QUORUM_GLOBAL || met > missed;

@@ -17,6 +17,9 @@ struct sites {
     struct {
         uint64_t epoch, until_us; /* the last that had it; until requests could count it */
     } used[SITES_MAX][SITE_COPIES_MAX + 1]; /* for each number of copies, from 0 on */
+    /* The sites that still have copies in the newest layout, although all their members were given
+     * up, by bit. `each_quorum` does without them. */
+    unsigned given_up;
 };
 
 /* How far a request has got. */
@@ -27,6 +30,7 @@ struct reach {
         uint8_t owners, fallbacks, durable;
         uint8_t fewest, most; /* copies that the site had while the request was open, if any */
         bool lasts;           /* it had some all the time */
+        bool given_up;
     } at[SITES_MAX];
 };
 
