@@ -6,7 +6,7 @@ import signal
 
 from harness.admin import ask, start_with_admin, wait_advice
 from harness.changes import command
-from harness.cluster import SLOW_S, refused, wait_until
+from harness.cluster import SLOW_S, patiently, refused, wait_until
 from harness.soak_absences import FAST, given_up, is_given_up, wait_given_up, wait_returned
 from harness.soak_faults import wait_recovered
 
@@ -65,7 +65,8 @@ def test_three_that_became_two_keep_valid_requests_and_use_the_returning_member(
         return is_given_up(victim, [first, second])
     wait_until('three have become two', tombstones_drive_it_out, 3 * SLOW_S, steady=True)
     command(first, 'status --wait')
-    first.call('put', 'b', 'spelled', b'v', {'n': 3, 'w': 2})
+    # The tombstones may have filled either node, and are purged only now.
+    patiently(first.call, 'put', 'b', 'spelled', b'v', {'n': 3, 'w': 2}, despite='memory_full unavailable')
     assert first.call('get', 'b', 'spelled', {'n': 3, 'r': 2})['values']
     for count, code in (3, 'unavailable'), (4, 'bad_request'):
         for option in 'w', 'pw', 'dw':
