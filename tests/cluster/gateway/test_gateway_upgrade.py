@@ -20,6 +20,7 @@ def update(http, value):
     return context != 'too-large'
 
 
+@pytest.mark.old_releases
 def test_an_unwritable_key_becomes_writable_through_old_and_new_gateways(cluster, monkeypatch):
     tree = last_release.built(os.environ['BUILD'], last_release.V0_7)
     if not tree:

@@ -10,7 +10,8 @@ From 7520a05 on, there are also registers and data types, and node4 with the onl
 8311efd adds keys that expire as a whole, saved sorted indexes, and a directory of backups.
 3a33c82 adds a second cluster with a member that was given up, which faults/test_old_stores.py opens.
 2efc47d adds a bucket with groups, and a follower's saved cursor.
-4287676 adds the spare slots of the small files, and the cursor of a follower that began at the present."""
+4287676 adds the spare slots of the small files, and the cursor of a follower that began at the present.
+e7dbcc7 adds no format."""
 import base64
 import json
 import operator
