@@ -181,6 +181,7 @@ void status_pack_hello(const struct node *node, const struct client *client, str
     for (unsigned method = RPC_HELLO; method <= RPC_METHOD_LAST; method++)
         pack_str(buffer, rpc_method_text((enum rpc_method)method));
     pack_features(node, buffer);
+    pack_entry_bool(buffer, "read_deadlines", true);
     pack_token(client_token(&node->clients, client), buffer);
     pack_limits(node, buffer);
     pack_defaults(node, client_token(&node->clients, client), buffer);

@@ -78,7 +78,7 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     /* Asks for the node's monotonic clock. deadline_ms and sent_ms are times on that clock. */    \
     X(CLOCK, clock, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PING))                                 \
     X(DEADLINE_MS, deadline_ms, TIME, 0, 1, RPC_TIME_MAX, PER_REQUEST,                             \
-      RPC_WRITES_KEY | RPC_FOR(DROP))                                                              \
+      RPC_ON_KEY | RPC_FOR(DROP))                                                                  \
     X(SENT_MS, sent_ms, TIME, 0, 1, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_PLAIN_WRITES)               \
     /* With lww, the write's timestamp must be higher than this. */                                \
     X(AFTER_US, after_us, TIME, 0, 0, RPC_TIME_MAX, PER_REQUEST, RPC_FOR_PLAIN_WRITES)             \

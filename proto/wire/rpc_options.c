@@ -469,6 +469,10 @@ static int check_combination(const struct rpc_options *options, enum rpc_method 
 {
     if ((options->set & (RPC_OPTION_VERSION | RPC_OPTION_WAIT_MS)) == RPC_OPTION_VERSION)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option 'version' needs 'wait_ms'");
+    if (options->deadline_ms && (options->set & RPC_OPTION_WAIT_MS)) {
+        return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
+                          "options 'deadline_ms' and 'wait_ms' exclude each other");
+    }
     if (options->consistency != CONSISTENCY_NONE && check_level(options, method, ret_refusal) != 0)
         return RPC_E_REFUSED;
     if (rpc_method_is(method, RPC_PAGED) && check_paging(options, method, ret_refusal) != 0)

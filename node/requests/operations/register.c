@@ -300,6 +300,7 @@ static bool never(const struct rpc_options *options)
     REGISTER_OPERATION(.repeatable = change_is_named, .unforwarded = RPC_OPTION_SENT_MS,           \
                        .needs_space = (takes_space))
 
+/* A node before 0.9 would refuse the `deadline_ms` of a get. The message has the time left. */
 const struct operation register_get_operation =
     REGISTER_OPERATION(.repeatable = operation_always, .unforwarded = ~RPC_OPTION_TIMEOUT_MS);
 const struct operation register_put_operation = REGISTER_WRITE(true);

@@ -6,7 +6,8 @@ import time
 
 import pytest
 
-from harness.cluster import QUICK, SHOAL, SLOW_S, Refused, environment, wait_delivered, wait_until, wait_whole
+from harness.cluster import (QUICK, SHOAL, SLOW_S, Refused, environment, wait_delivered, wait_until,
+                             wait_voting, wait_whole)
 from harness.faults import Faults
 
 BUCKET = 'pause'
@@ -145,3 +146,24 @@ def test_a_request_of_libshoal_times_out_while_the_machine_of_its_program_is_sus
         said = tool.communicate(timeout=SLOW_S)[1]
     assert tool.returncode == 2, said
     assert node.call('get', BUCKET, 'k', {'lww': True})['values'] == []
+
+
+def test_a_read_is_not_begun_after_its_deadline(cluster):
+    nodes = cluster.start('abc')
+    wait_voting(nodes)
+    reads = [('get', 'k'), ('register_get', 'k'), ('get_many', ['k']), ('register_get_many', ['k'])]
+    for node in nodes:  # Two of them forward the register's get.
+        hello = node.call('hello')
+        assert hello['read_deadlines'] is True
+
+        def code_of(method, key, **options):
+            try:
+                answer = node.call(method, BUCKET, key, options)
+            except Refused as error:
+                return error.code
+            return answer.get('results', [{}])[0].get('error', [None])[0]
+
+        for read in reads:
+            assert code_of(*read, deadline_ms=hello['clock_ms'] + 600_000) is None, read
+            assert code_of(*read, deadline_ms=hello['clock_ms']) == 'not_ready', read
+        assert code_of('get', 'k', deadline_ms=hello['clock_ms'] + 600_000, wait_ms=1) == 'bad_request'
