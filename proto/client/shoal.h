@@ -80,8 +80,8 @@
  * LATE ATTEMPTS. Each write carries its deadline, and no node begins it after that. For a put with
  * `overwrite` and a delete without a context, the handle first reads the key's context. So all
  * attempts replace the same values, and one that arrives late removes nothing newer. With `once` or
- * `lww` the handle does not read. Overwrites of one key that read first take turns, for at most
- * half of their timeout, and one that is refused with `too_many_siblings` reads again.
+ * `lww` the handle does not read. Overwrites of one key that read first take turns, so they take
+ * effect in the order of their submission. One refused with `too_many_siblings` reads again.
  *
  * OWNERSHIP. What you pass in is borrowed for the call and copied. A reply is yours: its views and
  * strings live until shoal_reply_fini, also after shoal_close. It is filled only if the call

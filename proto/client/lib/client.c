@@ -6,6 +6,7 @@
 #include "proto/client/lib/dispatch.h"
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/health.h"
+#include "proto/client/lib/overwrites.h"
 #include "proto/client/lib/pick.h"
 #include "proto/client/lib/refresh.h"
 #include "proto/client/lib/regions/regions.h"
@@ -165,8 +166,10 @@ static void take_response(struct client_turn *turn, unsigned index, struct link 
         return;
     }
     if (response->id & DISPATCH_OWN_MSGID) {
-        if (health_told_in(response->result).size > 0)
-            health_note_unfit(turn, index);
+        const struct bytes unfit = health_told_in(response->result);
+
+        if (unfit.size > 0)
+            health_note_unfit(turn, index, unfit);
         if (link->state == LINK_GREETING && greeting_answer(turn, link, response))
             greeted(turn, index, link);
         if (response->id == (DISPATCH_OWN_MSGID | RPC_LAYOUT))
@@ -426,6 +429,8 @@ static int submit(struct client_turn turn, const struct shoal_request *request, 
     *ret_id = pending->id;
     /* Fixed now: a repeated attempt must not overtake writes that were submitted later. */
     pending->request.options.after_us = client->timestamp_us;
+    if (pending->request.options.overwrite)
+        overwrites_line_up(&turn, pending);
     begin(&turn, pending);
     return 0;
 }

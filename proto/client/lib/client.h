@@ -106,18 +106,19 @@ struct client {
     uint64_t request_serial;
     struct callers callers;
     uint8_t gates[CLIENT_GATES]; /* writes under way, by the hash of their register */
-    struct map overwriters;      /* 1 + the slot that has a key's turn (overwrites.h) */
+    struct map overwriters;      /* 1 + the last slot in a key's line (overwrites.h) */
     unsigned turn;               /* whose turn it is, where any node will do */
     unsigned layout_turn;        /* the endpoint that is asked for the layout next */
     uint64_t refresh_us;         /* from then on a request makes the layout wanted */
     uint64_t layout_us;          /* not to be asked for before */
     bool layout_wanted;
-    bool layout_is_from_unfit;   /* so it holds only until a fit node is connected */
-    char zone[CLIENT_ZONE_SIZE]; /* "": none */
-    enum consistency level;      /* for requests that name none; CONSISTENCY_NONE: none */
-    uint64_t round_trip_us;      /* the shortest time in which the region has answered */
-    uint64_t look_us, ping_us;   /* health.h; UINT64_MAX: nothing is due */
-    uint64_t wake_us;            /* not later than anything else is due */
+    bool layout_is_from_unfit;        /* so it holds only until a fit node is connected */
+    char zone[CLIENT_ZONE_SIZE];      /* "": none */
+    enum consistency level;           /* for requests that name none; CONSISTENCY_NONE: none */
+    uint64_t round_trip_us;           /* the shortest time in which the region has answered */
+    uint64_t look_us, ping_us;        /* health.h; UINT64_MAX: nothing is due */
+    bool ignores_unfit, ignores_slow; /* too many nodes ail to avoid them (health.h) */
+    uint64_t wake_us;                 /* not later than anything else is due */
 };
 
 /* SHOAL_E_NODES, or 0. */

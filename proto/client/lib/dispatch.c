@@ -117,8 +117,6 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     else if (pending_writes(pending) && !pending->request.change.counts)
         give_request_id(turn->client, options, turn->now_us);
     read_first_decide(pending, link);
-    if (pending_reads_first(pending) && overwrites_must_wait(turn, pending))
-        return;
     if (pending->request.method == RPC_DROP)
         drops_decide(pending, link);
     if (has_deadline(pending)) {
@@ -157,6 +155,8 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     link->waits += pending->waits;
     link->under_way_bytes += pending->waits ? 0 : pending->size;
     dispatch_wake(turn->client, pending->deadline_us + CLIENT_GRACE_US);
+    if (pending->overwrite.in_line)
+        overwrites_note_sent(turn, pending);
 }
 
 /* False: too many writes of its register are under way. */
@@ -203,8 +203,8 @@ static void finish(struct client_turn *turn, struct pending *pending)
     pending_move(&turn->client->pending, pending, PENDING_DONE);
     if (pending->admitted)
         admit_next(turn, pending->gate);
-    if (pending->overwrite.holds_turn)
-        overwrites_pass_turn(turn, pending);
+    if (pending->overwrite.in_line)
+        overwrites_leave_line(turn, pending);
 }
 
 __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
@@ -314,6 +314,8 @@ void dispatch_waiting(struct client_turn *turn)
     struct pending_table *table = &turn->client->pending;
     struct pending *pending;
 
+    if (turn->client->ping_us != UINT64_MAX) /* some node ails, or did so lately */
+        health_limit_avoiding(turn->client);
     while ((pending = pending_at(table, table->waiting.first))) {
         struct link *link;
 
@@ -504,16 +506,15 @@ struct pending *dispatch_answered(struct client_turn *turn, struct link *link, u
     return pending;
 }
 
-/* A node that is cut off reads old values, and the others do not get its writes. So its answer
- * counts as lost, if a fit node can be had. */
+/* A node that is cut off reads old values, so a read is repeated if a fit node can be had. A write
+ * is not: it has met its quorum, and a second copy of an item could outlive a delete. */
 static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
 {
     const enum rpc_method method = pending->request.method;
-    const bool repeatable = method == RPC_GET || method == RPC_PUT || method == RPC_DELETE ||
-                            method == RPC_CHANGE || method == RPC_LIST || method == RPC_SCAN;
+    const bool repeatable = method == RPC_GET || method == RPC_LIST || method == RPC_SCAN ||
+                            pending_reads_first(pending);
 
     if (!repeatable || !turn->client->routing || pending->asked_again || pending->waits ||
-        (pending->request.change.counts && pending_sends_write(pending)) ||
         !dispatch_may_repeat(turn, pending) ||
         turn->now_us >= (pending->submitted_us + pending->deadline_us) / 2)
         return false;
@@ -521,7 +522,6 @@ static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
     pending->patient_us = 0;
     if (!pick_finds_fit(turn, pending))
         return false;
-    pending->maybe_applied |= pending_sends_write(pending);
     pending_clear_reply(pending);
     pending_move(&turn->client->pending, pending, PENDING_WAITING);
     return true;
@@ -546,7 +546,7 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
     if (!pending->waits && !response->failed)
         health_note_answer(turn, link, pending->submitted_us);
     if (notes.fitness != FITNESS_FIT)
-        health_note_unfit(turn, index);
+        health_note_unfit(turn, index, health_told_in(response->result));
     if (notes.fitness == FITNESS_CUT_OFF && !response->failed && ask_fit_node(turn, pending))
         return;
     if (pending->request.method == RPC_CHANGE ? pending_sends_write(pending)
@@ -606,7 +606,10 @@ static void fail_unsent(struct client_turn *turn, struct pending *pending, unsig
         if (endpoint->failures > 0 && (!last || endpoint->failed_us > last->failed_us))
             last = endpoint;
     }
-    if (last) {
+    if (pending->overwrite.in_line && pending->overwrite.before != PENDING_NONE) {
+        fail(turn, pending, -1, "timeout", "earlier writes of the key did not end within %u ms",
+             timeout_ms);
+    } else if (last) {
         fail(turn, pending, -1, "timeout",
              "no node could be asked within %u ms; the last tried, %s, %s", timeout_ms,
              last->address, last->reason);

@@ -93,16 +93,17 @@ struct link {
     struct buffer in, out;
 };
 
-/* Whether requests avoid a node, and until when (health.h). */
+/* What ails a node, and until when (health.h). */
 struct node_health {
     bool unfit, slow;
+    bool cut_off;         /* the reason for `unfit` */
     unsigned quick_pings; /* in a row */
     uint64_t ping_us;     /* the next one, not before */
     uint64_t pause_us;    /* before the first one */
     uint64_t recovered_us;
 };
 
-static inline bool health_is_avoided(const struct node_health *health)
+static inline bool health_ails(const struct node_health *health)
 {
     return health->unfit || health->slow;
 }

@@ -46,21 +46,59 @@ static void begin_avoiding(struct client_turn *turn, struct node_health *health)
 {
     const bool relapse = health->recovered_us && turn->now_us < health->recovered_us + RELAPSE_US;
 
-    if (health_is_avoided(health))
+    if (health_ails(health))
         return;
     health->pause_us = relapse ? MIN(2 * health->pause_us, (uint64_t)PAUSE_US_MAX) : PAUSE_US;
     health->ping_us = turn->now_us + health->pause_us;
     turn->client->ping_us = MIN(turn->client->ping_us, health->ping_us);
 }
 
-void health_note_unfit(struct client_turn *turn, unsigned index)
+static void take_word(struct node_health *health, struct bytes word)
+{
+    health->unfit = word.size > 0;
+    health->cut_off = bytes_equal(word, bytes_of_string("cut_off"));
+}
+
+void health_note_unfit(struct client_turn *turn, unsigned index, struct bytes word)
 {
     struct node_health *health = &turn->client->endpoints.at[index].health;
 
     if (!turn->client->routing)
         return;
     begin_avoiding(turn, health);
-    health->unfit = true;
+    take_word(health, word);
+    health_limit_avoiding(turn->client);
+}
+
+static bool is_over_half(const struct client *client, unsigned nodes)
+{
+    return 2 * nodes > client->route.node_count;
+}
+
+/* Returns how many nodes are avoided for being unfit, or are slow. */
+static unsigned count_ailing(const struct client *client, unsigned *ret_unfit)
+{
+    unsigned slow = 0, either = 0;
+
+    *ret_unfit = 0;
+    for (unsigned i = 0; i < client->endpoints.count; i++) {
+        const struct endpoint *endpoint = &client->endpoints.at[i];
+
+        if (!endpoint->member || endpoint->failures > 0 || endpoint->health.cut_off)
+            continue;
+        *ret_unfit += endpoint->health.unfit;
+        slow += endpoint->health.slow;
+        either += health_ails(&endpoint->health);
+    }
+    return is_over_half(client, *ret_unfit) ? slow : either;
+}
+
+void health_limit_avoiding(struct client *client)
+{
+    unsigned unfit;
+
+    client->ignores_slow = is_over_half(client, count_ailing(client, &unfit));
+    client->ignores_unfit = is_over_half(client, unfit);
 }
 
 static uint64_t far_us(const struct client *client)
@@ -99,16 +137,12 @@ static void ping(struct client_turn *turn, struct link *link, enum link_ping pur
 }
 
 /* If most nodes are late, the cluster is busy. Avoiding them would only overload the rest. */
-static bool may_be_slow(const struct client *client)
+static bool may_be_slow(const struct client *client, const struct node_health *health)
 {
-    unsigned slow = 1;
+    unsigned unfit;
 
-    for (unsigned i = 0; i < client->endpoints.count; i++) {
-        const struct endpoint *endpoint = &client->endpoints.at[i];
-
-        slow += endpoint->member && endpoint->health.slow && endpoint->failures == 0;
-    }
-    return 2 * slow <= client->route.node_count;
+    return !is_over_half(client,
+                         count_ailing(client, &unfit) + !health_avoids_unfit(client, health));
 }
 
 /* Returns whether to look again. The ping's age is counted in looks, so that a pause of this
@@ -123,7 +157,7 @@ static bool look_at(struct client_turn *turn, struct node_health *health, struct
         link->late = false;
     } else if (link->ping == LINK_PING_CHECK) {
         if (++link->looks >= LATE_LOOKS + far_us(turn->client) / HEALTH_LOOK_US &&
-            may_be_slow(turn->client)) {
+            may_be_slow(turn->client, health)) {
             begin_avoiding(turn, health);
             health->slow = true;
             health->quick_pings = 0;
@@ -163,7 +197,7 @@ void health_ping_avoided(struct client_turn *turn)
     for (unsigned i = 0; i < endpoints->count; i++) {
         struct node_health *health = &endpoints->at[i].health;
 
-        if (!health_is_avoided(health))
+        if (!health_ails(health))
             continue;
         if (turn->now_us >= health->ping_us) {
             struct link *link = endpoint_ready(endpoints, i);
@@ -186,11 +220,11 @@ void health_take_ping(struct client_turn *turn, unsigned index, struct link *lin
     const bool quick = turn->now_us <= link->ping_us + HEALTH_LOOK_US + far_us(turn->client);
 
     link->ping = LINK_PING_NONE;
-    if (!asked || response->failed || !health_is_avoided(health))
+    if (!asked || response->failed || !health_ails(health))
         return;
-    health->unfit &= health_told_in(response->result).size > 0;
+    take_word(health, health_told_in(response->result));
     health->quick_pings = quick ? health->quick_pings + 1 : 0;
     health->slow &= health->quick_pings < QUICK_PINGS;
-    if (!health_is_avoided(health))
+    if (!health_ails(health))
         health->recovered_us = turn->now_us;
 }

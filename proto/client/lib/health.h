@@ -19,8 +19,28 @@ enum {
 /* Why an answer's node is unfit; empty if it is fit. `map` is a packed result, or the details of an
  * error. */
 struct bytes health_told_in(struct bytes map);
-/* The node has said that it is unfit. */
-void health_note_unfit(struct client_turn *turn, unsigned index);
+/* The node has said that it is unfit, with this word. */
+void health_note_unfit(struct client_turn *turn, unsigned index, struct bytes word);
+
+/* Decides which ailments requests avoid. At most half of the nodes are avoided, or the rest would
+ * be overloaded. Only a node that is cut off is always avoided, because its answers are old. */
+void health_limit_avoiding(struct client *client);
+
+static inline bool health_avoids_unfit(const struct client *client,
+                                       const struct node_health *health)
+{
+    return health->unfit && (health->cut_off || !client->ignores_unfit);
+}
+
+static inline bool health_avoids_slow(const struct client *client, const struct node_health *health)
+{
+    return health->slow && !client->ignores_slow;
+}
+
+static inline bool health_avoids(const struct client *client, const struct node_health *health)
+{
+    return health_avoids_unfit(client, health) || health_avoids_slow(client, health);
+}
 
 /* A request was answered. A late answer proves nothing, because the request may have
  * had much to do, so it only leads to a ping. */

@@ -17,56 +17,56 @@ static uint64_t line_of(const struct client *client, const struct rpc_request *r
     return map_key(ring_position(client->entropy, request->bucket, request->key));
 }
 
-static void give_turn(struct client *client, struct pending *pending)
-{
-    pending->overwrite.holds_turn = true;
-    map_set_number(&client->overwriters, pending->overwrite.line,
-                   1 + (uint32_t)(pending - client->pending.at));
-}
-
-bool overwrites_must_wait(struct client_turn *turn, struct pending *pending)
+void overwrites_line_up(struct client_turn *turn, struct pending *pending)
 {
     struct client *client = turn->client;
-    const uint64_t until_us = (pending->submitted_us + pending->deadline_us) / 2;
-    uint32_t holder;
+    const uint16_t slot = (uint16_t)(pending - client->pending.at);
+    const uint64_t line = line_of(client, &pending->request);
+    const uint32_t last = map_get_number(&client->overwriters, line);
 
-    if (pending->request.method != RPC_PUT || pending->overwrite.holds_turn)
-        return false;
-    pending->overwrite.waits = false;
-    if (turn->now_us >= until_us)
-        return false;
-    pending->overwrite.line = line_of(client, &pending->request);
-    holder = map_get_number(&client->overwriters, pending->overwrite.line);
-    if (holder == 0) {
-        give_turn(client, pending);
-        return false;
-    }
-    assert(client->pending.at[holder - 1].overwrite.holds_turn);
-    client->pending.at[holder - 1].overwrite.is_awaited = true;
-    pending->overwrite.waits = true;
-    dispatch_pause(turn, pending, until_us - turn->now_us);
-    return true;
+    assert(pending->state == PENDING_WAITING && !pending->overwrite.in_line);
+    pending->overwrite.in_line = true;
+    pending->overwrite.line = line;
+    pending->overwrite.before = last ? (uint16_t)(last - 1) : PENDING_NONE;
+    pending->overwrite.behind = PENDING_NONE;
+    map_set_number(&client->overwriters, line, 1U + slot);
+    if (last == 0)
+        return;
+    client->pending.at[last - 1].overwrite.behind = slot;
+    dispatch_pause(turn, pending, pending->deadline_us - turn->now_us);
 }
 
-void overwrites_pass_turn(struct client_turn *turn, const struct pending *holder)
+void overwrites_note_sent(struct client_turn *turn, struct pending *pending)
 {
-    struct pending_table *table = &turn->client->pending;
-    struct pending *next =
-        holder->overwrite.is_awaited ? pending_at(table, table->paused.first) : NULL;
+    const bool has_read = pending->overwrite.read_options != 0;
 
-    assert(holder->overwrite.holds_turn && holder->state == PENDING_DONE);
-    while (next && !(next->overwrite.waits && next->overwrite.line == holder->overwrite.line))
-        next = pending_at(table, next->next);
-    if (!next) {
-        (void)map_remove(&turn->client->overwriters, holder->overwrite.line);
+    if (pending->request.method != RPC_PUT || !(pending_reads_first(pending) || has_read))
+        overwrites_leave_line(turn, pending);
+}
+
+void overwrites_leave_line(struct client_turn *turn, struct pending *pending)
+{
+    struct client *client = turn->client;
+    struct pending *before = pending_at(&client->pending, pending->overwrite.before);
+    struct pending *behind = pending_at(&client->pending, pending->overwrite.behind);
+
+    assert(pending->overwrite.in_line);
+    pending->overwrite.in_line = false;
+    if (before)
+        before->overwrite.behind = pending->overwrite.behind;
+    if (behind)
+        behind->overwrite.before = pending->overwrite.before;
+    else if (before)
+        map_set_number(&client->overwriters, pending->overwrite.line,
+                       1U + pending->overwrite.before);
+    else
+        (void)map_remove(&client->overwriters, pending->overwrite.line);
+    if (before || !behind)
         return;
-    }
-    give_turn(turn->client, next);
-    next->overwrite.waits = false;
-    next->overwrite.is_awaited = true; /* More may wait behind it. */
-    pending_move(table, next, PENDING_WAITING);
-    if (holder->reply.failed) /* If no node can be reached, no event would come to end the next. */
-        dispatch_wake(turn->client, turn->now_us);
+    assert(behind->state == PENDING_PAUSED);
+    pending_move(&client->pending, behind, PENDING_WAITING);
+    if (pending->reply.failed) /* If no node can be reached, no event would come to end the next. */
+        dispatch_wake(client, turn->now_us);
 }
 
 /* An attempt with another context could replace other values than one that is still under way. A

@@ -4,17 +4,19 @@
  * So concurrent ones leave siblings, each write carries all of these to every owner, and at the
  * nodes' limit the write is refused. Two rules prevent that:
  *
- * - The overwrites of one key take turns, in the order of their submission. A turn only saves work,
- *   so an overwrite that has waited for half of its timeout goes on without one.
+ * - The overwrites of one key wait in a line, and each begins when the one before it has ended. So
+ *   they also take effect in the order of their submission. A write that does not read first, such
+ *   as one with `lww`, leaves the line as soon as it is sent.
  * - Other clients can still fill the key. An overwrite that is refused with `too_many_siblings`
  *   then reads again, unless an earlier attempt of it may have been applied. */
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
 
-/* For a request that is about to read first. True: it has been paused until its turn. */
-bool overwrites_must_wait(struct client_turn *turn, struct pending *pending);
-/* For the holder of a turn, when it has ended. */
-void overwrites_pass_turn(struct client_turn *turn, const struct pending *holder);
+/* For a new request. Unless it is the first in its key's line, it is paused until it is. */
+void overwrites_line_up(struct client_turn *turn, struct pending *pending);
+/* These are for a request in a line, after each attempt and when it has ended. */
+void overwrites_note_sent(struct client_turn *turn, struct pending *pending);
+void overwrites_leave_line(struct client_turn *turn, struct pending *pending);
 /* For a write that has failed. True: it will begin anew with its read. */
 bool overwrites_read_again(struct client_turn *turn, struct pending *pending);

@@ -71,8 +71,8 @@ struct pending {
     struct {               /* overwrites.h */
         uint64_t line;     /* a hash of its key */
         uint64_t read_options; /* the bits of `set` that its context has replaced */
-        bool waits, holds_turn;
-        bool is_awaited; /* another overwrite may wait for this one */
+        bool in_line;
+        uint16_t before, behind; /* its neighbours there */
     } overwrite;
 
     int refused_by[PENDING_REFUSALS_MAX]; /* endpoints */

@@ -2,6 +2,7 @@
 #include "proto/client/lib/pick.h"
 
 #include "proto/client/lib/batches/gather.h"
+#include "proto/client/lib/health.h"
 
 /* Which nodes a request may go to; each level includes those before it. */
 enum choice { CHOOSE_FIT, CHOOSE_UNTRIED, CHOOSE_ANY };
@@ -68,6 +69,14 @@ static struct link *use(struct client_turn *turn, const struct pending *pending,
     return link;
 }
 
+/* Once a request was refused, a fit node is its best hope, however few there are. */
+static bool is_unfit_for(const struct client *client, const struct pending *pending,
+                         const struct node_health *health)
+{
+    return health->unfit && (pending->refusal_count > 0 || pending->asked_again ||
+                             health_avoids_unfit(client, health));
+}
+
 static bool eligible(const struct client *client, const struct pending *pending, int index,
                      enum choice choice)
 {
@@ -78,7 +87,8 @@ static bool eligible(const struct client *client, const struct pending *pending,
             return false;
     }
     return index != pending->avoid &&
-           (choice == CHOOSE_UNTRIED || !client->endpoints.at[index].health.unfit);
+           (choice == CHOOSE_UNTRIED ||
+            !is_unfit_for(client, pending, &client->endpoints.at[index].health));
 }
 
 /* A request prefers the node with the lowest: one that is not shunned or the soonest no longer,
@@ -97,7 +107,7 @@ static uint64_t rank_of(const struct client_turn *turn, const struct pending *pe
     /* Any other owner would only forward a register to the first. */
     far = turn->client->zone[0] && !endpoint->near && !pending_on_register(pending);
     return MIN(until_us - MIN(until_us, turn->now_us), (uint64_t)CLIENT_SHUN_US) << 2 |
-           (uint64_t)endpoint->health.slow << 1 | far;
+           (uint64_t)health_avoids_slow(turn->client, &endpoint->health) << 1 | far;
 }
 
 /* Whether the node was dialled just now. An older dial may be to a silent address, and must not
@@ -126,8 +136,9 @@ static bool is_coming(const struct client_turn *turn, const struct pending *pend
 {
     const struct endpoint *endpoint = &turn->client->endpoints.at[index];
 
-    return endpoint->failures == 0 && !health_is_avoided(&endpoint->health) && endpoint->links &&
-           endpoint->links[0].state != LINK_UP && endpoint->links[0].state != LINK_NONE &&
+    return endpoint->failures == 0 && !health_avoids(turn->client, &endpoint->health) &&
+           endpoint->links && endpoint->links[0].state != LINK_UP &&
+           endpoint->links[0].state != LINK_NONE &&
            (is_bulk(turn->client, pending) || just_dialled(turn, index));
 }
 
@@ -282,7 +293,8 @@ static bool expects_better(struct client_turn *turn, const struct pending *pendi
     for (unsigned i = 0; i < endpoints->count; i++) {
         const struct endpoint *endpoint = &endpoints->at[i];
 
-        if (!endpoint->links || endpoint->failures > 0 || health_is_avoided(&endpoint->health) ||
+        if (!endpoint->links || endpoint->failures > 0 ||
+            health_avoids(turn->client, &endpoint->health) ||
             !eligible(turn->client, pending, (int)i, CHOOSE_FIT))
             continue;
         if (untried++ < CLIENT_DIALS_MAX && !endpoint_open(endpoints, i))
@@ -307,7 +319,9 @@ static bool expects_layout(const struct client_turn *turn, const struct link *li
 static bool awaits_better(struct client_turn *turn, struct pending *pending,
                           const struct link *link)
 {
-    if (!health_is_avoided(health_of(turn->client, link)))
+    const struct node_health *health = health_of(turn->client, link);
+
+    if (!is_unfit_for(turn->client, pending, health) && !health_avoids_slow(turn->client, health))
         return pending->batched && expects_layout(turn, link) && is_patient(turn, pending);
     return (expects_better(turn, pending) || expects_layout(turn, link)) &&
            is_patient(turn, pending);

@@ -91,9 +91,10 @@ static void test_an_overwrite_goes_on_with_what_can_be_read(void **state)
     finish(&f);
 }
 
-static void test_overwrites_of_one_key_take_turns_for_half_of_their_time(void **state)
+static void test_overwrites_of_one_key_take_turns(void **state)
 {
     struct shoal_request other_key = overwrite, hurried = overwrite;
+    struct shoal_reply reply;
     struct fixture f;
     uint32_t first;
 
@@ -115,10 +116,38 @@ static void test_overwrites_of_one_key_take_turns_for_half_of_their_time(void **
     answer_error(&f, f.heard.link, first, RPC_TOO_LARGE);
     answer_read(&f, "second");
     assert_int_equal(hear(&f)->method, RPC_PUT);
-    wait_us(&f, 4999);
+    wait_us(&f, 10000);
     assert_null(hear(&f));
-    wait_us(&f, 1);
-    assert_int_equal(hear(&f)->method, RPC_GET);
+    assert_true(client_take(&f.client, 4, &reply)); /* the hurried one */
+    assert_true(strcmp(reply.code, "timeout") == 0 && reply.may_apply == 0);
+    shoal_reply_fini(&reply);
+    finish(&f);
+}
+
+/* The third gives up in the middle of the line. */
+static void test_overwrites_keep_their_order_through_a_stall(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    (void)start_with_one(&f);
+    for (const char *value = "12345"; *value; value++) {
+        struct shoal_request request = overwrite;
+
+        request.value = shoal_view(value, 1);
+        request.options.set |= SHOAL_OPTION_TIMEOUT_MS;
+        request.options.timeout_ms = *value == '3' ? 100 : 250;
+        submit_request(&f, &request);
+    }
+    wait_us(&f, 200 * 1000);
+    for (const char *value = "1245"; *value; value++) {
+        answer_read(&f, "seen");
+        assert_true(bytes_equal(hear(&f)->value, bytes_of(value, 1)));
+        assert_int_equal(client_output(&f.client, f.heard.link).size, 0);
+        answer(&f, f.heard.link, f.heard.request.id);
+    }
+    assert_int_equal(client_under_way(&f.client), 0);
+    assert_int_equal(f.client.overwriters.count, 0);
     finish(&f);
 }
 
@@ -252,7 +281,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_all_attempts_replace_what_was_read_first),
         cmocka_unit_test(test_an_overwrite_goes_on_with_what_can_be_read),
-        cmocka_unit_test(test_overwrites_of_one_key_take_turns_for_half_of_their_time),
+        cmocka_unit_test(test_overwrites_of_one_key_take_turns),
+        cmocka_unit_test(test_overwrites_keep_their_order_through_a_stall),
         cmocka_unit_test(test_a_delete_that_read_nothing_is_not_sent),
         cmocka_unit_test(test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete),
         cmocka_unit_test(test_some_overwrites_are_left_to_the_node),
