@@ -31,7 +31,8 @@ type Item struct {
 // It takes the options of [Bucket.Get], except for Seen.
 func (b *Bucket) GetMany(ctx context.Context, keys []string, opts ...Option) ([]Object, error) {
 	r, err := b.request(ctx, "Bucket.GetMany", opts, forGet|1<<optHead)
-	return many(r, err, methodGet, itemsOf(keys), 0, (*parser).object, (*request).get)
+	return many(r, err, methodGet, itemsOf(keys), 0, (*parser).object,
+		func(r *request, _ *turn) (Object, *Error) { return r.get() })
 }
 
 // PutMany stores any number of values. It is not atomic, and fails like [Bucket.GetMany]. No key may
@@ -41,7 +42,7 @@ func (b *Bucket) GetMany(ctx context.Context, keys []string, opts ...Option) ([]
 // replaces what it has seen, even with Overwrite.
 func (b *Bucket) PutMany(ctx context.Context, items []Item, opts ...Option) ([]Written, error) {
 	r, err := b.request(ctx, "Bucket.PutMany", opts, forPut)
-	return many(r, err, methodPut, items, 1<<optContext, (*parser).written, (*request).put)
+	return many(r, err, methodPut, items, 1<<optContext, (*parser).written, (*request).putInTurn)
 }
 
 // DeleteMany deletes any number of keys. It is not atomic, and fails like [Bucket.GetMany]. No key
@@ -50,13 +51,15 @@ func (b *Bucket) PutMany(ctx context.Context, items []Item, opts ...Option) ([]W
 // It takes the write options, [LWW] and [ReturnValues].
 func (b *Bucket) DeleteMany(ctx context.Context, items []Item, opts ...Option) ([]Written, error) {
 	r, err := b.request(ctx, "Bucket.DeleteMany", opts, forDelete)
-	return many(r, err, methodDelete, items, 1<<optContext, (*parser).written, (*request).delete)
+	return many(r, err, methodDelete, items, 1<<optContext, (*parser).written,
+		func(r *request, _ *turn) (Written, *Error) { return r.delete() })
 }
 
 // GetMany reads any number of registers, each at a moment of its own. It fails like [Bucket.GetMany].
 func (g *Registers) GetMany(ctx context.Context, keys []string, opts ...Option) ([]Register, error) {
 	r, err := g.request(ctx, "Registers.GetMany", opts, forAll)
-	return many(r, err, methodRegGet, itemsOf(keys), 0, (*parser).register, (*request).getRegister)
+	return many(r, err, methodRegGet, itemsOf(keys), 0, (*parser).register,
+		func(r *request, _ *turn) (Register, *Error) { return r.getRegister() })
 }
 
 // PutMany stores any number of values, and returns their versions. It is not atomic, and fails like
@@ -64,14 +67,14 @@ func (g *Registers) GetMany(ctx context.Context, keys []string, opts ...Option) 
 func (g *Registers) PutMany(ctx context.Context, items []Item, opts ...Option) ([]uint64, error) {
 	r, err := g.request(ctx, "Registers.PutMany", opts, forRegisterPut&^(1<<optIfMatch))
 	return many(r, err, methodRegPut, items, 1<<optIfMatch, (*parser).version,
-		func(r *request) (uint64, *Error) { return r.writeRegister(methodRegPut) })
+		func(r *request, _ *turn) (uint64, *Error) { return r.writeRegister(methodRegPut) })
 }
 
 // DeleteMany deletes any number of registers, like [Registers.PutMany]. It takes [IfExists].
 func (g *Registers) DeleteMany(ctx context.Context, items []Item, opts ...Option) ([]uint64, error) {
 	r, err := g.request(ctx, "Registers.DeleteMany", opts, forRegisterWrite&^(1<<optIfMatch))
 	return many(r, err, methodRegDelete, items, 1<<optIfMatch, (*parser).version,
-		func(r *request) (uint64, *Error) { return r.writeRegister(methodRegDelete) })
+		func(r *request, _ *turn) (uint64, *Error) { return r.writeRegister(methodRegDelete) })
 }
 
 func itemsOf(keys []string) []Item {
@@ -89,6 +92,7 @@ type member struct {
 	seen     []byte // the context that the call has read for it
 	mayApply bool
 	alone    bool
+	turn     turn // of an overwrite
 	answer   value
 	unfit    string
 	err      *Error
@@ -127,7 +131,7 @@ func checkMembers(m *method, items []Item, allowed optionSet) *Error {
 }
 
 func many[T any](first *request, err *Error, m *method, items []Item, allowed optionSet,
-	read func(*parser, *request, value) T, single func(*request) (T, *Error)) ([]T, error) {
+	read func(*parser, *request, value) T, single func(*request, *turn) (T, *Error)) ([]T, error) {
 	if first.options.has(optIfAbsent) || first.options.has(optIfExists) {
 		allowed = 0 // A write has only one condition.
 	}
@@ -147,6 +151,7 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 			}
 		}
 		if outage == nil {
+			whole.joinOverwrites(m, members)
 			outage = whole.sendBatches(m, members)
 		}
 		var running sync.WaitGroup
@@ -154,12 +159,14 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 			result, failure := &results[begin+i], &failures.Errors[begin+i]
 			if r := whole.forMember(each); each.alone {
 				running.Add(1)
-				go func(r request) {
+				go func(r request, turn *turn) {
 					defer running.Done()
-					got, err := single(&r)
+					defer turn.leave(true)
+					got, err := single(&r, turn)
 					*result, *failure = got, err.orNil()
-				}(r)
+				}(r, &each.turn)
 			} else {
+				each.turn.leave(true)
 				*result, err = parse(&r, each.answer, each.err, read)
 				*failure = err.orNil()
 			}
@@ -171,6 +178,22 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 		return results, failures
 	}
 	return results, nil
+}
+
+// joinOverwrites takes all turns in one step, so that two calls cannot wait for each other. A key that
+// has to wait for its turn goes alone.
+func (r *request) joinOverwrites(m *method, members []*member) {
+	if m != methodPut || !r.options.on(optOverwrite) || r.isKnownLWW() {
+		return
+	}
+	c := r.client
+	c.lines.mu.Lock()
+	defer c.lines.mu.Unlock()
+	for _, each := range members {
+		if each.Option.id != optContext {
+			each.turn = c.joinLocked(lineName{toOverwrite, r.bucket, each.Key}, r.lateAt())
+		}
+	}
 }
 
 // forMember returns the request for one key alone.
@@ -211,7 +234,7 @@ func (r *request) sendBatches(m *method, members []*member) *Error {
 	var blind, rest []*member
 	for _, each := range members {
 		hasContext := each.Option.id == optContext
-		if each.size() > elementBytesMax || hasContext && len(each.context()) == 0 {
+		if each.size() > elementBytesMax || hasContext && len(each.context()) == 0 || each.turn.place != nil {
 			each.alone = true
 		} else if reads && !hasContext {
 			blind = append(blind, each)
@@ -313,7 +336,7 @@ func (c *Client) ranks(l *layout, m *method) map[string]rank {
 		var best rank
 		if h := c.hosts[address]; h != nil {
 			for i, n := range h.nodes {
-				if its := n.rank(m.goesToFirstOwner(), now); i == 0 || its.before(best) {
+				if its := c.rank(n, m.goesToFirstOwner(), now); i == 0 || its.before(best) {
 					best = its
 				}
 			}

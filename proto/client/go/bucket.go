@@ -7,11 +7,7 @@ import (
 	"time"
 )
 
-const (
-	updateRounds   = 8
-	rereadPauseMax = 50 * time.Millisecond
-	rereadNeeds    = 200 * time.Millisecond // with less time left, a refusal would only become a timeout
-)
+const updateRounds = 8
 
 // A Bucket gives access to the plain keys, counters, sets and maps of one bucket. It is safe for any
 // number of goroutines.
@@ -142,7 +138,11 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func(values [][]b
 		return Written{}, err
 	}
 	var written Written
-	turn := b.client.join(lineName{"update", b.bucket, key}, 1)
+	lateAt := never // Each round has a timeout of its own, so only the context can end the wait.
+	if deadline, ok := ctx.Deadline(); ok {
+		lateAt = now() + time.Until(deadline)/2
+	}
+	turn := b.client.join(lineName{toUpdate, b.bucket, key}, lateAt)
 	defer func() { turn.leave(err == nil) }()
 	if err = turn.await(ctx, never, turnStall); err != nil {
 		return Written{}, err
@@ -210,64 +210,6 @@ func (r *request) beforeWrite(notFoundOK int64) *request {
 func (r *request) skipRead() { r.options.set &^= (1<<optR | 1<<optPR) &^ r.given }
 
 func (r *request) hasRead() { r.options.set &^= 1<<optR | 1<<optPR | 1<<optOverwrite }
-
-func (r *request) put() (Written, *Error) {
-	if !r.options.on(optOverwrite) {
-		r.skipRead()
-		return r.write(methodPut)
-	}
-	_, settings, err := r.settings()
-	if err != nil {
-		return Written{}, r.outcome(err)
-	}
-	if settings.lww {
-		return r.write(methodPut)
-	}
-	// The overwrites of one client would otherwise become each other's siblings.
-	turn := r.client.join(lineName{"overwrite", r.bucket, r.key}, 1)
-	defer func() { turn.leave(err == nil) }()
-	if err = turn.await(r.ctx, r.submitted+(r.deadline-r.submitted)/2, turnStall); err != nil {
-		return Written{}, r.outcome(err)
-	}
-	written, err := r.overwrite(settings.level)
-	return written, err
-}
-
-func (r *request) overwrite(ofBucket Level) (Written, *Error) {
-	first := r.beforeWrite(1)
-	for r.hasRead(); ; {
-		seen, err := first.readForOverwrite(ofBucket)
-		if err != nil {
-			return Written{}, r.outcome(err)
-		}
-		r.options.putContext(seen.Context)
-		written, err := r.write(methodPut)
-		// Other clients may have filled the key since the read. An attempt with a new context must not
-		// follow one that may still be applied, because the two would replace different values.
-		if err == nil || err.Code != "too_many_siblings" || r.mayApply ||
-			now()+rereadPauseMax+rereadNeeds >= r.deadline {
-			return written, err
-		}
-		if err := r.client.sleep(r.ctx, r.client.randomUpTo(rereadPauseMax)); err != nil {
-			return Written{}, r.outcome(err)
-		}
-	}
-}
-
-// readForOverwrite settles for whatever can be read, unless the overwrite has a level.
-func (r request) readForOverwrite(ofBucket Level) (Object, *Error) {
-	atLevel := r.options.mustReadAtLevel(ofBucket)
-	for tries := 0; tries < 2; tries++ {
-		seen, err := r.get()
-		if err == nil || err.own || atLevel ||
-			!contains([]string{"unavailable", "incomplete", "timeout", "too_large"}, err.Code) {
-			return seen, err
-		}
-		r.options.put(optR, 1)
-		r.options.put(optPR, 0)
-	}
-	return Object{}, nil
-}
 
 func (r *request) delete() (Written, *Error) {
 	if r.options.coversNothing() { // There is nothing to remove. A read tells what the key has.

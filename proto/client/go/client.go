@@ -60,6 +60,9 @@ type Client struct {
 	looking   bool          // the monitor is awake
 	called    bool          // since its last look
 
+	ignoresUnfit, ignoresSlow bool // more than half of the addresses would be avoided otherwise
+	roomToAvoid               bool // one more may be
+
 	refreshAt, refreshedAt moment // of the layout
 	pingAt                 moment // no avoided node is due for a ping before
 	silentSince            moment // when a connection last fell silent

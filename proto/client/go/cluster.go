@@ -29,6 +29,8 @@ type node struct {
 	region  string // as it told last
 	conn    *conn
 
+	roundTrip *time.Duration // shared by the nodes of a zone; nil if the layout does not list the node
+
 	failures          int    // since it last answered
 	otherCluster      string // its id, if that was the reason of the last failure
 	failedAt, retryAt moment
@@ -180,7 +182,10 @@ func (c *Client) verify(n *node, id string) *Error {
 func (c *Client) failed(n *node, err *Error, foreign bool, now moment) {
 	n.failedAt, n.retryAt = now, now+redialAfter<<least(n.failures, 4)
 	n.otherCluster, c.failure = err.detail("other_cluster"), err
-	if n.failures++; foreign {
+	if n.failures++; n.failures == 1 {
+		c.limitAvoided()
+	}
+	if foreign {
 		return
 	}
 	c.doubtLayout() // The node may have a new address.
@@ -302,5 +307,7 @@ func (c *Client) adopt(answer value, now moment) bool {
 	if c.layout, c.refreshedAt, c.refreshAt = l, now, now+refreshEvery; !l.complete {
 		c.doubtLayout()
 	}
+	c.groupByZone()
+	c.limitAvoided()
 	return true
 }

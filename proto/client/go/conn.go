@@ -441,8 +441,8 @@ func (k *conn) deliver(r *reply, now moment) bool {
 		c.regions.leaveAt = never
 	}
 	if took := now - a.sentAt; a.sentAt != 0 && r.err == nil {
-		c.roundTrip = least(c.roundTrip, most(took, 0))
-		if took > lateLooks*lookEvery+roundTrips*c.roundTrip {
+		shortest := c.roundTripTo(k.node)
+		if *shortest = least(*shortest, most(took, 0)); took > lateLooks*lookEvery+roundTrips**shortest {
 			k.late = true
 			c.alert()
 		}

@@ -81,9 +81,11 @@ func (k *conn) greet() *Error {
 		c.logf("connected to %s", n.label)
 	}
 	k.verified, n.failures, n.retryAt, n.otherCluster = true, 0, 0, ""
-	if n.avoided() {
+	if n.ails() {
 		c.pingAt = least(c.pingAt, n.pingAt)
 	}
+	c.groupByZone()
+	c.limitAvoided()
 	c.announce()
 	return nil
 }

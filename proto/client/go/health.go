@@ -13,7 +13,7 @@ import "time"
 const (
 	lookEvery  = 20 * time.Millisecond
 	lateLooks  = 2 // a node is slow if a ping stays unanswered for so many
-	roundTrips = 3 // each limit grows by so many of the client's shortest round trips
+	roundTrips = 3 // each limit grows by so many of the zone's shortest round trips
 
 	tickEvery                       = 250 * time.Millisecond
 	pingTicks, doubtTicks           = 2, 3
@@ -34,11 +34,17 @@ type health struct {
 	rest                time.Duration
 }
 
-func (h *health) avoided() bool { return h.unfit != "" || h.slow }
+func (h *health) ails() bool { return h.unfit != "" || h.slow }
+
+func (c *Client) avoids(n *node) bool { return n.slow && !c.ignoresSlow || c.avoidsAsUnfit(n) }
+
+func (c *Client) avoidsAsUnfit(n *node) bool {
+	return n.unfit != "" && (!c.ignoresUnfit || n.unfit == "cut_off")
+}
 
 // avoid makes requests prefer other nodes. Without a word for being unfit, the node is slow.
 func (c *Client) avoid(n *node, unfit string, now moment) {
-	if !n.avoided() {
+	if !n.ails() {
 		if n.rest = least(2*n.rest, restMax); now >= n.recoveredAt+relapseWithin {
 			n.rest = restMin
 		}
@@ -48,19 +54,23 @@ func (c *Client) avoid(n *node, unfit string, now moment) {
 	if unfit == "" {
 		n.slow, n.quickPings = true, 0
 		c.logf("%s is slow, so other nodes are preferred", n.label)
+		c.limitAvoided()
 		return
 	}
 	if n.unfit == "" {
 		c.logf("%s is unfit (%q), so other nodes are preferred", n.label, unfit)
 	}
-	n.unfit = unfit
+	if n.unfit != unfit {
+		n.unfit = unfit
+		c.limitAvoided()
+	}
 }
 
 // pingAvoided lets pings, and not the program's requests, find out whether a node has recovered.
 func (c *Client) pingAvoided(asked moment) {
 	c.pingAt = never
 	for _, n := range c.nodes {
-		if !n.avoided() || !c.isLocal(n) {
+		if !n.ails() || !c.isLocal(n) {
 			continue
 		}
 		if asked >= n.pingAt {
@@ -81,37 +91,88 @@ func (c *Client) pingAvoided(asked moment) {
 }
 
 func (c *Client) noteRecovery(n *node, answer value, took time.Duration, now moment) {
-	was := n.avoided()
+	was := n.ails()
 	if answer.get("unfit") == nil {
 		n.unfit = ""
 	}
-	if n.quickPings++; took > lookEvery+roundTrips*c.roundTrip {
+	if n.quickPings++; took > lookEvery+roundTrips**c.roundTripTo(n) {
 		n.quickPings = 0
 	}
-	if n.slow = n.slow && n.quickPings < quickPingsNeeded; was && !n.avoided() {
+	if n.slow = n.slow && n.quickPings < quickPingsNeeded; was && !n.ails() {
 		n.recoveredAt = now
 		c.logf("%s has recovered", n.label)
 	}
+	c.limitAvoided()
 }
 
-// allowsOneMoreSlow is false if most nodes would be slow. The cluster is then busy, and avoiding
-// them would only overload the rest.
-func (c *Client) allowsOneMoreSlow() bool {
+// limitAvoided keeps the avoided addresses to half of the layout's, because the rest could not carry
+// the load otherwise. Nodes that have failed or are cut off do not count.
+func (c *Client) limitAvoided() {
 	if c.layout == nil {
-		return false
+		return
 	}
-	slow := 0
+	counted, unfit, slow, ailing := 0, 0, 0, 0
 	for _, address := range c.layout.addresses {
+		if its, counts := c.healthAt(address); counts {
+			counted++
+			unfit, slow, ailing = unfit+oneIf(its.unfit != ""), slow+oneIf(its.slow), ailing+oneIf(its.ails())
+		}
+	}
+	if c.ignoresUnfit = 2*unfit > counted; c.ignoresUnfit {
+		ailing = slow
+	}
+	c.ignoresSlow, c.roomToAvoid = 2*ailing > counted, 2*(ailing+1) <= counted
+}
+
+// healthAt returns the health of the first node at this address that counts toward the limit.
+func (c *Client) healthAt(address string) (_ health, counts bool) {
+	h := c.hosts[address]
+	if h == nil || len(h.nodes) == 0 { // The name has not been looked up yet.
+		return health{}, true
+	}
+	for _, n := range h.nodes {
+		if n.failures == 0 && n.unfit != "cut_off" {
+			return n.health, true
+		}
+	}
+	return health{}, false
+}
+
+func oneIf(condition bool) int {
+	if condition {
+		return 1
+	}
+	return 0
+}
+
+// roundTripTo returns the shortest round trip of any node in the same zone. Other zones may be much
+// nearer, and distance is no ailment.
+func (c *Client) roundTripTo(n *node) *time.Duration {
+	if n.roundTrip == nil {
+		return &c.roundTrip
+	}
+	return n.roundTrip
+}
+
+// groupByZone lets the nodes of each zone share their shortest round trip.
+func (c *Client) groupByZone() {
+	shared := map[string]*time.Duration{}
+	for address, zone := range c.layout.zones {
+		if shared[zone] == nil {
+			unknown := roundTripMax
+			shared[zone] = &unknown
+		}
 		if h := c.hosts[address]; h != nil {
 			for _, n := range h.nodes {
-				if n.slow && n.failures == 0 {
-					slow++
-					break
+				if n.roundTrip != nil {
+					*shared[zone] = least(*shared[zone], *n.roundTrip)
+				}
+				if n.roundTrip = shared[zone]; n.conn != nil {
+					*n.roundTrip = least(*n.roundTrip, n.conn.roundTrip)
 				}
 			}
 		}
 	}
-	return 2*(slow+1) <= len(c.layout.addresses)
 }
 
 // monitor watches the connections until the client is closed. One goroutine does that for all
@@ -174,13 +235,14 @@ func (k *conn) look(now moment) bool {
 		k.late, k.checking = false, false
 		return false
 	}
-	far := roundTrips * c.roundTrip
+	far := roundTrips * *c.roundTripTo(k.node)
 	owes := len(k.calls) > 0 && now >= k.waitsUntil
 	switch silent := owes && now >= most(k.heardAt, k.owingSince)+lookEvery+far; {
 	case now < k.busyUntil:
 		k.late = false
 	case k.checking:
-		if k.checkLooks++; k.checkLooks >= lateLooks+int(far/lookEvery) && c.allowsOneMoreSlow() {
+		if k.checkLooks++; k.checkLooks >= lateLooks+int(far/lookEvery) &&
+			(c.roomToAvoid || c.avoids(k.node)) {
 			c.avoid(k.node, "", now)
 		}
 	case (silent || k.late) && now >= k.checkAt:

@@ -25,6 +25,7 @@ type layout struct {
 	table                []byte            // for each partition, the indexes of its owners in members
 	members              [][]string        // for each, the addresses of its event loops
 	addresses            []string          // of all members, sorted
+	zones                map[string]string // of the addresses
 	near                 map[string]bool   // the addresses in the client's zone
 	separators           map[string]string // of the buckets that have groups
 }
@@ -34,7 +35,8 @@ func parseLayout(answer value, zone string) *layout {
 	var p parser
 	l := &layout{version: p.int(answer.get("version")), digest: p.int(answer.get("digest")),
 		region: p.text(answer.get("region")), unfit: answer.get("unfit") != nil, complete: true,
-		table: p.bytes(answer.get("owners")), near: map[string]bool{}, separators: map[string]string{}}
+		table: p.bytes(answer.get("owners")), near: map[string]bool{}, zones: map[string]string{},
+		separators: map[string]string{}}
 	p.each(answer.get("members"), func(member value) {
 		address, ports := p.text(member.get("address")), member.get("ports")
 		if len(address) > 300 || len(l.addresses)+ports.len() >= addressesMax {
@@ -50,8 +52,8 @@ func parseLayout(answer value, zone string) *layout {
 		}
 		l.members, l.addresses = append(l.members, loops), append(l.addresses, loops...)
 		l.complete = l.complete && address != ""
-		if zone != "" && member.get("zone").text() == zone {
-			for _, each := range loops {
+		for _, each := range loops {
+			if l.zones[each] = member.get("zone").text(); zone != "" && l.zones[each] == zone {
 				l.near[each] = true
 			}
 		}

@@ -67,7 +67,7 @@ func (g *Registers) lock(ctx context.Context, key string, ttl time.Duration, wai
 		holder: []byte(fmt.Sprintf("%s %d %016x", host, os.Getpid(), c.random()))}
 	var err *Error
 	if waits { // Only the first of a client's waiters asks the nodes.
-		turn := c.join(lineName{"lock", g.bucket, key}, 1)
+		turn := c.join(lineName{toLock, g.bucket, key}, never)
 		defer turn.leave(true)
 		if err = turn.await(ctx, never, never/2); err != nil {
 			err = l.explain(err, "was still awaited by an earlier call of this client")

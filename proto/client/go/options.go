@@ -65,7 +65,8 @@ func Timeout(d time.Duration) Option { return duration(optTimeout, d) }
 func Seen(c CausalContext) Option { return Option{id: optContext, bytes: c} }
 
 // Overwrite makes a put read the key first, and replace the values that it finds. It excludes
-// [Seen]. A value that somebody writes at the same time still survives as a sibling.
+// [Seen]. A value that another client writes at the same time still survives as a sibling. Without
+// [LWW], the overwrites of one key through one client take effect in the order of the calls.
 func Overwrite() Option { return flag(optOverwrite, true) }
 
 // Head makes a get return the sizes of the values instead of the values.

@@ -219,48 +219,10 @@ func TestAnEndlessAnswerIsRefusedEarly(t *testing.T) {
 	}
 }
 
-// mockNode greets like a node, and then leaves the first request on each connection to serve.
-func mockNode(t *testing.T, serve func(to net.Conn, id int64)) *Client {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan struct{})
-	t.Cleanup(func() { listener.Close(); close(ended) })
-	address := listener.Addr().String()
-	upkeep := appendBytes([]byte("\x89\xaacluster_id\xa1c\xa6region\xa1r\xa7version\x01\xa6digest\x01"+
-		"\xa4seed\xb00123456789abcdef\xaapartitions\x01\xabowner_count\x01\xa6owners\xa2\x00\x00"+
-		"\xa7members\x91\x81\xa7address"), address)
-	go func() {
-		for {
-			socket, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer socket.Close()
-				for buffer := make([]byte, 100); ; {
-					size, _ := socket.Read(buffer)
-					message := value(buffer[:size])
-					if name := message.at(2).text(); name != "hello" && name != "layout" {
-						serve(socket, message.at(1).int())
-						<-ended
-						return
-					}
-					socket.Write(append(append(appendInt([]byte{0x94, 1}, message.at(1).int()), 0xc0), upkeep...))
-				}
-			}()
-		}
-	}()
-	c, _ := New(Config{Nodes: []string{address}, Timeout: time.Minute})
-	t.Cleanup(func() { c.Close() })
-	return c
-}
-
 func TestACanceledWriteSaysWhetherItWasSent(t *testing.T) {
 	for _, size := range []int{1, valueBytesMax} { // The large value does not fit into the socket.
 		ctx, cancel := context.WithCancel(context.Background())
-		b := mockNode(t, func(net.Conn, int64) { cancel() }).Bucket("b")
+		b := startMock(t, stopsAfter(t, 1<<16, cancel), func(heard) { cancel() }).Bucket("b")
 		for _, sent := range []bool{true, false} {
 			_, err := b.Put(ctx, "k", make([]byte, size))
 			equal(t, []bool{errors.Is(err, context.Canceled), errors.Is(err, ErrMayApply)}, []bool{true, sent})
@@ -270,7 +232,7 @@ func TestACanceledWriteSaysWhetherItWasSent(t *testing.T) {
 
 func TestCloseEndsAWriteThatIsUnderWay(t *testing.T) {
 	clients := make(chan *Client, 1)
-	c := mockNode(t, func(net.Conn, int64) { (<-clients).Close() })
+	c := startMock(t, nil, func(heard) { go (<-clients).Close() })
 	clients <- c
 	_, err := c.Registers("b").Put(context.Background(), "k", nil)
 	equal(t, []bool{errors.Is(err, ErrClosed), errors.Is(err, ErrMayApply)}, []bool{true, true})
@@ -282,9 +244,7 @@ func TestAnAnswerOfTheWrongFormIsAnError(t *testing.T) {
 		func(ctx context.Context, b *Bucket) error { _, err := b.Add(ctx, "k", 1); return err },
 		func(ctx context.Context, b *Bucket) error { it := b.Scan(ctx); it.Next(); return it.Err() },
 	} {
-		c := mockNode(t, func(to net.Conn, id int64) {
-			to.Write(append(appendInt([]byte{0x94, 1}, id), "\xc0\x81\xa7entries\x90"...))
-		})
+		c := startMock(t, nil, func(call heard) { call.answer("\x81\xa7entries\x90") })
 		var err *Error
 		if !errors.As(call(context.Background(), c.Bucket("b")), &err) || err.Code != "malformed" {
 			t.Error(err)

@@ -11,9 +11,6 @@ import (
 const (
 	forRegisterWrite = forAll | 1<<optIfMatch | 1<<optIfExists
 	forRegisterPut   = forRegisterWrite | 1<<optIfAbsent | 1<<optTTL | 1<<optKeepTTL
-
-	// Each concurrent write of a register needs a caller, whose outcome the register must remember.
-	registerWritesMax = 64
 )
 
 // Registers gives access to the registers of one bucket. A register is a key with one value and a
@@ -122,9 +119,9 @@ func (g *Registers) Modify(ctx context.Context, key string, change func(Register
 		return Register{}, err
 	}
 	// No round begins in the last tenth of the time, because a put that times out leaves its outcome open.
-	span := whole.deadline - whole.submitted
+	span := whole.span()
 	lastRound := whole.deadline - span/10
-	turn := g.client.join(lineName{"modify", g.bucket, key}, 1)
+	turn := g.client.join(lineName{toModify, g.bucket, key}, whole.lateAt())
 	defer func() { turn.leave(err == nil) }()
 	err = turn.await(ctx, lastRound, least(turnStall, span/4))
 	for round := 0; err == nil; round++ {
@@ -204,9 +201,9 @@ func (r *request) writeRegister(m *method) (uint64, *Error) {
 
 func (r *request) doRegisterWrite(m *method) (value, *Error) {
 	if !r.urgent {
-		turn := r.client.join(lineName{"write", r.bucket, r.key}, registerWritesMax)
+		turn := r.client.join(lineName{toWriteRegister, r.bucket, r.key}, r.lateAt())
 		defer turn.leave(true)
-		if err := turn.await(r.ctx, r.deadline, timeoutMax); err != nil {
+		if err := r.awaitTurn(&turn); err != nil {
 			return nil, err
 		}
 	}

@@ -426,18 +426,18 @@ func (r *request) noteRefusal(err *Error) {
 	}
 }
 
-// asksFitNode reports whether to treat an answer as lost. A node that is cut off reads old values,
-// and the others do not get its writes.
+// asksFitNode reports whether to repeat a read, because a node that is cut off reads old values. An
+// acknowledged write is never repeated: the second attempt could outlive a later delete.
 func (r *request) asksFitNode() bool {
 	m := r.method
 	if r.unfit != "cut_off" && r.unfit != "broken_link" || r.askedAgain || r.waitUntil != 0 ||
-		m.register || m == methodDrop || m == methodPing || m.writes && r.increments {
+		m.writes || m.register || m == methodPing {
 		return false
 	}
 	r.client.mu.Lock()
 	defer r.client.mu.Unlock()
 	now := now()
-	if r.askedAgain, r.patientUntil = true, 0; now >= r.submitted+(r.deadline-r.submitted)/2 {
+	if r.askedAgain, r.patientUntil = true, 0; now >= r.lateAt() {
 		return false
 	}
 	other := r.pick(now)
@@ -541,11 +541,22 @@ func (r *request) settings() (*layout, bucketSettings, *Error) {
 	}
 	defer c.mu.Unlock()
 	r.fixAfterUS()
-	settings := c.buckets[r.bucket]
+	return c.layout, r.knownSettings(), nil
+}
+
+// knownSettings has no settings of the nodes before the first connection. c.mu is held.
+func (r *request) knownSettings() bucketSettings {
+	settings := r.client.buckets[r.bucket]
 	if r.options.has(optLWW) {
 		settings.lww = r.options.on(optLWW)
 	}
-	return c.layout, settings, nil
+	return settings
+}
+
+func (r *request) isKnownLWW() bool {
+	r.client.mu.Lock()
+	defer r.client.mu.Unlock()
+	return r.knownSettings().lww
 }
 
 // parse turns an answer into a result, or the error of its call into that of the request.

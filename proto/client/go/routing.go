@@ -40,7 +40,7 @@ func (a rank) before(b rank) bool {
 	return !a.far && b.far
 }
 
-func (n *node) rank(writes bool, now moment) rank {
+func (c *Client) rank(n *node, writes bool, now moment) rank {
 	until := n.readsShunned
 	if writes {
 		until = n.writesShunned
@@ -48,7 +48,21 @@ func (n *node) rank(writes bool, now moment) rank {
 	if until <= now {
 		until = 0
 	}
-	return rank{unfit: n.unfit != "", shunnedUntil: until, slow: n.slow}
+	return rank{unfit: c.avoidsAsUnfit(n), shunnedUntil: until, slow: n.slow && !c.ignoresSlow}
+}
+
+// needsFitNode is true once a node has failed the request. A fit one is then its best hope, however
+// few there are.
+func (r *request) needsFitNode() bool { return r.refusal != nil || r.askedAgain }
+
+func (r *request) avoids(n *node) bool {
+	return r.client.avoids(n) || n.unfit != "" && r.needsFitNode()
+}
+
+func (r *request) rank(n *node, now moment) rank {
+	its := r.client.rank(n, r.method.goesToFirstOwner(), now)
+	its.unfit = its.unfit || n.unfit != "" && r.needsFitNode()
+	return its
 }
 
 // owners appends the addresses that serve the request best, in the order of preference.
@@ -102,7 +116,7 @@ func (r *request) pick(now moment) *conn {
 			c.renew(h, now)
 		}
 		for _, n := range h.nodes {
-			if n.rank(r.method.goesToFirstOwner(), now) != (rank{}) {
+			if r.rank(n, now) != (rank{}) {
 				troubled = append(troubled, n)
 			} else if !contains(r.refusers, n) {
 				if k := c.ready(n, true, now); k != nil {
@@ -126,7 +140,7 @@ func (r *request) pickAmongRest(owners []*node, now moment) *conn {
 		}
 	}
 	rankOf := func(n *node) rank {
-		its := n.rank(r.method.goesToFirstOwner(), now)
+		its := r.rank(n, now)
 		its.failedLast, its.stranger = r.failure != nil && n == r.node, !contains(owners, n)
 		return its
 	}
@@ -136,7 +150,7 @@ func (r *request) pickAmongRest(owners []*node, now moment) *conn {
 			continue
 		}
 		if k := c.ready(n, contains(owners, n), now); k != nil {
-			if n.avoided() && r.expectsBetter(now) {
+			if r.avoids(n) && r.expectsBetter(now) {
 				return nil
 			}
 			return k
@@ -146,7 +160,7 @@ func (r *request) pickAmongRest(owners []*node, now moment) *conn {
 }
 
 func (r *request) isUntried(n *node) bool {
-	return n.failures == 0 && !n.avoided() && !contains(r.refusers, n)
+	return n.failures == 0 && !r.avoids(n) && !contains(r.refusers, n)
 }
 
 // expectsBetter reports whether to wait for a node that may be fit and quick. It dials a few.

@@ -2,8 +2,8 @@
 
 package shoal
 
-// This file lets the goroutines of one client take turns at a key, so that they do not undo each
-// other's attempts. A turn only saves requests: the nodes still decide every conflict.
+// This file lets the goroutines of one client take turns at a key. That keeps overwrites in the order
+// of their calls. For other calls a turn only saves requests: the nodes still decide every conflict.
 
 import (
 	"context"
@@ -11,94 +11,121 @@ import (
 	"time"
 )
 
-const turnStall = time.Second
+const (
+	turnStall = time.Second
 
-type lineName struct{ purpose, bucket, key string }
+	// Each concurrent write of a register needs a caller, whose outcome the register must remember.
+	registerWritesMax = 64
+)
 
-type line struct {
-	places  chan struct{} // has an element for each goroutine whose turn it is
+type purpose int
+
+const (
+	toOverwrite purpose = iota
+	toUpdate
+	toModify
+	toLock
+	toWriteRegister
+)
+
+type lineName struct {
+	purpose     purpose
+	bucket, key string
+}
+
+// A keyLine exists while it has members. lines.mu guards what it adds to a line.
+type keyLine struct {
+	line
 	members int
 	movedAt moment // when a turn last ended well
 }
 
 type lines struct {
 	mu     sync.Mutex
-	byName map[lineName]*line
+	byName map[lineName]*keyLine
 }
 
-// A turn is a goroutine's place in a line. It must be left.
+// A turn is a goroutine's place in the line of a key. It must be left.
 type turn struct {
 	client *Client
 	name   lineName
-	line   *line
-	held   bool
+	line   *keyLine // nil before it has joined and after it has left
+	place  *place   // nil if it has had its turn at once
 }
 
-// join enters a line in which width goroutines may have their turn at once.
-func (c *Client) join(name lineName, width int) turn {
+func (c *Client) join(name lineName, lateAt moment) turn {
+	c.lines.mu.Lock()
+	defer c.lines.mu.Unlock()
+	return c.joinLocked(name, lateAt)
+}
+
+func (c *Client) joinLocked(name lineName, lateAt moment) turn {
 	all := &c.lines
-	all.mu.Lock()
-	defer all.mu.Unlock()
 	l := all.byName[name]
 	if l == nil {
-		if l = (&line{places: make(chan struct{}, width), movedAt: now()}); all.byName == nil {
-			all.byName = map[lineName]*line{}
+		l = &keyLine{line: line{width: 1, ordered: name.purpose == toOverwrite}, movedAt: now()}
+		if name.purpose == toWriteRegister {
+			l.width = registerWritesMax
+		}
+		if all.byName == nil {
+			all.byName = map[lineName]*keyLine{}
 		}
 		all.byName[name] = l
 	}
 	l.members++
-	return turn{client: c, name: name, line: l}
+	return turn{client: c, name: name, line: l, place: l.join(1, lateAt)}
 }
 
 // await waits for the turn. It returns without one when until comes, or when no turn has ended well
 // for the time stall. In an outage, each goroutine would otherwise wait for the failures of all
 // before it, and a nested call would wait for itself.
 func (t *turn) await(ctx context.Context, until moment, stall time.Duration) *Error {
-	for {
-		select {
-		case t.line.places <- struct{}{}:
-			t.held = true
-			return nil
-		default:
-		}
+	for t.place != nil {
 		t.client.lines.mu.Lock()
-		left := least(until, t.line.movedAt+stall) - now()
+		limit := least(until, t.line.movedAt+stall)
 		t.client.lines.mu.Unlock()
-		if left <= 0 {
+		if now() >= limit {
+			t.place.giveUp()
 			return nil
 		}
-		if err := t.queue(ctx, left); err != nil || t.held {
+		if passed, err := t.place.await(ctx, t.client, limit); passed || err != nil {
 			return err
 		}
-	}
-}
-
-func (t *turn) queue(ctx context.Context, limit time.Duration) *Error {
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
-	select {
-	case t.line.places <- struct{}{}:
-		t.held = true
-	case <-timer.C:
-	case <-ctx.Done():
-		return contextError(ctx.Err())
-	case <-t.client.life.Done():
-		return closedError()
 	}
 	return nil
 }
 
+// awaitTurn fails if the request's time is over before its turn.
+func (r *request) awaitTurn(t *turn) *Error {
+	if t.place == nil {
+		return nil
+	}
+	passed, err := t.place.await(r.ctx, r.client, r.deadline)
+	if !passed && err == nil {
+		return r.timedOut()
+	}
+	return err
+}
+
+// leave does nothing for a turn that is in no line.
 func (t *turn) leave(endedWell bool) {
+	if t.line == nil {
+		return
+	}
 	all := &t.client.lines
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if endedWell {
-		t.line.movedAt = now()
-	}
-	if t.held {
-		<-t.line.places
-	}
 	if t.line.members--; t.line.members == 0 {
 		delete(all.byName, t.name)
+	} else {
+		if endedWell {
+			t.line.movedAt = now()
+		}
+		if t.place == nil {
+			t.line.leave(1)
+		} else {
+			t.place.giveUp()
+		}
 	}
+	t.line = nil
 }
