@@ -14,6 +14,7 @@ import threading
 import pytest
 
 from harness.cluster import SLOW_S, Refused, Skipped, patiently, shoal, wait_until, wait_whole
+from harness.control_groups import memory_group
 from harness.crowds import MIB
 from harness.loops import add_with_loops
 from harness.memory_load import BUCKET, LARGE, MEMORY_MAX, bear_crowds, load
@@ -164,34 +165,10 @@ def test_status_reaches_memory_max_when_new_keys_are_refused(cluster):
     assert shoal('put', BUCKET, '0.0', 'again', '--node', node.address).returncode == 0
 
 
-def own_group():
-    """The directory of this process's memory control group, and the name of its limit."""
-    for line in pathlib.Path('/proc/self/cgroup').read_text().splitlines():
-        _, controllers, group = line.split(':', 2)
-        if controllers == 'memory':
-            return pathlib.Path('/sys/fs/cgroup/memory' + group), 'memory.limit_in_bytes'
-    return pathlib.Path('/sys/fs/cgroup' + group), 'memory.max'
-
-
-@contextlib.contextmanager
-def control_group(limit):
-    """A new group inside that of this process, which keeps its own limit."""
-    parent, name = own_group()
-    group = parent / f'shoal-test-{os.getpid()}'
-    with contextlib.ExitStack() as stack:
-        try:
-            group.mkdir()
-            stack.callback(group.rmdir)
-            (group / name).write_text(str(limit))
-        except OSError as error:
-            raise Skipped(f'no memory control group can be made: {error}') from error
-        yield group
-
-
 @unsanitized
 def test_a_node_serves_in_a_control_group_of_128_mib(cluster):
     nodes = confined, *_ = cluster.add_group('abc', segment_bytes='64 MiB')
-    with control_group(128 * MIB) as group:
+    with memory_group(128 * MIB) as group:
         confined.group = group
         try:
             for node in nodes:
