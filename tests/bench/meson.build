@@ -11,6 +11,7 @@ executable('floor', 'floor.c', 'floor_answer.c', 'floor_log.c', 'floor_scan.c', 
 compare_load = executable('compare_load', 'compare/load.c', 'compare/sockets.c', 'compare/shoal_driver.c',
   'compare/libshoal_driver.c', 'compare/redis_driver.c', 'compare/etcd_driver.c',
   dependencies: [tool_dep, cc.find_library('m', required: false)], kwargs: bench)
+executable('overload_caller', 'overload/caller.c', link_with: libshoal, kwargs: bench)
 if not dep_cmocka.found()
   subdir_done()
 endif

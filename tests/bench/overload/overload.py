@@ -1,0 +1,205 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Goodput beyond capacity, through each way into the cluster, and beside Valkey and etcd. It needs root.
+
+Each row starts three servers, and limits their processor time or the links between them. It measures
+their capacity with callers that wait for each answer. Then it begins writes at 0.5, 1, 2, 5 and 10 times
+that rate, whatever has become of earlier ones. Goodput is the rate of the writes that succeed within a
+second, as a percentage of the capacity. Exits with 1 if a row of Shoal misses a goal.
+
+The rows are all combinations of the flags' values. With --publish, the table and the chart replace those
+of the manual."""
+import argparse
+import contextlib
+import functools
+import itertools
+import json
+import pathlib
+import subprocess
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor
+from typing import NamedTuple
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(1, str(HERE.parent / 'compare'))
+from compare import PAGE, ROOT, publish, servers_of_its_own  # noqa: E402
+from curves import LOADS, PEERS, Case, Row, chart, misses, table  # noqa: E402
+from etcd_peer import start_etcd  # noqa: E402
+from harness import go_client  # noqa: E402
+from harness.certificates import Authority  # noqa: E402
+from harness.cluster import Cluster, Node, environment, free_port  # noqa: E402
+from harness.control_groups import processor_group  # noqa: E402
+from harness.redis_port import add_gateway  # noqa: E402
+from harness.regions import delaying, found  # noqa: E402
+from redis_peer import start_valkey  # noqa: E402
+
+LIBRARIES, GATEWAYS = ['libshoal', 'go', 'python', 'node'], ['http', 'redis']
+KINDS = ['plain', 'counters', 'registers']
+LINK_BYTES_PER_S, LINK_QUEUE_MS = 250_000, 200
+COSTLY = 10  # Costly writes get so many times the processor time, to reach a similar capacity.
+MODEST_SHARE = 0.1  # of the capacity
+RECOVERY_S = 5  # after the burst, before requests must succeed again
+JUDGED_AFTER_S = 2  # the seconds after the recovery that count
+CALLER_S = 300  # ends a caller that hangs
+
+
+class Second(NamedTuple):
+    """What has become of the requests that were begun in one second."""
+    begun: int
+    good: int
+
+
+class Caller:
+    """A program that makes the requests. Its arguments are the way, the kind of key, the number of clients
+    and the addresses. It reads commands, one on each line, and answers each with a line of JSON:
+
+    - `capacity`: let 128 callers write for four seconds, and tell the rate of the last three.
+    - Numbers: begin so many writes in each second, and tell [begun, good] for each second.
+
+    Each write has a key of its own, and a value of 1,000 bytes."""
+
+    def __init__(self, case: Case, addresses: list[str], variables: dict[str, str]) -> None:
+        programs: dict[str, list[str | pathlib.Path]] = {
+            'libshoal': [go_client.BUILD / 'tests/bench/overload_caller'],
+            'python': [sys.executable, HERE / 'caller.py'], 'node': ['node', HERE / 'caller.mjs']}
+        program = programs.get(case.way) or [go_client.build(HERE / 'go', 'overload_caller_go', 'build')]
+        self.process = subprocess.Popen(
+            ['timeout', str(CALLER_S), *program, case.way, case.kind, str(case.clients), *addresses],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env={**environment(), **variables})
+
+    def send(self, *words: object) -> None:
+        print(*words, file=self.process.stdin, flush=True)
+
+    def _answer(self) -> str:
+        line = self.process.stdout and self.process.stdout.readline()
+        assert line, f'{self.process.args!r} has ended'
+        return str(line)
+
+    def capacity(self) -> float:
+        self.send('capacity')
+        return float(self._answer())
+
+    def seconds(self) -> list[Second]:
+        return [Second(*each) for each in json.loads(self._answer())]
+
+    def close(self) -> None:
+        self.process.terminate()
+        self.process.communicate()
+
+
+def start_shoal(case: Case, cluster: Cluster,
+                stack: contextlib.ExitStack) -> tuple[list[Node], dict[str, str]]:
+    """Returns the nodes, and the variables that a client needs."""
+    if case.limit == 'links':
+        wan = stack.enter_context(delaying(cluster, 0))
+        nodes = [wan.add('default', name, site=name, loops=1) for name in 'abc']
+        found([nodes])
+        wan.limit(LINK_BYTES_PER_S, LINK_QUEUE_MS)
+        return nodes, {}
+    if case.limit == 'processor':
+        return cluster.start('abc', loops=1), {}
+    authority = Authority(cluster.directory)
+    nodes = cluster.start('abc', loops=1, tls='optional', **authority.issue().settings)
+    return nodes, {'SHOAL_CA_FILE': str(authority.file)}
+
+
+def start_gateways(case: Case, cluster: Cluster, nodes: list[Node], variables: dict[str, str]) -> list[str]:
+    """To the nodes, a gateway is one client. Its callers have a connection for each request under way."""
+    addresses = []
+    for _ in range(case.clients):
+        http = f'127.0.0.1:{free_port()}'
+        gateway = add_gateway(cluster, nodes, '--http', http)
+        gateway.variables = variables
+        gateway.start()
+        addresses.append(http if case.way == 'http' else gateway.address)
+    return addresses
+
+
+@contextlib.contextmanager
+def callers(case: Case, percent: float) -> Iterator[tuple[Caller, Caller | None]]:
+    """Starts the servers. Yields the caller that overloads them. A single client gets a modest neighbour."""
+    with contextlib.ExitStack() as groups, servers_of_its_own() as cluster, contextlib.ExitStack() as stack:
+        def caller(case: Case, addresses: list[str]) -> Caller:
+            return stack.enter_context(contextlib.closing(Caller(case, addresses, variables)))
+
+        servers: list[Node]
+        variables: dict[str, str] = {}
+        modest = None
+        if case.way in PEERS:
+            servers = [*(start_etcd(cluster) if case.way == 'etcd' else start_valkey(cluster, 'everysec'))]
+            addresses = [servers[0].address]
+        else:
+            servers, variables = start_shoal(case, cluster, stack)
+            addresses = [node.address for node in servers]
+            if case.clients == 1:
+                modest = caller(case._replace(way='go', kind='plain' if case.kind == 'hot' else case.kind),
+                                addresses)
+            if case.way in GATEWAYS:
+                addresses = start_gateways(case, cluster, servers, variables)
+        if case.way == 'etcd' or case.kind == 'hot':
+            percent *= COSTLY
+        for server in servers if case.limit != 'links' else []:
+            (groups.enter_context(processor_group(percent)) / 'cgroup.procs').write_text(str(server.pid))
+        yield caller(case, addresses), modest
+
+
+def measure(case: Case, percent: float, step_s: int) -> Row:
+    """Each load lasts `step_s` seconds, of which the first does not count."""
+    loads = [load for load in LOADS for _ in range(step_s)] + [LOADS[0]] * (RECOVERY_S + JUDGED_AFTER_S)
+    with callers(case, percent) as (caller, modest):
+        capacity = caller.capacity()
+        assert capacity > 0, f'{case} serves nothing; give it more --percent'
+        modest_rate = max(1, round(MODEST_SHARE * capacity)) if modest else 0
+        caller.send(*(round(load * capacity) - modest_rate for load in loads))
+        if modest:
+            modest.send(*[modest_rate] * len(loads))
+        own, beside = caller.seconds(), modest.seconds() if modest else [Second(0, 0)] * len(loads)
+    seconds = [Second(one.begun + other.begun, one.good + other.good) for one, other in zip(own, beside)]
+    steps = [seconds[first + 1:first + step_s] for first in range(0, len(LOADS) * step_s, step_s)]
+    full = capacity * (step_s - 1)
+    row = Row(case, capacity, goodput=[sum(each.good for each in step) / full for step in steps],
+              highest_load=sum(each.begun for each in steps[-1]) / full,
+              failed_at_half=sum(each.begun - each.good for each in steps[0]),
+              failed_afterwards=sum(each.begun - each.good for each in seconds[-JUDGED_AFTER_S:]),
+              modest_loss=1 - sum(each.good for each in beside) / sum(each.begun for each in beside)
+              if modest else None)
+    print(table([row]).splitlines()[-1], [each.good for each in seconds], file=sys.stderr, flush=True)
+    return row
+
+
+def exists(case: Case) -> bool:
+    """A Redis key is always a register. Only Go's caller has the kind `hot`, which adds to one large set."""
+    if case.way in PEERS:
+        return (case.limit, case.kind, case.clients) == ('processor', 'plain', 1)
+    return (case.way, case.kind) != ('redis', 'plain') and (case.kind != 'hot' or case.way == 'go')
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    ways = [*LIBRARIES, *GATEWAYS, *PEERS]
+    parser.add_argument('--limits', nargs='+', default=['processor', 'links'],
+                        choices=['processor', 'links', 'tls'], help='`tls` is `processor` with TLS')
+    parser.add_argument('--ways', nargs='+', default=ways, choices=ways)
+    parser.add_argument('--kinds', nargs='+', default=[*KINDS, 'hot'], choices=[*KINDS, 'hot'])
+    parser.add_argument('--clients', nargs='+', type=int, default=[1, 30])
+    parser.add_argument('--percent', type=float, default=3, help='of a core, for each server')
+    parser.add_argument('--seconds', type=int, default=4, choices=range(2, 31), metavar='N',
+                        help='for each load')
+    parser.add_argument('--jobs', type=int, default=1, help='rows that are measured at the same time')
+    parser.add_argument('--publish', action='store_true')
+    given = parser.parse_args()
+    cases = filter(exists, itertools.starmap(Case, itertools.product(
+        given.limits, given.ways, given.kinds, given.clients)))
+    # Each row has a new process, which takes ports of its own and may change its network namespace.
+    with ProcessPoolExecutor(given.jobs, max_tasks_per_child=1) as pool:
+        rows = list(pool.map(functools.partial(measure, percent=given.percent, step_s=given.seconds), cases))
+    print(table(rows))
+    (PAGE.parent if given.publish else ROOT / 'build').joinpath('overload.svg').write_text(chart(rows))
+    if given.publish:
+        publish('overload', table(rows) + '\n')
+    return any(misses(row) for row in rows if row.case.way not in PEERS)
+
+
+if __name__ == '__main__':
+    sys.exit(main())
