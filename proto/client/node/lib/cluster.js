@@ -7,6 +7,7 @@ import { ShoalError, Unauthorized, errorOf } from './errors.js';
 import { Monitor } from './health.js';
 import { Host, Node } from './hosts.js';
 import { Layout } from './layout.js';
+import { Overwrites } from './overwrites.js';
 import { Regions } from './regions.js';
 import { Schedule } from './schedule.js';
 
@@ -34,12 +35,20 @@ const debug = debuglog('shoal');
 /** @typedef {Pick<import('./request.js').Request, 'batched' | 'isBulk' | 'onRegister' | 'failedAt' | 'isPatient'>} Seeker */
 
 /**
+ * After a refusal, a request avoids every ailing node, because those would probably refuse it too.
+ * @param {Node} node @param {Refusers} refusedBy
+ */
+function avoids({ health }, refusedBy) {
+  return refusedBy?.size ? health.ailing : health.avoided;
+}
+
+/**
  * Whether its first lookup or connection has just begun. Bulk waits for an older one too.
  * @param {Host} host @param {Refusers} refusedBy @param {number} time @param {Seeker} request
  */
 function isComing(host, refusedBy, time, { isBulk }) {
   return host.lookedUpAt === -Infinity || host.nodes.some((node) => node.dialling &&
-    (isBulk || time < node.dialling.openedAt + COMING_MS) && !node.failures && !node.health.avoided && !refusedBy?.has(node));
+    (isBulk || time < node.dialling.openedAt + COMING_MS) && !node.failures && !avoids(node, refusedBy) && !refusedBy?.has(node));
 }
 
 export class Cluster {
@@ -49,18 +58,20 @@ export class Cluster {
   /** Gets that wait for a change, which nodes do not count toward the limit of a connection, and urgent requests. */
   waits = new Schedule(Infinity);
   monitor = new Monitor(() => [...this.#nodes.values()].filter(({ region }) => region === this.regions.active),
-    (node) => this.#dial(node), (level, message) => this.log(level, message), () => this.#allowsOneMoreSlow());
+    (node) => this.#dial(node), (level, message) => this.log(level, message),
+    () => [...this.#layout?.addresses ?? []].map((address) => this.#hosts.get(address)?.nodes ?? []));
   /** The level of the calls that have no other. @type {string | undefined} */
   level;
   #zone;
   #seeds;
-  /** The lines in which the overwrites of each key take turns. @type {import('./turns.js').Lines} */
-  overwrites = new Map();
+  overwrites = new Overwrites();
   #token;
   /** @type {Map<string, Host>} */
   #hosts = new Map();
   /** By numeric address, and with TLS by name too. @type {Map<string, Node>} */
   #nodes = new Map();
+  /** By region and name. @type {Map<string, import('./health.js').Zone>} */
+  #zones = new Map();
   /** @type {Layout | undefined} */
   #layout;
   /** All regions have the same digest, but other nodes. */
@@ -148,7 +159,7 @@ export class Cluster {
       if (time - host.lookedUpAt > NAME_FAILING_AGE_MAX_MS) this.#renew(host, time);
       for (const node of host.nodes) {
         if (refusedBy?.has(node)) continue;
-        if (node.shunnedUntil[use] > time || node.health.avoided) troubled.push(node);
+        if (node.shunnedUntil[use] > time || avoids(node, refusedBy)) troubled.push(node);
         else if (node.connection?.responsive) return node.connection;
         else this.#dial(node);
       }
@@ -164,8 +175,9 @@ export class Cluster {
    */
   #readyAmongRest(owners, use, refusedBy, time, request) {
     const nodes = [...new Set([...owners, ...this.#nodes.values()])].filter((node) => !refusedBy?.has(node));
-    const rank = (/** @type {Node} */ node) => [node === request.failedAt, Boolean(node.health.unfit),
-      !owners.includes(node), Math.max(node.shunnedUntil[use], time), node.health.slow].map(Number);
+    const rank = (/** @type {Node} */ node) => [node === request.failedAt,
+      refusedBy?.size ? Boolean(node.health.unfit) : node.health.avoidedAsUnfit,
+      !owners.includes(node), Math.max(node.shunnedUntil[use], time), node.health.avoided].map(Number);
     const ranked = nodes.map((node) => ({ node, numbers: rank(node) }))
       .sort((a, b) => a.numbers.map((number, index) => number - b.numbers[index]).find(Boolean) ?? 0);
     for (const { node } of ranked) {
@@ -173,9 +185,9 @@ export class Cluster {
         if (owners.includes(node)) this.#dial(node);
         continue;
       }
-      if (!node.health.avoided) return node.connection;
+      if (!avoids(node, refusedBy)) return node.connection;
       // The request may wait for a node that is perhaps fit and quick.
-      nodes.filter(({ failures, health }) => !failures && !health.avoided).slice(0, DIALS_MAX).forEach((each) => this.#dial(each));
+      nodes.filter((each) => !each.failures && !avoids(each, refusedBy)).slice(0, DIALS_MAX).forEach((each) => this.#dial(each));
       const waits = [...this.#hosts.values()].some((host) => isComing(host, refusedBy, time, request)) &&
         request.isPatient(time);
       return waits ? undefined : node.connection;
@@ -317,11 +329,17 @@ export class Cluster {
     for (const wake of this.#waiters) wake();
   }
 
-  /** If most nodes are late, the cluster is busy. Avoiding them would only overload the rest. */
-  #allowsOneMoreSlow() {
-    const addresses = [...this.#layout?.addresses ?? []];
-    const slow = addresses.filter((each) => this.#hosts.get(each)?.nodes.some(({ health, failures }) => health.slow && !failures));
-    return 2 * (slow.length + 1) <= addresses.length;
+  /** Puts the nodes into the zones that the layout names. */
+  #placeNodes() {
+    for (const [address, name] of this.#layout?.zones ?? []) {
+      const key = `${this.#layoutRegion}\n${name}`;
+      for (const node of this.#hosts.get(address)?.nodes ?? []) {
+        const zone = this.#zones.get(key) ?? node.zone;
+        zone.note(node.zone.roundTripMs);
+        this.#zones.set(key, node.zone = zone);
+      }
+    }
+    this.monitor.reassess();
   }
 
   #seedHosts() {
@@ -354,7 +372,6 @@ export class Cluster {
     }
     this.#dropStrays();
     this.#layoutDoubted = true;
-    this.monitor.forgetRoundTrip();
   }
 
   #closeRetired() {
@@ -427,6 +444,7 @@ export class Cluster {
     try {
       host.nodes = [...new Set(await host.lookUp())].map((address) => this.#node(address, host));
       this.#dropStrays();
+      this.#placeNodes();
     } catch (error) {
       const { code, message } = /** @type {NodeJS.ErrnoException} */ (error);
       this.#failure = errorOf('unreachable', `${host.name} cannot be looked up: ${code ?? message}`);
@@ -453,6 +471,7 @@ export class Cluster {
       connection.onLost = (error) => node.connection === connection && this.#failed(node, error);
       if (node.failures > 0) this.log('info', `connected to ${node.label}`);
       [node.connection, node.dialling, node.failures, node.stranger] = [connection, undefined, 0, undefined];
+      this.monitor.reassess();
     } catch (error) {
       if (node.dialling === connection) { // else the client itself has closed it
         this.#failed(node, error instanceof ShoalError
@@ -468,6 +487,7 @@ export class Cluster {
     node.failedAt = now();
     node.retryAt = node.failedAt + BACKOFF_MS[Math.min(node.failures++, BACKOFF_MS.length - 1)];
     this.#failure = error;
+    this.monitor.reassess();
     node.stranger = error.details.other_cluster ? error : undefined;
     if (foreign) return;
     this.#layoutDoubted = true; // the node may have a new address
@@ -494,7 +514,7 @@ export class Cluster {
       this.#learnRegions(await connection.call('layout', [{ regions: true }]));
       if (!this.#admits(node, hello)) return false; // the client may have failed over meanwhile
     }
-    this.monitor.noteRoundTrip(connection.roundTripMs);
+    node.zone.note(connection.roundTripMs);
     if (layout || this.#layoutRegion !== node.region || (this.#layoutIsFromUnfit && !node.health.unfit)) {
       const told = layout || await this.#askLayout(connection);
       // A fit node may have told its layout meanwhile.
@@ -576,6 +596,7 @@ export class Cluster {
     }
     this.#layout = layout;
     this.#layoutRegion = region;
+    this.#placeNodes();
     this.#layoutIsFromUnfit = Boolean(answer.unfit);
     this.#layoutDoubted = !complete;
     this.#refreshedAt = now();

@@ -10,7 +10,7 @@ import { now } from './clock.js';
 
 const LOOK_MS = 20; // between two looks at the connections that owe answers
 const LATE_LOOKS = 2; // a node is slow if a ping stays unanswered for so many
-const ROUND_TRIPS = 3; // each limit grows by so many of the client's shortest round trip
+const ROUND_TRIPS = 3; // each limit grows by so many of the shortest round trip to the node's zone
 const ROUND_TRIP_MAX_MS = 500;
 const ALERT_MS = 10_000; // after a late answer, each call is looked at; otherwise a timer for each would cost too much
 const PING_MS = 250; // between two pings that check a node, or that ask whether a slow one has recovered
@@ -20,26 +20,38 @@ const PAUSE_MS = 1000; // before the first of those pings
 const PAUSE_MAX_MS = 32_000;
 const RELAPSE_MS = 30_000; // trouble within this time after a recovery doubles the pause
 
+/** The nodes of a zone are equally far away, so one that takes much longer than the others is slow. */
+export class Zone {
+  roundTripMs = ROUND_TRIP_MAX_MS; // the shortest time in which any of them has answered
+
+  /** @param {number} ms */
+  note(ms) {
+    this.roundTripMs = Math.min(this.roundTripMs, ms);
+  }
+}
+
 /** Of one node. */
 export class Health {
   unfit = ''; // the node's own word for the cause
   slow = false;
-  avoided = false; // for either reason
+  ailing = false; // for either reason
+  avoided = false; // it is ailing, and enough other nodes are not
+  avoidedAsUnfit = false;
   pingAt = 0;
   late = false; // an answer was, so the next look checks the node with a ping
   checkAt = 0; // not before
   /** Since that ping, while it is unanswered. @type {number | undefined} */
   checkLooks;
-  recoveryAsked = false; // a ping to an avoided node is unanswered
+  recoveryAsked = false; // a ping to an ailing node is unanswered
   #pauseMs = PAUSE_MS;
   #quickPings = 0;
   #recoveredAt = -Infinity;
 
   /** The node has said that it is unfit. Without such a word, it was found slow. @param {string} unfit @param {number} time */
-  avoid(unfit, time) {
-    if (!this.avoided) {
+  noteAilment(unfit, time) {
+    if (!this.ailing) {
       this.#pauseMs = time < this.#recoveredAt + RELAPSE_MS ? Math.min(2 * this.#pauseMs, PAUSE_MAX_MS) : PAUSE_MS;
-      [this.avoided, this.pingAt] = [true, time + this.#pauseMs];
+      [this.ailing, this.pingAt] = [true, time + this.#pauseMs];
     }
     if (unfit) this.unfit = unfit;
     else [this.slow, this.#quickPings] = [true, 0];
@@ -53,8 +65,8 @@ export class Health {
     if (!unfit) this.unfit = '';
     this.#quickPings = quick ? this.#quickPings + 1 : 0;
     this.slow &&= this.#quickPings < QUICK_PINGS;
-    if (!this.avoided || this.unfit || this.slow) return false;
-    [this.avoided, this.#recoveredAt] = [false, time];
+    if (!this.ailing || this.unfit || this.slow) return false;
+    [this.ailing, this.#recoveredAt] = [false, time];
     return true;
   }
 }
@@ -63,40 +75,61 @@ export class Health {
 export class Monitor {
   /** A request from then on must call `onRequest`. */
   dueAt = Infinity;
-  #pingAt = Infinity; // no avoided node is due for a ping before
+  #pingAt = Infinity; // no ailing node is due for a ping before
   #alertUntil = 0;
-  #roundTripMs = ROUND_TRIP_MAX_MS; // the shortest time in which the region has answered
   #looking = false;
   #nodes;
   #dial;
   #log;
-  #allowsOneMoreSlow;
+  #members;
 
   /**
    * @param {() => Iterable<Node>} nodes of the region in use @param {(node: Node) => void} dial
-   * @param {(level: keyof Logger, message: string) => void} log @param {() => boolean} allowsOneMoreSlow
+   * @param {(level: keyof Logger, message: string) => void} log
+   * @param {() => Node[][]} members the nodes of each address of the layout
    */
-  constructor(nodes, dial, log, allowsOneMoreSlow) {
-    this.#allowsOneMoreSlow = allowsOneMoreSlow;
+  constructor(nodes, dial, log, members) {
+    this.#members = members;
     this.#nodes = nodes;
     this.#dial = dial;
     this.#log = log;
   }
 
-  /** @param {number} ms */
-  noteRoundTrip(ms) {
-    this.#roundTripMs = Math.min(this.#roundTripMs, ms);
+  /**
+   * Avoids at most half of the serving nodes, because the rest could not carry the load. A node that is cut off is
+   * always avoided. Call it when a node or its health has changed.
+   */
+  reassess() {
+    const serving = this.#serving();
+    const fewUnfit = 2 * serving.filter(({ unfit }) => unfit).length <= serving.length;
+    const fewAiling = 2 * serving.filter(({ unfit, slow }) => slow || (fewUnfit && unfit)).length <= serving.length;
+    for (const { health } of new Set([...this.#nodes(), ...this.#members().flat()])) {
+      health.avoidedAsUnfit = health.unfit === 'cut_off' || (fewUnfit && Boolean(health.unfit));
+      health.avoided = health.avoidedAsUnfit || (fewAiling && health.slow);
+    }
   }
 
-  forgetRoundTrip() {
-    this.#roundTripMs = ROUND_TRIP_MAX_MS;
+  /** If most nodes are late, the cluster is busy. Avoiding them would only overload the rest. */
+  #allowsOneMoreSlow() {
+    const serving = this.#serving();
+    return 2 * (serving.filter(({ slow, avoided }) => slow || avoided).length + 1) <= serving.length;
+  }
+
+  /** One for each address of the layout, except for those that have failed or are cut off. */
+  #serving() {
+    return this.#members().flatMap((nodes) => {
+      const usable = nodes.filter(({ failures, health }) => !failures && health.unfit !== 'cut_off').map(({ health }) => health);
+      return nodes.length === 0 ? new Health() : usable.find(({ ailing }) => ailing) ?? usable.slice(0, 1);
+    });
   }
 
   /** Requests prefer other nodes until pings show that this one is neither unfit nor slow. @param {Node} node */
   avoid({ health, label }, unfit = '') {
+    if (unfit && unfit === health.unfit) return;
     if (unfit && !health.unfit) this.#log('warn', `${label} is unfit (${JSON.stringify(unfit)}), so other nodes are preferred`);
     else if (!unfit) this.#log('info', `${label} is slow, so other nodes are preferred`);
-    health.avoid(unfit, now());
+    health.noteAilment(unfit, now());
+    this.reassess();
     this.#pingAt = Math.min(this.#pingAt, health.pingAt);
     this.dueAt = Math.min(this.dueAt, this.#pingAt);
   }
@@ -106,10 +139,10 @@ export class Monitor {
    * @param {Connection} connection that has just answered @param {number} since
    */
   took(connection, since) {
-    const ms = connection.heardAt - since;
-    if (ms < this.#roundTripMs) {
-      this.#roundTripMs = ms;
-    } else if (ms > LATE_LOOKS * LOOK_MS + ROUND_TRIPS * this.#roundTripMs) {
+    const ms = connection.heardAt - since, { zone } = connection.node;
+    if (ms < zone.roundTripMs) {
+      zone.roundTripMs = ms;
+    } else if (ms > LATE_LOOKS * LOOK_MS + ROUND_TRIPS * zone.roundTripMs) {
       connection.node.health.late = true;
       this.#alertUntil = connection.heardAt + ALERT_MS;
       this.dueAt = 0;
@@ -119,7 +152,7 @@ export class Monitor {
 
   /** @param {number} time */
   onRequest(time) {
-    if (time >= this.#pingAt) this.#pingAvoided(time);
+    if (time >= this.#pingAt) this.#pingAiling(time);
     if (time < this.#alertUntil) this.lookSoon();
     else this.dueAt = this.#pingAt;
   }
@@ -135,7 +168,7 @@ export class Monitor {
    * looks, so that a pause of this process is not blamed on the node.
    */
   #look() {
-    const [time, farMs] = [now(), ROUND_TRIPS * this.#roundTripMs];
+    const time = now();
     this.#looking = false;
     for (const node of this.#nodes()) {
       const { connection, health } = node;
@@ -143,6 +176,7 @@ export class Monitor {
         [health.late, health.checkLooks] = [false, undefined];
         continue;
       }
+      const farMs = ROUND_TRIPS * node.zone.roundTripMs;
       const owes = !connection.idleSince(Infinity) && time >= connection.waitsUntil;
       const silent = owes && time >= connection.heardAt + LOOK_MS + farMs;
       if (time < connection.busyUntil) {
@@ -158,11 +192,11 @@ export class Monitor {
   }
 
   /** Pings, and not the users' requests, find out whether a node has recovered. @param {number} time */
-  #pingAvoided(time) {
+  #pingAiling(time) {
     this.#pingAt = Infinity;
     for (const node of this.#nodes()) {
       const { connection, health } = node;
-      if (!health.avoided) continue;
+      if (!health.ailing) continue;
       if (time >= health.pingAt) {
         health.pingAt = time + (health.unfit ? UNFIT_PING_MS : PING_MS);
         if (!connection) this.#dial(node);
@@ -174,11 +208,12 @@ export class Monitor {
 
   /** Never rejects. @param {Connection} connection @param {number} asked */
   async #askRecovery(connection, asked) {
-    const { health, label } = connection.node;
+    const { health, label, zone } = connection.node;
     health.recoveryAsked = true;
     const answer = await connection.call('ping', []).catch(() => undefined);
-    const quick = connection.heardAt - asked <= LOOK_MS + ROUND_TRIPS * this.#roundTripMs;
+    const quick = connection.heardAt - asked <= LOOK_MS + ROUND_TRIPS * zone.roundTripMs;
     health.recoveryAsked = false;
     if (answer && health.noteAnswer(Boolean(answer.unfit), quick, now())) this.#log('info', `${label} has recovered`);
+    this.reassess();
   }
 }

@@ -2,7 +2,7 @@
 // The addresses of nodes. Each address of a name is a node of its own, so that it fails on its own.
 import dns from 'node:dns';
 import { isIP } from 'node:net';
-import { Health } from './health.js';
+import { Health, Zone } from './health.js';
 import { splitAddress } from './layout.js';
 
 /** @import { Connection } from './connection.js' */
@@ -21,6 +21,7 @@ export class Node {
   retryAt = 0;
   shunnedUntil = { read: 0, write: 0 };
   health = new Health();
+  zone = new Zone(); // its own, until a layout names it
 
   /**
    * `label` is for messages. With TLS, its certificate must have `name`.

@@ -111,8 +111,10 @@ export class Layout {
     }
     this.addresses = new Set(this.#members.flat());
     this.#all = [...this.addresses];
+    /** By address. @type {Map<string, string>} */
+    this.zones = new Map(this.#members.flatMap((loops, index) => loops.map((each) => [each, answer.members[index].zone ?? ''])));
     /** The addresses in the client's zone. */
-    this.near = new Set(this.#members.filter((_, index) => zone && answer.members[index].zone === zone).flat());
+    this.near = new Set(this.#all.filter((each) => zone && this.zones.get(each) === zone));
     /**
      * Each member has one loop, and owns about half of the keys or more. With a zone it must own all, because a near
      * node that is no owner would fetch the value, perhaps from another zone.

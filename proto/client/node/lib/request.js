@@ -9,7 +9,6 @@ import { asShoalError, errorOf, failInCaller } from './errors.js';
 import { registerName } from './layout.js';
 import { mustReadAtLevel, spellOutLevel } from './levels.js';
 import { URGENT, checkTimeout, splitOptions, toBytes } from './options.js';
-import { Turn } from './turns.js';
 
 /** @import { ClientOptions, Data, Read, Written } from '../index.js' */
 /** @import { Cluster, Key, Use } from './cluster.js' */
@@ -36,7 +35,8 @@ const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused', 'unknown_
 const REPEATABLE = [...TRANSIENT, ...CANNOT_WRITE, ...CANNOT_SERVE];
 const TOO_OLD = ['refused', 'unknown_method']; // a member before 0.3 rules out registers and changes
 const CUT_OFF = ['cut_off', 'broken_link']; // from most other nodes, or from one
-const ASKED_AGAIN = ['get', 'put', 'delete', 'change', 'list', 'scan'];
+// No writes: the repeat of an acknowledged change may add an item that a later remove does not cover.
+const ASKED_AGAIN = ['get', 'list', 'scan'];
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
 
 /** After such a refusal, a request is repeated until its timeout. @param {ShoalError} error */
@@ -145,21 +145,28 @@ export class Request {
   }
 
   /**
-   * Waits for the other overwrites of the key, which would otherwise become its siblings. It takes no place in
-   * the schedule meanwhile. A turn only saves work, so after half of its time it goes on without one.
-   * @param {Buffer} value
+   * Runs after the earlier overwrites of the key, or not at all. It takes no place in the schedule meanwhile.
+   * @param {Buffer} value @returns {Promise<Written>}
    */
   async #overwriteInTurn(value) {
-    const turn = new Turn(this.#cluster.overwrites, /** @type {[Buffer, Buffer]} */ (this.#key));
-    await turn.take((this.submitted + this.deadline) / 2, Infinity);
+    const turn = this.#cluster.overwrites.join(/** @type {[Buffer, Buffer]} */ (this.#key), this, this.#options);
+    const later = turn.waiting && await turn.waiting;
+    if (!turn.isFirst) {
+      return new Promise((resolve) => {
+        [this.#method, this.#task] = ['put', { resolve }];
+        if (later) this.#end(later);
+        else this.expire();
+      });
+    }
+    let written;
     try {
-      return await this.#run('put', async () => {
+      return written = await this.#run('put', async () => {
         if (!await this.isLww()) return this.#overwrite(value);
-        turn.pass();
+        turn.passOn();
         return this.#write('put', [value]);
       });
     } finally {
-      turn.pass();
+      turn.end(written);
     }
   }
 
@@ -326,16 +333,16 @@ export class Request {
   }
 
   /**
-   * A node that is cut off reads old values, and the others do not get its writes. So its answer counts as lost, if a
-   * fit node can be had.
+   * A node that is cut off reads old values. So its answer to a read counts as lost, if a node that is not cut off can
+   * be had.
    * @param {string} method @param {Use} use @param {Answer} answer @param {Map<Node, ShoalError>} [refusals]
    */
   #asksFitNode(method, use, answer, refusals) {
     const time = now();
     if (!CUT_OFF.includes(answer.unfit) || this.#askedAgain || !ASKED_AGAIN.includes(method) || this.#wait ||
-        this.#change?.increments || time >= (this.submitted + this.deadline) / 2) return false;
+        time >= (this.submitted + this.deadline) / 2) return false;
     [this.#askedAgain, this.#patientUntil] = [true, 0];
-    return !this.#cluster.ready(this.#place, use, refusals, time, this)?.node.health.unfit;
+    return !CUT_OFF.includes(this.#cluster.ready(this.#place, use, refusals, time, this)?.node.health.unfit ?? '');
   }
 
   /** Its work sends nothing more, because #call checks the deadline. */

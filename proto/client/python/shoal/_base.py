@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """What both clients share: their settings, and how a request is made and reported."""
+import dataclasses
 import os
 import time
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, cast
 
 from ._cluster import Cluster, log
 from ._data_types import TypedRequest
@@ -13,10 +14,11 @@ from ._registers.request import RegisterRequest
 from ._request import Request
 from ._settings import (File, clean_token, default_nodes, default_token, parse_level, parse_nodes,
                         parse_regions, parse_url, parse_zone)
+from ._steps import Steps
 from ._system import now
 from ._tls import Tls
 from ._turns import Lines, TaskTurn, ThreadTurn, Turn
-from ._types import Data, Hook, Report
+from ._types import Data, Hook, Report, Written
 from ._typing import Self
 
 
@@ -113,6 +115,23 @@ class BaseClient:
         self._notice_fork()
         name = kind, to_bytes('bucket', bucket, 1, 255), to_bytes('key', key, 1, 1024)
         return self._turn_kind(self._lines, name)
+
+    def _overwrite(self, put: Request, bucket: Data, key: Data,
+                   options: Mapping[str, object]) -> Steps[Written]:
+        """Runs the put after the earlier overwrites of its key, or not at all."""
+        with self._turn('overwrite', bucket, key) as turn:
+            turn.terms = {**options, 'timeout_ms': None}
+            has_turn = yield from turn.wait(put.deadline)
+            if has_turn and not (now() > (put.submitted + put.deadline) / 2 and turn.step_aside()):
+                written: Written = yield put
+                turn.result = written
+                return written
+            later = yield from turn.await_successor(put.deadline)
+        # The later put's context would cover a value that this caller has not seen.
+        put.finish(dataclasses.replace(later, context=b'') if later else put.timeout())
+        if self._on_request:
+            self._report(put)
+        return cast(Written, self._result(put))
 
     def _report(self, request: Request) -> None:
         assert self._on_request

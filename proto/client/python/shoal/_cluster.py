@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from ._errors import ShoalError, error_of
-from ._health import Health
+from ._health import Health, Zone, limit_avoidance
 from ._layout import Layout, split_address
 from ._registers.callers import Callers
 from ._types import Answer
@@ -26,7 +26,6 @@ log.addHandler(logging.NullHandler())
 _BACKOFF_S = (0.1, 0.2, 0.4, 0.8, 1.6)
 _SHUN_S = 5
 _REFRESH_S, _REFRESH_SOON_S = 30, 0.25
-_ROUND_TRIP_MAX_S = 0.5
 _LEAVE_S = 2  # without a node of the region, before the next is used
 _RETURN_S = 30  # of answers from the home region, before it is used again
 _PROBE_S = 2  # between two greetings of the home region
@@ -49,10 +48,11 @@ class Node:
         self.failed_at = self.retry_at = -math.inf
         self.shunned_until = [0.0, 0.0]  # for reads, for writes
         self.health = Health()
+        self.zone = Zone()  # its own, until a layout names it
 
     def rank(self, writes: bool, now: float) -> Rank:
         """Requests prefer the node with the lowest."""
-        return bool(self.health.unfit), max(self.shunned_until[writes], now), self.health.slow
+        return self.health.avoided_as_unfit, max(self.shunned_until[writes], now), self.health.avoided
 
 
 class Host:
@@ -165,8 +165,8 @@ class Cluster:
         self.regions = regions or Regions('', [])
         self.layout_region = ''  # all regions have the same digest, but other nodes
         self.layout_is_from_unfit = False  # so it holds only until a fit node is connected
-        self.round_trip = _ROUND_TRIP_MAX_S  # the shortest time in which the region has answered
-        self.ping_at = math.inf  # no avoided node is due for a ping before
+        self._zones: dict[tuple[str, str], Zone] = {}  # by region and name
+        self.ping_at = math.inf  # no ailing node is due for a ping before
         self._entered = self.regions.active  # the region that `hosts` are for
         self.seeds, self.token, self.tls = seeds, token, tls
         self._ids = {'id': cluster_id} if cluster_id else {}  # so that setdefault picks one winner
@@ -243,6 +243,8 @@ class Cluster:
     def connected(self, node: Node) -> None:
         failures, node.failures, node.retry_at = node.failures, 0, -math.inf
         node.other_cluster = ''
+        if failures:
+            self.reassess()
         log.log(logging.INFO if failures else logging.DEBUG, 'connected to %s', node.label)
 
     def failed(self, node: Node, error: ShoalError, now: float, foreign: bool = False) -> None:
@@ -252,6 +254,7 @@ class Cluster:
         node.failures += 1
         node.other_cluster = error.details.get('other_cluster', '')
         self.failure = error
+        self.reassess()
         if not foreign:
             self.doubt_layout()  # the node may have a new address
         log.log(logging.WARNING if node.failures == 1 and not foreign else logging.DEBUG, '%s', error.message)
@@ -297,19 +300,42 @@ class Cluster:
 
     def avoid(self, node: Node, unfit: str, now: float) -> None:
         """Requests prefer other nodes until pings show that this one is neither unfit nor slow."""
+        if unfit and unfit == node.health.unfit:
+            return
         if unfit and not node.health.unfit:
             log.warning('%s is unfit (%r), so other nodes are preferred', node.label, unfit)
         elif not unfit:
             log.info('%s is slow, so other nodes are preferred', node.label)
-        node.health.avoid(unfit, now)
+        node.health.note_ailment(unfit, now)
         self.ping_at = min(self.ping_at, node.health.ping_at)
+        self.reassess()
+
+    def reassess(self) -> None:
+        """Decides anew which nodes are avoided. Call it when a node or its health has changed."""
+        limit_avoidance([node.health for node in self.nodes()], self._serving())
 
     def allows_one_more_slow(self) -> bool:
         """If most nodes are late, the cluster is busy. Avoiding them would only overload the rest."""
-        addresses = self.layout.addresses if self.layout else set()
-        slow = sum(any(node.health.slow and not node.failures for node in host.nodes)
-                   for address, host in self.hosts.items() if address in addresses)
-        return 2 * (slow + 1) <= len(addresses)
+        serving = self._serving()
+        return 2 * (sum(each.slow or each.avoided for each in serving) + 1) <= len(serving)
+
+    def _serving(self) -> list[Health]:
+        """One for each address of the layout, except for those that have failed or are cut off."""
+        serving = []
+        for address in self.layout.addresses if self.layout else ():
+            nodes = host.nodes if (host := self.hosts.get(address)) else ()
+            usable = [node.health for node in nodes if not node.failures and node.health.unfit != 'cut_off']
+            if usable or not nodes:
+                serving.append(max(usable, key=lambda each: each.ailing, default=Health()))
+        return serving
+
+    def _place_nodes(self) -> None:
+        """Puts the nodes into the zones that the layout names."""
+        for address, name in self.layout.zones.items() if self.layout else ():
+            for node in host.nodes if (host := self.hosts.get(address)) else ():
+                zone = self._zones.setdefault((self.layout_region, name), node.zone)
+                zone.round_trip, node.zone = min(zone.round_trip, node.zone.round_trip), zone
+        self.reassess()
 
     def preference(self, writes: bool, now: float) -> Callable[[str], tuple[object, ...]] | None:
         """A key that sorts the layout's addresses, to group the keys of a batch. None: all are equal."""
@@ -332,6 +358,7 @@ class Cluster:
             host.nodes = tuple(self._node(f'[{ip}]:{host.port}' if ':' in ip else f'{ip}:{host.port}',
                                           host) for ip in dict.fromkeys(found))
             self.version = object()
+            self._place_nodes()
         host.looked_up_at, host.lookup_begun = now, None
 
     def doubt_layout(self) -> None:
@@ -358,6 +385,7 @@ class Cluster:
         if self.zone and not layout.near and not self.layout:
             log.warning('no node is in the zone %r, so the client prefers none', self.zone)
         self.layout, self.layout_region, self.layout_is_from_unfit = layout, region, unfit
+        self._place_nodes()
         self._refreshed_at = now
         self.refresh_at = now + (_REFRESH_S if complete else _REFRESH_SOON_S)
 
@@ -381,7 +409,7 @@ class Cluster:
         if former:
             log.warning('now using region %s instead of %s', region, former)
             self._set_hosts(dict(zip(self.seeds, self._seed_hosts())), addresses)
-            self.refresh_at, self.round_trip = -math.inf, _ROUND_TRIP_MAX_S
+            self.refresh_at = -math.inf
         for address, host in self.hosts.items():
             for node in host.nodes:
                 if node.region == region or address in addresses:

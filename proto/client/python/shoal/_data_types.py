@@ -104,9 +104,6 @@ class TypedRequest(Request):
             return False
         return super().repeats(node, error, now) and not (self._increments and self.may_apply)
 
-    def _is_repeatable(self) -> bool:
-        return super()._is_repeatable() and not (self._increments and self.writes)
-
     def read(self, answer: Answer) -> Typed:
         context = answer['context'] or (_NO_CONTEXT if answer['type'] else b'')
         return Typed(answer['type'], value_of(answer), context, key_expires_ms=answer.get('key_expires_ms'),

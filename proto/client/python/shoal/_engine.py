@@ -112,8 +112,8 @@ class Engine:
                     'unfit' not in answer):
                 request.outcome, request.done = request.read(answer), True
                 self._cluster.regions.leave_at = math.inf
-                if now - request.submitted < self._cluster.round_trip:
-                    self._cluster.round_trip = now - request.submitted
+                if now - request.submitted < link.node.zone.round_trip:
+                    link.node.zone.round_trip = now - request.submitted
                 return
         except MALFORMED:
             pass
@@ -345,7 +345,7 @@ class Engine:
             self._failed(request, link, answer)
             return
         took = self.router.now - request.submitted
-        if not self._cluster.round_trip <= took <= LOOK_S and request.wait_until is None:
+        if not link.node.zone.round_trip <= took <= LOOK_S and request.wait_until is None:
             self.router.took(link, took)
         if 'unfit' in answer and self._asks_fit_node(request, link, answer):
             return
@@ -355,14 +355,14 @@ class Engine:
         self._advance(request, answer)
 
     def _asks_fit_node(self, request: Request, link: Link, answer: Answer) -> bool:
-        """A node that is cut off reads old values, and the others do not get its writes. So its answer
-        counts as lost, if a fit node can be had."""
+        """A node that is cut off reads old values. So its answer to a read counts as lost, if a node that
+        is not cut off can be had."""
         router = self.router
         router.heard(link, answer)
         if answer['unfit'] not in _CUT_OFF or not request.may_ask_again(router.now):
             return False
         other = router.pick(request, request.owners())
-        if other and other.node.health.unfit:
+        if other and other.node.health.unfit in _CUT_OFF:
             return False
         self._dispatch(request)
         return True

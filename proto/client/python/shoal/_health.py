@@ -5,30 +5,38 @@ import math
 
 LOOK_S = 0.02  # between two looks at the links that owe answers
 LATE_LOOKS = 2  # a node is slow if a ping stays unanswered for so many
-ROUND_TRIPS = 3  # each limit grows by so many of the client's shortest round trip
+ROUND_TRIPS = 3  # each limit grows by so many of the shortest round trip to the node's zone
 PING_S = 0.25  # between two pings that check a node, or that ask whether a slow one has recovered
 _UNFIT_PING_S = 1
 _QUICK_PINGS = 5  # in a row, before a slow node is used again
 _PAUSE_S, _PAUSE_MAX_S = 1, 32  # before the first of those pings
 _RELAPSE_S = 30  # trouble within this time after a recovery doubles the pause
+_ROUND_TRIP_MAX_S = 0.5
+
+
+class Zone:
+    """The nodes of a zone are equally far away, so one that takes much longer than the others is slow."""
+    round_trip = _ROUND_TRIP_MAX_S  # the shortest time in which any of them has answered
 
 
 class Health:
     def __init__(self) -> None:
         self.unfit = ''  # the node's own word for the cause
         self.slow = False
-        self.avoided = False  # for either reason
+        self.ailing = False  # for either reason
+        self.avoided = False  # it is ailing, and enough other nodes are not (`limit_avoidance`)
+        self.avoided_as_unfit = False
         self.ping_at = 0.0
         self._pause_s = _PAUSE_S
         self._quick_pings = 0
         self._recovered_at = -math.inf
 
-    def avoid(self, unfit: str, now: float) -> None:
+    def note_ailment(self, unfit: str, now: float) -> None:
         """The node has said that it is unfit. Without such a word, it was found slow."""
-        if not self.avoided:
+        if not self.ailing:
             relapse = now < self._recovered_at + _RELAPSE_S
             self._pause_s = min(2 * self._pause_s, _PAUSE_MAX_S) if relapse else _PAUSE_S
-            self.avoided, self.ping_at = True, now + self._pause_s
+            self.ailing, self.ping_at = True, now + self._pause_s
         if unfit:
             self.unfit = unfit
         else:
@@ -43,7 +51,17 @@ class Health:
             self.unfit = ''
         self._quick_pings = self._quick_pings + 1 if quick else 0
         self.slow &= self._quick_pings < _QUICK_PINGS
-        if not self.avoided or self.unfit or self.slow:
+        if not self.ailing or self.unfit or self.slow:
             return False
-        self.avoided, self._recovered_at = False, now
+        self.ailing, self._recovered_at = False, now
         return True
+
+
+def limit_avoidance(everybody: list[Health], serving: list[Health]) -> None:
+    """Avoids at most half of the `serving` nodes, because the rest could not carry the load. A node that
+    is cut off is not among them, and is always avoided."""
+    few_unfit = 2 * sum(bool(each.unfit) for each in serving) <= len(serving)
+    few_ailing = 2 * sum(each.slow or few_unfit and bool(each.unfit) for each in serving) <= len(serving)
+    for each in everybody:
+        each.avoided_as_unfit = each.unfit == 'cut_off' or few_unfit and bool(each.unfit)
+        each.avoided = each.avoided_as_unfit or few_ailing and each.slow

@@ -79,8 +79,10 @@ class Layout:
         if max(self._owners) >= len(self._members):
             raise ValueError('an owner is no member of the layout')
         self.addresses = {address for loops in self._members for address in loops}
-        self.near = {address for member, loops in zip(answer['members'], self._members)
-                     if zone and member.get('zone') == zone for address in loops}  # in the client's zone
+        self.zones: dict[str, str] = {
+            address: member.get('zone', '') for member, loops in zip(answer['members'], self._members)
+            for address in loops}
+        self.near = {address for address, name in self.zones.items() if zone and name == zone}
         # In a small cluster each node owns all keys, or at least half of them, so a read may do without the
         # hash. A node with several loops has several addresses.
         small = len(self._members) == len(self.addresses) <= 2 * self._count

@@ -27,7 +27,8 @@ _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
 _CANNOT_WRITE = {'disk_full', 'disk_failed', 'memory_full', 'clock_skew'}
 _CANNOT_SERVE = {'unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'}
 REPEATABLE = _TRANSIENT | _CANNOT_WRITE | _CANNOT_SERVE
-_ASKED_AGAIN = {'get', 'put', 'delete', 'change', 'get_many', 'put_many', 'delete_many', 'list', 'scan'}
+# No writes: the repeat of an acknowledged change may add an item that a later remove does not cover.
+_ASKED_AGAIN = {'get', 'get_many', 'list', 'scan'}
 _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
 
 T = TypeVar('T')
@@ -111,14 +112,12 @@ class Request:
         self._identify(request_id)
         return self
 
-    def turn_until(self) -> float | None:
-        """How long a put waits for other overwrites of its key, which would otherwise become its siblings.
-        A turn only saves work, so it then goes on without one. None: the put needs no turn."""
+    def needs_turn(self) -> bool:
+        """Whether a put must wait for the earlier overwrites of its key."""
+        if not self._options.get('overwrite'):
+            return False
         assert self._key
-        if not self._options.get('overwrite') or self._options.get(
-                'lww', self._settings_of(self._key[0]).get('lww')):
-            return None
-        return (self.submitted + self.deadline) / 2
+        return not self._options.get('lww', self._settings_of(self._key[0]).get('lww'))
 
     def delete(self, bucket: Data, key: Data, request_id: bytes) -> 'Request':
         self.plan = self._delete(self._set_key(bucket, key))
@@ -223,6 +222,10 @@ class Request:
         return (self.attempts < _ATTEMPTS_MAX and len(self.refusals) <= _REFUSALS_MAX
                 and max(now, self.resume_at) < self.deadline) or self._begins_anew(now)
 
+    def avoids(self, node: Node) -> bool:
+        """After a refusal it avoids every ailing node, because those would probably refuse it too."""
+        return node.health.ailing if self.refusals else node.health.avoided
+
     def is_patient(self, now: float) -> bool:
         """Whether it may still wait for a better node than those that are connected."""
         most = math.inf if self.is_bulk else _PATIENCE_S
@@ -232,10 +235,8 @@ class Request:
     def may_ask_again(self, now: float) -> bool:
         """Whether a fit node should answer in place of one that is cut off. It holds only once."""
         again, self._asked_again, self._patient_until = self._asked_again, True, 0
-        return not again and self._is_repeatable() and now < (self.submitted + self.deadline) / 2
-
-    def _is_repeatable(self) -> bool:
-        return self.call is not None and self.call[0] in _ASKED_AGAIN and self.wait_until is None
+        return (not again and self.call is not None and self.call[0] in _ASKED_AGAIN
+                and self.wait_until is None and now < (self.submitted + self.deadline) / 2)
 
     def gives_up(self, now: float, failing_since: float) -> ShoalError | None:
         """For a call that waits for a link. After a refusal it waits only briefly."""

@@ -49,7 +49,7 @@ class Router:
         if now >= cluster.regions.probe_at:
             self._probe()
         if now >= cluster.ping_at:
-            self._ping_avoided()
+            self._ping_ailing()
         if owners and not writes:
             self._reads += 1
             first = self._reads // _READS_IN_A_ROW % len(owners)
@@ -63,7 +63,7 @@ class Router:
             if now - host.looked_up_at > _NAME_FAILING_AGE_MAX_S:
                 self._renew(host)
             for node in host.nodes:
-                if node.shunned_until[writes] > now or node.health.avoided:
+                if node.shunned_until[writes] > now or node.health.ailing and request.avoids(node):
                     troubled.append(node)
                 elif node not in request.refusals and (link := self._ready(node, dial=True)):
                     return link
@@ -75,18 +75,20 @@ class Router:
         """No owner without trouble is ready, so any other node competes with the troubled `owners`."""
         def order(node: Node) -> tuple[object, ...]:
             unfit, *rest = node.rank(request.writes, self.now)
+            if request.refusals:
+                unfit = bool(node.health.unfit)
             return node is failed_last, unfit, node not in owners, rest
 
         failed_last = request.node if request.failure else None
         for node in sorted(dict.fromkeys([*owners, *self._links]), key=order):
             if node not in request.refusals and (link := self._ready(node, dial=node in owners)):
-                return None if node.health.avoided and self._expects_better(request) else link
+                return None if request.avoids(node) and self._expects_better(request) else link
         return None
 
     def _expects_better(self, request: Request) -> bool:
         """Whether the request should wait for a node that may be fit and quick. Dials a few."""
         untried = [node for node in self._cluster.nodes()
-                   if not (node.failures or node.health.avoided or node in request.refusals)]
+                   if not (node.failures or request.avoids(node) or node in request.refusals)]
         for node in untried[:_DIALS_MAX]:
             self._dial(node)
         return (any(self._is_coming(host, request) for host in self._cluster.hosts.values())
@@ -97,7 +99,8 @@ class Router:
         return host.looked_up_at == -math.inf or any(
             (link := self._links.get(node)) and not link.verified
             and (request.is_bulk or link.silent_ticks < _PING_TICKS)
-            and not (node.failures or node.health.avoided or node in request.refusals) for node in host.nodes)
+            and not (node.failures or request.avoids(node) or node in request.refusals)
+            for node in host.nodes)
 
     def heard(self, link: Link, answer: Answer | ShoalError) -> None:
         """Any answer may say that its node is unfit."""
@@ -106,21 +109,22 @@ class Router:
 
     def took(self, link: Link, seconds: float) -> None:
         """A late answer proves nothing, because the request may have had much to do. Pings decide."""
-        if seconds < self._cluster.round_trip:
-            self._cluster.round_trip = seconds
-        elif seconds > LATE_LOOKS * LOOK_S + ROUND_TRIPS * self._cluster.round_trip:
+        zone = link.node.zone
+        if seconds < zone.round_trip:
+            zone.round_trip = seconds
+        elif seconds > LATE_LOOKS * LOOK_S + ROUND_TRIPS * zone.round_trip:
             link.late, self._alert_until = True, self.now + _ALERT_S
             self.look_at = min(self.look_at, self.now + LOOK_S)
 
     def look(self) -> None:
         """Pings a node that is late, and finds it slow if that ping is late too. The ping's age is counted
         in looks, so that a pause of this process is not blamed on the node."""
-        now, far_s = self.now, ROUND_TRIPS * self._cluster.round_trip
-        again = False
+        now, again = self.now, False
         for link in self._links.values():
             if not link.verified or link.node.health.slow:
                 link.late, link.check_looks = False, None
                 continue
+            far_s = ROUND_TRIPS * link.node.zone.round_trip
             owes = bool(link.calls) and now >= link.waits_until
             silent = owes and now >= link.heard_at + LOOK_S + far_s
             if now < link.busy_until:
@@ -139,12 +143,12 @@ class Router:
         link.check_looks = None
         self.heard(link, answer)
 
-    def _ping_avoided(self) -> None:
+    def _ping_ailing(self) -> None:
         """Pings, and not the users' requests, find out whether a node has recovered."""
         cluster, now = self._cluster, self.now
         cluster.ping_at = math.inf
         for node in cluster.nodes():
-            if not node.health.avoided or not self._is_local(node):
+            if not node.health.ailing or not self._is_local(node):
                 continue
             if now >= node.health.ping_at:
                 node.health.note_ping(now)
@@ -155,11 +159,12 @@ class Router:
 
     def _recovery_told(self, link: Link, asked: float, answer: Answer | ShoalError) -> None:
         link.recovery_asked = False
-        quick = self.now - asked <= LOOK_S + ROUND_TRIPS * self._cluster.round_trip
+        quick = self.now - asked <= LOOK_S + ROUND_TRIPS * link.node.zone.round_trip
         if not isinstance(answer, ShoalError) and link.node.health.note_answer(
                 bool(answer.get('unfit')), quick, self.now):
             log.info('%s has recovered', link.node.label)
         self.heard(link, answer)
+        self._cluster.reassess()
 
     def search(self) -> float:
         """Dials and looks up more while requests wait for a link. Returns when to call it again."""
@@ -364,7 +369,7 @@ class Router:
             layout = yield 'layout', {}
             cluster.verify(link.node, f'{Layout(layout).digest:016x}')
         yield from self._check_region(link, hello)
-        cluster.round_trip = min(cluster.round_trip, took)
+        link.node.zone.round_trip = min(link.node.zone.round_trip, took)
         if layout or cluster.layout_region != link.node.region or (
                 cluster.layout_is_from_unfit and not link.node.health.unfit):
             layout = layout or (yield 'layout', self._layout_options(link))

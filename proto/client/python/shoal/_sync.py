@@ -50,11 +50,9 @@ class Client(BaseClient):
         """Stores a value. It replaces what `context` covers, with `overwrite` what is there now,
         and otherwise nothing."""
         request = self._request('put', options).put(bucket, key, value, new_request_id())
-        if (until := request.turn_until()) is None:
+        if not request.needs_turn():
             return cast(Written, self._run(request))
-        with self._turn('overwrite', bucket, key) as turn:
-            follow(turn.wait(until), self._run)
-            return cast(Written, self._run(request))
+        return follow(self._overwrite(request, bucket, key, options), self._run)
 
     def delete(self, bucket: Data, key: Data, **options: Unpack[DeleteOptions]) -> Written:
         """Removes what `context` covers, or without one what is there now."""

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Lets the threads or tasks of one client take turns at a key, so that they do not undo each other's
-attempts. A turn only saves requests: the nodes still decide every conflict.
+attempts. For overwrites, the turns keep the order of the calls. For all else they only save requests: the
+nodes still decide every conflict.
 
 Threads share a line without a lock. Each change is one operation, and a race can at worst make two lines."""
 import _thread
@@ -9,6 +10,7 @@ import contextlib
 import math
 import weakref
 from collections.abc import Hashable
+from typing import Any
 
 from ._errors import Timeout, Unavailable
 from ._steps import Returned, Steps
@@ -41,11 +43,15 @@ class Lines:
 
 class Turn:
     """A place in a line, for `with`. The subclasses know how to sleep."""
+    terms: object = None  # the options of an overwrite, whose line never breaks up
+    result: Any = None  # of that overwrite, or of the later one for which it has stepped aside
 
     def __init__(self, line: _Line, owner: Hashable) -> None:
         self.line, self._owner = line, owner
         self._joined = False
         self._until = math.inf
+        self._passed: list[Turn] = []  # the turns that have stepped aside for this one
+        self._aside = False
 
     def __enter__(self) -> Self:
         return self
@@ -53,10 +59,14 @@ class Turn:
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
         # In an outage all go on at once, or each would wait for the failures of all before it.
         # A timeout shows no outage if the wait for the turn has counted toward it.
-        if isinstance(error, Unavailable) or (isinstance(error, Timeout) and self._until == math.inf):
+        if self.terms is None and (
+                isinstance(error, Unavailable) or isinstance(error, Timeout) and self._until == math.inf):
             for turn in self.line.turns[::-1]:
                 turn._leave()
         self._leave()
+        for turn in self._passed:
+            turn.result, turn._aside = self.result, False
+            turn._wake()
 
     def wait(self, until: float = math.inf, stall_s: float = math.inf) -> Steps[bool]:
         """Returns False if `until` comes first. A turn that has lasted for `stall_s` is taken away."""
@@ -78,6 +88,24 @@ class Turn:
             else:
                 yield Returned(self._sleep(min(until - time, stalls_at - time, 3600)))
         return True
+
+    def step_aside(self) -> bool:
+        """Leaves the turn to the next overwrite, which would replace this one at once, if that has the
+        same options. Otherwise each overwrite of a busy key would begin too late to succeed."""
+        front = self.line.turns[:2]
+        if len(front) < 2 or front[0] is not self or front[1].terms != self.terms:
+            return False
+        self._aside = True
+        self._passed.append(self)
+        front[1]._passed, self._passed = self._passed, []
+        self._leave()
+        return True
+
+    def await_successor(self, until: float) -> Steps[Any]:
+        """The result of the overwrite that has taken this one's place. None if none has succeeded."""
+        while self._aside and (time := now()) < until:
+            yield Returned(self._sleep(until - time))
+        return self.result
 
     def _leave(self) -> None:
         line, joined, self._joined = self.line, self._joined, False
