@@ -1,26 +1,35 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests the client libraries against the cases of client_choices.txt. Each library has a program in the
-folder choices. It reads lines, which are `open SEEDS ZONE` (with - for no zone) or the name of a request,
-and answers each with a line: `ok`, or the code of the error."""
+"""Tests the client libraries against the cases of client_choices.txt and client_queues.txt. Each library
+has a program in the folder choices, which answers each of these lines with one line:
+
+    open SEEDS ZONE    Makes a new client; - stands for no zone. The answer is `ok`.
+    REQUEST            The answer is `ok`, or the code of the error.
+    flood KIND COUNT BYTES TIMEOUT_MS
+                       Begins so many writes at once. The answer has such a word for each of them, with ?
+                       after the code if the write may apply. Each value begins with its number.
+"""
 import contextlib
+import gc
 import os
 import signal
+import statistics
 import subprocess
 import sys
 import time
 
+import pytest
+
 from harness.client_tables import HERE, scripts
 from harness.cluster import SLOW_S, environment
 from harness.go_client import driver
-from harness.mock_nodes import MockNodes
-
-STALL_S, RUNS_MAX = 0.02, 10
+from harness.mock_nodes import MockNodes, clock_ms
 
 
 class Case:
     def __init__(self, process, nodes):
         self.process, self.nodes = process, nodes
         self.settings = {'seeds': ['a'], 'zone': ['-']}
+        self.outcomes = []  # of the last flood
         self.began_at = None  # the last request
 
     def say(self, line):
@@ -28,10 +37,13 @@ class Case:
         self.await_ok(line)
 
     def await_ok(self, line):
-        deadline = time.monotonic() + SLOW_S
+        assert self.answer() == ['ok'], line
+
+    def answer(self):
+        deadline = time.monotonic() + 2 * SLOW_S
         while not self.nodes.serve(self.process.stdout):
-            assert time.monotonic() < deadline, line
-        assert self.process.stdout.readline().decode().strip() == 'ok', line
+            assert time.monotonic() < deadline
+        return self.process.stdout.readline().decode().split()
 
     def idle(self, seconds):
         end = time.monotonic() + seconds
@@ -69,79 +81,135 @@ class Case:
             self.idle(pause_s)
 
     def check_only(self, name, amount, allowed):
-        if not amount.endswith('s'):
-            for _ in range(int(amount)):
-                assert set(self.request(name)) <= allowed
-            return
-        end = self.began_at + float(amount[:-1])
-        while (reached := self.request(name)) and time.monotonic() < end:
-            assert set(reached) <= allowed
-            self.idle(0.02)
+        count, seconds = (1, float(amount[:-1])) if amount.endswith('s') else (int(amount), 0)
+        end = time.monotonic() + seconds
+        while count > 0 or time.monotonic() < end:
+            reached = self.request(name)
+            assert reached and set(reached) <= allowed
+            count -= 1
+            self.idle(0.02 if seconds else 0)
+
+    def connect(self):
+        self.settings['seeds'] = 'abc'
+        self.repeat(lambda: self.request('put') and self.nodes.greeted >= set('abc'), 0.02)
+        # A blocking client goes on with its greetings only during a call.
+        for _ in range(5):
+            self.repeat(lambda: not self.nodes.owe_answers(), 0.004)
+            self.request('put')
+
+    def settle(self, name, node, *after):
+        earliest = self.began_at + float(after[1][:-1]) if after else 0
+        self.repeat(lambda: self.request(name) == [node], 0.02)
+        assert time.monotonic() >= earliest
+
+    def flood(self, *words):
+        self.nodes.requests, self.nodes.written = [], []
+        self.process.stdin.write(f'flood {" ".join(words)}\n'.encode())
+        self.outcomes = self.answer()
+        assert len(self.outcomes) == int(words[1]), self.outcomes
+
+    def expect(self, claim):
+        """About the last flood."""
+        numbers = [int(value.rstrip(b'\0')) for key, value in self.nodes.written if value != b'v']
+        unsent = {number for number, word in enumerate(self.outcomes) if word != 'ok' and word[-1] != '?'}
+        if claim == 'success':
+            assert set(self.outcomes) == {'ok'}
+        elif claim == 'each_once':
+            assert sorted(numbers) == list(range(len(self.outcomes)))
+        elif claim == 'rising':
+            assert numbers == sorted(set(numbers)) and numbers[-1] == len(self.outcomes) - 1, numbers
+        elif claim == 'newest_first':
+            later = numbers[self.nodes.written_while_held:]
+            assert statistics.mean(later[:len(later) // 2]) > statistics.mean(later[len(later) // 2:]), later
+        else:
+            assert claim == 'some_unsent'
+            assert len(unsent) >= len(self.outcomes) / 4 and not unsent & set(numbers), self.outcomes
+
+    def check_deadline(self, name, has):
+        asked_ms = clock_ms()
+        self.request(name)
+        options = self.nodes.options
+        assert ('deadline_ms' in options) == has, options
+        if has:  # the client knows the node's clock only to within a round trip
+            assert asked_ms < options['deadline_ms'] < clock_ms() + 2 * options['timeout_ms'], options
 
     def take(self, first, *words):
         if first in self.settings:
             self.settings[first] = words
-        elif first == 'connect':
-            self.settings['seeds'] = 'abc'
-            self.repeat(lambda: self.request('put') and self.nodes.greeted >= set('abc'), 0.02)
-            self.idle(0.02)
-            self.request('put')  # a blocking client reads the answers to its greetings only now
-            self.request('put')
+        elif first in ('connect', 'flood', 'expect'):
+            getattr(self, first)(*words)
+        elif first == 'hold':
+            self.nodes.held_until = time.monotonic() + float(words[0][:-1])
         elif 'are' in words:
             for name in first, *words[:-2]:
                 self.nodes.set_state(name, words[-1])
         elif words[0] == 'reaches':
             assert self.request(first) == list(words[1:])
         elif words[0] == 'settles':
-            self.repeat(lambda: self.request(first) == [words[2]], 0.02)
+            self.settle(first, *words[2:])
         elif words[0] == 'visits':
             seen = set()
             self.repeat(lambda: seen.update(self.request(first)) or seen >= set(words[1:]), 0)
+        elif words[0] in ('has', 'lacks'):
+            self.check_deadline(first, words[0] == 'has')
         else:
             assert words[0] == 'only'
             self.check_only(*first.split('*'), set(words[1:]))
 
 
-def run(process, title, steps):
-    """If the mock nodes themselves have stood still, they were not as quick as the case says. A client is
-    right to notice that, so a failure then proves nothing."""
-    for number in range(1, RUNS_MAX + 1):
-        with contextlib.closing(MockNodes()) as nodes:
-            case = Case(process, nodes)
+@contextlib.contextmanager
+def beside_the_mocks(command):
+    """A client that ran while the mock nodes stood still would rightly find them slow. So both share one
+    processor, on which the mocks have precedence. Whatever stops them then stops the client too."""
+    processors = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, [sorted(processors)[os.getpid() % len(processors)]])
+    gc.disable()
+    try:
+        with subprocess.Popen(['nice', '-n', '3', *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                              env=environment()) as process:
+            process.stdin = process.stdin.detach()
             try:
+                yield process
+            finally:
+                process.kill()
+    finally:
+        gc.enable()
+        os.sched_setaffinity(0, processors)
+
+
+def check(table, *command):
+    with beside_the_mocks(command) as process:
+        for title, steps in scripts(f'client_{table}.txt'):
+            with contextlib.closing(MockNodes()) as nodes:
+                case = Case(process, nodes)
                 for step in steps:
-                    case.take(*step)
-                return
-            except AssertionError as error:
-                if nodes.longest_stall_s < STALL_S or number == RUNS_MAX:
-                    raise AssertionError(f'{title}: {" ".join(step)}: reached {nodes.requests}') from error
+                    try:
+                        case.take(*step)
+                    except AssertionError as error:
+                        reached = nodes.requests[:20]
+                        raise AssertionError(f'{title}: {" ".join(step)}: reached {reached}') from error
 
 
-def check(*command):
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
-                          env=environment()) as process:
-        try:
-            for title, steps in scripts('client_choices.txt'):
-                run(process, title, steps)
-        finally:
-            process.kill()
+@pytest.fixture(params=['choices', 'queues'])
+def table(request):
+    return request.param
 
 
-def test_libshoal():
-    check(f'{os.environ["BUILD"]}/tests/cluster/libshoal_choices')
+def test_libshoal(table):
+    check(table, f'{os.environ["BUILD"]}/tests/cluster/libshoal_choices')
 
 
-def test_python():
-    check(sys.executable, '-B', HERE / 'choices/python.py')
+def test_python(table):
+    check(table, sys.executable, '-B', HERE / 'choices/python.py')
 
 
-def test_asyncio():
-    check(sys.executable, '-B', HERE / 'choices/python.py', 'asyncio')
+def test_asyncio(table):
+    check(table, sys.executable, '-B', HERE / 'choices/python.py', 'asyncio')
 
 
-def test_node_js():
-    check('node', HERE / 'choices/node.mjs')
+def test_node_js(table):
+    check(table, 'node', HERE / 'choices/node.mjs')
 
 
-def test_go():
-    check(driver(race=False), 'choices')
+def test_go(table):
+    check(table, driver(race=False), 'choices')

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Four mock nodes for client_choices.txt, which describes their layout and their states. They run in the
-caller's thread, while it calls `serve`."""
+"""Four mock nodes for client_choices.txt and client_queues.txt, which describe their layout and their
+states. They run in the caller's thread, while it calls `serve`."""
 import contextlib
 import heapq
 import itertools
@@ -13,9 +13,17 @@ import msgpack
 ZONES = {'a': 'x', 'b': 'y', 'c': 'z', 'd': 'x'}
 UPKEEP = 'hello', 'ping', 'layout'
 METHODS = [*UPKEEP, 'get', 'put', 'change', 'scan', 'register_put', 'get_many', 'put_many']
-UNFIT = {'unfit': 'disk_full', 'cut_off': 'cut_off', 'broken_link': 'broken_link', 'stranded': 'cut_off'}
-STATES = {'well', 'slow', 'stuttering', 'busy', 'far', 'sleepy', 'refusing', 'down', *UNFIT}
+UNFIT = {'unfit': 'disk_full', 'cut_off': 'cut_off', 'broken_link': 'broken_link', 'stranded': 'cut_off',
+         'full': 'disk_full'}
+STATES = {'well', 'slow', 'stuttering', 'busy', 'far', 'sleepy', 'refusing', 'down', 'narrow', 'older',
+          *UNFIT}
+REFUSALS = {'refusing': 'unavailable', 'full': 'disk_full'}
 STEP_S = 0.004
+NARROW_BYTES_PER_S = 500_000
+
+
+def clock_ms():
+    return int(time.monotonic() * 1000)
 
 
 def delay_s(state, method, options):
@@ -33,17 +41,20 @@ class MockNodes:
         self.states = dict.fromkeys(ZONES, 'well')
         self.greeted = set()
         self.requests = []  # the names of the nodes that got them, with ! for a retry
-        self.longest_stall_s = 0  # of this process, which makes all nodes really slow
+        self.written = []  # the key and the first bytes of the value of each put
+        self.held_until = 0  # no request is answered before
+        self.written_while_held = 0
         self.options = {}  # of the last request
         self.token = None  # that they ask for
         self.on_request = None
         self._selector = selectors.DefaultSelector()
         self._answers = []  # a heap, by the time at which they are due
         self._serials = itertools.count(1)
-        self._served_at = time.monotonic()
+        self._reads_at = 0  # the next time at which a narrow node reads
         self.addresses = {}
         for name in ZONES:
-            listener = socket.create_server(('127.0.0.1', 0))
+            listener = socket.create_server(('127.0.0.1', 0), backlog=1024)
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
             self.addresses[name] = f'127.0.0.1:{listener.getsockname()[1]}'
             self._selector.register(listener, selectors.EVENT_READ, (name, None))
 
@@ -67,8 +78,10 @@ class MockNodes:
             _, _, connection, packed = heapq.heappop(self._answers)
             with contextlib.suppress(OSError):
                 connection.sendall(packed)
-        self.longest_stall_s, self._served_at = max(self.longest_stall_s, now - self._served_at), now
         return any(key.fileobj is pipe for key, _ in ready)
+
+    def owe_answers(self):
+        return bool(self._answers)
 
     def set_state(self, name, state):
         assert state in STATES
@@ -87,9 +100,13 @@ class MockNodes:
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self._selector.register(accepted, selectors.EVENT_READ, (name, msgpack.Unpacker()))
             return
+        if self.states[name] == 'narrow' and time.monotonic() < self._reads_at:
+            time.sleep(STEP_S)
+            return
         data = b''
         with contextlib.suppress(OSError):
             data = connection.recv(1 << 16)
+        self._reads_at = time.monotonic() + len(data) / NARROW_BYTES_PER_S
         if not data or self.states[name] == 'down':
             self._hang_up(connection)
             return
@@ -112,9 +129,14 @@ class MockNodes:
             self.requests.append(name + '!' * bool(options.get('retry') or of_key.get('retry')))
             if self.on_request:
                 self.on_request()
-            if state == 'refusing':
-                error, result = ['unavailable', 'as the case says', {'may_apply': False}], None
+            if method in ('put', 'put_many'):
+                rows = [params[1:]] if method == 'put' else params[1]
+                self.written += [(bytes(key), bytes(value[:8])) for key, value, *_ in rows]
+            if state in REFUSALS:
+                error, result = [REFUSALS[state], 'as the case says', {'may_apply': False, **unfit}], None
         due = time.monotonic() + delay_s(state, method, options)
+        if method not in UPKEEP and due < self.held_until:
+            due, self.written_while_held = self.held_until, len(self.written)
         packed = msgpack.packb([1, msgid, error, result])
         heapq.heappush(self._answers, (due, next(self._serials), connection, packed))
 
@@ -122,7 +144,8 @@ class MockNodes:
         digest = 2 if self.states[name] == 'stranded' else 1
         if method == 'hello':
             return {'cluster_id': '1' * 16, 'region': 'default', 'regions': ['default'], 'methods': METHODS,
-                    'limits': {'wait_ms': 60000}, 'defaults': {'buckets': {}}}
+                    'limits': {'wait_ms': 60000}, 'defaults': {'buckets': {}}, 'clock_ms': clock_ms(),
+                    **({} if self.states[name] == 'older' else {'read_deadlines': True})}
         if method == 'layout':
             members, owners = (name, b'\0\0') if digest == 2 else (ZONES, b'\0\0\0\1\0\2')
             return {'region': 'default', 'version': 1, 'digest': digest, 'seed': bytes(16), 'partitions': 1,
@@ -130,8 +153,11 @@ class MockNodes:
                     'members': [{'address': self.addresses[each], 'zone': ZONES[each]} for each in members]}
         if method.endswith('_many'):
             return {'results': [self._result(name, method.removesuffix('_many'), ())] * len(params[1])}
+        if method == 'get' and params and isinstance(params[-1], dict) and params[-1].get('head'):
+            return {'sizes': [1], 'context': b'c', 'layout': digest}
         serial = next(self._serials)
-        return {'ping': {}, 'scan': {'entries': [], 'cursor': None}, 'register_put': {'version': 1},
+        return {'ping': {'clock_ms': clock_ms()}, 'scan': {'entries': [], 'cursor': None},
+                'register_put': {'version': 1},
                 'get': {'values': [b'%d' % serial], 'context': b'c', 'version': serial},
                 'put': {'siblings': 1, 'context': b'c'},
                 'change': {'type': 'counter', 'value': 1}}[method] | {'layout': digest}

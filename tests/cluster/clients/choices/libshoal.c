@@ -8,6 +8,7 @@
 #include <shoal_types.h>
 #include <shoal_watch.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static struct shoal *shoal;
@@ -64,6 +65,54 @@ static int call(const char *name, struct shoal_reply *replies)
     return shoal_call_many(shoal, two, 2, replies);
 }
 
+static int submit_all(const char *kind, unsigned count, size_t size, unsigned timeout_ms)
+{
+    char key[16], *value = calloc(size, 1);
+    int r = value ? 0 : -1;
+
+    for (unsigned i = 0; i < count && r == 0; i++) {
+        struct shoal_request put = {.method = SHOAL_PUT, .bucket = shoal_text("b"), .tag = i};
+        const bool overwrite = strcmp(kind, "overwrite") == 0;
+
+        (void)snprintf(key, sizeof(key), "%u", i);
+        (void)snprintf(value, size, "%u", i);
+        put.key = shoal_text(overwrite ? "k" : key);
+        put.value = (struct shoal_bytes){.data = value, .size = size};
+        put.options.set = SHOAL_OPTION_TIMEOUT_MS | (overwrite ? SHOAL_OPTION_OVERWRITE : 0);
+        put.options.timeout_ms = timeout_ms;
+        put.options.overwrite = overwrite;
+        r = shoal_submit(shoal, &put, NULL);
+    }
+    free(value);
+    return r;
+}
+
+/* `words` are the kind, the count, the size and the timeout. */
+static void flood(char *words)
+{
+    const char *kind = strtok(words, " ");
+    const unsigned count = (unsigned)strtoul(strtok(NULL, " "), NULL, 10);
+    const size_t size = strtoul(strtok(NULL, " "), NULL, 10);
+    char(*outcomes)[SHOAL_CODE_SIZE + 1] = calloc(count, sizeof(*outcomes));
+    struct shoal_reply reply;
+    int r = submit_all(kind, count, size, (unsigned)strtoul(strtok(NULL, " "), NULL, 10));
+
+    for (unsigned left = count; outcomes && left > 0 && r == 0;) {
+        r = shoal_step(shoal, 10);
+        for (; shoal_next(shoal, &reply); left--) {
+            (void)snprintf(outcomes[reply.tag], sizeof(*outcomes), "%s%s",
+                           reply.failed ? reply.code : "ok",
+                           reply.failed && reply.may_apply ? "?" : "");
+            shoal_reply_fini(&reply);
+        }
+    }
+    for (unsigned i = 0; outcomes && i < count; i++)
+        printf("%s ", outcomes[i]);
+    puts(r ? shoal_outcome_text(r) : "");
+    (void)fflush(stdout);
+    free(outcomes);
+}
+
 int main(void)
 {
     char line[256], seeds[128], zone[64];
@@ -73,6 +122,10 @@ int main(void)
         int r;
 
         line[strcspn(line, "\n")] = '\0';
+        if (strncmp(line, "flood ", 6) == 0) {
+            flood(line + 6);
+            continue;
+        }
         r = sscanf(line, "open %127s %63s", seeds, zone) == 2 ? open_anew(seeds, zone)
                                                               : call(line, replies);
         puts(r                   ? shoal_outcome_text(r)

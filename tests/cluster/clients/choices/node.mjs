@@ -21,6 +21,14 @@ const requests = {
       for (const name in variables) delete process.env[name];
     }
   },
+  async flood(kind, count, size, timeoutMs) {
+    const options = { timeoutMs: Number(timeoutMs), overwrite: kind === 'overwrite' || undefined };
+    const entries = Array.from({ length: count },
+      (_, number) => [options.overwrite ? 'k' : String(number), String(number).padEnd(size, '\0')]);
+    const results = await (kind === 'put_many' ? db.putMany('b', entries, options).catch((error) => error.results)
+      : Promise.all(entries.map((entry) => db.put('b', ...entry, options).catch((error) => error))));
+    return results.map(({ code = 'ok', mayApply }) => mayApply ? `${code}?` : code).join(' ');
+  },
   async take(ttlMs) {
     lock = await db.lock('b', 'k', { ttlMs: Number(ttlMs), waitMs: 0 });
   },
@@ -44,8 +52,8 @@ const requests = {
 for await (const line of createInterface(process.stdin)) {
   const [name, ...words] = line.split(' ');
   try {
-    await requests[name](...words);
-    console.log('ok');
+    const result = await requests[name](...words);
+    console.log(name === 'flood' ? result : 'ok');
   } catch (error) {
     console.log(error.code ?? error.stack);
   }

@@ -7,6 +7,8 @@ import json
 import os
 import pathlib
 import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[4] / 'proto/client/python'))
@@ -31,6 +33,34 @@ async def finish(call):
             next(call, None)
 
 
+def word_for(result):
+    return result.code + '?' * result.may_apply if isinstance(result, shoal.ShoalError) else 'ok'
+
+
+async def flood(db, kind, count, size, timeout_ms):
+    def put(number):
+        key, options = ('k', {'overwrite': True}) if kind == 'overwrite' else (str(number), {})
+        return db.put('b', key, values[number], timeout_ms=timeout_ms, **options)
+
+    values = [(b'%d' % number).ljust(size, b'\0') for number in range(count)]
+    if kind == 'put_many':
+        try:
+            await finish(db.put_many('b', [(str(number), values[number]) for number in range(count)],
+                                     timeout_ms=timeout_ms))
+            return values
+        except shoal.ShoalError as error:
+            return error.results
+    if isinstance(db, shoal.AsyncClient):
+        return await asyncio.gather(*map(put, range(count)), return_exceptions=True)
+    with ThreadPoolExecutor(700 if count <= 700 else 200) as threads:
+        calls = []
+        for number in range(count):
+            calls.append(threads.submit(put, number))
+            if kind == 'overwrite':  # so that the calls enter the library in their order
+                time.sleep(0.02)
+    return [call.exception() for call in calls]
+
+
 def configure(url, variables):
     with mock.patch.dict(os.environ, variables):
         return shoal.Client.from_url(url) if url else shoal.Client()
@@ -52,6 +82,9 @@ async def main():
                 except (ValueError, shoal.ShoalError) as error:
                     print('refused', error, flush=True)
                     continue
+            elif name == 'flood':
+                print(*map(word_for, await flood(db, words[0], *map(int, words[1:]))), flush=True)
+                continue
             elif name == 'take':
                 lock = db.lock('b', 'k', ttl_ms=int(words[0]), wait_ms=0).acquire()
             elif name == 'release':

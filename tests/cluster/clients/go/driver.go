@@ -99,6 +99,9 @@ func choices(lines *bufio.Scanner) {
 				fmt.Println("refused", err)
 				continue
 			}
+		case "flood":
+			fmt.Println(flood(db, words[1], words[2:]))
+			continue
 		case "take":
 			lock, err = db.Registers("b").TryLock(ctx, "k", must(time.ParseDuration(words[1]+"ms")))
 		case "release":
