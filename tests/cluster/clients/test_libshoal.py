@@ -19,7 +19,7 @@ import threading
 
 import pytest
 
-from harness.c_programs import CC, FLAGS, SANITIZE, run_program
+from harness.c_programs import CC, FLAGS, SANITIZE, WRITES_REACH_ALL, run_program
 from harness.certificates import Authority, use_tls
 from harness.cluster import SLOW_S, environment, free_port, wait_until
 
@@ -140,7 +140,7 @@ def test_mistakes_are_answered_with_errors():
 
 
 def test_options_go_out_and_answers_come_in(cluster):
-    user('options', cluster.start('abc')[0].address)
+    user('options', cluster.start('abc', **WRITES_REACH_ALL)[0].address)
 
 
 def test_registers_are_modified_and_locked(cluster):

@@ -128,9 +128,10 @@ class Wan:
 def found(regions: list[list[Node]]) -> None:
     """Starts the nodes of a new cluster, and waits until all vote."""
     nodes = [node for region in regions for node in region]
+    peers = {'expect': [node.name for node in nodes],
+             'seed': [region[0].settings['listen_node'] for region in regions]}
     for node in nodes:
-        node.settings.update(expect=[each.name for each in nodes],
-                             seed=[region[0].settings['listen_node'] for region in regions])
+        node.settings = {**peers, **node.settings, **peers}  # before any section for a bucket
         node.start()
     wait_voting(nodes)
 

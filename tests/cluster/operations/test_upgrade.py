@@ -19,7 +19,7 @@ import pytest
 from harness import last_release, register_history, soak_faults
 from harness.admin import wait_advice, with_admin
 from harness.backups import Backups
-from harness.c_programs import CC, FLAGS, run_program
+from harness.c_programs import CC, FLAGS, WRITES_REACH_ALL, run_program
 from harness.changes import command, filled, repeating
 from harness.cluster import (SHOALD, Skipped, patiently, refused, shoal as tool, wait_until, wait_voting,
                              wait_whole)
@@ -69,9 +69,10 @@ def old_node_js(release):
                 {'script': old_tree(release) / 'tests/cluster/clients/node_client.mjs'})
 
 
-def start_regions(cluster, *names, count=3, new=(), old=LAST):
+def start_regions(cluster, *names, count=3, new=(), old=LAST, **settings):
     """The nodes are of the release `old`, but for those that `new` names."""
-    regions = [[cluster.add(f'{name}{number + 1}', region=name, n_max=count, partitions=16, loops=1)
+    regions = [[cluster.add(f'{name}{number + 1}', region=name, n_max=count, partitions=16, loops=1,
+                            **settings)
                 for number in range(count)] for name in names]
     for node in itertools.chain(*regions):
         if node.name not in new:
@@ -512,7 +513,7 @@ def test_an_old_c_program_works_with_both_libraries_and_both_nodes(cluster, rele
     libraries = f'{os.environ["BUILD"]}/proto/client', str(old_library.parent)
     uses = {3: ['options'], 1: ['modify', 'locks', 'types', 'batches']}  # by the nodes that they expect
     for (library, new), count in itertools.product(zip(libraries, ([], ['eu1', 'eu2', 'eu3'])), uses):
-        (node, *_), = start_regions(cluster, 'eu', count=count, new=new, old=release)
+        (node, *_), = start_regions(cluster, 'eu', count=count, new=new, old=release, **WRITES_REACH_ALL)
         wait_until('it has data types', lambda node=node: 'types' in node.call('hello')['features'])
         for part in uses[count]:
             run_program(program, part, node.address, variables={'LD_LIBRARY_PATH': library})
