@@ -13,6 +13,7 @@ void replica_init(struct replica *replica, struct env *env, const struct cluster
                                 .votes.good_copies = mem_alloc(env->config.partitions),
                                 .recent = recent_new(env->keys.tree_key)};
     replica->bookmarks.partition_floors = mem_alloc(env->config.partitions * sizeof(uint64_t));
+    replica->unowned_ms = mem_alloc(env->config.partitions * sizeof(uint64_t));
     TAILQ_INIT(&replica->subscriptions.by_age);
 }
 
@@ -135,6 +136,7 @@ void replica_fini(struct replica *replica)
     store_free(replica->store);
     recent_free(replica->recent);
     mem_free(replica->purge_times.slots_s);
+    mem_free(replica->unowned_ms);
     buffer_fini(&replica->solo_runs);
     buffer_fini(&replica->files.withheld_runs);
     buffer_fini(&replica->files.member_stores);

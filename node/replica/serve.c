@@ -196,6 +196,8 @@ static uint32_t retry_flags(struct replica *replica, const struct peer_op *read,
         flags |= MESSAGE_REQUEST_ID;
     if (recent_forgot(replica->recent, id, replica->env->now_ms, replica->env->wall_ms))
         flags |= MESSAGE_FORGOTTEN;
+    if (replica_missed_id(replica, key, id))
+        flags |= MESSAGE_UNTRACKED;
     if (replica_clears_retry(replica, key, id))
         flags |= MESSAGE_UNPURGED;
     return flags;

@@ -366,6 +366,7 @@ static void on_reply(struct read_quorum *read, const struct read_event *event)
     target->had_context =
         read->options.context && event->caught_up && event->horizon > read->options.context->epoch;
     target->answered_us = event->now_us;
+    target->untracked = event->untracked;
     if (event->is_digest && !target->digest_asked) {
         /* It was asked for its object, and asking again would only bring the digest again. */
         target->state = READ_REFUSED;

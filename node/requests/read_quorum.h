@@ -63,6 +63,7 @@ struct read_target {
     /* An owner reports damage. In READ_REFUSED it cannot read its record. In READ_ABSENT it has
      * lost a record, perhaps this key's. */
     bool damaged;
+    bool untracked;    /* Its memory of request ids begins after the first attempt of this retry. */
     bool digest_asked; /* The node was asked for a digest, and not for its object. */
     bool is_item_hash; /* The digest is the merkle_hash of its object, in `digest.low`. */
     uint8_t state;     /* An enum read_state. */
@@ -171,7 +172,8 @@ struct read_event {
         READ_DEADLINE,
     } kind;
     unsigned target;
-    bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, unpurged, partial;
+    bool absent, is_digest, is_item_hash, caught_up, applied, forgotten, untracked, unpurged,
+        partial;
     bool damaged; /* These flags are explained in struct read_target and struct read_quorum. */
     struct bytes object; /* The encoded object of a reply, which need only live during the step. */
     /* The read may borrow `object` without copying it. Before freeing it, the caller ends the read

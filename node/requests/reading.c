@@ -349,6 +349,7 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
     }
     if (request->options.retry) {
         event.applied = replica_took(requests->replica, key, &request->writing.name);
+        event.untracked = replica_missed_id(requests->replica, key, &request->writing.name);
         event.unpurged = replica_clears_retry(requests->replica, key, &request->writing.name);
     }
     next = take_reply(requests, request, &event);
@@ -369,6 +370,7 @@ enum request_next reading_reply(struct requests *requests, struct request *reque
                                .caught_up = message->flags & MESSAGE_CAUGHT_UP,
                                .applied = message->flags & MESSAGE_REQUEST_ID,
                                .forgotten = message->flags & MESSAGE_FORGOTTEN,
+                               .untracked = message->flags & MESSAGE_UNTRACKED,
                                .unpurged = message->flags & MESSAGE_UNPURGED,
                                .partial = message->flags & MESSAGE_PARTIAL,
                                .date = age ? request->preflist.epoch->number + 1 - age : UINT64_MAX,

@@ -448,13 +448,31 @@ void writing_plan_read(struct requests *requests, struct request *request,
     }
 }
 
+/* Whether the key has dropped ids, and the owners that stored a first attempt may all have
+ * forgotten it. Silent owners alone are no reason, because a retry must work while they are down.
+ */
+static bool owners_lost_track(const struct request *request)
+{
+    const struct read_quorum *read = &request->read_quorum;
+    unsigned tracking = 0, untracked = 0;
+
+    for (unsigned i = 0; i < read->owner_count; i++) {
+        const struct read_target *owner = &read->targets[i];
+
+        if (owner->state == READ_MERGED || owner->state == READ_ABSENT)
+            *(owner->untracked ? &untracked : &tracking) += 1;
+    }
+    return untracked > 0 && tracking + request->w <= read->owner_count &&
+           ids_are_full((struct ids){read->merged.dead, read->merged.dead_count});
+}
+
 /* Whether it is too late to tell if a retry's first attempt was applied, because its value may have
- * been deleted and purged since. */
+ * been replaced since, and all evidence of it may be gone. */
 static bool retry_is_forgotten(struct requests *requests, const struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
 
-    return read->forgotten ||
+    return read->forgotten || owners_lost_track(request) ||
            (replica_retry_is_late(requests->replica, &request->writing.name) && !read->unpurged) ||
            recent_forgot(requests->replica->recent, &request->options.request_id,
                          requests->env->now_ms, requests->env->wall_ms);

@@ -150,6 +150,11 @@ bool ids_cover(struct ids ids, struct ids others)
     return true;
 }
 
+bool ids_are_full(struct ids ids)
+{
+    return ids.count >= REQUEST_IDS_MAX || traces_of(ids).count >= REQUEST_TRACES_MAX;
+}
+
 static struct ids view(struct id_set set)
 {
     return (struct ids){*set.at, *set.count};

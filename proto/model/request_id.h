@@ -77,6 +77,8 @@ bool ids_have_trace(struct ids ids, const struct request_id *id);
 unsigned ids_attempts(struct ids ids, const struct request_id *id);
 /* Whether id_set_join with `others`, followed by id_set_cut, would leave `ids` unchanged. */
 bool ids_cover(struct ids ids, struct ids others);
+/* Whether the list is at one of its limits, so that id_set_cut may have dropped ids from it. */
+bool ids_are_full(struct ids ids);
 
 void id_set_add(struct id_set set, const struct request_id *id);
 void id_set_join(struct id_set set, struct ids others);

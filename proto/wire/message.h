@@ -167,9 +167,10 @@ enum message_flag {
                                     APPLY: reply with the item hash after the merge */
     MESSAGE_PARTIAL = 1 << 12,   /* READ_REPLY: the sender has a second record of the key */
     MESSAGE_HORIZON = 1 << 13,   /* READ: the reply should have the sender's horizon in `epoch` */
+    MESSAGE_SLOW = 1 << 14, /* PING: the receiver answers far later than its distance explains */
     MESSAGE_UNPURGED = 1 << 16,  /* READ_REPLY: the key was not purged since request_id was drawn */
     MESSAGE_READ_ONLY = 1 << 17, /* HELLO: the sender saves nothing, and repeats its incarnation */
-    MESSAGE_SLOW = 1 << 18,      /* PING: the receiver answers far later than other nodes */
+    MESSAGE_UNTRACKED = 1 << 18, /* READ_REPLY: the sender's memory of ids began after request_id */
     MESSAGE_PROBE = 1 << 19,     /* PING: the pong needs no report */
     MESSAGE_DAMAGED = 1 << 20,   /* READ_REPLY, unreadable: damage, not a passing read error;
                                     RELAY: all owners in the sender's region have lost the key */

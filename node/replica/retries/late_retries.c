@@ -2,7 +2,8 @@
  *
  * A purge removes the evidence that a put was applied and then deleted. A late retry of that put
  * would bring the value back. Every owner must agree to a purge, so the retry is safe if one owner
- * has agreed to none since the first attempt (node/RETRIES.md). */
+ * has agreed to none since the first attempt (node/RETRIES.md). A restart or a change of members
+ * removes evidence too, so this file also tells how far back an owner's memory of ids reaches. */
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 
@@ -11,12 +12,24 @@ enum { SLOTS = 1 << 16 };
 /* An id that seems older than this does not really begin with a timestamp. */
 #define AGE_MS_MAX (UINT64_C(365) * 24 * 3600 * 1000)
 
+static void note_unowned(struct replica *replica, const struct layout *before)
+{
+    const int self = layout_find(before, replica->env->config.node_id);
+
+    for (unsigned partition = 0; partition < replica->env->config.partitions; partition++) {
+        if (self < 0 || !layout_owns(before, partition, (unsigned)self))
+            replica->unowned_ms[partition] = replica->env->now_ms;
+    }
+}
+
 void late_retries_enter_epoch(struct replica *replica)
 {
     struct purge_times *times = &replica->purge_times;
     const struct cluster *cluster = replica->cluster;
 
     assert(cluster->epoch);
+    if (cluster->previous)
+        note_unowned(replica, cluster->previous->from);
     if (cluster->previous || times->entered_wall_ms == 0)
         times->entered_wall_ms = replica->env->wall_is_known ? replica->env->wall_ms : 0;
     /* `slots_s` lacks the purges from before a restart, and those of former owners. These removed
@@ -60,6 +73,18 @@ bool replica_retry_is_late(const struct replica *replica, const struct request_i
     return replica->cluster->epoch->number >= CONTEXT_EPOCH_MIN &&
            sent_ms + env->config.purge_delay_ms < env->wall_ms &&
            sent_ms + AGE_MS_MAX > env->wall_ms;
+}
+
+bool replica_missed_id(const struct replica *replica, const struct store_key *key,
+                       const struct request_id *id)
+{
+    const struct env *env = replica->env;
+    const uint64_t sent_ms = request_id_unix_ms(id);
+    const uint64_t since_ms = MAX(env->started_ms, replica->unowned_ms[key->partition]);
+
+    return recent_lost_record(replica->recent, key->position) ||
+           (sent_ms + (env->now_ms - since_ms) < env->wall_ms &&
+            sent_ms + AGE_MS_MAX > env->wall_ms);
 }
 
 bool replica_clears_retry(const struct replica *replica, const struct store_key *key,

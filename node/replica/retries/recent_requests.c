@@ -205,12 +205,15 @@ bool recent_forgot(const struct recent *recent, const struct request_id *id, uin
     return recent->lost_ms > 0 && request_id_unix_ms(id) + (now_ms - recent->lost_ms) <= wall_ms;
 }
 
+bool recent_lost_record(const struct recent *recent, uint64_t position)
+{
+    return find_hash(recent, hash_of(recent, ~salted(recent, position), &forgotten.id));
+}
+
 bool recent_has(const struct recent *recent, uint64_t position, const struct request_id *id)
 {
-    const uint64_t at = salted(recent, position);
-
-    return find_hash(recent, hash_of(recent, at, id)) &&
-           !find_hash(recent, hash_of(recent, ~at, &forgotten.id));
+    return find_hash(recent, hash_of(recent, salted(recent, position), id)) &&
+           !recent_lost_record(recent, position);
 }
 
 bool recent_has_put(const struct recent *recent, uint64_t position, const struct recent_put *put)

@@ -36,6 +36,7 @@ void recent_add(struct recent *recent, uint64_t position, const struct recent_pu
 /* The record at this position was lost. Its ids no longer count, nor do new ones for a while. At
  * worst a retry is applied again. */
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms);
+bool recent_lost_record(const struct recent *recent, uint64_t position); /* see recent_forget */
 /* Forgets the ids of a record that was handed over with its partition. Otherwise, if the key
  * returned, a value that had not arrived yet would look replaced. */
 void recent_hand_over(struct recent *recent, uint64_t position);

@@ -20,6 +20,10 @@ struct purge_times {
  * present state. */
 bool replica_took(const struct replica *replica, const struct store_key *key,
                   const struct request_id *id);
+/* Whether this node may have applied the request without remembering it: the id is from before its
+ * start, before it came to own the key, or before it lost the key's record. */
+bool replica_missed_id(const struct replica *replica, const struct store_key *key,
+                       const struct request_id *id);
 /* Fills replica->news with the ids of the versions that `local` has not seen. If an earlier attempt
  * of such a write was applied here and then replaced, `local` marks the id as dead, so that the
  * merge drops the retry. */

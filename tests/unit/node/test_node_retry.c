@@ -258,6 +258,66 @@ static void test_a_put_is_not_done_again_when_the_others_cannot_say_whether_it_w
     assert_int_equal(values_at(f, 1, key), 0);
 }
 
+/* Overwrites the key under an id of that time. The gateway sends even first attempts as retries. */
+static const char *overwrite(struct fixture *f, const char *key, uint64_t id_ms, unsigned number,
+                             bool retry)
+{
+    uint32_t put;
+
+    default_options(f);
+    name_request(f, 1);
+    memcpy(f->options.request_id.bytes + 8, &number, sizeof(number));
+    request_id_stamp(&f->options.request_id, id_ms);
+    f->options.set |= RPC_OPTION_OVERWRITE;
+    f->options.overwrite = true;
+    if (retry)
+        set_retry(f);
+    put = node_rig_put(&f->rig, 0, key, text("v"), &f->options);
+    node_rig_run(&f->rig, 2);
+    return code(f, put);
+}
+
+/* Stores the write number 0, and replaces it `count` times. Returns the time in its id. */
+static uint64_t write_and_replace(struct fixture *f, const char *key, unsigned count, bool retry)
+{
+    const uint64_t first_ms = node_rig_wall_ms(&f->rig);
+
+    for (unsigned i = 0; i <= count; i++)
+        assert_string_equal(overwrite(f, key, node_rig_wall_ms(&f->rig), i, retry), "");
+    return first_ms;
+}
+
+static void restart(struct fixture *f, unsigned machine)
+{
+    node_rig_run(&f->rig, 1000);
+    node_rig_kill(&f->rig, machine);
+    node_rig_start(&f->rig, machine);
+    node_rig_run(&f->rig, 5000);
+}
+
+static void test_restarted_owners_do_not_repeat_a_put_whose_id_the_key_has_dropped(void **state)
+{
+    enum { NEVER_SENT = 1000 };
+    struct fixture *f = *state;
+    uint64_t ids_ms, traces_ms, quiet_ms;
+
+    form(f, 3, 3);
+    node_rig_run(&f->rig, 1000);
+    ids_ms = write_and_replace(f, "ids", REQUEST_IDS_MAX + 1, true);
+    traces_ms = write_and_replace(f, "traces", REQUEST_TRACES_MAX + 1, false);
+    quiet_ms = write_and_replace(f, "quiet", 2, false);
+    restart(f, 0);
+    assert_string_equal(overwrite(f, "ids", ids_ms, 0, true), "");
+    assert_string_equal(overwrite(f, "ids", ids_ms, NEVER_SENT, true), "");
+    restart(f, 1);
+    assert_string_equal(overwrite(f, "ids", ids_ms, NEVER_SENT + 1, true), "unknown");
+    restart(f, 2);
+    assert_string_equal(overwrite(f, "ids", ids_ms, 0, true), "unknown");
+    assert_string_equal(overwrite(f, "traces", traces_ms, 0, true), "unknown");
+    assert_string_equal(overwrite(f, "quiet", quiet_ms, NEVER_SENT, true), "");
+    assert_string_equal(overwrite(f, "ids", node_rig_wall_ms(&f->rig), NEVER_SENT + 2, true), "");
+}
+
 /* The retry asks everybody first. Before it goes on, the first attempt arrives after all, and is
  * deleted; if `deaf`, the retry's coordinator hears of neither. */
 static void overtake_retry(struct fixture *f, const char *key, bool deaf)
@@ -496,6 +556,7 @@ int main(void)
         TEST(test_a_put_is_not_done_again_when_nobody_can_say_whether_it_was),
         TEST(test_a_put_is_not_done_again_when_the_others_cannot_say_whether_it_was),
         TEST(test_a_restarted_coordinator_does_not_repeat_a_purged_put),
+        TEST(test_restarted_owners_do_not_repeat_a_put_whose_id_the_key_has_dropped),
         TEST(test_a_delete_that_a_lost_owner_did_is_not_said_to_have_failed),
         TEST(test_a_retry_undoes_no_delete_that_came_while_it_read),
         TEST(test_an_owner_lets_in_no_retry_of_what_was_deleted_there),
