@@ -37,5 +37,6 @@ unsigned fitness_of_loop(const struct node *node)
     const enum disk_health disk = node->replica.disk.health;
 
     return node->fitness.unfit | (disk == DISK_SLOW ? UNFIT_DISK_SLOW : 0) |
-           (disk == DISK_FAILED ? UNFIT_DISK_FAILED : 0);
+           (disk == DISK_FAILED ? UNFIT_DISK_FAILED : 0) |
+           (node->peers.own_slowness.slow ? UNFIT_SLOW : 0);
 }

@@ -14,8 +14,7 @@ static void serve_ping(struct node *node, uint64_t link, const struct message *r
 
     if (!(request->flags & MESSAGE_PROBE))
         pong.payload = repair_status_answer(&node->background, request);
-    if (request->flags & MESSAGE_SLOW)
-        peers_note_called_slow(&node->peers, link);
+    peers_note_complaint(&node->peers, link, request->flags & MESSAGE_SLOW);
     cluster_time_tell(&node->peers, &pong);
     peers_send(&node->peers, link, &pong, (struct after){0});
 }

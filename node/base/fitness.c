@@ -3,6 +3,9 @@
 
 /* In the order of enum unfit. */
 static const struct unfit_text texts[UNFIT_REASONS] = {
+    {"slow", "slow", "",
+     " answers far later than the other members, so requests go around it where they can",
+     "Check its network, and whether it has enough processor time"},
     {"disk_slow", "disk", "the disk of ",
      " is slow, so requests go around that node where they can",
      "Its log has the details under disk-slow"},
@@ -30,7 +33,7 @@ static const struct unfit_text texts[UNFIT_REASONS] = {
 const struct unfit_text *unfit_text_of(unsigned reasons)
 {
     assert(reasons > 0 && reasons <= UNFIT_ALL);
-    return &texts[31 - __builtin_clz(reasons)];
+    return &texts[unfit_gravest_bit(reasons)];
 }
 
 void unreached_add(struct unreached *unreached, uint64_t id)

@@ -11,22 +11,25 @@
 
 #include "proto/base/base.h"
 
-/* From the mildest to the gravest. These bits are part of the member record. */
+/* From the mildest to the gravest. The member record has these bits in another order. */
 enum unfit {
-    UNFIT_DISK_SLOW = 1 << 0,
-    UNFIT_BROKEN_LINK = 1 << 1,
-    UNFIT_MEMORY_FULL = 1 << 2,
-    UNFIT_DISK_FULL = 1 << 3,
-    UNFIT_READ_ONLY = 1 << 4,
-    UNFIT_DISK_FAILED = 1 << 5,
-    UNFIT_CUT_OFF = 1 << 6,
+    UNFIT_SLOW = 1 << 0,
+    UNFIT_DISK_SLOW = 1 << 1,
+    UNFIT_BROKEN_LINK = 1 << 2,
+    UNFIT_MEMORY_FULL = 1 << 3,
+    UNFIT_DISK_FULL = 1 << 4,
+    UNFIT_READ_ONLY = 1 << 5,
+    UNFIT_DISK_FAILED = 1 << 6,
+    UNFIT_CUT_OFF = 1 << 7,
 };
 
 enum {
-    UNFIT_REASONS = 7,
+    UNFIT_REASONS = 8,
     UNFIT_ALL = (1 << UNFIT_REASONS) - 1,
     /* For these reasons a node misses writes, so the loss of another one would fail requests. */
-    UNFIT_MISSES_WRITES = UNFIT_ALL & ~UNFIT_DISK_SLOW,
+    UNFIT_MISSES_WRITES = UNFIT_ALL & ~(UNFIT_SLOW | UNFIT_DISK_SLOW),
+    /* Clients are told these. Each of them measures the delay of its own connections. */
+    UNFIT_TOLD_TO_CLIENTS = UNFIT_ALL & ~UNFIT_SLOW,
     /* For these it may take long to acknowledge a copy. */
     UNFIT_SICK_DISK = UNFIT_DISK_SLOW | UNFIT_READ_ONLY | UNFIT_DISK_FAILED,
     UNREACHED_MAX = 4,
@@ -43,6 +46,12 @@ struct unfit_text {
     const char *about; /* as in the advice of `status` */
     const char *before_name, *after_name, *cure;
 };
+
+/* The set must not be empty. */
+static inline unsigned unfit_gravest_bit(unsigned reasons)
+{
+    return 31 - (unsigned)__builtin_clz(reasons);
+}
 
 /* The texts of the gravest reason in a set that is not empty. */
 const struct unfit_text *unfit_text_of(unsigned reasons);

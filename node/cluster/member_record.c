@@ -51,13 +51,26 @@ uint64_t member_tokens_digest(const struct auth *auth)
     return sum;
 }
 
+/* The record had its other reasons before 0.9, so the mildest one follows them. */
+enum { RECORD_SLOW = 1 << 7 };
+
+static unsigned unfit_to_record(unsigned unfit)
+{
+    return unfit >> 1 | (unfit & UNFIT_SLOW ? RECORD_SLOW : 0);
+}
+
+static unsigned unfit_from_record(unsigned bits)
+{
+    return (bits << 1 & UNFIT_ALL) | (bits & RECORD_SLOW ? UNFIT_SLOW : 0);
+}
+
 static void encode_fitness(const struct member_meta *meta, struct buffer *buffer)
 {
     unsigned count = 0;
 
     while (count < UNREACHED_MAX && meta->unreached.ids[count])
         count++;
-    buffer_append_u16(buffer, (uint16_t)meta->unfit);
+    buffer_append_u16(buffer, (uint16_t)unfit_to_record(meta->unfit));
     buffer_append_u8(buffer, (uint8_t)count);
     for (unsigned i = 0; i < count; i++)
         buffer_append_u64(buffer, meta->unreached.ids[i]);
@@ -145,7 +158,7 @@ static void decode_fitness(struct reader *reader, struct member_meta *meta)
     meta->unfit = of_disk[meta->disk];
     if (reader->rest.size < sizeof(uint16_t) + sizeof(uint8_t))
         return;
-    meta->unfit |= reader_u16(reader) & UNFIT_ALL;
+    meta->unfit |= unfit_from_record(reader_u16(reader));
     for (unsigned left = reader_u8(reader); left > 0 && !reader->failed; left--) {
         const uint64_t id = reader_u64(reader);
 

@@ -17,7 +17,8 @@
  *     disk u8 (enum disk_health; a node before 0.5 counts as well)
  *     internal ("host:port", or empty)
  *     memory_bytes u64
- *     unfit u16 (enum unfit), count u8, the ids of so many unreached members u64 each */
+ *     unfit u16 (enum unfit from UNFIT_DISK_SLOW on, and then UNFIT_SLOW), count u8,
+ *         the ids of so many unreached members u64 each */
 #pragma once
 
 #include "gossip/gossip.h"

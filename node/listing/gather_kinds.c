@@ -2,6 +2,7 @@
  *
  * The gathers of a slice, a scan, a probe and `changes`. */
 #include "node/listing/changes.h"
+#include "node/peers/rank.h"
 #include "proto/wire/rpc_options.h"
 
 void refuse_oversized(struct rpc_refusal *why, struct bytes key)
@@ -22,19 +23,14 @@ static struct slice_query slice_query_of(struct bytes question)
     return query;
 }
 
-/* An unfit owner may lack keys, or its answer may wait for a slow disk. So it is asked last. */
-static bool is_unfit(const struct listing *listing, const struct peer *peer)
+/* Whether the owner has owed an answer for long. A local one has reads in place of calls. */
+static bool owes_late_answer(const struct listing *listing, const struct peer *peer,
+                             const struct lane *lane, const struct owner_read *oldest_read)
 {
-    return peer->local ? listing->replica->env->unfit : peer->unfit;
-}
-
-static bool owes_late_slice(const struct listing *listing, const struct peer *peer)
-{
-    const struct call *call = TAILQ_FIRST(&peer->bulk.calls);
-    const struct owner_read *read = TAILQ_FIRST(&listing->list_reads);
+    const struct call *call = TAILQ_FIRST(&lane->calls);
 
     if (peer->local)
-        return read && listing->env->now_ms >= read->begun_ms + HEDGE_MS;
+        return oldest_read && listing->env->now_ms >= oldest_read->begun_ms + HEDGE_MS;
     return call && listing->env->now_us >= call->sent_us + HEDGE_MS * UINT64_C(1000);
 }
 
@@ -42,13 +38,12 @@ static bool owes_late_slice(const struct listing *listing, const struct peer *pe
  * number of its calls cannot show that, because read-ahead gives every owner many. */
 static uint32_t slice_cost(const struct listing *listing, const struct peer *peer)
 {
-    const uint32_t late = peer->slowness.slow || owes_late_slice(listing, peer) ? SLOW_COST : 0;
+    const struct owner_read *read = TAILQ_FIRST(&listing->list_reads);
+    const uint64_t own = read ? 2 : 0;
+    const uint64_t queue = peer->local ? own : 1 + 2 * (uint64_t)peer->bulk.outstanding;
 
-    if (is_unfit(listing, peer))
-        return UNFIT_COST + ((uint32_t)peer->behind << 30);
-    if (peer->local)
-        return late + (TAILQ_EMPTY(&listing->list_reads) ? 0 : 2);
-    return late + 1 + 2 * (uint32_t)peer->bulk.outstanding + ((uint32_t)peer->behind << 30);
+    return peer_rank(listing->peers, peer,
+                     queue + (owes_late_answer(listing, peer, &peer->bulk, read) ? RANK_LATE : 0));
 }
 
 static bool open_slice(struct bytes question, struct bytes partitions, struct bytes answer,
@@ -87,16 +82,10 @@ static struct scan_query scan_query_of(struct bytes question, struct bytes parti
 
 static uint32_t scan_cost(const struct listing *listing, const struct peer *peer)
 {
-    const struct call *call = TAILQ_FIRST(&peer->interactive.calls);
-    const struct owner_read *read = TAILQ_FIRST(&listing->scan_reads);
+    const bool late =
+        owes_late_answer(listing, peer, &peer->interactive, TAILQ_FIRST(&listing->scan_reads));
 
-    if (is_unfit(listing, peer))
-        return 3;
-    if (peer->local)
-        return read && listing->env->now_ms >= read->begun_ms + HEDGE_MS ? 3 : 0;
-    if (call && listing->env->now_us >= call->sent_us + HEDGE_MS * UINT64_C(1000))
-        return 3;
-    return peer->behind || peer->slowness.slow ? 2 : 1;
+    return peer_rank(listing->peers, peer, (late ? RANK_LATE : 0) + (peer->local ? 0 : 1));
 }
 
 static void narrow_scan(struct bytes question, struct bytes partitions, struct buffer *ret_question)

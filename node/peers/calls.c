@@ -150,12 +150,6 @@ bool peer_takes_deltas(const struct peers *peers, const struct peer *peer)
            owed_ms < DELTA_LAG_MS + (uint64_t)peer_round_trip_ms(peer);
 }
 
-uint64_t peer_cost(const struct peers *peers, const struct peer *peer)
-{
-    return (peer_latency_us(peers, peer) + 1) * (peer->interactive.outstanding + 1) +
-           (peer->slowness.slow ? SLOW_COST : 0) + (peer->unfit ? UNFIT_COST : 0);
-}
-
 void call_end(struct peers *peers, struct call *call)
 {
     struct lane *lane = call->lane;
@@ -230,12 +224,11 @@ bool call_answered(struct peers *peers, struct lane *lane, const struct message 
     /* If the round has ended without this peer, a later write must bring it the whole record. */
     if (message->kind == MESSAGE_JOINED && (message->flags & MESSAGE_BEHIND))
         lane->peer->no_deltas_until_ms = peers->env->now_ms + NO_DELTAS_MS;
-    if (peers->env->now_us - call->sent_us >= LATE_US && lane == &lane->peer->interactive)
+    if (slowness_delay_us(&lane->peer->slowness, peers->env->now_us - call->sent_us) >= LATE_US &&
+        lane == &lane->peer->interactive)
         lane->peer->slowness.suspected = true;
-    if (call->kind == CALL_PING && lane == &lane->peer->interactive) {
+    if (call->kind == CALL_PING && lane == &lane->peer->interactive)
         peer_clock_sample(peers, lane->peer, message, call->sent_us / 1000);
-        slowness_sample(peers, lane->peer, peers->env->now_us - call->sent_us);
-    }
     if (call->kind == CALL_PATH_PROBE)
         probe_answered(peers, lane->peer, call->sent_us / 1000, message->clock_ms);
     if (call->passage)

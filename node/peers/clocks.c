@@ -44,6 +44,7 @@ void peer_clock_sample(struct peers *peers, struct peer *peer, const struct mess
 {
     assert(answer->kind == MESSAGE_HELLO || answer->kind == MESSAGE_PONG);
     round_trip_add(&peer->round_trip, peers->env->now_ms - asked_ms);
+    slowness_sample(peers, peer, (peers->env->now_ms - asked_ms) * 1000);
     if (answer->clock_ms)
         remote_clock_sample(&peer->clock, answer->clock_ms, asked_ms, peers->env->now_ms);
     if (answer->wall_ms == 0 || !peer_wall_is_fresh(peers, peer))

@@ -109,12 +109,19 @@ static void list_unreached(struct peers *peers)
     }
 }
 
-/* Returns whether `holds` has been true for `ms`. `*denied_ms` is when it was last false. */
-static bool lasts(const struct peers *peers, bool holds, uint64_t *denied_ms, uint64_t ms)
+/* A node that is cut off and reaches nobody tells its clients to use another one. */
+static void note_alone(struct peers *peers)
 {
-    if (!holds)
-        *denied_ms = peers->awake_ms;
-    return peers->awake_ms >= *denied_ms + ms;
+    const bool alone =
+        peers->connectivity.unfit == UNFIT_CUT_OFF && peers->reached && !peers_reach_member(peers);
+
+    if (alone && !peers->alone) {
+        effects_log(peers->env->effects, LOG_ERROR,
+                    "alone others=%u hint=\"no machine of the others answers: probably this node "
+                    "is cut off; look at its network\"",
+                    peers->cluster->layout->member_count - 1);
+    }
+    peers->alone = alone;
 }
 
 void connectivity_tick(struct peers *peers)
@@ -127,6 +134,7 @@ void connectivity_tick(struct peers *peers)
 
     if (env->phase != NODE_SERVING || cluster->self_member < 0) {
         *found = (struct connectivity){.serves_awake_ms = peers->awake_ms};
+        peers->alone = false;
         MAP_FOR_EACH (struct peer, peer, &peers->table)
             peer->reached_awake_ms = peers->awake_ms;
         return;
@@ -147,7 +155,8 @@ void connectivity_tick(struct peers *peers)
     if (peers->awake_ms < found->serves_awake_ms + STARTING_MS - CUT_OFF_MS)
         beyond_reach = 0;
     found->unfit =
-        lasts(peers, blamed, &found->blameless_awake_ms, BLAMED_MS) ? UNFIT_BROKEN_LINK : 0;
-    if (lasts(peers, 2 * beyond_reach > members, &found->connected_awake_ms, CUT_OFF_MS))
+        peers_lasts(peers, blamed, &found->blameless_awake_ms, BLAMED_MS) ? UNFIT_BROKEN_LINK : 0;
+    if (peers_lasts(peers, 2 * beyond_reach > members, &found->connected_awake_ms, CUT_OFF_MS))
         found->unfit = UNFIT_CUT_OFF;
+    note_alone(peers);
 }

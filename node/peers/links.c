@@ -179,7 +179,6 @@ void peers_link_down(struct peers *peers, const struct event *event)
     struct lane *lane = find_dialled(peers, event);
 
     assert(event->kind == EVENT_LINK_DOWN);
-    peers->others_refuse |= event->error == ECONNREFUSED;
     if (lane && !event->from)
         lane->port_closed = event->error == ECONNREFUSED;
     if (link && link->lane) {
@@ -236,7 +235,7 @@ static void link_refuse(struct peers *peers, struct link *link, const char *why)
 bool lane_ping(struct peers *peers, struct lane *lane, uint32_t flags)
 {
     struct message message = {.kind = MESSAGE_PING,
-                              .flags = flags | (lane->peer->slowness.slow ? MESSAGE_SLOW : 0)};
+                              .flags = flags | (lane->peer->slowness.late ? MESSAGE_SLOW : 0)};
 
     if (!lane->greeted || lane->pinging || peers->env->now_ms < lane->ping_ms)
         return false;

@@ -12,9 +12,8 @@ enum {
     SILENCE_MS = 1000, /* a peer that owes a reply and is silent this long is believed down */
     /* A link that is silent this long is redialled, because TCP may be slow to retransmit. */
     LINK_SILENCE_MS = 10000,
-    CALL_AGE_MS = 70000, /* a call is dropped at this age, which exceeds any request's timeout */
-    ALONE_MS = 3000,     /* silence of all peers for this long suggests that this node is cut off */
-    DIALS_MAX = 8,       /* the most first dials under way at once */
+    CALL_AGE_MS = 70000,   /* a call is dropped at this age, which exceeds any request's timeout */
+    DIALS_MAX = 8,         /* the most first dials under way at once */
     DIAL_COUNTS_MS = 1000, /* a dial that takes longer no longer counts toward DIALS_MAX */
 };
 
@@ -165,34 +164,6 @@ static void check_bulk(struct peers *peers, struct peer *peer, unsigned *room)
         keep_dialled(peers, bulk, room);
 }
 
-/* If no peer answers, this node is probably cut off. A refused connection disproves that: the
- * peer's machine was reached. */
-static void check_alone(struct peers *peers, bool heard)
-{
-    unsigned others = 0;
-
-    assert(peers->heard_awake_ms <= peers->awake_ms);
-    peers->others_refuse &= !heard;
-    if (heard || peers->others_refuse || !peers->reached || peers->env->phase != NODE_SERVING) {
-        peers->heard_awake_ms = peers->awake_ms;
-        peers->alone = false;
-    }
-    if (peers->alone || peers->awake_ms < peers->heard_awake_ms + ALONE_MS)
-        return;
-    for (unsigned i = 0; i < peers->cluster->member_count; i++) {
-        others += peers->cluster->members[i].id != peers->env->config.node_id &&
-                  peers->cluster->members[i].state <= GOSSIP_DEAD &&
-                  !cluster_is_stray(peers->cluster, peers->cluster->members[i].id);
-    }
-    if (others < 2)
-        return;
-    peers->alone = true;
-    effects_log(peers->env->effects, LOG_ERROR,
-                "alone others=%u hint=\"no machine of the others answers: probably this node is "
-                "cut off; look at its network\"",
-                others);
-}
-
 bool peers_reach_member(const struct peers *peers)
 {
     MAP_FOR_EACH (const struct peer, peer, &peers->table)
@@ -205,7 +176,6 @@ void peers_tick(struct peers *peers)
 {
     const uint64_t passed_ms = peers->env->now_ms - peers->ticked_ms;
     unsigned room = room_for_dials(peers);
-    bool heard = false;
 
     /* While this loop is stalled, replies wait unread. That time does not count as silence. */
     peers->awake_ms += MIN(passed_ms, (uint64_t)TICK_LATE_MS);
@@ -220,9 +190,7 @@ void peers_tick(struct peers *peers)
         check_bulk(peers, peer, &room);
         backlog_tick(peers, peer, passed_ms);
         tcp_check_tick(peers, peer);
-        heard |= peer_usable(peer);
     }
-    check_alone(peers, heard);
     connectivity_tick(peers);
     slowness_tick(peers);
     paths_tick(peers, passed_ms);

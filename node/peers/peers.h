@@ -61,13 +61,22 @@ struct backlog {
     bool slow; /* the link carries less than is sent; holds until `until_awake_ms` */
 };
 
-/* Whether a peer in this region answers late (slowness.c). Times are in `awake_ms`. */
+/* How late a peer answers (slowness.c). Times are in `awake_ms`. */
 struct slowness {
-    uint64_t mean_us;            /* the mean round trip of its recent pings */
-    uint64_t since_ms, until_ms; /* it counts as slow between these */
-    uint64_t complains_until_ms; /* until then, its pings say that this node is slow */
-    bool suspected;              /* a reply was late, and no pong has been prompt since */
-    bool slow;                   /* it answers far later than the quickest peer */
+    uint64_t distance_us;              /* the least round trip of this period and the last */
+    uint64_t least_us, period_ends_ms; /* of this period */
+    uint64_t mean_us;                  /* how much longer its recent pings have taken */
+    uint64_t complains_until_ms;       /* until then, its pings say that this node is slow */
+    bool suspected;                    /* a reply was late, and no pong has been prompt since */
+    bool late;                         /* this node complains to it */
+};
+
+/* Whether this loop is slow (slowness.c). */
+struct own_slowness {
+    uint64_t limit_us;      /* it complains to the peers whose `mean_us` is higher */
+    uint64_t idle_awake_ms; /* when it last had time to spare */
+    uint64_t overloaded_until_ms, blameless_ms, until_ms;
+    bool slow;
 };
 
 /* Checks by TCP on a peer that gossip calls dead (tcp_check.c). */
@@ -80,13 +89,14 @@ struct tcp_check {
 /* One loop of another node, or a local loop. */
 struct peer {
     uint64_t id;
-    unsigned loop, loops; /* which of the node's loops this is, and how many it has */
-    bool needed;          /* it shares partitions with this loop */
-    bool local;           /* needs no connection, and is never down */
-    bool gone;            /* gossip says dead, left or removed */
-    bool ignored;         /* it is being removed: no request goes to it */
-    bool behind;          /* it may have missed writes, and anti-entropy has not caught it up */
-    unsigned unfit;       /* its own verdict, as bits of enum unfit; 0: it is fit */
+    unsigned loop, loops;  /* which of the node's loops this is, and how many it has */
+    bool needed;           /* it shares partitions with this loop */
+    bool local;            /* needs no connection, and is never down */
+    bool gone;             /* gossip says dead, left or removed */
+    bool ignored;          /* it is being removed: no request goes to it */
+    bool behind;           /* it may have missed writes, and anti-entropy has not caught it up */
+    unsigned unfit;        /* its own verdict, as bits of enum unfit; 0: it is fit */
+    uint32_t verdict_rank; /* what that adds to its rank (rank.h) */
     struct address address;
     uint64_t features; /* from its hello */
     struct latency latency;
@@ -214,16 +224,14 @@ struct peers {
     struct message message; /* the message of the present event */
 
     uint64_t ticked_ms;
-    uint64_t awake_ms; /* a clock that stops while this loop is stalled; it measures silence */
-    uint64_t heard_awake_ms; /* when some peer was last usable */
-    bool reached;            /* some other node has been reached since this one started */
-    bool alone;              /* there are two or more other members, and none has answered lately */
-    bool some_slow;          /* some peer has a slow link or disk */
-    bool others_refuse;      /* a machine has refused a connection since a peer was last usable */
+    uint64_t awake_ms;     /* a clock that stops while this loop is stalled; it measures silence */
+    bool reached;          /* some other node has been reached since this one started */
+    bool alone;            /* this node is cut off, and reaches no other node at all */
+    bool some_slow;        /* some peer has a slow link or disk */
+    uint32_t verdict_rank; /* as in struct peer, but for this node */
+    unsigned mildest_avoided; /* the bit of enum unfit from which verdicts count in this region */
     struct connectivity connectivity;
-    bool is_called_slow;     /* a peer finds that this node answers far later than the others */
-    uint64_t called_slow_ms; /* when that began, in `awake_ms` */
-    uint64_t slow_limit_us;  /* a peer whose pings take longer on average is slow */
+    struct own_slowness own_slowness;
     struct cluster_time time;
     struct peer local_loops[LOOPS_MAX]; /* includes this loop, which may have hints for itself */
     struct path paths[REGIONS_MAX];
@@ -289,11 +297,6 @@ static inline uint64_t peer_round_trip_ms(const struct peer *peer)
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
 /* Whether to send it a register's record as a delta (proto/model/register_delta.h). */
 bool peer_takes_deltas(const struct peers *peers, const struct peer *peer);
-/* Ranks peers: the one with the lowest cost is asked first. */
-uint64_t peer_cost(const struct peers *peers, const struct peer *peer);
-/* What being unfit adds to the cost of a node, so that it is asked after all others. */
-enum { UNFIT_COST = 1 << 29 };
-enum { SLOW_COST = UNFIT_COST / 2 }; /* added for a peer that answers late */
 /* Whether the peer's link or disk is slow, and has enough queued already. A write should skip such
  * a peer if it can. */
 bool peer_is_backlogged(const struct peer *peer);
@@ -350,7 +353,8 @@ void peers_link_down(struct peers *peers, const struct event *event);
 void peers_close_given_up(struct peers *peers); /* closes the links to auto-removed members */
 void peers_close(struct peers *peers);          /* closes the links that this loop has dialled */
 void peers_close_all(struct peers *peers);      /* closes the accepted links too */
-void peers_note_called_slow(struct peers *peers, uint64_t link); /* a ping had MESSAGE_SLOW */
+/* Takes a ping, with or without MESSAGE_SLOW. */
+void peers_note_complaint(struct peers *peers, uint64_t link, bool complains);
 void peers_tick(struct peers *peers);
 uint64_t peers_wake_ms(const struct peers *peers);
 void peers_fini(struct peers *peers);

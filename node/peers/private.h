@@ -28,6 +28,15 @@ static inline uint32_t peer_slack_ms(const struct peer *peer)
     return peer ? 8 * round_trip_far_ms(&peer->round_trip) : 0;
 }
 
+/* Returns whether `holds` has been true for `ms`. `*denied_ms` is when it was last false. */
+static inline bool peers_lasts(const struct peers *peers, bool holds, uint64_t *denied_ms,
+                               uint64_t ms)
+{
+    if (!holds)
+        *denied_ms = peers->awake_ms;
+    return peers->awake_ms >= *denied_ms + ms;
+}
+
 /* peers.c, local_loops.c */
 void peers_queue(struct peers *peers, struct arrival arrival);
 void local_loops_init(struct peers *peers);
@@ -49,9 +58,17 @@ MUST_CHECK bool call_answered(struct peers *peers, struct lane *lane,
 void backlog_tick(struct peers *peers, struct peer *peer, uint64_t passed_ms);
 
 /* slowness.c */
-enum { LATE_US = 20000 }; /* a peer that answers within this time is never slow */
+enum { LATE_US = 20000 }; /* a shorter delay never makes a peer slow */
+/* The part of a round trip that the peer's distance does not explain. Long paths vary more. */
+static inline uint64_t slowness_delay_us(const struct slowness *slowness, uint64_t took_us)
+{
+    return took_us - MIN(took_us, slowness->distance_us + slowness->distance_us / 2);
+}
 void slowness_sample(const struct peers *peers, struct peer *peer, uint64_t took_us);
 void slowness_tick(struct peers *peers);
+
+/* rank.c: call it after any change of the layout or of a member's record. */
+void ranks_update(struct peers *peers);
 
 /* tcp_check.c. tcp_check_ended takes the result of a check's dial. */
 void tcp_check_tick(struct peers *peers, struct peer *peer);

@@ -204,6 +204,7 @@ void peers_follow_layout(struct peers *peers)
         return;
     follow_removals(peers);
     find_paths(peers);
+    ranks_update(peers);
     peers->by_member = mem_resize(peers->by_member, peers->cluster->layout->member_count,
                                   sizeof(*peers->by_member));
     for (unsigned i = 0; i < peers->cluster->layout->member_count; i++) {

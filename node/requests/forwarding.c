@@ -4,27 +4,39 @@
  * fallback gets it. If that fallback can reach an owner, it forwards the write again. If it
  * coordinated such writes itself, each put would create a short-lived hint with a new actor, and
  * the version vector would keep growing. */
+#include "node/peers/rank.h"
 #include "node/requests/private.h"
 
 #include <inttypes.h>
 
 enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20, WATCH_MS = 100 };
 
-int forwarding_cheapest_owner(const struct requests *requests, const struct request *request)
+int requests_best_owner(const struct requests *requests, const struct key_preflist *preflist,
+                        uint32_t owners)
 {
+    uint32_t least = UINT32_MAX;
     int best = -1;
 
-    for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
-        const struct peer *peer = request_peer(requests, request, i);
+    for (; owners; owners &= owners - 1) {
+        const int owner = __builtin_ctz(owners);
+        const struct peer *peer = requests_peer(requests, preflist, (unsigned)owner);
+        const uint32_t rank = peer_usable(peer) ? peer_rank(requests->peers, peer,
+                                                            peer_queue_us(requests->peers, peer))
+                                                : UINT32_MAX;
 
-        if (request->forwarding.tried & (1U << i) || !peer_usable(peer))
-            continue;
-        if (best < 0 ||
-            peer_cost(requests->peers, peer) <
-                peer_cost(requests->peers, request_peer(requests, request, (unsigned)best)))
-            best = (int)i;
+        if (rank < least) {
+            least = rank;
+            best = owner;
+        }
     }
     return best;
+}
+
+int forwarding_cheapest_owner(const struct requests *requests, const struct request *request)
+{
+    const uint32_t owners = (UINT32_C(1) << request->preflist.list.owner_count) - 1;
+
+    return requests_best_owner(requests, &request->preflist, owners & ~request->forwarding.tried);
 }
 
 static int first_fallback(const struct requests *requests, const struct request *request)
@@ -210,11 +222,13 @@ static bool coordinates(const struct request *request)
            (preflist->self < (int)preflist->list.owner_count || request->forwarded_here);
 }
 
+/* If most disks are slow, the few fit owners could not coordinate all writes. */
 static bool has_fit_owner(const struct requests *requests, const struct request *request)
 {
     const int owner = forwarding_cheapest_owner(requests, request);
 
-    return owner >= 0 && !request_peer(requests, request, (unsigned)owner)->unfit;
+    return owner >= 0 && requests->peers->mildest_avoided <= UNFIT_DISK_SLOW &&
+           !request_peer(requests, request, (unsigned)owner)->unfit;
 }
 
 /* A coordinator writes its own copy before it sends any other, so a slow disk there would delay the

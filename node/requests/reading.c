@@ -3,6 +3,7 @@
  * Carries out the reads that the read quorum asks for, for a get or before a write. */
 #include "node/requests/reading.h"
 
+#include "node/peers/rank.h"
 #include "node/requests/read_repair.h"
 #include "node/requests/regions/regions.h"
 #include "node/requests/staleness.h"
@@ -16,7 +17,6 @@ enum {
     HEDGE_CREDIT_PER_READ = 30, /* so 3 % of the reads may hedge */
     HEDGE_CREDIT_MAX = 20000,
     DELIVERY_MS = 50,       /* roughly how long a deliverable hint waits */
-    BEHIND_COST = 1 << 30,  /* an owner that may have missed writes is asked last */
     LARGE_BYTES = 64 << 10, /* smaller gets are never aborted for their size */
 };
 
@@ -210,7 +210,7 @@ static bool may_hedge(const struct requests *requests, const struct request *req
         if (read->targets[i].state == READ_UNASKED && !read->targets[i].down)
             least = MIN(least, read->targets[i].cost);
     }
-    return requests->hedge_credit >= HEDGE_COST && !(least & UNFIT_COST);
+    return requests->hedge_credit >= HEDGE_COST && !(least & RANK_UNFIT);
 }
 
 /* Whether the target has gone down since the read began. It must not be asked. A peer's silence is
@@ -439,11 +439,11 @@ enum request_next reading_wake(struct requests *requests, struct request *reques
  * up. Owners that are behind or unfit still come last. */
 static void prefer_first_owners(const struct request *request, uint32_t costs[static PREFLIST_MAX])
 {
-    const uint32_t later = UNFIT_COST - PREFLIST_MAX;
+    const uint32_t later = RANK_UNFIT - PREFLIST_MAX;
 
     assert(request->preflist.list.owner_count <= request->preflist.list.count);
     for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
-        if (costs[i] < UNFIT_COST)
+        if (costs[i] < RANK_UNFIT)
             costs[i] = i < request->n ? MIN(costs[i], later) : later + i;
     }
 }
@@ -455,24 +455,21 @@ static void prefer_staying_owners(const struct request *request,
 {
     for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
         if (!(request->preflist.other_owners >> i & 1))
-            costs[i] = MAX(costs[i], (uint32_t)UNFIT_COST - 1);
+            costs[i] = MAX(costs[i], (uint32_t)RANK_UNFIT - 1);
     }
 }
 
-/* How long a reply from the peer is expected to take, or from this node's store if `peer` is
- * NULL. */
+/* Ranks the peer, or this node's store if `peer` is NULL. */
 static uint32_t cost_of(const struct requests *requests, const struct peer *peer,
                         unsigned partition)
 {
     const struct replica *replica = requests->replica;
-    const uint64_t cost = peer ? peer_cost(requests->peers, peer)
-                               : replica->disk_latency.mean_us * replica->reads.count +
-                                     (requests->env->unfit ? UNFIT_COST : 0);
-    const bool behind =
-        peer ? peer->behind
-             : replica->votes.repair && repair_behind(replica->votes.repair, partition);
 
-    return (uint32_t)MIN(cost, (uint64_t)BEHIND_COST - 1) + (behind ? BEHIND_COST : 0);
+    if (peer)
+        return peer_rank(requests->peers, peer, peer_queue_us(requests->peers, peer));
+    return peer_rank(requests->peers, NULL, replica->disk_latency.mean_us * replica->reads.count) +
+           (replica->votes.repair && repair_behind(replica->votes.repair, partition) ? RANK_BEHIND
+                                                                                     : 0);
 }
 
 enum request_next reading_start(struct requests *requests, struct request *request)

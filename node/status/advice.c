@@ -342,30 +342,6 @@ static void advise_on_fitness(struct adviser *adviser, unsigned index)
     }
 }
 
-#define SLOW_CURE                                                                                  \
-    "so requests go around it where they can. Check its network, and whether it has enough "       \
-    "processor time"
-
-/* A short spell of slowness needs no operator. */
-static void advise_on_slowness(struct adviser *adviser, unsigned index)
-{
-    enum { LASTS_MS = 10000 };
-    const struct layout_member *member = &adviser->layout->members[index];
-    const struct subject subject = {"slow", member->name, false};
-    const struct peers *peers = &adviser->node->peers;
-    const struct peer *peer = peer_of(peers, member->id);
-
-    if (member->id == adviser->node->env.config.node_id) {
-        if (peers->is_called_slow && peers->awake_ms >= peers->called_slow_ms + LASTS_MS)
-            advise(adviser, subject, "", "other members find that %s answers late, " SLOW_CURE,
-                   member->name);
-    } else if (peer_usable(peer) && peer->slowness.slow && stays(adviser, index) &&
-               peers->awake_ms >= peer->slowness.since_ms + LASTS_MS) {
-        advise(adviser, subject, "", "%s answers far later than the other members, " SLOW_CURE,
-               member->name);
-    }
-}
-
 /* A second loss needs `force`. The loops do not learn of the first one while it waits for this
  * member, so any wanted change counts as the loss of another member that is away. */
 static bool is_second_loss(const struct adviser *adviser, const struct layout_member *member)
@@ -598,7 +574,6 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
         const struct layout_member *member = &layout->members[i];
 
         advise_on_fitness(adviser, i);
-        advise_on_slowness(adviser, i);
         if (adviser->doubts.silent[i] && stays(adviser, i) && !advise_on_udp(adviser, member) &&
             adviser->region_up[member->region] > 0)
             advise_on_member(adviser, i);

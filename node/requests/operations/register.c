@@ -2,6 +2,7 @@
  *
  * The five methods of registers: their routing, answers and errors. The first owner that is up
  * carries them out (registers/proposer.h). */
+#include "node/peers/rank.h"
 #include "node/requests/registers/proposer.h"
 #include "node/requests/writing.h"
 
@@ -220,28 +221,25 @@ static bool seems_frozen(const struct requests *requests, const struct peer *pee
            peer_is_stuck(peer);
 }
 
-/* Chooses the first owner that is up, so that proposers rarely compete. Unfit and slow owners come
- * last, because they would delay every round. All nodes still choose alike: gossip tells them who
- * is unfit, and each measures who is slow (peers/slowness.c). */
+/* Chooses the first owner that is up, so that proposers rarely compete. Unfit owners come last,
+ * because they would delay every round. Only gossip says who is unfit, so all nodes choose alike.
+ */
 static int choose_proposer(const struct requests *requests, const struct request *request)
 {
-    int first_sick = -1;
+    uint32_t least = UINT32_MAX;
+    int best = -1;
 
-    for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
+    for (unsigned i = 0; i < request->preflist.list.owner_count && least > 0; i++) {
         const struct peer *peer = request_peer(requests, request, i);
-        const bool is_self = (int)i == request->preflist.self;
-        bool is_slow;
 
         if (request->forwarding.tried & (1U << i) || request_target_down(requests, request, i) ||
-            (!is_self && seems_frozen(requests, peer)))
+            ((int)i != request->preflist.self && seems_frozen(requests, peer)) ||
+            peer_shared_rank(requests->peers, peer) >= least)
             continue;
-        is_slow = is_self ? requests->peers->is_called_slow : peer->slowness.slow;
-        if (!is_slow && (is_self ? !requests->env->unfit : !peer->unfit))
-            return (int)i;
-        if (first_sick < 0)
-            first_sick = (int)i;
+        least = peer_shared_rank(requests->peers, peer);
+        best = (int)i;
     }
-    return first_sick >= 0 ? first_sick : forwarding_cheapest_owner(requests, request);
+    return best >= 0 ? best : forwarding_cheapest_owner(requests, request);
 }
 
 static enum request_next watch_proposer(struct requests *requests, struct request *request)

@@ -32,7 +32,7 @@ enum relay_flag {
 /* The calls to one other region, and their result. */
 struct relay {
     struct call *calls[LAYOUT_OWNERS_MAX]; /* by owner */
-    unsigned asked;                        /* how many owners were asked or passed over */
+    unsigned asked;                        /* the owners that were asked or passed over, by bit */
     uint64_t silent_ms;                    /* when the next owner is asked too, or 0 */
     struct relay_result result;            /* its object points into read_quorum.replies */
     char refusal[RPC_MESSAGE_SIZE_MAX];    /* the last owner's reason for failing, or "" */

@@ -2,6 +2,7 @@
  *
  * Sends a write or a read to one owner of each other region, and counts the regions that answer. */
 #include "node/cluster/region_sets.h"
+#include "node/peers/rank.h"
 #include "node/requests/reading.h"
 #include "node/requests/regions/regions.h"
 #include "node/requests/write_back.h"
@@ -238,13 +239,36 @@ static struct call *call_relay(struct requests *requests, struct request *reques
     return call;
 }
 
+/* Returns the best owner that is not in `asked`, and adds it there; or -1. Queues do not count, so
+ * that a key's writes normally take one path, and arrive in their order. */
+static int take_next_owner(const struct requests *requests, const struct key_preflist *preflist,
+                           unsigned *asked)
+{
+    uint32_t least = UINT32_MAX;
+    int best = -1;
+
+    for (unsigned i = 0; i < preflist->list.owner_count && least > 0; i++) {
+        const struct peer *peer = requests_peer(requests, preflist, i);
+        const uint32_t rank = peer ? peer_shared_rank(requests->peers, peer) : 0;
+
+        if (!(*asked >> i & 1) && rank < least) {
+            least = rank;
+            best = (int)i;
+        }
+    }
+    *asked |= best >= 0 ? 1U << best : 0;
+    return best;
+}
+
 static void send_alone(struct requests *requests, struct request *request, unsigned region,
                        struct message *message)
 {
     const struct key_preflist preflist = preflist_in(requests, request, region);
+    unsigned asked = 0;
+    int owner;
 
-    for (unsigned i = 0; i < preflist.list.owner_count; i++) {
-        if (call_relay(requests, request, requests_peer(requests, &preflist, i),
+    while ((owner = take_next_owner(requests, &preflist, &asked)) >= 0) {
+        if (call_relay(requests, request, requests_peer(requests, &preflist, (unsigned)owner),
                        (struct call_for){.kind = CALL_RELAY_ALONE}, message))
             return;
     }
@@ -253,7 +277,7 @@ static void send_alone(struct requests *requests, struct request *request, unsig
 
 static bool has_calls(const struct relay *relay)
 {
-    for (unsigned i = 0; i < relay->asked; i++) {
+    for (unsigned i = 0; i < LAYOUT_OWNERS_MAX; i++) {
         if (relay->calls[i])
             return true;
     }
@@ -273,11 +297,12 @@ static void ask_next_owner(struct requests *requests, struct request *request, u
     struct relay *relay = &relays->at[region];
     const struct key_preflist preflist = preflist_in(requests, request, region);
     struct message message = message_for(requests, request);
-    const bool repeats = relay->asked > 0;
+    const bool repeats = relay->asked != 0;
+    int next;
 
     relay->silent_ms = 0;
-    while (relay->asked < preflist.list.owner_count) {
-        const unsigned owner = relay->asked++;
+    while ((next = take_next_owner(requests, &preflist, &relay->asked)) >= 0) {
+        const unsigned owner = (unsigned)next;
         struct peer *peer = requests_peer(requests, &preflist, owner);
         const struct call_for what = {relays->writes ? CALL_RELAY : CALL_RELAY_READ, request,
                                       region * LAYOUT_OWNERS_MAX + owner};
@@ -393,7 +418,7 @@ static void stop_waiting_for(struct relays *relays, unsigned region)
 {
     struct relay *relay = &relays->at[region];
 
-    for (unsigned i = 0; i < relay->asked; i++) {
+    for (unsigned i = 0; i < LAYOUT_OWNERS_MAX; i++) {
         if (relay->calls[i] && relays->writes && !(relays->met >> region & 1))
             call_leave_alone(TAKE(relay->calls[i]));
         else if (relay->calls[i])
@@ -457,7 +482,7 @@ static void take_answer(struct requests *requests, struct request *request,
         else if (end->outcome == MESSAGE_OVERLOADED)
             note_full_link(relay);
         if (!may_ask_next(requests, end, region))
-            relay->asked = LAYOUT_OWNERS_MAX;
+            relay->asked = ~0U;
         ask_next_owner(requests, request, region);
         return;
     }

@@ -91,25 +91,6 @@ unsigned proposing_missing_regions(const struct requests *requests,
     return regions;
 }
 
-/* Returns the bit of the owner that should answer soonest. */
-static owner_bits cheapest_owner(const struct requests *requests,
-                                 const struct key_preflist *preflist, owner_bits owners)
-{
-    uint64_t least = UINT64_MAX;
-    owner_bits best = owners & -owners;
-
-    for (; owners; owners &= owners - 1) {
-        const struct peer *peer = requests_peer(requests, preflist, owner_first(owners));
-        const uint64_t cost = peer->behind ? UINT64_MAX : peer_cost(requests->peers, peer);
-
-        if (cost < least) {
-            least = cost;
-            best = owners & -owners;
-        }
-    }
-    return best;
-}
-
 /* The quickest other owners that make a quorum with this node. With several regions it is all of
  * them, because asking more later would take another long round trip. */
 static owner_bits enough_owners(const struct requests *requests, const struct proposer *proposer)
@@ -119,8 +100,13 @@ static owner_bits enough_owners(const struct requests *requests, const struct pr
         reachable_owners(requests, &proposer->preflist, &proposer->voters) & ~self;
     owner_bits chosen = proposer->voters.region_count > 1 ? others : 0;
 
-    while (chosen != others && !round_is_quorum(&proposer->round, chosen | self))
-        chosen |= cheapest_owner(requests, &proposer->preflist, others & ~chosen);
+    while (chosen != others && !round_is_quorum(&proposer->round, chosen | self)) {
+        const int best =
+            requests_best_owner(requests, &proposer->preflist, (uint32_t)(others & ~chosen));
+
+        assert(best >= 0); /* they are all reachable */
+        chosen |= owner_bit((unsigned)best);
+    }
     return chosen;
 }
 

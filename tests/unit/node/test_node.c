@@ -2,7 +2,6 @@
 #include "proto/model/context_token.h"
 #include "tests/unit/support/node_fixture.h"
 
-#include <errno.h>
 #include <stdio.h>
 
 static void test_a_put_through_one_node_is_read_through_another(void **state)
@@ -231,7 +230,6 @@ static void test_a_lost_delete_without_a_context_is_unknown(void **state)
 static void test_a_node_that_is_cut_off_says_so_and_not_that_all_others_are_down(void **state)
 {
     struct fixture *f = *state;
-    struct event refused = {.kind = EVENT_LINK_DOWN, .error = ECONNREFUSED};
     struct buffer *answer;
     uint32_t request;
 
@@ -239,13 +237,11 @@ static void test_a_node_that_is_cut_off_says_so_and_not_that_all_others_are_down
     for (unsigned cut = 0; cut < 2; cut++) { /* first they are down, and their machines say so */
         for (unsigned i = 1; i < 3; i++) {
             f->rig.cut[0][i] = f->rig.cut[i][0] = cut;
+            f->rig.machines[i].refuses = !cut;
             if (!cut)
                 node_rig_kill(&f->rig, i);
         }
         (void)node_rig_get(&f->rig, 0, "k", NULL); /* it finds out */
-        node_rig_run(&f->rig, 100);
-        if (!cut)
-            node_rig_feed(&f->rig, 0, &refused);
         node_rig_run(&f->rig, cut ? 5000 : 60000);
         request = node_rig_get(&f->rig, 0, "k", NULL);
         assert_string_equal(code(f, request), "unavailable");

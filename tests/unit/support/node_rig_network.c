@@ -3,6 +3,8 @@
 
 #include "proto/base/memory.h"
 
+#include <errno.h>
+
 enum { PORT = 7000, DIAL_MS = 1000 };
 
 struct address rig_address_of(unsigned machine)
@@ -156,6 +158,7 @@ void rig_check_dials(struct node_rig *rig)
             continue;
         link->dial_ms = 0;
         down.address = rig_address_of(link->ends[1]);
+        down.error = rig->machines[link->ends[1]].refuses ? ECONNREFUSED : 0;
         node_rig_deliver(rig, link->ends[0], &down);
     }
 }

@@ -129,6 +129,25 @@ static void test_the_verdict_of_fitness_comes_back(void **state)
     assert_false(member_meta_decode(bytes_of(buffer.data, buffer.size - 1), &decoded));
 }
 
+static void test_the_reasons_keep_the_bits_that_they_have_in_0_8(void **state)
+{
+    static const unsigned by_bit[UNFIT_REASONS] = {
+        UNFIT_DISK_SLOW, UNFIT_BROKEN_LINK, UNFIT_MEMORY_FULL, UNFIT_DISK_FULL,
+        UNFIT_READ_ONLY, UNFIT_DISK_FAILED, UNFIT_CUT_OFF,     UNFIT_SLOW};
+
+    (void)state;
+    for (unsigned bit = 0; bit < UNFIT_REASONS; bit++) {
+        CLEANUP(buffer_fini) struct buffer buffer = {0};
+        struct member_meta meta = known, decoded;
+
+        meta.unfit = by_bit[bit];
+        member_meta_encode(&meta, &buffer);
+        assert_int_equal(buffer.data[buffer.size - 3], 1U << bit);
+        assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
+        assert_int_equal(decoded.unfit, meta.unfit);
+    }
+}
+
 static void test_a_node_before_0_8_is_unfit_by_its_disk(void **state)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
@@ -184,6 +203,7 @@ int main(void)
         cmocka_unit_test(test_room_and_region_come_with_their_flags),
         cmocka_unit_test(test_an_unknown_disk_health_counts_as_slow),
         cmocka_unit_test(test_the_verdict_of_fitness_comes_back),
+        cmocka_unit_test(test_the_reasons_keep_the_bits_that_they_have_in_0_8),
         cmocka_unit_test(test_a_node_before_0_8_is_unfit_by_its_disk),
         cmocka_unit_test(test_more_keys_than_there_can_be_are_refused),
         cmocka_unit_test(test_the_longest_fits_a_gossip_record),

@@ -56,11 +56,10 @@ static void test_each_node_names_a_member_that_stays_slow(void **state)
     f->rig.delay_ms = 50; /* to and from C */
     node_rig_run(&f->rig, 25000);
     assert_true(status_has(f, A, "gamma answers far later") && status_has(f, B, "Needs attention"));
-    assert_true(status_has(f, C, "find that gamma answers late"));
-    assert_false(status_has(f, C, "far later"));
+    assert_true(status_has(f, C, "gamma answers far later"));
     f->rig.delay_ms = 1;
     node_rig_run(&f->rig, 15000);
-    assert_false(status_has(f, A, "far later") || status_has(f, C, "answers late"));
+    assert_false(status_has(f, A, "far later") || status_has(f, C, "far later"));
 }
 
 static void as_copy(struct node_config *config)
