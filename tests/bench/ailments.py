@@ -3,8 +3,8 @@
 """What clients notice while one node ails, beside a node that is killed: failed, stale and slow requests.
 
 The ailments and the load are those of the test tests/cluster/faults/test_ailments.py. They need root. Each
-row takes about 15 seconds for each size of cluster. With --publish, the table replaces that of
-deploy/manual/operate/unfit-nodes.md."""
+row takes about 15 seconds for each size of cluster. With --publish, the rows that are not zero replace those of
+deploy/manual/reference/benchmarks.md."""
 import argparse
 import collections
 import os
@@ -21,7 +21,7 @@ from harness.ailments import AILMENTS, observe  # noqa: E402
 from harness.cluster import Skipped, temporary_cluster  # noqa: E402
 from harness.mixed_load import CROWDS, Request  # noqa: E402
 
-PAGE = ROOT / 'deploy/manual/operate/unfit-nodes.md'
+PAGE = ROOT / 'deploy/manual/reference/benchmarks.md'
 SLOW_S = 0.09  # just below the delay of the node that answers late
 
 
@@ -77,10 +77,11 @@ def main() -> None:
             for size in sizes:
                 explain(name, size, runs[name, size].result())
                 rows[-1] += cells(runs[name, size].result())
-    table = ''.join(f'| {" | ".join(row)} |\n' for row in rows)
-    print(table, end='')
+    lines = [f'| {" | ".join(row)} |\n' for row in rows]
+    print(*lines, sep='', end='')
     if arguments.publish:
-        PAGE.write_text(re.sub('(?s)(?<=<!-- table: begin -->\n\n).*(?=\n<!-- table: end -->)', table,
+        table = ''.join(line for line, row in zip(lines, rows) if re.search('[-1-9]', ''.join(row[1:])))
+        PAGE.write_text(re.sub('(?s)(?<=<!-- ailments: begin -->\n\n).*(?=\n<!-- ailments: end -->)', table,
                                PAGE.read_text()))
 
 
