@@ -17,10 +17,6 @@ const (
 
 	bucketBytesMax, keyBytesMax    = 255, 1024
 	valueBytesMax, contextBytesMax = 8 << 20, 4 << 20
-
-	// A node stops reading from a connection that has 1,024 unanswered requests. Staying below that
-	// leaves room for pings, and for the renewals of locks.
-	requestsMax = 512
 )
 
 // A Client is the connection to one cluster. It is safe for any number of goroutines, which share
@@ -35,7 +31,7 @@ type Client struct {
 	end      context.CancelFunc
 	running  sync.WaitGroup
 	chance   atomic.Uint64
-	slots    chan struct{} // has an element for each request that is under way
+	window   window
 	lines    lines
 	messages chan string // nil without Config.Logf
 
@@ -83,7 +79,7 @@ func Open(url string) (*Client, error) {
 func New(config Config) (*Client, error) {
 	c := &Client{token: cleanToken(config.Token), noToken: config.tokenProblem,
 		zone: config.Zone, clusterID: config.ClusterID,
-		slots: make(chan struct{}, requestsMax), wakeMonitor: make(chan struct{}, 1),
+		window: window{line: line{width: windowMax}}, wakeMonitor: make(chan struct{}, 1),
 		failure: newError("unreachable", "none has answered"), roundTrip: roundTripMax,
 		refreshAt: never, pingAt: never,
 		regions: regions{home: config.Region, active: config.Region,

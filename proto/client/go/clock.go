@@ -61,6 +61,7 @@ func (c *Client) backoff(round int) time.Duration {
 const (
 	clockAgeMax   = 10 * time.Second
 	clockErrorMax = 250 * time.Millisecond
+	clockSharpMax = 50 * time.Millisecond
 	idAheadMaxMS  = 1000
 )
 
@@ -70,11 +71,30 @@ type nodeClock struct {
 	known, doubted  bool
 	ms              int64
 	asked, answered moment
+	measuredAt      moment
+}
+
+// measure takes a new reading. One that has waited in a queue is vague, and each write would ask for
+// another. So it is narrowed by the last reading, if the two agree but for a drift of 0.1 %.
+func (n *nodeClock) measure(ms int64, asked, answered moment) {
+	last := *n
+	*n = nodeClock{known: true, ms: ms, asked: asked, answered: answered, measuredAt: asked}
+	passed := time.Duration(ms-last.ms) * time.Millisecond
+	drift := passed/1000 + time.Millisecond
+	from, to := most(asked, last.asked+passed-drift), least(answered, last.answered+passed+drift)
+	if last.known && !last.doubted && answered-asked > clockSharpMax && passed >= 0 && from <= to {
+		n.asked, n.answered = from, to
+	}
 }
 
 func (n *nodeClock) tooVague(deadline, now moment) bool {
-	return n.known && (n.doubted || now > n.asked+clockAgeMax ||
+	return n.known && (n.doubted || now > n.measuredAt+clockAgeMax ||
 		n.answered-n.asked > least((deadline-now)/4, clockErrorMax))
+}
+
+// mayHavePassed reports whether the node may take the deadline for over, as noLaterThan has put it.
+func (n *nodeClock) mayHavePassed(deadline, now moment) bool {
+	return now+(n.answered-n.asked)+2*time.Millisecond >= deadline
 }
 
 // noLaterThan and noEarlierThan convert a moment to the node's clock.

@@ -15,7 +15,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -24,7 +23,6 @@ import (
 const (
 	bufferBytes   = 16 << 10
 	keptBytesMax  = 1 << 20               // a larger buffer is freed after use
-	directBytes   = 2 << 10               // so much always fits into the empty buffer of a socket
 	ownReadMax    = 10 * time.Millisecond // so long may a call that reads overlook the end of its context
 	bulkBytes     = 16 << 10
 	bulkByteTakes = 100 * time.Nanosecond
@@ -53,7 +51,7 @@ func (a *call) end(result value, err *Error, now moment) {
 		a.then(result, err, now)
 		return
 	}
-	a.answer.result, a.answer.err = result, err
+	a.answer.result, a.answer.err, a.answer.at = result, err, now
 	a.done <- struct{}{}
 }
 
@@ -64,6 +62,7 @@ type reply struct {
 	err    *Error
 	unfit  string
 	digest value
+	at     moment // when the call ended
 }
 
 func parseReply(message value) (r reply, ok bool) {
@@ -102,10 +101,12 @@ type conn struct {
 	reading       bool             // the reader or a call has the inbox; otherwise no answer is owed
 	lastID        uint32
 	verified      bool // the node belongs to the cluster, and has accepted the token
+	secures       bool // the node has accepted the connection, and TLS has begun
 	lost          bool
 	foreign       bool // it was not verified because of the node's region
 	mayBeFar      bool // the cluster has several regions
 	methods       []string
+	readDeadlines bool
 	clock         nodeClock
 	clockQuestion *clockQuestion
 	roundTrip     time.Duration // the shortest so far
@@ -126,11 +127,13 @@ type conn struct {
 	readUntil  moment // the deadline of the socket, or 0
 	wakeReader chan struct{}
 
-	outputMu   sync.Mutex
-	output     []byte
-	spare      []byte // belongs to whoever is writing
-	writing    bool
-	wakeWriter chan struct{}
+	room         line
+	outputMu     sync.Mutex
+	output       []byte
+	outputWeight int    // in room
+	spare        []byte // belongs to whoever is writing
+	writing      bool
+	wakeWriter   chan struct{}
 }
 
 func (k *conn) owes() bool { return len(k.calls) > 0 || !k.verified }
@@ -141,7 +144,7 @@ func (c *Client) dial(n *node, now moment) {
 		return
 	}
 	k := &conn{client: c, node: n, calls: map[uint32]*call{}, roundTrip: roundTripMax, heardAt: now,
-		wakeReader: make(chan struct{}, 1), wakeWriter: make(chan struct{}, 1)}
+		room: line{width: roomBytes}, wakeReader: make(chan struct{}, 1), wakeWriter: make(chan struct{}, 1)}
 	k.life, k.end = context.WithCancel(c.life)
 	n.conn, c.conns = k, append(c.conns, k)
 	c.alert()
@@ -160,7 +163,7 @@ func (c *Client) dial(n *node, now moment) {
 
 func (k *conn) open() error {
 	c := k.client
-	plain, err := new(net.Dialer).DialContext(k.life, "tcp", k.node.address)
+	plain, err := (&net.Dialer{Control: limitUnsent}).DialContext(k.life, "tcp", k.node.address)
 	if err != nil {
 		return err
 	}
@@ -170,6 +173,9 @@ func (k *conn) open() error {
 		if unusable != nil {
 			c.logf("the changed files for TLS cannot be used: %v", unusable)
 		}
+		c.mu.Lock()
+		k.secures = true
+		c.mu.Unlock()
 		secure := tls.Client(plain, config)
 		socket, err = secure, secure.HandshakeContext(k.life)
 	}
@@ -226,6 +232,7 @@ func (k *conn) close(err *Error) {
 	at := indexOf(c.conns, k)
 	c.conns = append(c.conns[:at:at], c.conns[at+1:]...) // a copy, because callers may loop over the list
 	k.end()
+	k.room.open()
 	for _, each := range calls {
 		if each != nil {
 			each.end(nil, err, now())
@@ -257,57 +264,6 @@ func (k *conn) post(method string, o *options, now moment, then func(value, *Err
 	k.outputMu.Lock()
 	k.output = o.appendTo(appendHeader(k.output, id, method, 1))
 	k.flush(false)
-}
-
-// flush has the output written, and unlocks k.outputMu. If the node has answered everything else,
-// a small message cannot block, so the caller writes it and saves a switch of goroutines.
-func (k *conn) flush(alone bool) {
-	if k.writing {
-		k.outputMu.Unlock()
-		return
-	}
-	if k.writing = true; !alone || len(k.output) > directBytes {
-		k.outputMu.Unlock()
-		signal(k.wakeWriter)
-	} else if k.writeOnce() {
-		signal(k.wakeWriter)
-	}
-}
-
-// writeOnce writes the output, and unlocks k.outputMu. It reports whether more has come meanwhile.
-func (k *conn) writeOnce() (more bool) {
-	data := k.output
-	k.output, k.spare = k.spare[:0], nil
-	k.outputMu.Unlock()
-	if len(data) >= bulkBytes {
-		k.client.mu.Lock()
-		k.moved(len(data), now())
-		k.client.mu.Unlock()
-	}
-	if _, err := k.socket.Write(data); err != nil {
-		return false // Reading fails too, and may find the cause, such as an alert of TLS.
-	}
-	k.outputMu.Lock()
-	defer k.outputMu.Unlock()
-	if cap(data) <= keptBytesMax {
-		k.spare = data
-	}
-	k.writing = len(k.output) > 0
-	return k.writing
-}
-
-func (k *conn) write() {
-	for {
-		select {
-		case <-k.life.Done():
-			return
-		case <-k.wakeWriter:
-		}
-		for more := true; more; more = k.writeOnce() {
-			runtime.Gosched() // Goroutines that are about to send can then share the system call.
-			k.outputMu.Lock()
-		}
-	}
 }
 
 // moved notes that so many bytes of large messages were sent or received. c.mu is held.

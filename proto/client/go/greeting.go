@@ -58,6 +58,7 @@ func (k *conn) greet() *Error {
 		c.avoid(n, unfit, answered)
 	}
 	k.methods, k.mayBeFar = hello.get("methods").texts(), hello.get("regions").len() > 1
+	k.readDeadlines = hello.get("read_deadlines").bool()
 	if err := k.checkRegion(hello); err != nil {
 		return err
 	}
@@ -114,7 +115,7 @@ func (k *conn) checkRegion(hello value) *Error {
 
 func (k *conn) noteClocks(answer value, asked, answered moment) {
 	if ms := answer.get("clock_ms"); ms.kind() == kindInt {
-		k.clock = nodeClock{known: true, ms: ms.int(), asked: asked, answered: answered}
+		k.clock.measure(ms.int(), asked, answered)
 		k.roundTrip = least(k.roundTrip, answered-asked)
 	}
 	k.client.time.follow(answer.get("unix_ms").int(), asked, answered)

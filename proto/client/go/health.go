@@ -18,6 +18,7 @@ const (
 	tickEvery                       = 250 * time.Millisecond
 	pingTicks, doubtTicks           = 2, 3
 	silentTicksMax, greetingTickMax = 5, 12
+	handshakeTicksMax               = 40      // a node gives TLS 10 s, and a new try would only lengthen its queue
 	callsMax                        = 1 << 18 // unanswered, on one connection
 
 	slowPingEvery, unfitPingEvery = 250 * time.Millisecond, time.Second
@@ -262,7 +263,7 @@ func (c *Client) tick(now moment) {
 		k.silentTicks++
 		ticks, doubted := k.silentTicks-k.farTicks(), false
 		switch {
-		case ticks > greetingTickMax || k.verified && ticks > silentTicksMax || len(k.calls) > callsMax:
+		case ticks > k.ticksAllowed() || len(k.calls) > callsMax:
 			k.fail(newError("unreachable", "%s did not answer", k.node.label))
 		case !k.verified:
 		case k.silentTicks == pingTicks, k.silentTicks == 1 && now < k.waitsUntil:
@@ -285,6 +286,15 @@ func (c *Client) tick(now moment) {
 			}
 		}
 	}
+}
+
+func (k *conn) ticksAllowed() int {
+	if k.verified {
+		return silentTicksMax
+	} else if k.secures {
+		return handshakeTicksMax
+	}
+	return greetingTickMax
 }
 
 // farTicks is the extra time before a node in a far region counts as silent: two round trips. In a

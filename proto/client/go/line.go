@@ -8,6 +8,7 @@ package shoal
 import (
 	"container/list"
 	"context"
+	"math"
 	"sync"
 	"time"
 )
@@ -24,12 +25,13 @@ type line struct {
 
 // A place belongs to a call that waits in a line.
 type place struct {
-	line    *line
-	element *list.Element
-	weight  int
-	lateAt  moment
-	passed  chan struct{} // closed when the call may go on
-	counted bool          // its weight is part of line.used
+	line     *line
+	element  *list.Element
+	weight   int
+	lateAt   moment
+	passed   chan struct{} // closed when the call may go on
+	counted  bool          // its weight is part of line.used
+	usedThen int           // line.used when it passed
 	overwrite
 }
 
@@ -68,7 +70,8 @@ func (l *line) advance() {
 			next = l.waiting.Back()
 		}
 		p := l.waiting.Remove(next).(*place)
-		l.used, p.counted = l.used+p.weight, true
+		l.used += p.weight
+		p.counted, p.usedThen = true, l.used
 		close(p.passed)
 	}
 }
@@ -96,6 +99,32 @@ func (p *place) await(ctx context.Context, c *Client, until moment) (passed bool
 	default:
 		return false, nil
 	}
+}
+
+// awaitPlace gives up the place if the request ends before it may go on.
+func (r *request) awaitPlace(p *place) *Error {
+	passed, err := p.await(r.ctx, r.client, r.deadline)
+	switch {
+	case err != nil:
+	case r.ctx.Err() != nil:
+		err = contextError(r.ctx.Err())
+	case passed:
+		return nil
+	default:
+		err = r.timedOut()
+	}
+	if p.giveUp(); err.Code == "timeout" {
+		err.Message += "; the call was still waiting behind others of this client"
+	}
+	return err
+}
+
+// open lets all calls through, now and later.
+func (l *line) open() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.width = math.MaxInt
+	l.advance()
 }
 
 // lateAt is when the request has used half of its time.

@@ -93,6 +93,7 @@ type tries struct {
 	refusers               []*node
 	passing                bool // a node has said that a repeat will soon help
 	resumeAt, patientUntil moment
+	passage                passage
 }
 
 // start lets the timeout begin.
@@ -134,14 +135,13 @@ func (r *request) outcome(err *Error) *Error {
 
 // do makes one call, with as many attempts as the rules allow.
 func (r *request) do(m *method) (value, *Error) {
-	c := r.client
+	r.tries = tries{method: m}
 	if !r.urgent && r.waitUntil == 0 {
-		if err := r.takeSlot(); err != nil {
+		if err := r.enterWindow(); err != nil {
 			return nil, err
 		}
-		defer func() { <-c.slots }()
+		defer r.leaveWindow()
 	}
-	r.tries = tries{method: m}
 	for {
 		k, now, err := r.connect()
 		if err != nil {
@@ -149,7 +149,8 @@ func (r *request) do(m *method) (value, *Error) {
 		}
 		answer, err := r.attempt(k, now)
 		switch {
-		case err == errExpired:
+		case err == errMoved:
+		case err == errExpired || err != nil && err.Code == "not_ready" && r.cameTooLate(k):
 			return nil, r.timedOut()
 		case err == nil && !r.asksFitNode():
 			return answer, nil
@@ -159,22 +160,11 @@ func (r *request) do(m *method) (value, *Error) {
 	}
 }
 
-func (r *request) takeSlot() *Error {
-	select {
-	case r.client.slots <- struct{}{}:
-		return nil
-	default:
-	}
-	timer := time.NewTimer(r.deadline - now())
-	defer timer.Stop()
-	select {
-	case r.client.slots <- struct{}{}: // After Close, the requests before it end at once.
-		return nil
-	case <-r.ctx.Done():
-		return contextError(r.ctx.Err())
-	case <-timer.C:
-		return r.timedOut()
-	}
+// cameTooLate reports whether the deadline explains a not_ready, which is then no fault of the node.
+func (r *request) cameTooLate(k *conn) bool {
+	r.client.mu.Lock()
+	defer r.client.mu.Unlock()
+	return k.clock.known && k.clock.mayHavePassed(r.deadline, now())
 }
 
 // connect waits for the connection of the next attempt. If it succeeds, it returns with c.mu held.
@@ -267,18 +257,7 @@ func (r *request) attempt(k *conn, at moment) (value, *Error) {
 	if at >= c.refreshAt {
 		c.refresh(k, at)
 	}
-	var err *Error
-	if m.batch && !contains(k.methods, m.name) {
-		err = &Error{Code: "unknown_method", Message: k.node.label + " lacks " + m.name, own: true}
-	} else if m.writes && at < r.deadline && k.clock.tooVague(r.deadline, at) {
-		err, at = r.awaitClock(k, at), now()
-	}
-	if err == nil && at >= r.deadline {
-		if err = r.timedOut(); r.failure != nil {
-			err = r.failure.applying(false)
-			err.own = true
-		}
-	}
+	weight, at, err := r.awaitSending(k, at)
 	if err != nil {
 		c.mu.Unlock()
 		return nil, err
@@ -298,15 +277,43 @@ func (r *request) attempt(k *conn, at moment) (value, *Error) {
 	c.mu.Unlock()
 
 	k.outputMu.Lock()
-	k.output = r.appendTo(k.output, id, &o)
+	k.output, k.outputWeight = r.appendTo(k.output, id, &o), k.outputWeight+weight
 	if k.flush(alone); reads {
 		k.readFor(a)
 	}
 	answer := r.await(k, id, a)
+	r.passage.sentAt, r.passage.took, r.passage.failure = at, answer.at-at, answer.err
 	if r.unfit = answer.unfit; answer.err != nil && m.writes {
 		r.noteRefusal(answer.err)
 	}
 	return answer.result, answer.err
+}
+
+// awaitSending returns when the call may be encoded, with its weight in k.room and the time. It unlocks
+// c.mu while it waits.
+func (r *request) awaitSending(k *conn, at moment) (int, moment, *Error) {
+	m := r.method
+	if m.batch && !contains(k.methods, m.name) {
+		return 0, 0, &Error{Code: "unknown_method", Message: k.node.label + " lacks " + m.name, own: true}
+	}
+	if m.writes && at < r.deadline && k.clock.tooVague(r.deadline, at) {
+		if err := r.awaitClock(k, at); err != nil {
+			return 0, 0, err
+		}
+		at = now()
+	}
+	weight, waited, err := r.takeRoom(k)
+	if waited {
+		at = now()
+	}
+	if err == nil && at >= r.deadline {
+		k.room.leave(weight)
+		if err = r.timedOut(); r.failure != nil {
+			err = r.failure.applying(false)
+			err.own = true
+		}
+	}
+	return weight, at, err
 }
 
 // awaitClock unlocks c.mu while it waits.
@@ -348,6 +355,13 @@ func (r *request) prepare(o *options, k *conn, now moment) {
 		o.put(optWait, most(ceilMS(r.waitUntil-now), 0))
 	}
 	if !m.writes {
+		if k.readDeadlines && k.clock.known && r.waitUntil == 0 && !m.paged && m != methodPing {
+			if k.clock.tooVague(r.deadline, now) { // A late read does no harm, so it does not wait.
+				k.askClock(now)
+			} else {
+				o.put(optDeadline, k.clock.noLaterThan(r.deadline))
+			}
+		}
 		return
 	}
 	if r.appliedOnce, r.mayApply = r.mayApply, true; r.appliedOnce && !m.paged {
@@ -402,7 +416,7 @@ func (r *request) await(k *conn, id uint32, a *call) reply {
 			r.client.mu.Lock()
 			if k.calls[id] == a { // Otherwise the answer has just come.
 				k.calls[id] = nil
-				a.end(nil, contextError(r.ctx.Err()), 0)
+				a.end(nil, contextError(r.ctx.Err()), now())
 			}
 			r.client.mu.Unlock()
 			<-a.done

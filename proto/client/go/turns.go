@@ -100,11 +100,7 @@ func (r *request) awaitTurn(t *turn) *Error {
 	if t.place == nil {
 		return nil
 	}
-	passed, err := t.place.await(r.ctx, r.client, r.deadline)
-	if !passed && err == nil {
-		return r.timedOut()
-	}
-	return err
+	return r.awaitPlace(t.place)
 }
 
 // leave does nothing for a turn that is in no line.

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// serveRounds lets a cluster answer a full window, again and again. It answers one call in each
+// interval, and each answer also takes the distance. It returns the last width.
+func serveRounds(w *window, way route, interval, distance time.Duration, rounds int) int {
+	for at := w.cutAt + 1; rounds > 0; rounds-- {
+		underWay := w.width
+		took := most(time.Duration(underWay)*interval, distance+interval)
+		for i := 0; i < underWay; i++ {
+			w.adapt(&passage{underWay: underWay, sentAt: at, took: took}, way, time.Second)
+		}
+		at += took + 1
+	}
+	return w.width
+}
+
+func TestTheWindowFollowsQueuesButNotDistance(t *testing.T) {
+	near, far := route{method: "put"}, route{method: "put", level: 1}
+	w := &window{line: line{width: windowMax}}
+	equal(t, serveRounds(w, near, time.Microsecond, time.Millisecond, 5), windowMax)
+	equal(t, serveRounds(w, far, time.Microsecond, 700*time.Millisecond, 5), windowMax)
+	for _, rounds := range []int{3, 100} { // A quarter of the time is enough for 50 calls.
+		if width := serveRounds(w, near, 5*time.Millisecond, 0, rounds); width < 25 || width > 55 {
+			t.Errorf("the window has %d calls after %d rounds", width, rounds)
+		}
+	}
+	equal(t, serveRounds(w, near, time.Microsecond, 100*time.Millisecond, 20), windowMax)
+	// The route itself becomes slow, for example because its nearest replica has failed.
+	equal(t, serveRounds(w, near, time.Microsecond, 350*time.Millisecond, 40), windowMax)
+}
+
+func TestOnlyARefusalForOverloadShrinksTheWindow(t *testing.T) {
+	for reason, want := range map[string]int{"rate_limit": windowMax, "": 75} {
+		w := &window{line: line{width: windowMax}}
+		refusal := &Error{Code: "overloaded", Details: map[string]any{"reason": reason}}
+		for i := 0; i < 10; i++ { // They were sent together, so they count once.
+			w.adapt(&passage{underWay: 100, sentAt: 1, took: time.Millisecond, failure: refusal}, route{}, time.Second)
+		}
+		equal(t, w.width, want)
+	}
+}
+
+func waitingIn(l *line) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.waiting.Len()
+}
+
+func TestACallThatEndsBehindAFullWindowIsNeverSent(t *testing.T) {
+	calls := make(chan heard, 2*windowMax)
+	c := startMock(t, nil, func(call heard) { calls <- call })
+	b := c.Bucket("b")
+	for i := 0; i < windowMax; i++ {
+		go b.Get(background, "early")
+	}
+	eventually(t, func() bool { return len(calls) == windowMax })
+	_, err := b.Put(background, "ended", nil, Timeout(time.Millisecond))
+	equal(t, []bool{errors.Is(err, ErrTimeout), errors.Is(err, ErrMayApply)}, []bool{true, false})
+	go b.Get(background, "next")
+	eventually(t, func() bool { return waitingIn(&c.window.line) == 1 })
+	for i := 0; i < windowMax; i++ {
+		(<-calls).answer(anyResult)
+	}
+	equal(t, (<-calls).key(), "next")
+}
+
+// slowLink carries about a megabyte a second while slow is true.
+func slowLink(slow *atomic.Bool) func(net.Conn) io.Reader {
+	return func(socket net.Conn) io.Reader {
+		socket.(*net.TCPConn).SetReadBuffer(1 << 16)
+		return readFunc(func(into []byte) (int, error) {
+			size, err := socket.Read(into)
+			if slow.Load() {
+				time.Sleep(time.Duration(size) * time.Microsecond)
+			}
+			return size, err
+		})
+	}
+}
+
+func TestLargeValuesWaitUnsentAndARenewalPassesThem(t *testing.T) {
+	const count = 200
+	var slow atomic.Bool
+	var puts, putsBeforeRenewal atomic.Int64
+	slow.Store(true)
+	c := startMock(t, slowLink(&slow), func(call heard) {
+		if call.method == "put" {
+			puts.Add(1)
+		} else if call.method == "register_touch" {
+			putsBeforeRenewal.Store(puts.Load())
+		}
+		call.answer(anyResult)
+	})
+	lock, err := c.Registers("b").Lock(background, "k", time.Hour)
+	equal(t, err, nil)
+	ctx, cancel := context.WithCancel(background)
+	sent, large := make(chan bool, count), make([]byte, 100_000)
+	for i := 0; i < count; i++ {
+		go func(key string) {
+			_, err := c.Bucket("b").Put(ctx, key, large)
+			sent <- err == nil || errors.Is(err, ErrMayApply)
+		}(strconv.Itoa(i))
+	}
+	c.mu.Lock()
+	room := &c.conns[0].room
+	c.mu.Unlock()
+	eventually(t, func() bool { return waitingIn(room) > count/2 })
+	queuedAt := puts.Load()
+	equal(t, lock.write(background, methodRegTouch), (*Error)(nil))
+	cancel()
+	maySent := int64(0)
+	for i := 0; i < count; i++ {
+		maySent += int64(oneIf(<-sent))
+	}
+	slow.Store(false)
+	_, err = c.Bucket("b").Get(background, "after")
+	equal(t, []any{err, puts.Load()}, []any{nil, maySent})
+	if passed := putsBeforeRenewal.Load() - queuedAt; passed > count/10 || maySent > count/2 {
+		t.Errorf("the renewal came after %d puts, and %d were sent", passed, maySent)
+	}
+}
+
+func TestANodeIsNotSilentWhileItReceivesALargeValue(t *testing.T) {
+	var slow atomic.Bool
+	slow.Store(true)
+	c := startMock(t, slowLink(&slow), func(call heard) {
+		equal(t, call.option("retry").bool(), false)
+		call.answer(anyResult)
+	})
+	_, err := c.Bucket("b").Put(background, "k", make([]byte, 2<<20))
+	equal(t, err, nil)
+}
+
+func TestAReadingOfTheClockThatHasWaitedIsNarrowed(t *testing.T) {
+	const ms = time.Millisecond
+	for jumpMS, sharp := range map[int64]bool{0: true, 5000: false, -5000: false} {
+		var clock nodeClock
+		clock.measure(1000, 0, 2*ms)
+		clock.measure(11_300+jumpMS, 10_000*ms, 10_400*ms)
+		equal(t, clock.tooVague(11_400*ms, 10_400*ms), !sharp)
+		equal(t, clock.noLaterThan(10_300*ms) <= 11_300+jumpMS, true)
+	}
+}
