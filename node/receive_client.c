@@ -29,6 +29,7 @@ static void answer_not_ready(struct client_call *call, const char *why)
 
 static void begin_reload(struct node *node, struct client_call *call)
 {
+    audit_command(&node->clients, call->client, call->request);
     reload_begin(node, call->client, call->request->id, &call->answer);
 }
 
@@ -43,6 +44,7 @@ static void ask_control(struct node *node, struct client_call *call)
                         "another change of members is being planned; try again");
         return;
     }
+    audit_command(&node->clients, client, call->request);
     node->asks_control = true;
     node->asked_control_us = node->env.now_us;
     client_owe_answer(client);
@@ -108,6 +110,7 @@ static void begin_batch(struct node *node, struct client_call *call)
 
 static void begin_page(struct node *node, struct client_call *call)
 {
+    audit_page(&node->clients, call->client, call->request);
     listing_begin(&node->listing, call->client, call->request, call->event->waited_ms);
 }
 
@@ -139,6 +142,7 @@ static void begin_repair(struct node *node, struct client_call *call)
         answer_not_ready(call, node->cluster.forming);
         return;
     }
+    audit_command(&node->clients, call->client, call->request);
     repair_status_demand_all(&node->background, call->request->options.lost);
     pack_map(result_of(call), 0);
 }
@@ -153,8 +157,10 @@ static void answer_compact(struct node *node, struct client_call *call)
     } else if (node->cluster.is_out || node->env.phase != NODE_SERVING) {
         answer_not_ready(call, "this node does not serve");
     } else {
-        if (begins)
+        if (begins) {
+            audit_command(&node->clients, call->client, call->request);
             compact_lead_begin(&node->background);
+        }
         compact_lead_pack(&node->background, result_of(call));
     }
 }

@@ -30,6 +30,9 @@ struct client {
     uint8_t token_digest[AUTH_DIGEST_SIZE];
     bool showed_token;                       /* token_digest is set */
     char token_name[AUTH_NAME_SIZE_MAX + 1]; /* stays when it is revoked; "": it was never valid */
+    struct {
+        uint64_t walk, ms; /* a hash of the walk that was logged last, and when */
+    } audited;
 };
 
 struct clients {
@@ -63,6 +66,13 @@ static inline void client_take_options(struct client *client, const struct rpc_o
  * method is 0 if it could not be decoded. */
 MUST_CHECK bool clients_allow(struct clients *clients, struct client *client,
                               const struct rpc_request *request);
+/* Logs who gives this command to the cluster, unless it asks only for a plan. */
+void audit_command(struct clients *clients, const struct client *client,
+                   const struct rpc_request *request);
+/* Logs who asks for this page, if it belongs to an export, a backup or a drop. */
+void audit_page(struct clients *clients, struct client *client, const struct rpc_request *request);
+/* Escapes a key for the log. Keys may be secrets, so it is hidden without admin_shows_names. */
+void clients_append_key(const struct clients *clients, struct buffer *text, struct bytes key);
 /* Counts a request for the client's token. False: it is past a rate, and the client was told. */
 MUST_CHECK static inline bool clients_count(struct clients *clients, struct client *client,
                                             const struct rpc_request *request, uint64_t keys,

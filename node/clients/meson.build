@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 clients_lib = static_library('clients',
   'answers.c',
+  'audit.c',
   'clients.c',
   'rates.c',
   'tenants.c',

@@ -97,7 +97,7 @@ const struct auth_token *client_token(const struct clients *clients, const struc
     return client->token < 0 ? NULL : &clients->auth.at[client->token];
 }
 
-static const char *audit_code(const struct client *client, const char *needs)
+static const char *denial_code(const struct client *client, const char *needs)
 {
     assert(client->showed_token || !client->token_name[0]);
     if (client->token >= 0)
@@ -109,8 +109,8 @@ static const char *audit_code(const struct client *client, const char *needs)
 
 /* The log limits each code by itself, so clients without a token cannot hide the refusals of
  * others. No part of an unknown token is logged: it may be a secret for something else. */
-static void audit(struct clients *clients, const struct client *client,
-                  const struct rpc_request *request, const char *needs)
+static void log_denial(struct clients *clients, const struct client *client,
+                       const struct rpc_request *request, const char *needs)
 {
     CLEANUP(buffer_fini) struct buffer bucket = {0};
     char address[ADDRESS_TEXT_SIZE];
@@ -121,7 +121,7 @@ static void audit(struct clients *clients, const struct client *client,
     effects_log(
         clients->env->effects, LOG_WARNING,
         "access-denied code=%s client=%s token=%s method=%s bucket=\"%s\"",
-        audit_code(client, needs), address, client->token_name[0] ? client->token_name : "-",
+        denial_code(client, needs), address, client->token_name[0] ? client->token_name : "-",
         request->method ? rpc_method_text(request->method) : "-", (const char *)bucket.data);
 }
 
@@ -136,7 +136,7 @@ static void deny(struct clients *clients, const struct client *client,
     clients_send(clients, client->id, &answer, (struct after){0});
     if (request->method == RPC_HELLO && !request->options.token.data)
         return; /* nothing to report: every careful client first asks which cluster this is */
-    audit(clients, client, request, needs);
+    log_denial(clients, client, request, needs);
     client_note_error(clients, RPC_UNAUTHORIZED, message, client->id);
     clients->env->counters.requests[request->method][RPC_UNAUTHORIZED]++;
 }

@@ -6,7 +6,7 @@
  * Lines of one class are limited, so that no peer can fill a disk. A class is an event's name and
  * its `code`, if it has one. Of events whose name ends in "-refused" one line in ten seconds is
  * written, of any other 200; the line after a gap says `suppressed=N`. Errors that are no refusals
- * are never left out. */
+ * are never left out, and neither is the event "audit". */
 #pragma once
 
 #include "node/base/effect.h"

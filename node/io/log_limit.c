@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-static const char refusal_suffix[] = "-refused", code_label[] = " code=";
+static const char refusal_suffix[] = "-refused", code_label[] = " code=", audit_event[] = "audit";
 
 static size_t word_size(struct bytes text)
 {
@@ -65,8 +65,12 @@ bool log_limit_pass(struct log_limit *limit, enum log_level level, struct bytes 
                     uint64_t now_ms, uint32_t *ret_suppressed)
 {
     bool refusal = is_refusal(text);
-    struct log_class *found = find_class(limit, class_name(text));
+    struct log_class *found;
 
+    *ret_suppressed = 0;
+    if (bytes_equal(bytes_of(text.data, word_size(text)), bytes_of_string(audit_event)))
+        return true;
+    found = find_class(limit, class_name(text));
     if (found->lines == 0 || now_ms - found->since_ms >= LOG_WINDOW_MS) {
         found->since_ms = now_ms;
         found->lines = 0;

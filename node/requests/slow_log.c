@@ -106,7 +106,7 @@ static void log_slow(struct requests *requests, const struct request *request, e
     const struct held_up held_up = find_held_up(requests, request);
 
     effects_escape(&bucket, request->bucket);
-    effects_escape(&key, request->key);
+    clients_append_key(requests->clients, &key, request->key);
     if (request->stage == REQUEST_FORWARDED)
         append_coordinators(request, &asked);
     else if (request->stage != REQUEST_QUEUED)

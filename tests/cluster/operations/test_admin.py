@@ -239,7 +239,7 @@ def test_what_deploy_shows_and_alerts_on_exists(cluster):
 
 def test_slow_requests_are_logged_with_what_they_waited_for(cluster):
     """Every request takes longer than a millisecond, if it has to wait for the disk."""
-    nodes = start_with_admin(cluster, slow_request='1 ms')
+    nodes = start_with_admin(cluster, slow_request='1 ms', admin_shows_names='true')
 
     def logged():
         nodes[0].call('put', BUCKET, 'slow "key"', b'v', {'dw': 3, 'w': 'all'})

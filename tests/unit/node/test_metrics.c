@@ -298,6 +298,7 @@ static void test_a_slow_request_is_logged_with_what_it_waited_for(void **state)
 
     node_rig_init(&f->rig, 3, 3);
     machine->slow_request_ms = 500;
+    machine->admin_shows_names = true;
     node_rig_form(&f->rig);
     node_rig_key(&f->rig, owners, 3, 0, key);
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, text("v"), NULL)), "");

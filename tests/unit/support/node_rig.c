@@ -369,6 +369,7 @@ void node_rig_start(struct node_rig *rig, unsigned index)
         .has_seeds = !machine->alone,
         .inflight_bytes_max = machine->inflight_bytes_max,
         .slow_request_ms = machine->slow_request_ms,
+        .admin_shows_names = machine->admin_shows_names,
         .memory_max = machine->memory_max,
         .bucket_count = machine->bucket ? 1 : 0,
         .buckets = machine->bucket,

@@ -59,6 +59,7 @@ struct node_rig_machine {
     uint64_t busy_us; /* what its driver says of itself */
     bool answers_pile_up;
     uint32_t slow_request_ms;
+    bool admin_shows_names;
     unsigned conflicts;  /* lines of the log that say "forming conflict" */
     unsigned slow_lines; /* of the log, and the last of them */
     char slow_line[1024];

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Logs who has changed the cluster, and who has copied or dropped a bucket. Only the handlers of
+ * those methods call this file, so other requests pay nothing for it. */
+#include "node/clients/clients.h"
+#include "proto/base/hash.h"
+#include "proto/msgpack/read.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { WALK_LOGGED_MS = 60000, ARGUMENTS_SIZE_MAX = 512 };
+
+/* Appends the words and numbers of a command's parameter, with spaces between them. */
+static void append_arguments(struct buffer *text, struct bytes packed)
+{
+    struct reader reader = {.rest = packed};
+    struct packed value;
+    char number[sizeof("18446744073709551615")];
+
+    while (reader.rest.size > 0 && packed_next(&reader, &value)) {
+        packed_float_to_uint(&value);
+        if (!packed_is_bytes(&value) && value.type != PACKED_UINT)
+            continue;
+        if (text->size > 0)
+            buffer_append_u8(text, ' ');
+        if (text->size > ARGUMENTS_SIZE_MAX) {
+            buffer_append(text, "...", strlen("..."));
+            return;
+        }
+        if (packed_is_bytes(&value))
+            effects_escape(text, value.bytes);
+        else
+            buffer_append(text, number, snprintf(number, sizeof(number), "%" PRIu64, value.number));
+    }
+}
+
+/* `detail` is the value of a last field, and is escaped already. */
+static void log_request(struct clients *clients, const struct client *client,
+                        const struct rpc_request *request, const char *label, struct buffer *detail)
+{
+    CLEANUP(buffer_fini) struct buffer bucket = {0};
+    char address[ADDRESS_TEXT_SIZE];
+
+    address_text(&client->address, address);
+    effects_escape(&bucket, request->bucket);
+    buffer_append_u8(&bucket, 0);
+    buffer_append_u8(detail, 0);
+    effects_log(clients->env->effects, LOG_INFO,
+                "audit client=%s token=%s method=%s%s%s%s bucket=\"%s\" %s=\"%s\"", address,
+                client->token_name[0] ? client->token_name : "-", rpc_method_text(request->method),
+                request->options.force ? " force=true" : "",
+                request->options.lost ? " lost=true" : "",
+                request->options.registers ? " registers=true" : "", (const char *)bucket.data,
+                label, (const char *)detail->data);
+}
+
+void audit_command(struct clients *clients, const struct client *client,
+                   const struct rpc_request *request)
+{
+    CLEANUP(buffer_fini) struct buffer arguments = {0};
+
+    if (request->options.plan)
+        return;
+    append_arguments(&arguments, request->value);
+    log_request(clients, client, request, "arguments", &arguments);
+}
+
+/* A walk through a bucket has thousands of pages, and may go on at any node with any cursor. So a
+ * connection's first page is logged, whatever its cursor, and then one page a minute. */
+void audit_page(struct clients *clients, struct client *client, const struct rpc_request *request)
+{
+    CLEANUP(buffer_fini) struct buffer prefix = {0};
+    const bool drops = request->method == RPC_DROP;
+    const uint64_t walk =
+        digest64(request->bucket) + 2 * (uint64_t)request->method + request->options.registers;
+
+    if (!drops && request->method != RPC_CHANGES &&
+        !(request->method == RPC_LIST && request->options.return_body))
+        return;
+    if (walk == client->audited.walk && !(drops && request->options.cursor.size == 0) &&
+        clients->env->now_ms < client->audited.ms + WALK_LOGGED_MS)
+        return;
+    client->audited.walk = walk;
+    client->audited.ms = clients->env->now_ms;
+    clients_append_key(clients, &prefix, request->options.prefix);
+    log_request(clients, client, request, "prefix", &prefix);
+}
+
+void clients_append_key(const struct clients *clients, struct buffer *text, struct bytes key)
+{
+    effects_escape(text, key.size == 0 || clients->env->config.admin_shows_names
+                             ? key
+                             : bytes_of_string("(hidden)"));
+}
