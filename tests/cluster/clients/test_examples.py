@@ -124,6 +124,67 @@ with contextlib.suppress(RuntimeError):
 assert reports.get('daily').value['text'] == 'newer'
 """
 
+# `interrupted` runs the action just before the call with that number among the calls of the work.
+INTERRUPTING = """
+import contextlib, itertools, shoal
+
+coming, run = [], shoal.Client._run  # what happens before each of the next calls
+
+def run_after_action(*arguments):
+    if coming:
+        coming.pop(0)()
+    return run(*arguments)
+
+shoal.Client._run = run_after_action
+
+def interrupted(number, action, work):
+    coming[:] = [lambda: None] * number + [action]
+    with contextlib.suppress(InterruptedError, RuntimeError):
+        work()
+    happened, coming[:] = not coming, []
+    return happened
+
+def die():
+    raise InterruptedError
+"""
+
+INTERRUPTED_INDEX = INTERRUPTING + """
+from index import living_in, save, users
+
+def overtake():
+    save('eve', {'city': 'Bern'})
+    save('eve', {'city': 'Kiev'})
+
+for user, action in itertools.product([{'city': 'Bern'}, None], [die, overtake]):
+    for step in itertools.count():
+        save('eve', {'city': 'Kiev'})
+        happened = interrupted(step, action, lambda: save('eve', user))
+        city = (users.get('eve').value or {}).get('city')
+        assert all(living_in(each) == ['eve'] * (each == city) for each in ('Bern', 'Kiev')), step
+        if not happened:
+            break
+    assert step >= 3
+"""
+
+INTERRUPTED_TABLE = INTERRUPTING + """
+from table import price, replace
+
+def load(night):
+    replace({'tea': night, 'jam': night})
+
+for action in die, lambda: load('other'):
+    for step in itertools.count():
+        load('old')
+        happened = interrupted(step, action, lambda: load('new'))
+        assert price('tea') == price('jam') != None, step
+        if not happened:
+            break
+    assert step >= 5 and price('tea') == b'new'
+read = []
+interrupted(1, lambda: [load('next'), load('last')], lambda: read.append(price('tea')))
+assert read == [b'last'], read
+"""
+
 
 def test_the_recipes_hold_in_conflicts_and_on_a_lone_node(cluster):
     node, *others = cluster.start('abc')
@@ -143,3 +204,12 @@ def test_a_transfer_counts_once_if_its_client_dies_or_is_overtaken_at_any_step(c
     reader = LocalReader(cluster.directory, node.address)
     reader.program('bank.py', snippet(RECIPES, 'python', '## A transfer between two accounts'))
     reader.program('interrupted.py', INTERRUPTED_TRANSFERS)
+
+
+def test_the_index_and_the_nightly_table_stay_right_if_a_writer_dies_or_is_overtaken(cluster):
+    node, = cluster.start('a', partitions=16)
+    reader = LocalReader(cluster.directory, node.address)
+    reader.program('index.py', snippet(RECIPES, 'python', '## A lookup by a second attribute'))
+    reader.program('table.py', snippet(RECIPES, 'python', '## A table that is replaced every night'))
+    reader.program('interrupted_index.py', INTERRUPTED_INDEX)
+    reader.program('interrupted_table.py', INTERRUPTED_TABLE)
