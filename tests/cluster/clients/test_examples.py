@@ -13,8 +13,8 @@ from harness.reader import ALIAS, CLIENT, TUTORIAL, Reader, matches_exactly, mat
 
 PORT = free_block(207)
 RECIPES = 'deploy/manual/use/recipes.md'
-# The tests of the gateway and of the tool run these, with the tokens and files that they need.
-TESTED_ELSEWHERE = {f'deploy/manual/use/{name}.md' for name in ('http', 'redis', 'files')}
+# Other tests run these, with the tokens, files and servers that they need.
+TESTED_ELSEWHERE = {f'deploy/manual/use/{name}.md' for name in ('http', 'redis', 'files', 'moving-in')}
 
 
 def reading_order():

@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The programs and commands of use/moving-in.md, as they are printed there."""
+import base64
+import csv
+import gzip
+import json
+import re
+import time
+
+from harness import redis_port
+from harness.client_rules import CLIENTS, execute
+from harness.cluster import shoal, wait_until
+from harness.manual import read, snippet
+
+PAGE = 'deploy/manual/use/moving-in.md'
+LATER_S = int(time.time()) + 86400
+
+# The old store is a file with the whole table, which each write replaces.
+OLD_STORE = """
+import os, pickle
+from convert import dynamodb_row
+
+def load():
+    with open('table', 'rb') as file:
+        return pickle.load(file)
+
+def read_old(key):
+    return load().get(key)
+
+def old_keys():
+    return list(load())
+
+def change(items, deleted=()):
+    table = load() if os.path.exists('table') else {}
+    rows = {key: (value, expires_ms) for key, value, expires_ms in map(dynamodb_row, items)}
+    table.update(rows)
+    for key in deleted:
+        del table[key]
+    with open('table', 'wb') as file:
+        pickle.dump(table, file)
+    return [*rows, *deleted]
+"""
+
+
+def item(customer, number, note='old', **more):
+    return {'customer': {'S': customer}, 'number': {'N': str(number)}, 'note': {'S': note}, **more}
+
+
+class Project:
+    """A directory with the page's programs."""
+
+    def __init__(self, cluster, nodes):
+        self.directory, self.node = cluster.directory, nodes[0]
+        self.variables = {'SHOAL_NODES': ','.join(node.address for node in nodes),
+                          'PYTHONPATH': str(CLIENTS / 'python'), 'PYTHONDONTWRITEBYTECODE': '1'}
+        for name, text in [('convert', snippet(PAGE, 'python', '## Converting an export')),
+                           ('mirror', snippet(PAGE, 'python', '## Moving while the application writes')),
+                           ('leave', snippet(PAGE, 'python', '## Leaving again')), ('old_store', OLD_STORE)]:
+            (self.directory / f'{name}.py').write_text(text)
+
+    def python(self, *words, **variables):
+        return execute(self.directory, '/usr/bin/python3', *words, **self.variables, **variables)
+
+    def export(self, items):
+        lines = ''.join(json.dumps({'Item': each}) + '\n' for each in items)
+        (self.directory / 'part.json.gz').write_bytes(gzip.compress(lines.encode()))
+
+    def backfill(self, name='part.json.gz'):
+        (self.directory / 'orders.jsonl').write_text(self.python('convert.py', name))
+        done = shoal('import', self.directory / 'orders.jsonl', '--node', self.node.address)
+        assert done.returncode == 0, done
+
+    def contents(self):
+        page = self.node.call('list', 'orders', {'return_body': True, 'consistency': 'quorum'})
+        entries = page['entries']
+        while page['cursor']:
+            page = self.node.call('list', 'orders', {'return_body': True, 'cursor': page['cursor']})
+            entries += page['entries']
+        return {entry['key']: [(each['value'], each.get('expires_ms')) for each in entry['values']]
+                for entry in entries}
+
+
+def test_exports_keep_their_keys_bytes_and_expiry(cluster):
+    project = Project(cluster, cluster.start('a', partitions=16))
+    binary = {'customer': {'B': base64.b64encode(b'\0\xff').decode()}, 'number': {'S': 'b/c'}}
+    items = [item('a/b', 1), item('a', 'b/1'), binary, item('ann', 1, expires={'N': str(LATER_S)}),
+             item('expired', 1, expires={'N': '0'})]
+    project.export(items)
+    project.backfill()
+    with open(cluster.directory / 'orders.csv', 'w', newline='') as file:
+        expires = time.strftime('%Y-%m-%d %H:%M:%S.000+0000', time.gmtime(LATER_S))
+        csv.writer(file, escapechar='\\', doublequote=False).writerows([
+            ['customer', 'number', 'data', 'expires'], [r'"Zoë", 北; a\\b\nc', '1', '0x00ff', expires],
+            ['bob', '2', '0x', ''], ['expired', '3', '0x01', '2001-01-01 00:00:00.000+0000']])
+    project.backfill('orders.csv')
+    values = [json.dumps(each, sort_keys=True).encode() for each in items]
+    assert project.contents() == {
+        b'a%2Fb/1': [(values[0], None)], b'a/b/1': [(values[1], None)], b'\0\xff/b/c': [(values[2], None)],
+        b'ann/1': [(values[3], 1000 * LATER_S)], b'bob/2': [(b'', None)],
+        '"Zoë", 北; a\\b\nc/1'.encode(): [(b'\0\xff', 1000 * LATER_S)]}
+    assert "b'bob/2' [b'']" in project.python('leave.py')
+
+
+def test_a_backfill_replaces_no_newer_value_and_undoes_no_delete(cluster):
+    def application(items, deleted=(), mirrors=True, **variables):
+        project.python('-c', f'import mirror, old_store\nfor key in old_store.change({items}, {deleted}):\n'
+                             f'    {mirrors} and mirror.mirror(key)', **variables)
+
+    def notes():
+        return {key.decode(): value and json.loads(value)['note']['S']
+                for key, ((value, _),) in project.contents().items()}
+
+    nodes = cluster.start('abc', partitions=16)
+    project, items = Project(cluster, nodes), [item('ann', number) for number in range(6)]
+    application(items, mirrors=False)
+    project.export(items)
+    application([item('ann', 0, 'newer'), item('ann', 1, expires={'N': '1'})], [b'ann/2'], BACKFILLING='yes')
+    application([item('ann', 3, 'lost'), item('bob', 1, 'lost')], [b'ann/4'], mirrors=False)  # It crashes.
+    nodes[2].kill()
+    project.backfill()
+    assert notes() == {'ann/0': 'newer', 'ann/1': b'', 'ann/2': b'', 'ann/3': 'old', 'ann/4': 'old',
+                       'ann/5': 'old'}
+    assert project.python('mirror.py').startswith('5 keys differed')
+    assert project.python('mirror.py').startswith('0 keys differed')
+    assert notes() == {'ann/0': 'newer', 'ann/3': 'lost', 'ann/5': 'old', 'bob/1': 'lost'}
+
+
+def test_the_strings_of_redis_arrive_with_their_expiry(cluster):
+    def is_rewritten():
+        return len(re.findall(b'aof_rewrite_(?:in_progress|scheduled):0', old('info', 'persistence'))) == 2
+
+    _, gateway = redis_port.start(cluster, names='a', partitions=16)
+    server = redis_port.start_original(cluster)
+    old, new = server.connect(), gateway.connect()
+    old.pipeline(*(['set', number, b'\0\r\n%d' % number] for number in range(500)),
+                 ['set', 'session', 'a;b', 'exat', LATER_S], ['hset', 'hash', 'field', 'value'])
+    *preparing, piping = re.findall(r'^    ((?:redis-cli|cat) .*)', read(PAGE), re.M)
+    for command in preparing:
+        execute(server.directory, 'sh', '-c', command.replace('redis-cli', f'redis-cli -p {server.port}'))
+    wait_until('the file is written', is_rewritten)
+    said = execute(server.directory, 'sh', '-c', piping.replace('7479', str(gateway.port)) + ' || true')
+    assert 'errors: 1,' in said, said
+    assert (new('dbsize'), new('get', 499), new('get', 'session')) == (501, b'\0\r\n499', b'a;b')
+    assert abs(new('expiretime', 'session') - LATER_S) < 60
