@@ -315,13 +315,17 @@ bool arguments_have_one_value(const struct arguments *arguments, unsigned at)
     return (arguments->positional_count > at) + !!arguments->value + !!arguments->file == 1;
 }
 
-/* Elsewhere the last value counts. Here that would remove backups, or leave keys unrestored. */
+/* Elsewhere the last value counts. Here that would remove backups, leave keys unrestored, or let
+ * the rows of a file replace each other. */
 static bool check_repeated(enum command command, const struct flag *flag)
 {
     if (strcmp(flag->name, "keep") == 0)
         return complain("give --keep once, with commas between its rules");
     if (strcmp(flag->name, "delete") == 0 || strcmp(flag->name, "copy") == 0)
         return complain("give --%s once", flag->name);
+    if (command == COMMAND_LOAD && strcmp(flag->name, "key") == 0)
+        return complain("load takes one --key; for a key of several parts, convert the file as "
+                        "the manual's use/moving-in.md shows");
     if (command == COMMAND_RESTORE &&
         (strcmp(flag->name, "bucket") == 0 || strcmp(flag->name, "prefix") == 0))
         return complain("restore takes one --%s; run it once for each", flag->name);
@@ -369,6 +373,8 @@ static bool check(struct arguments *arguments, struct seen seen)
         return complain("--sibling and --context exclude each other");
     if (arguments->sibling && arguments->options.overwrite)
         return complain("--sibling and --overwrite exclude each other");
+    if (arguments->sibling) /* The bucket's default may be lww, which would replace the values. */
+        arguments->options.set |= SHOAL_OPTION_LWW;
     return true;
 }
 

@@ -167,6 +167,25 @@ static bool check_delimiter(struct lines *lines, const struct dialect *dialect, 
     return false;
 }
 
+static bool begins_with(struct bytes text, const char *prefix)
+{
+    return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
+}
+
+/* Returns why the file has no rows, or NULL. An append-only file of Redis may be all text, and
+ * begins with the command SELECT. */
+static const char *check_text(struct bytes sample)
+{
+    const bool binary = contains(sample, '\0');
+
+    if (begins_with(sample, "*2\r\n$6\r\nSELECT") ||
+        (binary && (begins_with(sample, "REDIS") || begins_with(sample, "VALKEY"))))
+        return "this file is from Redis; the manual's use/moving-in.md says how to bring its keys";
+    return binary ? "the file has NUL bytes, so it is not text; if its rows really contain them, "
+                    "name its --format"
+                  : NULL;
+}
+
 bool dialect_choose(const struct arguments *arguments, struct lines *lines,
                     struct dialect *ret_dialect, char ret_error[static DIALECT_ERROR_SIZE])
 {
@@ -179,6 +198,8 @@ bool dialect_choose(const struct arguments *arguments, struct lines *lines,
         !arguments->header && json_values_recognise(dialect_sample(lines)))
         dialect.format = FORMAT_JSONL;
     error = read_flags(arguments, &dialect);
+    if (!error && !arguments->format)
+        error = check_text(dialect_sample(lines));
     if (error) {
         (void)snprintf(ret_error, DIALECT_ERROR_SIZE, "%s", error);
         return false;

@@ -179,21 +179,13 @@ static void keep_last_rows(struct load *load)
     mem_free(sorted);
 }
 
-/* With --sibling, only an lww put replaces an earlier row. That may be the bucket's default. */
-static bool replaces(const struct arguments *arguments, const struct shoal_reply *reply)
-{
-    json_auto_t *result = arguments->sibling ? json_of_packed(reply->result) : NULL;
-
-    return !arguments->sibling || json_get_number(result, "timestamp_us") != 0;
-}
-
 static void count_stored(struct load *load, struct entry *entry, const struct shoal_reply *reply)
 {
     const struct arguments *arguments = &load->tool->arguments;
 
     if (key_set_add(&load->keys, shoal_text(arguments->positional[0]),
                     shoal_view(entry->key.data, entry->key.size)) ||
-        !replaces(arguments, reply)) {
+        (arguments->sibling && !arguments->options.lww)) {
         load->stored++;
         entry->rows--;
     } else {

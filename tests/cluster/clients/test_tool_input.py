@@ -188,3 +188,26 @@ def test_token_files_and_variables_are_read_as_meant(cluster):
         assert done.returncode == 0, (content, done)
     done = shoal('status', '--node', node.address, variables=dict.fromkeys(variables, ''))
     assert 'asks for a token' in done.stderr, done
+
+
+def test_load_refuses_what_it_would_store_wrongly(cluster):
+    load = Loader(cluster)
+    rows = ''.join(json.dumps({'user': user, 'part': part}) + '\n' for user in 'ab' for part in 'xy')
+    assert 'one --key' in load('a.json', rows, '--key', 'user', '--key', 'part', code=2).stderr
+    dump = b'REDIS0011\xfe\x00\x00\x01k\x03a;b\xff' + bytes(8)
+    for content, cause in [(dump, 'from Redis'), (b'VALKEY080' + dump[9:], 'from Redis'),
+                           (b'*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n', 'from Redis'),
+                           (b'SQLite format 3\x00a;b\n', 'NUL'), ('a;b\0\n'.encode('utf-16'), 'NUL')]:
+        assert cause in load('a', content, code=2).stderr
+    assert not load.node.call('list', None)['entries']
+    load('a', 'REDIS;a\0b\n', '--format', 'lines')
+    assert load.get('REDIS') == ['REDIS;a\0b']
+
+
+def test_a_sibling_replaces_nothing_in_a_bucket_whose_default_is_lww(cluster):
+    node, = cluster.start('a', **{'[bucket b]\nlww': 'true'})
+    node.call('put', 'b', 'k', 'newer')
+    for words in ['load', 'b', '-'], ['put', 'b', 'k', 'put']:
+        assert shoal(*words, '--sibling', '--node', node.address, stdin='k;old\n').returncode == 0
+    assert sorted(node.call('get', 'b', 'k', {'lww': False})['values']) == [b'k;old', b'newer', b'put']
+    assert node.call('get', 'b', 'k')['values'] == [b'newer']
