@@ -8,6 +8,7 @@
 #include "node/listing/listing.h"
 #include "node/node.h"
 #include "node/requests/requests.h"
+#include "node/status/findings.h"
 #include "node/status/growth.h"
 #include "node/waiting/waiting.h"
 #include "ring/capacity.h"
@@ -31,6 +32,7 @@ struct node {
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
     struct epoch_progress progress;      /* as the control told it last */
     struct forecaster forecast;
+    struct findings findings;
     struct capacity capacity; /* as the control was told last */
     uint64_t threat_told_ms;  /* the last NOTE_THREAT */
     bool asks_control;        /* a NOTE_COMMAND has no answer yet */

@@ -213,6 +213,7 @@ static void tick_modules(struct node *node, uint64_t worked_us)
     receive_peer_held(node);
     epochs_report(node);
     capacity_report_threat(node);
+    findings_tick(node);
     loops_tick(node);
     check_drained(node);
     check_ended(node);

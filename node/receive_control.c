@@ -108,7 +108,7 @@ static void take_note(struct node *node, unsigned from, const struct note *note,
         rates_take(&node->clients, bytes);
         break;
     case NOTE_FIGURES:
-        repair_status_set_figures(&node->background, bytes);
+        findings_take_figures(node, bytes);
         break;
     case NOTE_WATCHED:
         node->background.reporting.watched_ms = node->env.now_ms;

@@ -84,6 +84,7 @@ tool_program_sources = files(
   'commands/identity.c',
   'commands/list.c',
   'commands/lock.c',
+  'commands/old_alarms.c',
   'commands/register.c',
   'commands/reload.c',
   'commands/repair.c',

@@ -35,8 +35,9 @@ struct reporting {
     uint64_t resume_until_ms; /* until then, a peer may be in a pause of the former limit */
     struct countdown fetching, handing_over;
     struct fetch_rate rate;
-    struct buffer figures; /* of this node, for the peers that ask */
-    uint64_t watched_ms;   /* when a dashboard last wanted the members' figures; 0: never */
+    struct buffer figures;  /* of this node, for the peers that ask */
+    struct buffer findings; /* of this node, for all peers (node/status/advice.h) */
+    uint64_t watched_ms;    /* when a dashboard last wanted the members' figures; 0: never */
 };
 
 /* The figures of a member for the dashboard. Only the admin port can read them. */
@@ -150,6 +151,8 @@ struct purge_status purging_status(const struct background *background);
 /* The method `repair`; needs a layout. `gives_up`: its option `lost`. */
 void repair_status_demand_all(struct background *background, bool gives_up);
 struct repair_report repair_status_of_loop(const struct background *background);
+/* Adds up the loops' reports. False: a loop does not serve yet. */
+bool repair_status_of_node(const struct background *background, struct repair_report *ret_report);
 /* Adds up the members' reports of the present stage. False: some are missing. */
 bool repair_status_of_cluster(const struct background *background, struct repair_report *ret_sum);
 /* The partition must be this loop's. */
@@ -159,6 +162,8 @@ void repair_status_set_figures(struct background *background, struct bytes figur
 /* NULL: the member is away, or has sent none. */
 const struct member_figures *repair_status_figures(const struct background *background,
                                                    uint64_t id);
+/* A view of what the member found wrong with itself. Empty: nothing, or it is away. */
+struct bytes repair_status_findings(const struct background *background, uint64_t id);
 /* Appends three entries to a member's map in `status`. */
 void repair_status_pack_member(const struct background *background, uint64_t id,
                                struct buffer *buffer);

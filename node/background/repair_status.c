@@ -4,7 +4,8 @@
  *
  * Each loop surveys its partitions and tells the other local loops the result in its loop_status.
  * Peers get the sum in pongs, so gossip carries none of it, and a healthy cluster sends no extra
- * message. While a dashboard is open, the pongs also bring the members' figures. */
+ * message. The pongs also bring the members' findings, and while a dashboard is open their
+ * figures. */
 #include "node/background/private.h"
 #include "proto/base/memory.h"
 
@@ -13,6 +14,7 @@ enum {
     BUSY_MS = 250,   /* while something is behind or demanded */
     ASK_MS = 1000,   /* between two pings to a peer that is behind */
     SETTLE_MS = 2000,
+    FINDINGS_MS = 2000, /* between two pings to a peer that has findings */
     FIGURES_MS = 2000,  /* between two pings for a member's figures */
     WATCHED_MS = 10000, /* those go on for so long after the dashboard's last request */
 };
@@ -21,6 +23,7 @@ enum {
 struct report_peer {
     struct repair_report report; /* of its whole node */
     struct buffer behind;        /* of that loop */
+    struct buffer findings;      /* of its whole node */
     uint64_t at_ms;
     struct member_figures figures;
     uint64_t figures_due_ms; /* they are not asked for earlier */
@@ -323,8 +326,7 @@ struct repair_report repair_status_of_loop(const struct background *background)
     return report_of(background, &background->reporting.own);
 }
 
-/* False: a loop does not serve yet. */
-static bool report_of_node(const struct background *background, struct repair_report *ret_report)
+bool repair_status_of_node(const struct background *background, struct repair_report *ret_report)
 {
     *ret_report = (struct repair_report){0};
     for (unsigned loop = 0; loop < background->env->config.loops; loop++) {
@@ -396,6 +398,8 @@ static bool ping_due(const struct background *background, const struct peer *pee
         return true;
     if (told->report.of[REPORT_CHANGED] != last_change(background))
         return !cluster_is_stray(background->cluster, peer->id);
+    if (told->findings.size > 0 && background->env->now_ms >= told->at_ms + FINDINGS_MS)
+        return true;
     return background->env->now_ms >= told->at_ms + ASK_MS &&
            (moves_data(&told->report) || peer->behind || told->behind.size > 0 ||
             told->report.of[REPORT_BEHIND] || told->report.of[REPORT_STALLED_LOOPS]);
@@ -440,6 +444,7 @@ void repair_status_tick(struct background *background)
 static void report_peer_fini(struct report_peer *told)
 {
     buffer_fini(&told->behind);
+    buffer_fini(&told->findings);
     buffer_fini(&told->figures.bytes);
 }
 
@@ -459,6 +464,7 @@ void repair_status_fini(struct background *background)
     map_free_values(&background->reporting.told);
     buffer_fini(&background->reporting.behind);
     buffer_fini(&background->reporting.figures);
+    buffer_fini(&background->reporting.findings);
 }
 
 void repair_status_set_figures(struct background *background, struct bytes figures)
@@ -474,11 +480,21 @@ const struct member_figures *repair_status_figures(const struct background *back
     return told && told->figures.bytes.size > 0 ? &told->figures : NULL;
 }
 
+struct bytes repair_status_findings(const struct background *background, uint64_t id)
+{
+    const struct report_peer *told = told_by(background, peer_of(background->peers, id));
+
+    return told ? buffer_bytes(&told->findings) : bytes_of(NULL, 0);
+}
+
 struct bytes repair_status_answer(struct background *background, const struct message *ping)
 {
-    const struct bytes figures = ping->flags & MESSAGE_FIGURES
-                                     ? buffer_bytes(&background->reporting.figures)
-                                     : bytes_of(NULL, 0);
+    const struct reporting *reporting = &background->reporting;
+    const struct report_parts parts = {.behind = buffer_bytes(&reporting->behind),
+                                       .figures = ping->flags & MESSAGE_FIGURES
+                                                      ? buffer_bytes(&reporting->figures)
+                                                      : bytes_of(NULL, 0),
+                                       .findings = buffer_bytes(&reporting->findings)};
     struct repair_report report;
 
     assert(ping->kind == MESSAGE_PING);
@@ -489,9 +505,8 @@ struct bytes repair_status_answer(struct background *background, const struct me
     buffer_clear(&background->env->scratch);
     /* After a stall, only the next tick finds out that this node may have missed writes. */
     if (background->env->now_ms < background->peers->ticked_ms + QUIET_MS &&
-        report_of_node(background, &report))
-        repair_report_encode(&report, buffer_bytes(&background->reporting.behind), figures,
-                             &background->env->scratch);
+        repair_status_of_node(background, &report))
+        repair_report_encode(&report, parts, &background->env->scratch);
     return buffer_bytes(&background->env->scratch);
 }
 
@@ -501,7 +516,7 @@ void repair_status_pong(struct background *background, struct peer *peer,
     struct repair_status_demand *demand = demand_for(background, peer);
     struct report_peer *told = told_by(background, peer);
     const bool first = !told;
-    struct bytes behind, figures;
+    struct report_parts parts;
 
     assert(peer_usable(peer));
     if (first) {
@@ -509,22 +524,24 @@ void repair_status_pong(struct background *background, struct peer *peer,
         told->must_resume = background->env->now_ms < background->reporting.resume_until_ms;
         map_set(&background->reporting.told, peer->interactive.link, told);
     }
-    if (!repair_report_decode(pong->payload, &told->report, &behind, &figures)) {
+    if (!repair_report_decode(pong->payload, &told->report, &parts)) {
         repair_status_link_gone(background, peer->interactive.link);
         return;
     }
-    if (first || !bytes_equal(behind, buffer_bytes(&told->behind)))
+    if (first || !bytes_equal(parts.behind, buffer_bytes(&told->behind)))
         background->reporting.outdated = true;
     told->at_ms = background->env->now_ms;
     buffer_clear(&told->behind);
-    buffer_append(&told->behind, behind.data, behind.size);
-    if (figures.size > 0) {
+    buffer_append(&told->behind, parts.behind.data, parts.behind.size);
+    buffer_clear(&told->findings);
+    buffer_append(&told->findings, parts.findings.data, parts.findings.size);
+    if (parts.figures.size > 0) {
         buffer_clear(&told->figures.bytes);
-        buffer_append(&told->figures.bytes, figures.data, figures.size);
+        buffer_append(&told->figures.bytes, parts.figures.data, parts.figures.size);
         told->figures.clock_offset_ms = told->at_ms - pong->clock_ms;
     }
     /* A peer that shares no partition says so only here. */
-    peer_set_behind(peer, register_votes_also_behind(background, behind));
+    peer_set_behind(peer, register_votes_also_behind(background, parts.behind));
     if (demand && demand->stage != REPORT_WANTED && demand->link == peer->interactive.link)
         demand->stage = told->report.of[REPORT_UNCOMPARED] ? REPORT_RUNNING : REPORT_DONE;
 }
@@ -549,7 +566,7 @@ static bool report_of_member(const struct background *background, uint64_t id,
                              struct repair_report *ret_report)
 {
     return id == background->env->config.node_id
-               ? report_of_node(background, ret_report)
+               ? repair_status_of_node(background, ret_report)
                : report_of_peer(background, peer_of(background->peers, id), ret_report);
 }
 

@@ -53,7 +53,7 @@ enum note_kind {
     NOTE_IGNORE,
     NOTE_PROGRESS, /* bytes = struct epoch_progress (ring/progress.h), as far as it is used */
     /* the admin port, on the control's thread */
-    NOTE_FIGURES, /* to all loops: bytes = this node's figures (node/io/admin/figures.h) */
+    NOTE_FIGURES, /* to all loops: bytes = struct driver_findings, and this node's figures */
     NOTE_WATCHED, /* to the first loop: a dashboard is open, and wants the members' figures */
     /* loops to each other */
     NOTE_FRAME,       /* bytes = a message, as on a link */

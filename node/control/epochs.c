@@ -3,6 +3,7 @@
  * The control's part in epochs. It feeds ring/agreement.h with what the loops have done, and passes
  * each result on in this order: to the file `cluster`, to the loops, to the other members. */
 #include "node/control/machine.h"
+#include "ring/zones.h"
 
 #include <inttypes.h>
 
@@ -50,17 +51,6 @@ void control_tell_first_epoch(struct control *control)
     tell_epoch(control);
 }
 
-/* Whether some region has more than one zone. */
-static bool several_zones(const struct layout *layout)
-{
-    unsigned zones[LAYOUT_MEMBERS_MAX], count = 0;
-
-    layout_number_zones(layout, zones);
-    for (unsigned i = 0; i < layout->member_count; i++)
-        count += zones[i] == i;
-    return count > layout->region_count;
-}
-
 static void log_epoch(struct control *control)
 {
     const struct epoch *epoch = control->epoch;
@@ -75,7 +65,7 @@ static void log_epoch(struct control *control)
                 " stage=%s",
                 layout->version, layout->digest, layout->member_count, epoch->number,
                 epoch_stage_names[epoch->stage]);
-    if (epoch->stage == EPOCH_STABLE && layout->zones_shared && several_zones(layout)) {
+    if (epoch->stage == EPOCH_STABLE && layout_lacks_zones(layout)) {
         effects_log(control->effects, LOG_WARNING,
                     "zones-shared hint=\"too few zones: some partitions have two owners in one\"");
     }

@@ -50,6 +50,12 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
     sum->distrust = MAX(sum->distrust, part->distrust);
     for (size_t i = 0; i < ARRAY_SIZE(sum->routed_around); i++)
         sum->routed_around[i] |= part->routed_around[i];
+    for (size_t i = 0; i < ARRAY_SIZE(sum->failure_codes); i++)
+        sum->failure_codes[i] |= part->failure_codes[i];
+    sum->backup_done_ms = MAX(sum->backup_done_ms, part->backup_done_ms);
+    sum->backup_failed_ms = MAX(sum->backup_failed_ms, part->backup_failed_ms);
+    if (part->dropped_index.count > sum->dropped_index.count)
+        sum->dropped_index = part->dropped_index;
     if (!sum->catching_up[0])
         memcpy(sum->catching_up, part->catching_up, sizeof(sum->catching_up));
 }

@@ -29,6 +29,13 @@ struct region_link {
     uint64_t sent_bytes_per_s, fetched_bytes_per_s; /* their sum */
 };
 
+/* The largest of the sorted indexes that are in use, and were dropped for lack of memory. */
+struct dropped_index {
+    uint64_t count; /* of all such indexes; 0: the other fields are 0 too */
+    uint64_t needed_bytes, bucket_size;
+    uint8_t bucket[BUCKET_SIZE_MAX + 1];
+};
+
 /* The present state of one loop, or the sum over a node's loops. `status` and the metrics show it.
  */
 struct loop_status {
@@ -48,6 +55,8 @@ struct loop_status {
     uint64_t disk_slow, disk_failed, machine_crashed; /* loops */
     uint64_t untrusted;                               /* partitions that do not vote on registers */
     struct report_copies copies;
+    /* Of the last seconds, by method (node/status/failures.c). */
+    uint64_t recent_answers[METRICS_METHODS], recent_failures[METRICS_METHODS];
     /* These do not. */
     uint64_t space_limit;                             /* enum store_space_limit */
     uint64_t distrust;                                /* enum distrust */
@@ -59,6 +68,10 @@ struct loop_status {
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */
     uint64_t group_percent; /* How full the fullest group is; 0 if none is near its limits. */
+    uint64_t
+        failure_codes[METRICS_METHODS]; /* a bit for each enum rpc_error in `recent_failures` */
+    uint64_t backup_done_ms, backup_failed_ms; /* as in struct env */
+    struct dropped_index dropped_index;
     struct loop_report reporting;
     struct compact_order compact_order;
     struct compact_report compact_report;

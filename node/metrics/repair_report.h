@@ -10,8 +10,9 @@
  *                        partitions: it owns p, and does not vote on its registers
  *     damaged u64        left out if it is 0 and nothing follows
  *     size u32, bytes    the figures (node/io/admin/figures.h), only if the ping asked for them
- *     two u64            the copied bytes and the rate; left out if both are 0. Later versions may
- *                        append more */
+ *     two u64            the copied bytes and the rate; left out if they are 0 and nothing follows
+ *     size u32, bytes    the node's findings (node/status/advice.h); left out if it has none, and
+ *                        before 0.9. Later versions may append more */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -66,9 +67,14 @@ struct loop_report {
 void repair_report_add(struct repair_report *sum, const struct repair_report *part);
 void repair_report_age(struct repair_report *report, uint64_t passed_ms);
 
-/* `behind`: a bit for each partition; it may end early. `figures` may be empty. */
-void repair_report_encode(const struct repair_report *report, struct bytes behind,
-                          struct bytes figures, struct buffer *buffer);
-/* Skips the additions of later versions. `ret_behind` and `ret_figures` are views. */
+/* The parts of a pong beside the numbers. Each may be empty. */
+struct report_parts {
+    struct bytes behind; /* a bit for each partition; it may end early */
+    struct bytes figures, findings;
+};
+
+void repair_report_encode(const struct repair_report *report, struct report_parts parts,
+                          struct buffer *buffer);
+/* Skips the additions of later versions. The parts are views. */
 MUST_CHECK bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
-                                     struct bytes *ret_behind, struct bytes *ret_figures);
+                                     struct report_parts *ret_parts);

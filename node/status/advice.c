@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The entry `advice` of `status`. The tool and the dashboard only show it, so both offer the same
- * commands. The safe step comes first. A command that needs `force` is offered only with `--plan`,
+ * Advice on the members and regions: who is away, unfit or given up, and which command
+ * helps. The safe step comes first. A command that needs `force` is offered only with `--plan`,
  * and a side without a majority is offered none that gives members up. */
+#include "node/status/advice.h"
+
 #include "node/replica/votes/headroom.h"
 #include "node/status/status.h"
 #include "ring/plan/loss.h"
@@ -21,9 +23,8 @@ struct adviser {
     struct changes removals; /* that this node wants already */
     struct loss loss;        /* of those */
     unsigned region_up[REGIONS_MAX];
-    struct advice_summary summary;
-    struct buffer entries;
-    unsigned count;
+    bool member_away;
+    struct buffer *list;
 };
 
 struct subject {
@@ -34,24 +35,6 @@ struct subject {
 struct command {
     char words[2 * TEXT_SIZE];
 };
-
-struct rough_time {
-    char text[32];
-};
-
-static struct rough_time rough_time(uint64_t ms)
-{
-    const unsigned long long seconds = (ms + 999) / 1000;
-    struct rough_time time;
-
-    if (seconds < 120)
-        (void)snprintf(time.text, sizeof(time.text), "%llu s", seconds);
-    else if (seconds < 2 * 3600)
-        (void)snprintf(time.text, sizeof(time.text), "%llu min", (seconds + 30) / 60);
-    else
-        (void)snprintf(time.text, sizeof(time.text), "%llu h", (seconds + 1800) / 3600);
-    return time;
-}
 
 /* The name is quoted for a shell if it needs that. */
 static struct command command_with(const char *before, const char *name, const char *after)
@@ -80,15 +63,12 @@ __attribute__((format(printf, 4, 5))) static void advise(struct adviser *adviser
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    pack_map(&adviser->entries, 5);
-    pack_entry_str(&adviser->entries, "about", subject.about);
-    pack_entry_str(&adviser->entries, "name", subject.name);
-    pack_entry_bool(&adviser->entries, "alarm", subject.alarm);
-    pack_entry_str(&adviser->entries, "text", text);
-    pack_entry_str(&adviser->entries, "command", command);
-    adviser->count++;
-    adviser->summary.any = true;
-    adviser->summary.alarm |= subject.alarm;
+    advice_add(adviser->list,
+               (struct advice_topic){.level = subject.alarm ? VERDICT_ALARM : VERDICT_ATTENTION,
+                                     .about = subject.about,
+                                     .name = subject.name,
+                                     .command = command},
+               "%s", text);
 }
 
 static uint32_t flags_of(const struct adviser *adviser, unsigned index)
@@ -120,7 +100,7 @@ static void survey(struct adviser *adviser, const struct loop_status *sum)
         adviser->doubts.silent[i] =
             !is_in_state(adviser, i, "alive") || status_routed_around(node, sum, member->id);
         adviser->doubts.unsure[i] = flags_of(adviser, i) & (MEMBER_CATCHING_UP | MEMBER_UNCOMPARED);
-        adviser->summary.member_away |= adviser->doubts.silent[i] && !member->removed;
+        adviser->member_away |= adviser->doubts.silent[i] && !member->removed;
         adviser->region_up[member->region] += !adviser->doubts.silent[i];
         if (!member->removed && !cluster_listens_to(&node->cluster, member->id))
             changes_add(&adviser->removals,
@@ -510,6 +490,31 @@ static void advise_on_return(struct adviser *adviser, struct subject subject, co
            subject.name, ago);
 }
 
+/* True: the member still runs with the trouble for which it was given up, so starting it would not
+ * help. A node that knows of its removal refuses all links, so a missing link says nothing then. */
+static bool advise_on_lasting_cause(struct adviser *adviser, struct subject subject,
+                                    const struct cluster_member *member, const char *ago)
+{
+    const struct peer *peer = peer_of(&adviser->node->peers, member->id);
+    const bool alive = member->state == GOSSIP_ALIVE;
+
+    if (alive && member->meta.unfit & UNFIT_MISSES_WRITES) {
+        const struct unfit_text *text = unfit_text_of(member->meta.unfit & UNFIT_MISSES_WRITES);
+
+        advise(adviser, subject, "", "%s was given up %s ago. It runs, but %s%s%s. %s",
+               subject.name, ago, text->before_name, subject.name, text->after_name, text->cure);
+    } else if (peer_lacks_udp(peer) ||
+               (alive && !(member->meta.flags & MEMBER_REMOVED) && !peer_usable(peer))) {
+        advise(adviser, subject, "",
+               "%s was given up %s ago. It runs, but does not answer this node by %s. If that "
+               "lasts, let TCP and UDP pass between the node ports of all members",
+               subject.name, ago, alive ? "TCP" : "UDP");
+    } else {
+        return false;
+    }
+    return true;
+}
+
 static void advise_on_given_up(struct adviser *adviser, const struct given_up_member *member)
 {
     const struct node *node = adviser->node;
@@ -521,8 +526,11 @@ static void advise_on_given_up(struct adviser *adviser, const struct given_up_me
     if (epoch_has_member(node->cluster.epoch, member->id)) {
         advise(adviser, subject, "", "%s was given up %s ago, has returned, and is refilling",
                member->name, ago.text);
-    } else if (gossiped && gossiped->state == GOSSIP_ALIVE &&
-               !(gossiped->meta.flags & MEMBER_REMOVED)) {
+        return;
+    }
+    if (gossiped && advise_on_lasting_cause(adviser, subject, gossiped, ago.text))
+        return;
+    if (gossiped && gossiped->state == GOSSIP_ALIVE) {
         advise_on_return(adviser, subject, ago.text);
     } else if (has_new_namesake(adviser, member->name)) {
         advise(adviser, subject, command_with(replace.words, member->name, "").words,
@@ -536,15 +544,24 @@ static void advise_on_given_up(struct adviser *adviser, const struct given_up_me
     }
 }
 
-static void advise_on_groups(struct adviser *adviser, const struct loop_status *sum)
+/* A new node with the name of an absent member is named in the advice on that member. */
+static void advise_on_newcomer(struct adviser *adviser, const struct cluster_member *node)
 {
-    if (sum->group_percent == 0)
+    const struct epoch *epoch = adviser->node->cluster.epoch;
+    const char *name = node->meta.name;
+    const struct subject subject = {"stray", name, false};
+    const int namesake = layout_find_name(adviser->layout, name);
+
+    if (!is_newcomer(adviser, node) || given_up_find_name(&epoch->given_up, name) ||
+        adviser->node->progress.changing)
         return;
-    advise(
-        adviser, (struct subject){"group", "", false}, "",
-        "a group of keys has reached %u %% of its limits, and the log of %s names it. A full group "
-        "takes no new keys: delete some, or let the application go on in a new group",
-        (unsigned)sum->group_percent, adviser->node->env.config.name);
+    if (namesake < 0) {
+        advise(adviser, subject, command_with("add", name, "--wait").words,
+               "%s runs, but has not been added. Stop it, or run", name);
+    } else if (!adviser->doubts.silent[namesake]) {
+        advise(adviser, subject, "", "a second node is called %s. Stop it, or give it another name",
+               name);
+    }
 }
 
 static void advise_on_all(struct adviser *adviser, const struct loop_status *sum)
@@ -559,13 +576,14 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
                adviser->loss.answering, adviser->loss.members);
     }
     advise_on_registers(adviser, sum);
-    advise_on_groups(adviser, sum);
     advise_on_removal(adviser);
     advise_on_absence(adviser);
     advise_on_room(adviser);
     advise_on_slow_copy(adviser);
     for (unsigned i = 0; i < adviser->node->cluster.epoch->given_up.count; i++)
         advise_on_given_up(adviser, &adviser->node->cluster.epoch->given_up.at[i]);
+    for (unsigned i = 0; i < adviser->node->cluster.member_count; i++)
+        advise_on_newcomer(adviser, &adviser->node->cluster.members[i]);
     for (unsigned i = 0; i < layout->region_count; i++) {
         if (adviser->region_up[i] == 0 && !advise_on_new_region(adviser, i))
             advise_on_region(adviser, i);
@@ -589,16 +607,11 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
     }
 }
 
-struct advice_summary advice_pack(const struct node *node, const struct loop_status *sum,
-                                  struct buffer *buffer)
+bool advise_on_members(const struct node *node, const struct loop_status *sum, struct buffer *list)
 {
-    struct adviser adviser = {.node = node, .layout = node->cluster.layout};
+    struct adviser adviser = {.node = node, .layout = node->cluster.layout, .list = list};
 
-    if (node->env.phase == NODE_SERVING)
-        advise_on_all(&adviser, sum);
-    pack_entry_array(buffer, "advice", adviser.count);
-    pack_raw(buffer, buffer_bytes(&adviser.entries));
-    buffer_fini(&adviser.entries);
+    advise_on_all(&adviser, sum);
     changes_fini(&adviser.removals);
-    return adviser.summary;
+    return adviser.member_away;
 }

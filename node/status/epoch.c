@@ -12,7 +12,7 @@ static const char *const advice[WAIT_KINDS] = {
     [WAIT_HAND_OVER] = "keep it running until it has handed over its data",
 };
 
-static const char *advice_for(const struct epoch_waiting *waiting)
+const char *epoch_advice_for(const struct epoch_waiting *waiting)
 {
     assert(waiting->what != WAIT_NOTHING);
     if (waiting->read_only)
@@ -134,7 +134,7 @@ void status_pack_epoch(const struct node *node, struct buffer *buffer)
         pack_entry_str(buffer, "reason", epoch_wait_names[waiting->what]);
         pack_entry_uint(buffer, "for_ms", now_ms - MIN(now_ms, waiting->since_ms));
         pack_entry_bool(buffer, "full", waiting->full);
-        pack_entry_str(buffer, "advice", advice_for(waiting));
+        pack_entry_str(buffer, "advice", epoch_advice_for(waiting));
     }
     pack_map_end(buffer, map);
 }

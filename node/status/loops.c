@@ -111,6 +111,7 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->memory_bytes = replica_memory(&node->replica);
     status->sorted_indexes = node->replica.sorted.sets.count;
     status->sorted_bytes = sorted_memory(&node->replica.sorted);
+    sorted_find_dropped(&node->replica, &status->dropped_index);
     status->sorted_behind = sorted_is_behind(&node->replica);
     status->untrusted = trust_waiting(&node->replica, &distrust);
     status->distrust = distrust;
@@ -149,6 +150,9 @@ void loops_own_status(const struct node *node, struct loop_status *status)
     status->disk_failed = node->replica.disk.health == DISK_FAILED;
     status->machine_crashed = node->replica.files.machine_crashed;
     memcpy(status->catching_up, node->replica.votes.catching_up_why, sizeof(status->catching_up));
+    status->backup_done_ms = node->env.backup_done_ms;
+    status->backup_failed_ms = node->env.backup_failed_ms;
+    failures_observe(node, status);
     mark_routed_around(node, status->routed_around);
     observe_regions(node, status);
     observe_store(node, status);

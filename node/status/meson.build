@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 status_lib = static_library('status',
   'advice.c',
+  'advice_list.c',
+  'cluster_advice.c',
   'damaged_keys.c',
   'dashboard.c',
   'epoch.c',
+  'failures.c',
+  'findings.c',
   'forecast.c',
   'growth.c',
   'loops.c',

@@ -77,6 +77,11 @@ static struct metrics_region describe(const struct node *node, const struct loop
     return region;
 }
 
+unsigned regions_members_up(const struct node *node, const struct loop_status *sum, unsigned region)
+{
+    return (unsigned)describe(node, sum, region).members_up;
+}
+
 /* A former owner may have the only copy of a write until it has handed that over. */
 bool regions_lag_is_known(const struct node *node, unsigned region)
 {

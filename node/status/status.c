@@ -425,7 +425,6 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     const struct auth_token *token = client ? client_token(&node->clients, client) : NULL;
     const char *read_only = node->env.config.read_only;
     char waiting[NODE_ERROR_SIZE];
-    struct advice_summary advice;
     struct loop_status sum;
     size_t map;
 
@@ -461,8 +460,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_entry_uint(buffer, "register_partitions_waiting", sum.untrusted);
     pack_entry_text(buffer, "registers_wait", trust_explain((enum distrust)sum.distrust));
     pack_entry_uint(buffer, "register_partitions_stopped", sum.copies.registers_stopped);
-    advice = advice_pack(node, &sum, buffer);
-    verdict_pack(node, &sum, advice, buffer);
+    verdict_pack(node, &sum, token, buffer);
     pack_entry_uint(buffer, "partitions_degraded", sum.copies.partitions_degraded);
     pack_entry_uint(buffer, "partitions_below_quorum", sum.copies.partitions_below_quorum);
     pack_entry_bool(buffer, "disk_failed", sum.disk_failed);

@@ -2,7 +2,8 @@
  *
  * What a node says about itself: the answers to hello, status, layout and locate, and the numbers
  * for the metrics. This module reads all others, and changes only what the loops have told each
- * other (node->loops). The files at the top of node/ and the admin port call it.
+ * other (node->loops) and the node's findings (advice.h). The files at the top of node/ and the
+ * admin port call it.
  *
  * deploy/manual/reference/client-protocol.md specifies hello, layout and locate. The methods for
  * operators follow; tests/cluster/clients/test_protocol.py compares these lists with a node's
@@ -44,6 +45,7 @@
  *   registers yet; nil, or the cause and the remedy.
  * - `register_partitions_stopped`: partitions of the cluster whose registers have no majority.
  * - `verdict`: the state of the cluster, as a `title` such as Healthy, and a sentence in `text`.
+ *   `explained` is true: `advice` has every problem behind it. A node before 0.9 omits that.
  * - `advice`: an array of what an operator should do; see below.
  * - `partitions_degraded`, `partitions_below_quorum`: partitions of the cluster in which not all
  *   owners, or no majority, are reachable, have a working disk and are not behind.
@@ -68,8 +70,8 @@
  *
  * Each piece of **advice** has:
  *
- * - `about`, `name`: majority, registers, removal, give_up, given_up, region, member, slow, disk,
- * memory, link, room, slow_copy or aside; and the member or region, or empty.
+ * - `about`, `name`: a word for the kind of problem, such as member, disk, requests or backup;
+ *   and the member or region, or empty. Later releases may add words.
  * - `alarm`, `text`: whether it is urgent; the problem and the safe step.
  * - `command`: the words after "shoal" that the text leads to, or empty.
  *
@@ -195,6 +197,8 @@ void regions_pack_serving(const struct node *node, struct buffer *buffer); /* na
 const char *regions_own_name(const struct node *node);
 /* What a member waits for while its region takes no requests. NULL: it takes them. */
 const char *regions_why_idle(const struct node *node);
+unsigned regions_members_up(const struct node *node, const struct loop_status *sum,
+                            unsigned region);
 /* False: the region may lack writes of this loop that are older than its lag. */
 bool regions_lag_is_known(const struct node *node, unsigned region);
 void regions_observe(const struct node *node, struct metrics *metrics);
@@ -204,7 +208,7 @@ void regions_pack(const struct node *node, const struct loop_status *sum,
 /* forecast.c. About how long a loop can go on while purging waits. In each field, 0 means that
  * there is no estimate, and 1 that the limit has been reached. */
 struct forecast {
-    uint64_t memory_ms; /* until it refuses new keys with memory_full */
+    uint64_t memory_ms; /* until it drops a sorted index, or refuses new keys with memory_full */
     uint64_t disk_ms;   /* until it refuses puts with disk_full */
     uint64_t threat_ms; /* the sooner of the two, counting only those that a purge would relieve */
 };
@@ -213,15 +217,15 @@ struct forecast {
 void forecast_tick(struct node *node, bool purging_waits);
 struct forecast forecast_of(const struct node *node);
 
-struct advice_summary {
-    bool any, alarm, member_away;
-};
-
-/* advice.c and verdict.c: an entry of a map each. */
-struct advice_summary advice_pack(const struct node *node, const struct loop_status *sum,
-                                  struct buffer *buffer);
+/* verdict.c: the entries `advice` and `verdict` of a map. `token` may be NULL. */
 void verdict_pack(const struct node *node, const struct loop_status *sum,
-                  struct advice_summary advice, struct buffer *buffer);
+                  const struct auth_token *token, struct buffer *buffer);
+
+/* findings.c and failures.c */
+void findings_tick(struct node *node);
+void findings_take_figures(struct node *node, struct bytes told); /* the bytes of NOTE_FIGURES */
+void failures_tick(struct node *node);
+void failures_observe(const struct node *node, struct loop_status *status);
 
 /* probes.c. True: this node is unfit, and the others can take its clients. */
 bool probes_step_back(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
@@ -234,6 +238,7 @@ void damaged_keys_pack(const struct node *node, const struct loop_status *own,
 
 /* epoch.c */
 void status_pack_epoch(const struct node *node, struct buffer *buffer);
+const char *epoch_advice_for(const struct epoch_waiting *waiting);
 
 /* loops.c */
 void loops_own_status(const struct node *node, struct loop_status *status);

@@ -30,7 +30,7 @@ unit_tests += {'node/listing/scan': node_rig_dep, 'node/store/store_names': stor
 unit_tests += {'node/requests/put_whole': node_rig_dep}
 unit_tests += {'node/requests/staleness': node_rig_dep, 'node/requests/short_steps': node_rig_dep}
 unit_tests += {'node/waiting': node_rig_dep}
-unit_tests += {'node/status/advice': node_rig_dep}
+unit_tests += {'node/status/advice': node_rig_dep, 'node/status/verdict': node_rig_dep}
 unit_tests += {'node/requests/levels': node_rig_dep, 'node/requests/write_back': node_rig_dep}
 foreach name : ['control_copies', 'control_epochs', 'control_features', 'control_founding',
     'control_give_up', 'control_restores']

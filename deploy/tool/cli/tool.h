@@ -54,6 +54,7 @@ struct loop_poll {
 void tool_poll_loops(struct loop_poll *poll, const json_t *layout);
 
 const char *tool_member_state(const json_t *member); /* in the words that people read */
+void tool_print_old_alarms(const json_t *status);    /* of a node before 0.9 */
 
 /* Prints a space, then a bucket or key as one word, whatever its bytes are. */
 void tool_print_name(const char *base64);

@@ -9,7 +9,6 @@
 #include "deploy/tool/members/region_view.h"
 
 enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100, WATCH_MS = 1000, WEIGHT_DEFAULT = 100 };
-enum { DAY_MS = 86400 * 1000 };
 
 static void print_damaged_keys(const json_t *status)
 {
@@ -38,30 +37,9 @@ static void print_tls(const json_t *tls)
            "days left\n",
            json_get_string(tls, "mode"), json_get_number(tls, "connections"),
            json_get_number(tls, "plain_connections"), json_get_number(tls, "days_left"));
-    if (json_get_string(tls, "refusal")[0])
-        printf("  ALARM          not ready, because TLS handshakes fail: %s\n",
-               json_get_string(tls, "refusal"));
-    if (json_get_string(tls, "error")[0] &&
-        !json_has_string(tls, "refusal", json_get_string(tls, "error")))
-        printf("  ALARM          the certificate's files cannot be used: %s\n",
-               json_get_string(tls, "error"));
 }
 
-/* For a node before 0.8. A later one calls itself unfit, and its advice names the cause. */
-static void print_own_ailments(const json_t *status)
-{
-    if (json_get_bool(status, "alone"))
-        puts("  ALARM          no machine of the others answers: probably this node is cut off; "
-             "look at its network");
-    if (json_get_bool(status, "disk_failed"))
-        puts("  ALARM          the disk failed: this node takes no writes until it works again");
-    if (json_get_bool(status, "disk_full") && !json_get_string(status, "read_only")[0]) {
-        puts("  ALARM          the disk is nearly full (less than disk_free_min is free): this "
-             "node forwards puts; make room");
-    }
-}
-
-static void print_alarms(const json_t *status, const json_t *layout)
+static void print_conditions(const json_t *status)
 {
     const char *catching_up = json_get_string(status, "catching_up");
     const char *waiting_for = json_get_string(status, "waiting_for");
@@ -88,37 +66,9 @@ static void print_alarms(const json_t *status, const json_t *layout)
     if (json_get_number(status, "partitions_degraded"))
         printf("  degraded       %lld partitions have an owner that is unreachable or behind\n",
                json_get_number(status, "partitions_degraded"));
-    if (json_get_number(status, "partitions_below_quorum")) {
-        printf(
-            "  ALARM          %lld partitions have good copies on less than a quorum of owners\n",
-            json_get_number(status, "partitions_below_quorum"));
-    }
-    if (!json_get_string(status, "unfit")[0])
-        print_own_ailments(status);
-    if (json_get_string(status, "tokens_error")[0])
-        printf("  ALARM          revoked tokens still work: %s\n",
-               json_get_string(status, "tokens_error"));
-    if (json_get_string(status, "settings_error")[0]) {
-        printf(
-            "  ALARM          the configuration file cannot be used, nor by the next start: %s\n",
-            json_get_string(status, "settings_error"));
-    }
     tool_print_settings("  needs restart  for ", json_object_get(status, "needs_restart"), "\n");
-    if (json_get_string(status, "read_only")[0]) {
-        printf("  ALARM          this node is read-only, because %s\n",
-               json_get_string(status, "read_only"));
-    }
-    if (json_get_number(status, "unreadable_keys") || json_get_number(status, "corrupt_bytes")) {
-        printf("  ALARM          %lld unreadable keys, %lld corrupt bytes in the store\n",
-               json_get_number(status, "unreadable_keys"),
-               json_get_number(status, "corrupt_bytes"));
-        print_damaged_keys(status);
-    }
-    if (json_get_bool(layout, "zones_shared"))
-        puts("  ALARM          too few zones: some partition has two owners in one");
+    print_damaged_keys(status);
     print_tls(json_object_get(status, "tls"));
-    if (json_get_bool(status, "insecure"))
-        puts("  insecure       no cluster key: anyone who reaches the node ports can join");
 }
 
 /* Quoted for a shell, if it needs that. */
@@ -191,42 +141,6 @@ static void print_advice(const struct tool *tool, const json_t *status)
             print_connection_flags(&tool->arguments);
         }
         (void)putchar('\n');
-    }
-}
-
-static bool differs_in(const json_t *member, const char *setting)
-{
-    JSON_EACH (name, json_object_get(member, "differs")) {
-        if (json_is_string(name) && strcmp(json_string_value(name), setting) == 0)
-            return true;
-    }
-    return false;
-}
-
-static void print_member_alarms(const json_t *member)
-{
-    const char *name = json_get_string(member, "name");
-    const double offset_s = (double)json_get_number(member, "clock_offset_ms") / 1000;
-
-    if (json_get_bool(member, "stray") || !json_has_string(member, "state", "alive"))
-        return;
-    if (json_get_bool(member, "clock_differs"))
-        printf("  ALARM          the clock of %s is %.1f s %s this node's: check NTP\n", name,
-               MAX(offset_s, -offset_s), offset_s > 0 ? "ahead of" : "behind");
-    if (differs_in(member, "client_auth_file")) {
-        printf("  ALARM          either %s or this node has no client_auth_file, and serves all "
-               "data without a token\n",
-               name);
-    }
-    if (differs_in(member, "bucket")) {
-        printf("  ALARM          %s has other defaults for buckets, so results depend on the node "
-               "that is asked: give both the same sections, and reload\n",
-               name);
-    }
-    if (differs_in(member, "tokens")) {
-        printf("  ALARM          %s has other tokens than this node: give both the same file, and "
-               "reload\n",
-               name);
     }
 }
 
@@ -334,11 +248,9 @@ static void print_forecast(const char *label, const char *subject, long long lef
 {
     char left[DURATION_SIZE];
 
-    if (left_ms == 1) {
-        printf("  ALARM          %s is full, and purging waits\n", subject);
-    } else if (left_ms > 0) {
-        printf("  %-14s at this rate of new keys, %s lasts %s while purging waits\n",
-               left_ms < DAY_MS ? "ALARM" : label, subject, tool_duration(left_ms, left));
+    if (left_ms > 1) {
+        printf("  %-14s at this rate of new keys, %s lasts %s while purging waits\n", label,
+               subject, tool_duration(left_ms, left));
     }
 }
 
@@ -427,9 +339,9 @@ static void print_status(const struct tool *tool, const json_t *status)
     region_print_status(status);
     change_print_status(status, members, tool->arguments.verbose);
     print_advice(tool, status);
-    print_alarms(status, layout);
-    JSON_EACH (member, members)
-        print_member_alarms(member);
+    if (!json_get_bool(verdict, "explained"))
+        tool_print_old_alarms(status);
+    print_conditions(status);
     printf("\n  %-12s ", "member");
     region_print_cell(regions, NULL);
     printf("%-8s %-8s %-22s %10s  version\n", "zone", "state", "clients", "answers in");

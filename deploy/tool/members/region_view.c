@@ -80,18 +80,6 @@ static void print_region(const json_t *region, bool own)
         printf("; lag %s\n", tool_duration(lag_ms, time));
 }
 
-static void print_alarms(const json_t *region)
-{
-    const char *name = json_get_string(region, "name");
-
-    if (json_has_string(region, "state", "serving") &&
-        json_get_number(region, "owner_count") < json_get_number(region, "copies")) {
-        printf("  ALARM          the region %s has too few nodes for %lld copies, only %lld: add "
-               "one\n",
-               name, json_get_number(region, "copies"), json_get_number(region, "owner_count"));
-    }
-}
-
 void region_print_status(const json_t *status)
 {
     const json_t *regions = json_object_get(status, "regions");
@@ -100,6 +88,4 @@ void region_print_status(const json_t *status)
         return;
     JSON_EACH (region, regions)
         print_region(region, json_has_string(region, "name", json_get_string(status, "region")));
-    JSON_EACH (region, regions)
-        print_alarms(region);
 }

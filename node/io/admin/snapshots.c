@@ -4,6 +4,7 @@
 #include "node/clients/top.h"
 #include "node/io/clock.h"
 #include "node/io/loop/timer.h"
+#include "node/status/findings.h"
 #include "proto/base/memory.h"
 #include "proto/commit.h"
 #include "proto/msgpack/json.h"
@@ -27,6 +28,7 @@ static void observe(struct loop_observer *observer, struct loop *loop)
         part->ready = false;
         (void)snprintf(part->why, sizeof(part->why), "%s", refusal);
     }
+    part->refusal = refusal;
     part->lacks = node_lacks(loop->node);
     part->sees_restoration = node_sees_restoration(loop->node);
     part->can_spare = node_can_spare_member(loop->node, part->cannot_spare);
@@ -108,15 +110,23 @@ static void on_timeline_step(struct ev_loop *loop, ev_timer *watcher, int events
     snapshots->timeline_awaits = ask(&snapshots->source, 0);
 }
 
+/* For how long the loop has not turned; 0 if that is not worth showing. */
+static uint64_t stalled_ms(const struct snapshots *snapshots, unsigned loop)
+{
+    uint64_t turned_us = loop_turned_us(&snapshots->threads->all[loop]->loop), now_us = clock_us();
+    uint64_t still_ms = (now_us - MIN(turned_us, now_us)) / 1000;
+
+    return turned_us == 0 || still_ms < SHOWN_STILL_MS ? 0 : still_ms;
+}
+
 /* Whether the loop takes requests. The last snapshot of a stalled loop does not count. */
 static bool is_ready(const struct snapshots *snapshots, unsigned loop,
                      char ret_why[static NODE_ERROR_SIZE])
 {
     const struct snapshot *part = snapshots->parts[loop];
-    uint64_t turned_us = loop_turned_us(&snapshots->threads->all[loop]->loop), now_us = clock_us();
-    uint64_t still_ms = (now_us - MIN(turned_us, now_us)) / 1000;
+    const uint64_t still_ms = stalled_ms(snapshots, loop);
 
-    if (turned_us == 0 || still_ms < SHOWN_STILL_MS) {
+    if (still_ms == 0) {
         memcpy(ret_why, part->why, sizeof(part->why));
         return part->ready;
     }
@@ -143,12 +153,33 @@ static bool show_ready(struct admin_source *source, char ret_why[static NODE_ERR
     return ready;
 }
 
+/* The loops pass the figures on to other members, and judge the findings. */
+static void tell_figures(const struct snapshots *snapshots)
+{
+    const uint64_t *gauges = snapshots->figures->gauges;
+    struct driver_findings findings = {.move_still_ms = gauges[GAUGE_MOVE_STILL_MS],
+                                       .hints_still_ms = gauges[GAUGE_HINTS_STILL_MS]};
+    CLEANUP(buffer_fini) struct buffer told = {0};
+
+    for (unsigned i = 0; i < snapshots->count; i++) {
+        struct snapshot *part = snapshots->parts[i];
+
+        (void)pthread_mutex_lock(&part->mutex);
+        if (part->refusal)
+            (void)snprintf(findings.refusal, sizeof(findings.refusal), "%s", part->refusal);
+        (void)pthread_mutex_unlock(&part->mutex);
+    }
+    buffer_append(&told, &findings, sizeof(findings));
+    figures_encode(snapshots->figures, &told);
+    for (unsigned i = 0; i < snapshots->count && told.size > sizeof(findings); i++)
+        tell_loop(snapshots, i, NOTE_FIGURES, buffer_bytes(&told));
+}
+
 /* The next step begins only now, so questions do not pile up for a loop that stands still. */
 static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
 {
     struct io_metrics io;
     CLEANUP(mem_freep) struct metrics *sum = sum_parts(snapshots, &io);
-    CLEANUP(buffer_fini) struct buffer figures = {0};
     const uint64_t now_ms = clock_us() / 1000;
     char why[NODE_ERROR_SIZE];
     const struct figures_host host = {.disk_bytes = io.disk.total_bytes,
@@ -159,9 +190,7 @@ static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
 
     figures_add(snapshots->figures, sum, &host, now_ms);
     events_follow(snapshots->events, sum, now_ms);
-    figures_encode(snapshots->figures, &figures);
-    for (unsigned i = 0; i < snapshots->count && figures.size > 0; i++)
-        tell_loop(snapshots, i, NOTE_FIGURES, buffer_bytes(&figures));
+    tell_figures(snapshots);
     snapshots->timeline_awaits = 0;
     timer_start(loop, &snapshots->timeline_step, (double)TIMELINE_STEP_MS / 1e3);
 }
@@ -308,11 +337,15 @@ static void show_dashboard(struct admin_source *source, struct buffer *json)
     CLEANUP(buffer_fini) struct buffer packed = {0}, samples = {0};
     struct io_metrics io = {0};
     char why[NODE_ERROR_SIZE];
+    bool stalled = false;
 
     mem_free(sum_parts(snapshots, &io));
-    for (unsigned i = 0; i < snapshots->count; i++)
+    for (unsigned i = 0; i < snapshots->count; i++) {
         append_locked(snapshots->parts[i], &snapshots->parts[i]->top_samples, &samples);
-    pack_map(&packed, 11);
+        stalled |= stalled_ms(snapshots, i) > 0;
+    }
+    pack_map(&packed, 12);
+    pack_entry_bool(&packed, "stalled", stalled);
     pack_cluster(snapshots, now_ms, &packed);
     pack_str(&packed, "status");
     append_locked(snapshots->parts[0], &snapshots->parts[0]->status, &packed);

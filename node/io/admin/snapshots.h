@@ -34,6 +34,7 @@ struct snapshot {
     char cannot_spare[NODE_ERROR_SIZE];
     const char *lacks;                        /* as node_lacks returns it */
     struct buffer status;                     /* packed */
+    const char *refusal;                      /* why new clients are refused; NULL: they are not */
     struct buffer top_samples, ring, figures; /* for the dashboard (node/node.h) */
 };
 

@@ -2,6 +2,7 @@
  *
  * Decides which buckets have a sorted index, and limits the indexes' memory. sorted_build.c fills
  * them. */
+#include "node/metrics/metrics.h"
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
 
@@ -22,13 +23,12 @@ static uint64_t fixed_bytes(const struct replica *replica, const struct sorted_i
     return sizeof(*index) + index->set.bucket.size + replica->env->config.partitions;
 }
 
-/* The memory left for indexes, or less than 0 if they take too much. A sixteenth of the keys'
- * memory is reserved for new keys. */
+/* The memory left for indexes, or less than 0 if they take too much. */
 static int64_t spare_bytes(const struct replica *replica)
 {
     const uint64_t limit = replica->env->limits.key_bytes;
 
-    return (int64_t)(limit - limit / 16) - (int64_t)replica_key_memory(replica);
+    return (int64_t)(limit - limit / SORTED_RESERVE_PART) - (int64_t)replica_key_memory(replica);
 }
 
 static void empty_index(struct replica *replica, struct sorted_index *index)
@@ -217,6 +217,22 @@ bool sorted_is_idle(const struct replica *replica, const struct sorted_index *in
     return !index->configured && replica->env->wall_ms >= index->used_wall_ms + IDLE_MS;
 }
 
+void sorted_find_dropped(const struct replica *replica, struct dropped_index *ret_dropped)
+{
+    *ret_dropped = (struct dropped_index){0};
+    for (unsigned i = 0; i < replica->sorted.sets.count; i++) {
+        const struct sorted_index *index = sorted_at(&replica->sorted, i);
+
+        if (index->state != SORTED_TOO_LARGE || sorted_is_idle(replica, index))
+            continue;
+        if (ret_dropped->count++ > 0 && index->needed_bytes <= ret_dropped->needed_bytes)
+            continue;
+        ret_dropped->needed_bytes = index->needed_bytes;
+        ret_dropped->bucket_size = index->set.bucket.size;
+        memcpy(ret_dropped->bucket, index->set.bucket.data, index->set.bucket.size);
+    }
+}
+
 struct store_key sorted_key(const struct replica *replica, const struct sorted_index *index,
                             struct bytes key)
 {
@@ -271,9 +287,9 @@ static uint64_t bytes_of_tenant(const struct sorted_indexes *sorted, uint64_t te
     return bytes;
 }
 
-/* Drops indexes until the rest fit in memory. A new index displaces only idle ones, and those of a
- * tenant with several times its tenant's memory. Otherwise two large indexes would keep evicting
- * each other. */
+/* Drops indexes until the rest fit in memory. A new index may displace another only if that one is
+ * idle, or if its tenant uses far more memory than the new index's tenant. Otherwise two large
+ * indexes would keep evicting each other. */
 void sorted_make_room(struct replica *replica)
 {
     struct sorted_indexes *sorted = &replica->sorted;

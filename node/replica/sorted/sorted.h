@@ -18,6 +18,7 @@
 enum { SORTED_INDEXES_MAX = 1024 };
 
 struct arrival;
+struct dropped_index;
 struct message;
 struct replica;
 struct store_key;
@@ -74,6 +75,11 @@ static inline uint64_t sorted_memory(const struct sorted_indexes *sorted)
     return sorted->sets.bytes + sorted->fixed_bytes;
 }
 
+/* The part of the memory for keys that the indexes leave free for new keys. */
+enum { SORTED_RESERVE_PART = 16 };
+
+/* Finds the buckets that clients want to scan, but whose indexes do not fit. */
+void sorted_find_dropped(const struct replica *replica, struct dropped_index *ret_dropped);
 /* Returns the bucket's index for a scan, in any state. The pointer is valid until the step ends. */
 struct sorted_index *sorted_use(struct replica *replica, struct bytes bucket);
 /* How much of the build is done, in 65,536ths. */

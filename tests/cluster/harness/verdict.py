@@ -19,14 +19,8 @@ def evaluated(answer, expression):
     return json.loads(subprocess.check_output(['node', '-'], input=code, text=True))
 
 
-def verdicts(answer, changes=('',)):
-    """(title, text) after each change. Every line of a warning must give a command."""
-    said = evaluated(answer, '''[%s].map((change) => {
-        const answer = structuredClone(real);
-        const member = answer.status.members.find(({ name }) => name === 'b');
-        change(answer, member, figuresOf(answer, member));
-        return verdictOf(answer);
-    })''' % ', '.join(f'({{status, cluster}}, member, has) => {{{each}}}' for each in changes))
-    for tone, _, lines in said:
-        assert tone in ('good', 'busy') or all(len(line) == 2 for line in lines), lines
-    return [(title, ' '.join(sum(lines, []))) for _, title, lines in said]
+def verdict_on_page(node):
+    """The title and the text. Every line of a warning must give a command."""
+    tone, title, lines = evaluated(answer_of(node), 'verdictOf(real)')
+    assert tone == 'good' or all(len(line) == 2 for line in lines), lines
+    return title, ' '.join(sum(lines, []))

@@ -5,7 +5,7 @@ import re
 from harness.admin import ask, metrics, start_with_admin
 from harness.cluster import Refused, refused, wait_until
 from harness.reloading import reload, write
-from harness.verdict import answer_of, verdicts
+from harness.verdict import answer_of, verdict_on_page
 
 
 def total(intervals, field):
@@ -49,10 +49,10 @@ def test_the_trouble_of_one_node_shows_on_the_others(cluster):
     a, b = start_with_admin(cluster, 'ab')
 
     def says(words):
-        return wait_until(words, lambda: words in ' '.join(verdicts(answer_of(a))[0]))
+        return wait_until(words, lambda: words in ' '.join(verdict_on_page(a)))
     write(b, siblings_max='many')
     refused('refused', 'siblings_max', b.call, 'reload')
-    says('b cannot use its configuration file')
+    says('configuration file of b cannot be used')
 
     reload(b, siblings_max=None, connections_max=4)
     held = [b.connect() for _ in range(3)]  # the connection that asks is the fourth

@@ -188,14 +188,14 @@ static void test_a_report_may_have_later_fields_but_not_be_cut(void **state)
     static const uint8_t later[] = {2, 0x80, [2] = 7, [10] = 9, [18] = 1, 0, 0x55, 0xff};
     const struct repair_report expected = {.of = {[REPORT_BEHIND] = 7, [REPORT_LEFT_MS] = 9}};
     struct repair_report report;
-    struct bytes behind, figures;
+    struct report_parts parts;
 
     (void)state;
-    assert_true(repair_report_decode(bytes_of(later, sizeof(later)), &report, &behind, &figures));
+    assert_true(repair_report_decode(bytes_of(later, sizeof(later)), &report, &parts));
     assert_memory_equal(&report, &expected, sizeof(report));
-    assert_true(bytes_equal(behind, text("\x55")));
+    assert_true(bytes_equal(parts.behind, text("\x55")));
     for (size_t size = 0; size < sizeof(later) - 1; size++)
-        assert_false(repair_report_decode(bytes_of(later, size), &report, &behind, &figures));
+        assert_false(repair_report_decode(bytes_of(later, size), &report, &parts));
 }
 
 int main(void)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The links between regions, from the figures of the members at both ends.
 
-const QUEUE_MS = 1000; // writes that wait so long for a link make wide requests time out
+const QUEUE_MS = 1000; // a link with a longer queue is shown as full
 
 /**
  * What each member of a region reports about the region with this index. Undefined for a member without figures,
@@ -43,22 +43,6 @@ function lagText({ lag_ms: lag, lag_known: known }) {
   if (known) return time;
   return lag >= 1000 ? `unknown, over ${time}` : 'unknown';
 }
-
-/** A cut that concerns this node's region shows in its own status. @param {Answer} answer @param {Member} [self] */
-const linkAlarms = (answer, self) => linksOf(answer).flatMap(({ from, to, cut }, i, links) => applying([[
-  cut && to.members_up && ![from.name, to.name].includes(answer.status.region)
-    && !links.slice(0, i).some((back) => back.cut && back.from === to && back.to === from),
-  `The regions ${from.name} and ${to.name} cannot reach each other, although both answer here. `
-    + 'each_quorum fails in both. Check the network between them, then:', command('status', self)]]));
-
-/** @param {Answer} answer @param {Member} [self] */
-const linkWarnings = (answer, self) => linksOf(answer).flatMap(({ from, to, cut, ...link }) => applying([
-  [!cut && link.queue_ms >= QUEUE_MS, `The link from ${from.name} to ${to.name} is full: writes wait `
-    + `${duration(1000 * link.queue_ms)}. Write less, or get a faster link. See who writes:`, command('top', self)],
-  [!cut && link.lag_ms > LAG_MS && to.state === 'serving' && !(from.name === answer.status.region && to.lag_ms > LAG_MS),
-    `The region ${to.name} may lack the writes in ${from.name} of the last ${elapsed(link.lag_ms)}. `
-    + 'Check the link, and follow its repair:', command('repair --wait', self)],
-]));
 
 /** @param {Link} link @returns {[Tone, string]} */
 function linkState({ reported, cut, whole, queue_ms: queue, lag_ms: lag }) {

@@ -116,7 +116,8 @@ async function ask() {
     const response = await fetch('dashboard.json', { signal: AbortSignal.timeout(TIMEOUT_MS) });
     if (!response.ok) return `It answers with HTTP status ${response.status}.`;
     const answer = await response.json();
-    return answer.status.members ? answer : `It is not ready: ${answer.not_ready}.`;
+    // A node that stands still cannot renew its verdict.
+    return answer.status.members && !answer.stalled ? answer : `It is not ready: ${answer.not_ready}.`;
   } catch {
     return 'It does not answer.';
   }

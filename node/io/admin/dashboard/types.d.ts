@@ -8,10 +8,9 @@ type Flags<Names extends string> = Record<Names, boolean>;
 
 type Member = Texts<'name' | 'region' | 'zone' | 'address' | 'state' | 'version' | 'refusal' | 'node_address'>
   & Numbers<'partitions' | 'weight' | 'latency_us'>
-  & Flags<'stray' | 'routed_around' | 'catching_up' | 'clock_differs' | 'repair_unsupported'>
+  & Flags<'stray' | 'routed_around' | 'catching_up'>
   & {
     id: unknown;
-    differs: string[];
     unfit: string[];
     repair: null | { waits_for: string | null } & Numbers<'partitions' | 'uncopied' | 'behind'
       | 'recovering' | 'behind_bytes' | 'behind_ms' | 'stalled_loops' | 'failed' | 'damaged'
@@ -29,18 +28,12 @@ type Epoch = Texts<'stage'>
 
 type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commit'>
   & Numbers<'uptime_ms' | 'keys' | 'bytes' | 'log_bytes' | 'memory_bytes' | 'memory_max' | 'hints_pending'>
-  & Numbers<'unreadable_keys' | 'corrupt_bytes' | 'partitions_degraded' | 'partitions_below_quorum'>
-  & Numbers<'register_partitions_waiting' | 'register_partitions_stopped'>
-  & Flags<'alone' | 'disk_full' | 'insecure'>
   & {
     id: unknown;
-    tokens_error: string | null;
-    settings_error: string | null;
-    needs_restart: string[];
-    layout: null | Numbers<'partitions' | 'version'> & Flags<'zones_shared'>;
-    tls: Numbers<'days_left'> & { error: string | null; overdue: boolean };
+    waiting_for: string | null;
+    layout: null | Numbers<'partitions' | 'version'>;
     epoch: Epoch | null;
-    purge: Numbers<'waiting' | 'purged' | 'memory_left_ms' | 'disk_left_ms'> & { waits_for: string | null };
+    purge: Numbers<'waiting' | 'purged'> & { waits_for: string | null };
     verdict: Texts<'title' | 'text'>;
     advice: (Texts<'about' | 'name' | 'text' | 'command'> & Flags<'alarm'>)[];
     regions: Region[];
@@ -55,13 +48,9 @@ type LinkReport = Numbers<'members_up' | 'round_trip_ms' | 'sent_bytes_per_s' | 
   | 'lag_ms' | 'lag_unknown'>;
 
 /** One node's last 10 s (node/io/admin/figures.h). They are `present` if it answers, and they are not old. */
-type Figures = Interval & Texts<'admin' | 'not_ready'> & Flags<'present' | 'counts_levels'> & { id: unknown }
+type Figures = Interval & Texts<'admin'> & Flags<'present' | 'counts_levels'> & { id: unknown }
   & Numbers<'keys' | 'disk_bytes' | 'disk_free_bytes' | 'memory_bytes' | 'memory_max' | 'hints'>
-  & Numbers<'purge_waiting_ms' | 'move_still_ms' | 'hints_still_ms' | 'registers_waiting'>
-  & Numbers<'disk_full' | 'disk_failed' | 'damaged' | 'tokens_stale' | 'layout_version'>
-  & Numbers<'partitions_degraded' | 'partitions_below_quorum' | 'registers_stopped'>
-  & Numbers<'memory_left_ms' | 'disk_left_ms' | 'tls_days_left'>
-  & Flags<'alone' | 'no_majority' | 'tls_unusable' | 'tls_overdue' | 'settings_stale' | 'needs_restart'>
+  & Numbers<'layout_version'>
   & { links: LinkReport[] };
 
 /** The sum over all present members, for the last five minutes (node/metrics/levels.h). */
@@ -73,6 +62,7 @@ type Usage = Numbers<'gets' | 'writes' | 'mean_us' | 'max_us'>;
 type Answer = Numbers<'disk_bytes' | 'disk_free_bytes'> & {
   status: Status;
   not_ready: string;
+  stalled: boolean;
   cluster: Flags<'gathering'> & { levels: Level[] }
     & { figures: Figures[]; recent: Interval & Numbers<'nodes'>; history: Interval[]; day: Interval[] };
   events: (Numbers<'age_ms'> & Texts<'kind' | 'name'>)[];

@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The status is judged here and nowhere else: the tool and the dashboard only show the result. Each
+ * problem is a piece of *advice* with a level, and the *verdict* is the gravest level among them.
+ *
+ * - advice.c judges the members and regions: who is away, unfit or given up.
+ * - cluster_advice.c judges replicas, changes of members, settings that differ, and backups.
+ * - findings.c judges what only a node itself can see, such as the requests that fail there.
+ *
+ * A node sends its *findings* to the other members in its pongs, so every status shows those of all
+ * members. A list has the same form in memory and on the wire. Each piece consists of:
+ *
+ *     level u8                             enum verdict
+ *     about, name, bucket, command, text   each a size u16 and so many bytes */
+#pragma once
+
+#include "node/machine.h"
+
+/* From the best to the worst. The numbers are on the wire. */
+enum verdict {
+    VERDICT_HEALTHY,
+    VERDICT_ATTENTION,
+    VERDICT_RECOVERING,
+    VERDICT_DEGRADED,
+    VERDICT_STUCK,
+    VERDICT_ALARM,
+};
+
+enum {
+    ADVICE_TEXT_SIZE = 1024,
+    ADVICE_STILL_MS = 60000, /* Work that makes no progress for so long is stuck. */
+};
+
+struct advice_topic {
+    enum verdict level;
+    const char *about, *name; /* as in `status`; the name may be empty */
+    const char *command;      /* the words after "shoal" that the text leads to, or NULL */
+    struct bytes bucket;      /* Only the clients that may see this bucket are told its name. */
+};
+
+/* advice_list.c */
+__attribute__((format(printf, 3, 4))) void
+advice_add(struct buffer *list, struct advice_topic topic, const char *format, ...);
+/* Adds a node's findings, except those whose `about` and `name` the list has already. So a problem
+ * that all members see is shown once. Malformed bytes end the findings. */
+void advice_merge(struct buffer *list, struct bytes findings);
+enum verdict advice_gravest(struct bytes list);
+/* Whether some piece about this is an alarm. */
+bool advice_has_alarm(struct bytes list, const char *about);
+/* An entry of a map. `token` may be NULL. */
+void advice_pack(struct bytes list, const struct auth_token *token, struct buffer *buffer);
+
+struct rough_time {
+    char text[32];
+};
+
+struct rough_time rough_time(uint64_t ms);
+
+/* These append to a list. The first three need a node that serves. advise_on_members returns
+ * whether some member is away. */
+bool advise_on_members(const struct node *node, const struct loop_status *sum, struct buffer *list);
+void advise_on_cluster(const struct node *node, const struct loop_status *sum, bool member_away,
+                       struct buffer *list);
+void advise_on_quorums(const struct node *node, const struct loop_status *sum, bool member_away,
+                       struct buffer *list);
+void findings_add(const struct node *node, const struct loop_status *sum, struct buffer *list);
+void failures_advise(const struct node *node, const struct loop_status *sum, struct buffer *list);

@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes, merges and packs lists of advice (advice.h). */
+#include "node/status/advice.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+struct piece {
+    enum verdict level;
+    struct bytes about, name, bucket, command, text;
+};
+
+struct rough_time rough_time(uint64_t ms)
+{
+    const unsigned long long seconds = (ms + 999) / 1000;
+    struct rough_time time;
+
+    if (seconds < 120)
+        (void)snprintf(time.text, sizeof(time.text), "%llu s", seconds);
+    else if (seconds < 2 * 3600)
+        (void)snprintf(time.text, sizeof(time.text), "%llu min", (seconds + 30) / 60);
+    else
+        (void)snprintf(time.text, sizeof(time.text), "%llu h", (seconds + 1800) / 3600);
+    return time;
+}
+
+static void append_piece(struct buffer *list, const struct piece *piece)
+{
+    const struct bytes fields[] = {piece->about, piece->name, piece->bucket, piece->command,
+                                   piece->text};
+
+    buffer_append_u8(list, (uint8_t)piece->level);
+    for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
+        assert(fields[i].size <= UINT16_MAX);
+        buffer_append_u16(list, (uint16_t)fields[i].size);
+        buffer_append(list, fields[i].data, fields[i].size);
+    }
+}
+
+/* False: the list has ended, or is malformed. */
+static bool read_piece(struct reader *reader, struct piece *ret_piece)
+{
+    struct bytes *fields[] = {&ret_piece->about, &ret_piece->name, &ret_piece->bucket,
+                              &ret_piece->command, &ret_piece->text};
+    const unsigned level = reader_u8(reader);
+
+    ret_piece->level = (enum verdict)MIN(level, (unsigned)VERDICT_ALARM);
+    for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
+        *fields[i] = reader_bytes(reader, reader_u16(reader));
+    return !reader->failed && ret_piece->text.size > 0;
+}
+
+void advice_add(struct buffer *list, struct advice_topic topic, const char *format, ...)
+{
+    char text[ADVICE_TEXT_SIZE];
+    va_list arguments;
+
+    assert(topic.level != VERDICT_HEALTHY);
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    append_piece(list,
+                 &(struct piece){.level = topic.level,
+                                 .about = bytes_of_string(topic.about),
+                                 .name = bytes_of_string(topic.name),
+                                 .bucket = topic.bucket,
+                                 .command = bytes_of_string(topic.command ? topic.command : ""),
+                                 .text = bytes_of_string(text)});
+}
+
+static bool has_topic(struct bytes list, const struct piece *wanted)
+{
+    struct reader reader = {.rest = list};
+
+    for (struct piece piece; read_piece(&reader, &piece);) {
+        if (bytes_equal(piece.about, wanted->about) && bytes_equal(piece.name, wanted->name))
+            return true;
+    }
+    return false;
+}
+
+void advice_merge(struct buffer *list, struct bytes findings)
+{
+    const size_t known = list->size;
+    struct reader reader = {.rest = findings};
+
+    for (struct piece piece; read_piece(&reader, &piece);) {
+        if (!has_topic(bytes_of(list->data, known), &piece))
+            append_piece(list, &piece);
+    }
+}
+
+enum verdict advice_gravest(struct bytes list)
+{
+    struct reader reader = {.rest = list};
+    enum verdict gravest = VERDICT_HEALTHY;
+
+    for (struct piece piece; read_piece(&reader, &piece);)
+        gravest = MAX(gravest, piece.level);
+    return gravest;
+}
+
+bool advice_has_alarm(struct bytes list, const char *about)
+{
+    struct reader reader = {.rest = list};
+
+    for (struct piece piece; read_piece(&reader, &piece);) {
+        if (piece.level == VERDICT_ALARM && bytes_equal(piece.about, bytes_of_string(about)))
+            return true;
+    }
+    return false;
+}
+
+/* Another node may have written the text, so it is made readable. */
+static void pack_field(struct buffer *buffer, const char *name, struct bytes text)
+{
+    CLEANUP(buffer_fini) struct buffer terminated = {0};
+
+    buffer_append(&terminated, text.data, text.size);
+    buffer_append_u8(&terminated, 0);
+    pack_str(buffer, name);
+    pack_text(buffer, (const char *)terminated.data);
+}
+
+static void pack_piece(const struct piece *piece, const struct auth_token *token,
+                       struct buffer *buffer)
+{
+    static const char bucket_is[] = ". The bucket is \"";
+    CLEANUP(buffer_fini) struct buffer text = {0};
+
+    buffer_append(&text, piece->text.data, piece->text.size);
+    if (piece->bucket.size > 0 && auth_sees(token, piece->bucket)) {
+        buffer_append(&text, bucket_is, strlen(bucket_is));
+        effects_escape(&text, piece->bucket);
+        buffer_append_u8(&text, '"');
+    }
+    pack_map(buffer, 5);
+    pack_field(buffer, "about", piece->about);
+    pack_field(buffer, "name", piece->name);
+    pack_entry_bool(buffer, "alarm", piece->level == VERDICT_ALARM);
+    pack_field(buffer, "text", buffer_bytes(&text));
+    pack_field(buffer, "command", piece->command);
+}
+
+void advice_pack(struct bytes list, const struct auth_token *token, struct buffer *buffer)
+{
+    CLEANUP(buffer_fini) struct buffer pieces = {0};
+    struct reader reader = {.rest = list};
+    unsigned count = 0;
+
+    for (struct piece piece; read_piece(&reader, &piece); count++)
+        pack_piece(&piece, token, &pieces);
+    pack_entry_array(buffer, "advice", count);
+    pack_raw(buffer, buffer_bytes(&pieces));
+}

@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The problems that only a node itself can see. Other members show these texts unchanged, so each
+ * names the node, and none says "this node". */
+#include "node/env/settings.h"
+#include "node/status/advice.h"
+#include "node/status/status.h"
+
+#include <inttypes.h>
+
+enum {
+    RENEW_MS = 1000,
+    SETTLE_MS = 5000, /* A node that has just started has not reached the other regions yet. */
+    QUEUE_MS = 1000,  /* Writes that wait so long for a link make wide requests time out. */
+    /* These four are as in deploy/alerts.yml. */
+    LAG_MS = 60000,
+    PURGE_BLOCKED_MS = 15 * 60 * 1000,
+    PURGE_STALLED_MS = 6 * 3600 * 1000,
+    ROOM_LEFT_MS = 86400 * 1000,
+};
+
+static struct advice_topic own(const struct node *node, enum verdict level, const char *about)
+{
+    return (struct advice_topic){.level = level, .about = about, .name = node->env.config.name};
+}
+
+static void find_bad_files(const struct node *node, struct buffer *list)
+{
+    const struct env *env = &node->env;
+    const char *name = env->config.name;
+
+    if (node->clients.tokens_error[0]) {
+        advice_add(list, own(node, VERDICT_ALARM, "tokens"), "revoked tokens still work at %s: %s",
+                   name, node->clients.tokens_error);
+    }
+    if (env->reload.error[0]) {
+        advice_add(list, own(node, VERDICT_ALARM, "settings"),
+                   "the configuration file of %s cannot be used, nor by its next start: %s", name,
+                   env->reload.error);
+    } else if (env->reload.needs_restart) {
+        advice_add(list, own(node, VERDICT_ATTENTION, "settings"),
+                   "%s needs a restart for some of its settings, such as %s", name,
+                   settings_first_name(env->reload.needs_restart));
+    }
+    if (env->tls.refusal[0]) {
+        advice_add(list, own(node, VERDICT_ALARM, "certificate"),
+                   "%s is not ready, because TLS handshakes fail: %s", name, env->tls.refusal);
+    } else if (observe_overdue(node)) {
+        advice_add(list, own(node, VERDICT_ATTENTION, "certificate"),
+                   "the certificate of %s expires in %s: renew it", name,
+                   rough_time(env->tls.expires_ms - MIN(env->tls.expires_ms, env->wall_ms)).text);
+    }
+    if (env->tls.error[0] && strcmp(env->tls.error, env->tls.refusal) != 0) {
+        advice_add(list, own(node, VERDICT_ATTENTION, "certificate"),
+                   "the certificate's files cannot be used by %s: %s", name, env->tls.error);
+    }
+}
+
+static void find_end_of_room(const struct node *node, const char *room, uint64_t left_ms,
+                             struct buffer *list)
+{
+    const struct advice_topic topic = own(node, VERDICT_ALARM, "forecast");
+
+    if (left_ms == 1) {
+        advice_add(list, topic, "%s is full at %s, and purging waits", room, topic.name);
+    } else if (left_ms > 0 && left_ms < ROOM_LEFT_MS) {
+        advice_add(list, topic,
+                   "at this rate of new keys, %s lasts %s at %s while purging waits. Bring the "
+                   "missing members back, or give it more room",
+                   room, rough_time(left_ms).text, topic.name);
+    }
+}
+
+static void find_in_store(const struct node *node, const struct loop_status *sum,
+                          struct buffer *list)
+{
+    const char *name = node->env.config.name;
+
+    if (node->env.config.read_only) {
+        advice_add(list, own(node, VERDICT_ALARM, "read_only"), "%s is read-only, because %s", name,
+                   node->env.config.read_only);
+    }
+    if (sum->unreadable_keys > 0 || sum->corrupt_bytes > 0) {
+        advice_add(
+            list, own(node, VERDICT_ALARM, "damage"),
+            "%" PRIu64 " unreadable keys, %" PRIu64
+            " corrupt bytes in the store of %s. Check its disk. Its own status names the keys",
+            sum->unreadable_keys, sum->corrupt_bytes, name);
+    }
+    find_end_of_room(node, "memory", sum->memory_left_ms, list);
+    find_end_of_room(node, "the disk", sum->disk_left_ms, list);
+    if (sum->group_percent > 0) {
+        advice_add(list,
+                   (struct advice_topic){.level = VERDICT_ATTENTION, .about = "group", .name = ""},
+                   "a group of keys has reached %u %% of its limits, and the log of %s names it. A "
+                   "full group takes no new keys: delete some, or let the application go on in a "
+                   "new group",
+                   (unsigned)sum->group_percent, name);
+    }
+}
+
+/* Each loop has its own index of a bucket, and they are about equally large. */
+static void find_dropped_index(const struct node *node, const struct dropped_index *dropped,
+                               struct buffer *list)
+{
+    struct advice_topic topic = own(node, VERDICT_ALARM, "sorted_index");
+
+    if (dropped->count == 0)
+        return;
+    topic.bucket = bytes_of(dropped->bucket, dropped->bucket_size);
+    advice_add(list, topic,
+               "%s lacks the memory for a sorted index of about %" PRIu64
+               " MiB, so it serves no scans of that bucket%s. Raise its memory_max and reload, or "
+               "add a node",
+               topic.name, (dropped->needed_bytes * node->env.config.loops >> 20) + 1,
+               dropped->count > 1 ? ", nor of others that its log names under sorted-index-dropped"
+                                  : "");
+}
+
+/* The name of an owner with which this node cannot compare its partitions, or NULL. */
+static const char *missing_owner(const struct node *node, const struct repair_report *report)
+{
+    const struct layout *layout = node->cluster.layout;
+    const uint64_t waits_for = report->of[REPORT_WAITS_FOR];
+
+    return waits_for > 0 && waits_for <= layout->member_count ? layout->members[waits_for - 1].name
+                                                              : NULL;
+}
+
+/* A busy node is often behind for a moment, which is no sign that it cannot catch up. */
+static void find_in_repair(const struct node *node, const struct loop_status *sum,
+                           const struct repair_report *report, struct buffer *list)
+{
+    const char *name = node->env.config.name, *missing = missing_owner(node, report);
+    const bool fetches = report->of[REPORT_UNCOPIED] || report->of[REPORT_RECOVERING] ||
+                         report->of[REPORT_BEHIND_MS] > ADVICE_STILL_MS;
+    const struct advice_topic stuck = own(node, VERDICT_STUCK, "repair");
+
+    if (fetches && (report->of[REPORT_FAILED] || report->of[REPORT_STALLED_LOOPS])) {
+        advice_add(list, stuck,
+                   "%s cannot store the data that it fetches. Check its disk and its memory_max%s",
+                   name,
+                   node->progress.stage == EPOCH_COPYING
+                       ? ", or take the change of members back with `shoal cancel`"
+                       : "");
+    } else if (fetches && missing) {
+        advice_add(list, stuck, "%s cannot fetch all its data without %s", name, missing);
+    } else if (!missing && node->findings.driver.move_still_ms > ADVICE_STILL_MS) {
+        advice_add(list, stuck,
+                   "%s has data to move, but has moved none for %s. `shoal repair --wait` says why",
+                   name, rough_time(node->findings.driver.move_still_ms).text);
+    } else if (sum->catching_up[0]) {
+        advice_add(list, own(node, VERDICT_RECOVERING, "repair"), "%s refills its store", name);
+    }
+    if (sum->untrusted > 0) {
+        advice_add(list, own(node, missing ? VERDICT_STUCK : VERDICT_RECOVERING, "votes"),
+                   "%s does not vote on registers in %" PRIu64
+                   " partitions until it has compared them with %s",
+                   name, sum->untrusted, missing ? missing : "the other owners");
+    }
+}
+
+static void find_stuck_upkeep(const struct node *node, const struct loop_status *sum,
+                              struct buffer *list)
+{
+    const char *name = node->env.config.name;
+    const uint64_t purge_ms = loops_purge_waiting_ms(node, sum);
+    const int blocker = layout_find(node->cluster.layout, sum->purge_blocker);
+
+    if (node->findings.driver.hints_still_ms > ADVICE_STILL_MS) {
+        advice_add(list, own(node, VERDICT_STUCK, "hints"),
+                   "%s has delivered no hint for %s, although their owners answer. Check the "
+                   "owners' disks and memory",
+                   name, rough_time(node->findings.driver.hints_still_ms).text);
+    }
+    if (sum->purge_waiting > 0 && purge_ms > (blocker < 0 ? PURGE_STALLED_MS : PURGE_BLOCKED_MS)) {
+        advice_add(list,
+                   (struct advice_topic){.level = VERDICT_STUCK, .about = "purge", .name = ""},
+                   "%s has waited %s to purge deleted keys. %s%s", name, rough_time(purge_ms).text,
+                   blocker < 0 ? "Look for a forgotten hold" : "It waits for ",
+                   blocker < 0 ? "" : node->cluster.layout->members[blocker].name);
+    }
+}
+
+/* The topic is the other region, so a status shows each problem of a region only once. */
+static void find_on_link(const struct node *node, const struct loop_status *sum, unsigned region,
+                         struct buffer *list)
+{
+    const char *from = regions_own_name(node), *to = node->cluster.layout->regions[region].name;
+
+    if (regions_members_up(node, sum, region) == 0) {
+        advice_add(list,
+                   (struct advice_topic){.level = VERDICT_ALARM, .about = "region", .name = to},
+                   "%s in the region %s reaches no member of the region %s, so each_quorum fails "
+                   "there. Check the network between them",
+                   node->env.config.name, from, to);
+        return;
+    }
+    if (sum->region_links[region].queue_ms >= QUEUE_MS) {
+        advice_add(
+            list, (struct advice_topic){.level = VERDICT_ATTENTION, .about = "wan", .name = to},
+            "the link from %s to %s is full: writes wait %s. Write less, or get a faster link",
+            from, to, rough_time(sum->region_links[region].queue_ms).text);
+    }
+    if (sum->region_lag_ms[region] > LAG_MS) {
+        advice_add(list,
+                   (struct advice_topic){.level = VERDICT_ATTENTION, .about = "lag", .name = to},
+                   "the region %s may lack the writes in %s of the last %s. Check the link", to,
+                   from, rough_time(sum->region_lag_ms[region]).text);
+    }
+}
+
+/* Each node counts the replicas of its own region only, so the other regions must be told. */
+static void find_for_other_regions(const struct node *node, const struct loop_status *sum,
+                                   struct buffer *list)
+{
+    const struct cluster *cluster = &node->cluster;
+
+    if (cluster->layout->region_count == 1 || !cluster_region_serves(cluster) ||
+        node->env.now_ms < node->env.started_ms + SETTLE_MS)
+        return;
+    advise_on_quorums(node, sum, false, list);
+    for (unsigned i = 0; i < cluster->layout->region_count; i++) {
+        if (i != cluster->region && epoch_region_serves(cluster->epoch, i))
+            find_on_link(node, sum, i, list);
+    }
+}
+
+void findings_add(const struct node *node, const struct loop_status *sum, struct buffer *list)
+{
+    struct repair_report report;
+
+    if (node->cluster.is_out)
+        return;
+    failures_advise(node, sum, list);
+    if (node->findings.driver.refusal[0]) {
+        advice_add(list, own(node, VERDICT_ALARM, "connections"), "%s is not ready: %s",
+                   node->env.config.name, node->findings.driver.refusal);
+    }
+    find_bad_files(node, list);
+    find_in_store(node, sum, list);
+    find_dropped_index(node, &sum->dropped_index, list);
+    if (node->env.phase != NODE_SERVING)
+        return;
+    if (repair_status_of_node(&node->background, &report))
+        find_in_repair(node, sum, &report, list);
+    find_stuck_upkeep(node, sum, list);
+    find_for_other_regions(node, sum, list);
+}
+
+void findings_tick(struct node *node)
+{
+    struct buffer *told = &node->background.reporting.findings;
+    struct loop_status sum;
+
+    failures_tick(node);
+    if (node->env.now_ms < node->findings.renew_ms)
+        return;
+    node->findings.renew_ms = node->env.now_ms + RENEW_MS;
+    loops_sum(node, &sum);
+    if (sum.copies.partitions_below_quorum == 0)
+        node->findings.below_quorum_ms = 0;
+    else if (node->findings.below_quorum_ms == 0)
+        node->findings.below_quorum_ms = node->env.now_ms;
+    buffer_clear(told);
+    findings_add(node, &sum, told);
+}
+
+void findings_take_figures(struct node *node, struct bytes told)
+{
+    struct driver_findings *driver = &node->findings.driver;
+
+    assert(told.size > sizeof(*driver));
+    memcpy(driver, told.data, sizeof(*driver));
+    repair_status_set_figures(&node->background,
+                              bytes_of(told.data + sizeof(*driver), told.size - sizeof(*driver)));
+}

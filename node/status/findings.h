@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a loop keeps in order to judge itself (findings.c, failures.c). */
+#pragma once
+
+#include "node/metrics/counters.h"
+
+/* What the admin port has measured for the whole node. It precedes the figures in NOTE_FIGURES. */
+struct driver_findings {
+    uint64_t move_still_ms, hints_still_ms; /* as in node/io/admin/figures.h */
+    char refusal[128];                      /* why new clients are refused; "": they are not */
+};
+
+/* The counts of answers as they were at a few recent moments, the oldest first. */
+struct past_answers {
+    struct answers_then {
+        uint64_t at_ms;
+        uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT];
+    } at[3];
+    bool counting; /* The loop took requests at its last tick. */
+};
+
+struct findings {
+    struct driver_findings driver;
+    struct past_answers answers;
+    uint64_t below_quorum_ms; /* since when some partition lacks a quorum; 0: none does */
+    uint64_t renew_ms;        /* when the findings for the pongs are next renewed */
+};

@@ -1,0 +1,362 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The verdict of whole nodes: what makes it other than "Healthy", that each member shows the
+ * findings of the others, and that it recovers when the trouble has passed. */
+#include "node/status/advice.h"
+#include "proto/msgpack/tree.h"
+#include "tests/unit/node/regions/region_fixture.h"
+
+#include <stdio.h>
+
+enum { A, B, C, D };
+enum { SPREAD_MS = 11500, FORGOTTEN_MS = 19000 }; /* until all members know */
+
+static void set_key(struct node_config *config)
+{
+    static const uint8_t key[CLUSTER_KEY_SIZE] = {1};
+
+    config->cluster_key = key;
+}
+
+static struct fixture *formed(void **state, unsigned count, void (*configure)(struct node_config *))
+{
+    struct fixture *f = *state;
+
+    node_rig_init(&f->rig, count, 3);
+    f->rig.configure = configure;
+    node_rig_form(&f->rig);
+    node_rig_run(&f->rig, 3000);
+    return f;
+}
+
+static void print_advice(const msgpack_object *advice)
+{
+    struct bytes text;
+
+    for (uint32_t i = 0; i < advice->via.array.size; i++) {
+        if (unpack_bytes(unpack_find(&advice->via.array.ptr[i], "text"), &text))
+            print_error("advice: %.*s\n", (int)text.size, (const char *)text.data);
+    }
+}
+
+/* A healthy status must have no advice, and any other must have the reason among its advice. */
+static void assert_verdict(struct fixture *f, unsigned machine, const char *title,
+                           const char *words)
+{
+    const uint32_t request = node_rig_status(&f->rig, machine);
+    CLEANUP(unpacked_fini) struct unpacked status = {0};
+    const msgpack_object *advice;
+    struct rpc_response response;
+    struct bytes shown;
+
+    assert_false(rpc_response_decode(buffer_bytes(&f->rig.answers[request].bytes), &response));
+    assert_true(unpack_part(&status, response.result));
+    assert_true(unpack_bytes(unpack_find(unpack_find(&status.root, "verdict"), "title"), &shown));
+    advice = unpack_find(&status.root, "advice");
+    if (!bytes_equal(shown, text(title)) || !says(f, request, words) ||
+        (advice->via.array.size == 0) != (strcmp(title, "Healthy") == 0)) {
+        print_advice(advice);
+        fail_msg("machine %u says \"%.*s\", and not \"%s\" with \"%s\"", machine, (int)shown.size,
+                 (const char *)shown.data, title, words);
+    }
+}
+
+static void assert_healthy(struct fixture *f)
+{
+    for (unsigned machine = 0; machine < f->rig.count; machine++)
+        assert_verdict(f, machine, "Healthy", "");
+}
+
+static void count_answers(struct fixture *f, enum rpc_method method, enum rpc_error code,
+                          uint64_t count)
+{
+    node_of(f, B)->env.counters.requests[method][code] += count;
+}
+
+static bool swallow_acks(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)context;
+    (void)from;
+    (void)to;
+    return message->kind != MESSAGE_APPLIED;
+}
+
+static void test_failing_requests_show_at_each_node_until_they_have_passed(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+
+    assert_healthy(f);
+    f->rig.filter = swallow_acks;
+    f->options.set |= RPC_OPTION_TIMEOUT_MS | RPC_OPTION_LWW;
+    f->options.timeout_ms = 100;
+    f->options.lww = true;
+    for (unsigned i = 0; i < 60; i++) {
+        (void)node_rig_put(&f->rig, B, "k", text("v"), &f->options);
+        node_rig_run(&f->rig, 250);
+    }
+    for (unsigned machine = A; machine <= C; machine++)
+        assert_verdict(f, machine, "Alarm", "failed at beta in the last seconds (put: ");
+    f->rig.filter = NULL;
+    node_rig_run(&f->rig, FORGOTTEN_MS);
+    assert_healthy(f);
+}
+
+static void test_each_method_is_judged_by_its_share_of_the_clusters_own_failures(void **state)
+{
+    static const struct {
+        enum rpc_method method;
+        enum rpc_error code;
+        unsigned failed, good;
+        const char *title, *words;
+    } rows[] = {
+        {RPC_SCAN, RPC_MEMORY_FULL, 5, 0, "Alarm", "scan: 5 of 5 with memory_full"},
+        {RPC_REGISTER_ADD, RPC_UNAVAILABLE, 50, 950, "Alarm", "register_add: 50 of 1000"},
+        {RPC_FOLLOW, RPC_OVERLOADED, 10, 990, "Needs attention", "follow: 10 of 1000"},
+        {RPC_PUT, RPC_TIMEOUT, 9, 991, "Healthy", ""},
+        {RPC_LIST, RPC_TIMEOUT, 4, 0, "Healthy", ""},
+        {RPC_RELOAD, RPC_OVERLOADED, 100, 0, "Healthy", ""},
+        {RPC_REGISTER_PUT, RPC_CONFLICT, 100, 0, "Healthy", ""},
+        {RPC_PUT, RPC_BAD_REQUEST, 100, 0, "Healthy", ""},
+        {RPC_PUT, RPC_UNAUTHORIZED, 100, 0, "Healthy", ""},
+        {RPC_PUT, RPC_TOO_LARGE, 100, 0, "Healthy", ""},
+        {RPC_PUT, RPC_TOO_MANY_SIBLINGS, 100, 0, "Healthy", ""},
+        {RPC_CHANGE, RPC_WRONG_TYPE, 100, 0, "Healthy", ""},
+    };
+    struct fixture *f = formed(state, 3, set_key);
+
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        count_answers(f, RPC_GET, RPC_OK, 1000000);
+        count_answers(f, rows[i].method, rows[i].code, rows[i].failed);
+        count_answers(f, rows[i].method, RPC_OK, rows[i].good);
+        assert_verdict(f, B, rows[i].title, rows[i].words);
+        node_rig_run(&f->rig, FORGOTTEN_MS);
+    }
+}
+
+static void test_the_refusals_of_a_starting_node_do_not_count(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+
+    node_rig_kill(&f->rig, B);
+    f->rig.machines[B].reads_stall = true;
+    node_rig_start(&f->rig, B);
+    count_answers(f, RPC_GET, RPC_NOT_READY, 100);
+    f->rig.machines[B].reads_stall = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, 8000);
+    assert_healthy(f);
+}
+
+static void test_a_short_stall_of_most_nodes_is_no_alarm(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+
+    f->rig.no_exchange = true;
+    for (unsigned machine = A; machine <= C; machine++)
+        f->rig.machines[machine].frozen = true;
+    node_rig_run(&f->rig, 3000);
+    for (unsigned machine = A; machine <= C; machine++)
+        f->rig.machines[machine].frozen = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, 3000);
+    assert_true(node_of(f, A)->background.reporting.own.copies.partitions_below_quorum > 0);
+    assert_verdict(f, A, "Recovering", "a copy is missing or behind");
+    node_rig_run(&f->rig, 10000);
+    assert_verdict(f, A, "Alarm", "less than a quorum of owners");
+}
+
+static void report_backup(struct fixture *f, bool succeeded)
+{
+    const struct rpc_options options = {.set = succeeded ? RPC_OPTION_BACKUP_DONE
+                                                         : RPC_OPTION_BACKUP_FAILED,
+                                        .backup_done = true,
+                                        .backup_failed = true};
+
+    assert_string_equal(code(f, node_rig_ask(&f->rig, A, RPC_PING, &options)), "");
+    node_rig_run(&f->rig, 3000);
+}
+
+static void test_a_failed_backup_shows_until_one_succeeds(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+
+    report_backup(f, true);
+    assert_healthy(f);
+    report_backup(f, false);
+    assert_verdict(f, A, "Needs attention", "the last run of `shoal backup` failed 3 s ago");
+    report_backup(f, true);
+    assert_healthy(f);
+}
+
+static void set_two_zones(struct node_config *config)
+{
+    set_key(config);
+    config->zone[0] = config->node_id == node_rig_id(A) ? 'a' : 'b';
+}
+
+static void test_only_a_cluster_that_uses_zones_can_have_too_few(void **state)
+{
+    assert_verdict(formed(state, 3, set_two_zones), A, "Needs attention", "too few zones");
+}
+
+static void test_a_cluster_without_a_key_needs_attention(void **state)
+{
+    assert_verdict(formed(state, 3, NULL), A, "Needs attention", "no cluster key");
+}
+
+static void test_a_members_own_trouble_shows_at_the_others(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+    struct node *node = node_of(f, B);
+    const struct {
+        char *error;
+        const char *title, *words;
+    } errors[] = {
+        {node->clients.tokens_error, "Alarm", "revoked tokens still work at beta: why"},
+        {node->env.reload.error, "Alarm",
+         "file of beta cannot be used, nor by its next start: why"},
+        {node->env.tls.refusal, "Alarm", "beta is not ready, because TLS handshakes fail: why"},
+        {node->env.tls.error, "Needs attention", "files cannot be used by beta: why"},
+        {node->findings.driver.refusal, "Alarm", "beta is not ready: why"},
+    };
+    const struct {
+        uint64_t *number, harmless, harmful;
+        const char *title, *words;
+    } numbers[] = {
+        {&node->env.reload.needs_restart, 0, 1, "Needs attention", "beta needs a restart"},
+        {&node->env.tls.lifetime_ms, 0, 1000, "Needs attention", "certificate of beta expires"},
+        {&node->findings.driver.move_still_ms, 59000, 79000, "Stuck", "moved none for 79 s"},
+        {&node->findings.driver.hints_still_ms, 59000, 61000, "Stuck",
+         "beta has delivered no hint"},
+    };
+
+    for (size_t i = 0; i < ARRAY_SIZE(errors); i++) {
+        memcpy(errors[i].error, "why", sizeof("why"));
+        node_rig_run(&f->rig, SPREAD_MS);
+        assert_verdict(f, A, errors[i].title, errors[i].words);
+        errors[i].error[0] = '\0';
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(numbers); i++) {
+        *numbers[i].number = numbers[i].harmful;
+        node_rig_run(&f->rig, SPREAD_MS);
+        assert_verdict(f, A, numbers[i].title, numbers[i].words);
+        *numbers[i].number = numbers[i].harmless;
+    }
+    node_rig_run(&f->rig, 4000);
+    assert_healthy(f);
+}
+
+static void test_a_third_region_shows_a_cut_between_two_others(void **state)
+{
+    struct fixture *f = form_regions(state, 3, 1, set_region);
+
+    f->rig.cut[B][C] = f->rig.cut[C][B] = true;
+    node_rig_run(&f->rig, 15000);
+    assert_verdict(f, A, "Alarm", "beta in the region b reaches no member of the region c");
+}
+
+static void test_a_change_that_waits_for_an_absent_member_is_stuck(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+    CLEANUP(buffer_fini) struct buffer weights = {0};
+
+    node_rig_kill(&f->rig, C);
+    node_rig_run(&f->rig, 15000);
+    assert_verdict(f, A, "Degraded", "gamma does not answer");
+    pack_map(&weights, 1);
+    pack_entry_uint(&weights, "alpha", 2);
+    assert_string_equal(
+        code(f, node_rig_command(&f->rig, A, RPC_WEIGHT, buffer_bytes(&weights), NULL)), "");
+    node_rig_run(&f->rig, 1000);
+    assert_verdict(f, A, "Stuck", "the change of members waits for gamma");
+}
+
+static void give_up_soon(struct node_config *config)
+{
+    config->epoch_ms = 200;
+    config->purge_delay_ms = 500;
+    config->give_up_after_ms = 1000;
+}
+
+static void without_room(struct node_config *config)
+{
+    give_up_soon(config);
+    config->read_only = "the disk is full";
+}
+
+static void test_a_member_that_was_given_up_while_it_runs_is_shown_with_the_cause(void **state)
+{
+    struct fixture *f = formed(state, 4, give_up_soon);
+
+    node_rig_kill(&f->rig, D);
+    f->rig.configure = without_room;
+    node_rig_start(&f->rig, D);
+    node_rig_run(&f->rig, 15000);
+    assert_int_equal(node_of(f, A)->cluster.epoch->given_up.count, 1);
+    assert_verdict(f, A, "Needs attention", "It runs, but delta has no room to save its files");
+    node_rig_kill(&f->rig, D);
+    node_rig_run(&f->rig, 15000);
+    assert_verdict(f, A, "Needs attention", "rejoins by itself when it is started");
+}
+
+static void test_a_bucket_is_named_only_to_those_who_may_see_it(void **state)
+{
+    static const char line[] =
+        "t read 0000000000000000000000000000000000000000000000000000000000000000 mine\n";
+    struct fixture *f = *state;
+    CLEANUP(buffer_fini) struct buffer list = {0}, packed = {0};
+    const char *const buckets[] = {"mine\n", "theirs"};
+
+    node_rig_init(&f->rig, 1, 1);
+    f->rig.auth_file = line;
+    node_rig_form(&f->rig);
+    for (size_t i = 0; i < ARRAY_SIZE(buckets); i++) {
+        advice_add(
+            &list,
+            (struct advice_topic){
+                .level = VERDICT_ALARM, .about = "a", .name = "", .bucket = text(buckets[i])},
+            "trouble");
+    }
+    advice_pack(buffer_bytes(&list), &node_of(f, A)->clients.auth.at[0], &packed);
+    assert_non_null(memmem(packed.data, packed.size, "\"mine\\x0a\"", 10));
+    assert_null(memmem(packed.data, packed.size, "theirs", 6));
+}
+
+static void test_findings_that_are_cut_or_known_add_nothing(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer findings = {0}, list = {0};
+
+    (void)state;
+    advice_add(&findings, (struct advice_topic){.level = VERDICT_STUCK, .about = "a", .name = "n"},
+               "trouble");
+    for (size_t size = 0; size < findings.size; size++)
+        advice_merge(&list, bytes_of(findings.data, size));
+    assert_int_equal(advice_gravest(buffer_bytes(&list)), VERDICT_HEALTHY);
+    advice_merge(&list, buffer_bytes(&findings));
+    advice_merge(&list, buffer_bytes(&findings));
+    assert_true(bytes_equal(buffer_bytes(&list), buffer_bytes(&findings)));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_failing_requests_show_at_each_node_until_they_have_passed),
+        TEST(test_each_method_is_judged_by_its_share_of_the_clusters_own_failures),
+        TEST(test_the_refusals_of_a_starting_node_do_not_count),
+        TEST(test_a_short_stall_of_most_nodes_is_no_alarm),
+        TEST(test_a_failed_backup_shows_until_one_succeeds),
+        TEST(test_only_a_cluster_that_uses_zones_can_have_too_few),
+        TEST(test_a_cluster_without_a_key_needs_attention),
+        TEST(test_a_members_own_trouble_shows_at_the_others),
+        TEST(test_a_third_region_shows_a_cut_between_two_others),
+        TEST(test_a_change_that_waits_for_an_absent_member_is_stuck),
+        TEST(test_a_member_that_was_given_up_while_it_runs_is_shown_with_the_cause),
+        TEST(test_a_bucket_is_named_only_to_those_who_may_see_it),
+        cmocka_unit_test(test_findings_that_are_cut_or_known_add_nothing),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
