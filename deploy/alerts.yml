@@ -152,12 +152,13 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ or $labels.exported_peer $labels.peer }}"
+      # Each method counts by itself, and only with the codes that are the cluster's fault, as in `shoal status`.
       - alert: ShoalRequestsFail
-        expr: sum(rate(shoal_requests_total{code!~"ok|conflict|bad_request|unknown_method", exported_code!~"ok|conflict|bad_request|unknown_method"}[5m])) > 0.01 * sum(rate(shoal_requests_total[5m]))
+        expr: sum by (method, exported_method) (rate(shoal_requests_total{code=~"incomplete|stale|unavailable|timeout|unknown|overloaded|disk_full|memory_full|disk_failed|not_ready"}[5m]) or rate(shoal_requests_total{exported_code=~"incomplete|stale|unavailable|timeout|unknown|overloaded|disk_full|memory_full|disk_failed|not_ready"}[5m])) > 0.01 * sum by (method, exported_method) (rate(shoal_requests_total[5m])) > 0.01
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "more than one request in a hundred fails"
+          summary: "more than one {{ or $labels.exported_method $labels.method }} in a hundred fails: `shoal status` says where"
       - alert: ShoalMemoryNearlyFull
         expr: shoal_memory_bytes > 0.9 * shoal_memory_max_bytes and shoal_memory_max_bytes > 0
         for: 5m

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # For `promtool test rules`; test_alerts.py runs it. Most writes conflict, and after
-# 20 minutes some time out.
+# 20 minutes some time out. That is a tiny share beside the gets, of which many are the client's mistake.
 rule_files: [../../../deploy/alerts.yml]
 tests:
   - interval: 1m
@@ -9,10 +9,12 @@ tests:
       - {series: 'shoal_requests_total{method="register_put",code="ok"}', values: 0+100x40}
       - {series: 'shoal_requests_total{method="register_put",code="conflict"}', values: 0+900x40}
       - {series: 'shoal_requests_total{method="register_put",code="timeout"}', values: 0+0x19 0+50x20}
+      - {series: 'shoal_requests_total{method="get",code="ok"}', values: 0+100000x40}
+      - {series: 'shoal_requests_total{method="get",code="unauthorized"}', values: 0+10000x40}
     alert_rule_test:
       - {alertname: ShoalRequestsFail, eval_time: 19m, exp_alerts: []}
       - alertname: ShoalRequestsFail
         eval_time: 35m
         exp_alerts:
-          - exp_labels: {severity: page}
-            exp_annotations: {summary: more than one request in a hundred fails}
+          - exp_labels: {severity: page, method: register_put}
+            exp_annotations: {summary: "more than one register_put in a hundred fails: `shoal status` says where"}
