@@ -73,17 +73,21 @@ static struct capacity_memory memory_of(const struct node *node)
         .limit_bytes = MAX(node->env.limits.key_bytes, others + 1) - others, .used_bytes = index};
 }
 
-static void count_keys(const struct store *store, uint64_t moved_keys,
+/* The sorted indexes move with the keys, and a plan without room for them would end all scans. They
+ * are not in `used_bytes`, because they give way before a key is refused. An index that was dropped
+ * already does not count: keeping the replicas from being restored would not bring it back. */
+static void count_keys(const struct replica *replica, uint64_t moved_keys,
                        struct capacity_memory *memory)
 {
     struct store_status status;
-    double own;
+    double each, own;
 
-    store_status(store, &status);
+    store_status(replica->store, &status);
     if (status.keys <= moved_keys)
         return;
-    own = (double)(status.keys - moved_keys) *
-          MIN((double)memory->used_bytes / (double)status.keys, (double)KEY_BYTES_MAX);
+    each = MIN((double)memory->used_bytes / (double)status.keys, (double)KEY_BYTES_MAX) +
+           (double)replica->sorted.sets.bytes / (double)status.keys;
+    own = (double)(status.keys - moved_keys) * each;
     memory->own_bytes = (uint64_t)own;
     memory->dead_bytes =
         MIN((uint64_t)(own * (double)status.dead_keys / (double)status.keys), memory->own_bytes);
@@ -122,7 +126,7 @@ void capacity_report(struct node *node)
     if (node->replica.open && node->cluster.layout && node->cluster.self_member >= 0) {
         const uint64_t moved_keys = count_partitions(node, &capacity);
 
-        count_keys(store, moved_keys, &capacity.memory);
+        count_keys(&node->replica, moved_keys, &capacity.memory);
         capacity.own_bytes =
             store_own_bytes(store) - MIN(store_own_bytes(store), capacity.moved_bytes);
         /* Tombstones are spread evenly over the partitions. */

@@ -81,19 +81,25 @@ static uint64_t time_for_keys(const struct node *node, uint64_t keys, uint64_t r
                               arriving * (double)(node->env.now_ms - forecast->connected_ms));
 }
 
-/* The claim of the keys reaches memory_max when new ones are refused. */
+/* The claim of the keys reaches memory_max when new ones are refused. Sorted indexes grow with the
+ * keys, and are dropped a little earlier, which ends the scans. So with them, that moment counts.
+ */
 static uint64_t memory_left_ms(const struct node *node, const struct store_status *store)
 {
     enum { KEY_BYTES = 60, KEYS = 1000 }; /* the most that the index takes for a key */
     const struct node_config *config = &node->env.config;
-    uint64_t claimed;
+    const uint64_t sorted = node->replica.sorted.sets.bytes;
+    const uint64_t each = KEY_BYTES + sorted / MAX(store->keys, UINT64_C(1));
+    uint64_t taken = store_key_memory(node->replica.store), claimed;
 
     if (config->memory_max == 0)
         return 0;
-    claimed = buffer_limits_key_claim(config, store_key_memory(node->replica.store));
+    if (sorted > 0)
+        taken += sorted + node->env.limits.key_bytes / SORTED_RESERVE_PART;
+    claimed = buffer_limits_key_claim(config, taken);
     return time_for_keys(node, store->keys,
                          (config->memory_max - MIN(claimed, config->memory_max)) * KEYS /
-                             buffer_limits_key_claim(config, (uint64_t)KEYS * KEY_BYTES));
+                             buffer_limits_key_claim(config, KEYS * each));
 }
 
 /* Two estimates are made. One follows the bytes of the store. The other takes each new key to

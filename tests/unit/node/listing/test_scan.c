@@ -342,6 +342,53 @@ static void test_an_index_gives_way_to_keys_and_the_error_has_its_size(void **st
     assert_string_equal(scan(f, 0), "abcdefghz");
 }
 
+static bool status_has(struct fixture *f, unsigned machine, const char *words)
+{
+    const struct buffer *answer = &f->rig.answers[node_rig_status(&f->rig, machine)].bytes;
+
+    return memmem(answer->data, answer->size, words, strlen(words)) != NULL;
+}
+
+static void test_each_status_names_the_bucket_of_a_dropped_index_that_is_in_use(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    kill_node(f, 2);
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    leave_room_for_indexes(f, 1, 2000);
+    node_rig_run(&f->rig, 12000);
+    for (unsigned machine = 0; machine < 2; machine++) {
+        assert_true(status_has(f, machine, "beta lacks the memory for a sorted index"));
+        assert_true(status_has(f, machine, "The bucket is \"b\"") &&
+                    status_has(f, machine, "Alarm"));
+    }
+    sorted_at(&replica_of(f, 1)->sorted, 0)->used_wall_ms -= 600000;
+    node_rig_run(&f->rig, 4000);
+    assert_false(status_has(f, 0, "sorted index") || status_has(f, 1, "sorted index"));
+}
+
+static uint64_t planned_memory(struct fixture *f)
+{
+    struct event space = {.kind = EVENT_DISK_SPACE,
+                          .free_bytes = UINT64_C(1) << 40,
+                          .total_bytes = UINT64_C(1) << 41};
+
+    f->rig.machines[1].node->capacity = (struct capacity){0}; /* so that any report is news */
+    node_rig_feed(&f->rig, 1, &space);
+    return f->rig.machines[1].node->capacity.memory.own_bytes;
+}
+
+static void test_plans_count_the_sorted_indexes(void **state)
+{
+    struct fixture *f = filled(state, 3);
+    const uint64_t before = planned_memory(f);
+
+    kill_node(f, 2);
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    assert_true(replica_of(f, 1)->sorted.sets.bytes > 0);
+    assert_int_equal(planned_memory(f), before + replica_of(f, 1)->sorted.sets.bytes);
+}
+
 static void test_a_build_displaces_only_an_idle_index(void **state)
 {
     struct fixture *f = filled(state, 3);
@@ -579,6 +626,9 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_an_index_gives_way_to_keys_and_the_error_has_its_size,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_each_status_names_the_bucket_of_a_dropped_index_that_is_in_use, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_plans_count_the_sorted_indexes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_build_displaces_only_an_idle_index, setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_index_in_use_is_built_before_idle_ones, setup,
                                         teardown),
