@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 360
     container:  # tests.yml gives the reasons for these choices.
       image: debian:12
-      options: --privileged --init
+      options: --privileged --init --cgroupns=host
       volumes: [/tmp]
     strategy:
       fail-fast: false

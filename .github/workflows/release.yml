@@ -19,10 +19,9 @@ jobs:
     # a Docker engine of its own: Debian's client is too old for the runner's engine.
     container:
       image: debian:12
-      options: --privileged --init
+      options: --privileged --init --cgroupns=host  # tests.yml gives the reason.
       volumes: [/tmp]  # Docker cannot keep its layers on the overlay file system of a container.
     env:
-      DOCKER_HOST: unix:///tmp/docker.sock
       DEBFULLNAME: ${{ github.repository_owner }}
       DEBEMAIL: ${{ github.repository_owner }}@users.noreply.github.com
     steps:
@@ -32,7 +31,9 @@ jobs:
           persist-credentials: false
       # The checkout belongs to the runner's user, and this job runs as root.
       - run: git config --global --add safe.directory "$PWD"
+      # DOCKER_HOST must not be in `env`: the runner's own Docker client, which starts each step, would use it.
       - run: |
+          export DOCKER_HOST=unix:///tmp/docker.sock
           dockerd --host "$DOCKER_HOST" --data-root /tmp/docker >/tmp/dockerd.log 2>&1 &
           timeout 60 sh -c 'until docker version >/dev/null 2>&1; do sleep 1; done' || cat /tmp/dockerd.log
           deploy/release --tag "$GITHUB_REF_NAME" build/downloads

@@ -17,9 +17,11 @@ jobs:
     timeout-minutes: 45
     # The jobs run as root in Debian 12, whose versions of the linters are the pinned ones. The container
     # is privileged because the tests mount file systems, make network namespaces and start a Docker engine.
+    # That engine needs the host's control groups: with cgroup v2, a group that has processes, such as the
+    # container's own, cannot pass its controllers on.
     container:
       image: debian:12
-      options: --privileged --init
+      options: --privileged --init --cgroupns=host
       volumes: [/tmp]  # Docker cannot keep its layers on the overlay file system of a container.
     strategy:
       fail-fast: false
