@@ -290,7 +290,7 @@ services:
     environment:
       <<: *tool
       SHOAL_TOKEN_FILE: /etc/shoal/compose-backup.token
-      BACKUP_DIR: /var/lib/shoal/backups
+      BACKUP_DIR: &backup-dir ${SHOAL_BACKUP_DIR:-/var/lib/shoal/backups}
       BACKUP_SECONDS: ${BACKUP_SECONDS:-600}
       BACKUP_KEEP: ${BACKUP_KEEP:-1d,daily=30}
       BACKUP_COPY: ${BACKUP_COPY:-}         # rclone:REMOTE:BUCKET/PATH, if the image has rclone
@@ -317,7 +317,7 @@ services:
       SHOAL_TOKEN_FILE: /etc/shoal/compose-restore.token
     volumes: ["key:/etc/shoal:ro", "backups:/var/lib/shoal:ro"]
     tmpfs: [/tmp]
-    entrypoint: [shoal, restore, /var/lib/shoal/backups]
+    entrypoint: [shoal, restore, *backup-dir]
     command: [--help]
 
   # An example application, at http://127.0.0.1:7470/carts/ann: docker compose up -d --wait cart
@@ -329,6 +329,7 @@ services:
       context: ..
       dockerfile: deploy/cart/Dockerfile
     depends_on: [cluster]
+    restart: unless-stopped
     healthcheck:
       test: [CMD, bash, -c, ": </dev/tcp/127.0.0.1/8000"]
       interval: 2s
