@@ -14,11 +14,13 @@ import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.security.SecureRandom;
-import java.time.Duration;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.stream.Collectors;
 
 public class Cart {
@@ -69,7 +71,7 @@ public class Cart {
     /** At the level `quorum`, every read sees the last write, and one of three replicas may be down. */
     static HttpRequest.Builder request(String user) {
         URI uri = URI.create(GATEWAY + "/v1/keys/java-carts/" + escape(user) + "?consistency=quorum");
-        return HttpRequest.newBuilder(uri).timeout(Duration.ofSeconds(8));
+        return HttpRequest.newBuilder(uri);
     }
 
     /** Repeats after a lost answer or a temporary error. The nodes recognise a repeat for a minute. */
@@ -77,12 +79,24 @@ public class Cart {
         for (int attempt = 1; ; attempt++) {
             boolean isLast = attempt == 5;
             try {
-                HttpResponse<String> answer = HTTP.send(request, HttpResponse.BodyHandlers.ofString());
+                HttpResponse<String> answer = sendOnce(request);
                 if (isLast || !List.of(502, 503, 504).contains(answer.statusCode())) return answer;
             } catch (IOException lost) {
                 if (isLast) throw lost;
             }
             Thread.sleep(100L << attempt);
+        }
+    }
+
+    /** On Java 17, a request's own timeout ends with the headers. This one covers the body too. */
+    static HttpResponse<String> sendOnce(HttpRequest request) throws IOException, InterruptedException {
+        var answer = HTTP.sendAsync(request, HttpResponse.BodyHandlers.ofString());
+        try {
+            return answer.get(8, TimeUnit.SECONDS);
+        } catch (ExecutionException | TimeoutException lost) {
+            throw new IOException("the gateway has not answered", lost);
+        } finally {
+            answer.cancel(true);
         }
     }
 
