@@ -32,8 +32,9 @@ RUN SOURCE_COMMIT=${SOURCE_COMMIT:-$(cat /src/commit)} CC=$(command -v clang || 
         /src/deploy/build /build --buildtype="${BUILD_TYPE:-release}" --auto-features=disabled && \
     install --strip /build/node/io/shoald /build/proto/client/shoal /usr/bin/
 
-# Everything goes to /image under the name that the programs look for. The libraries' licences are
-# those of the packages that they come from. OpenSSL looks for the certificate authorities in
+# Everything goes to /image under the name that the programs look for. The file PARTS lists the Debian
+# packages that it comes from, with their versions and sources. Their copyright files refer to the texts
+# in common-licenses. OpenSSL looks for the certificate authorities in
 # /usr/lib/ssl, and programs in Go, such as an added rclone, in /etc/ssl/certs.
 RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/nc /bin/rm /bin/sleep"; \
     libraries=$(ldd $programs | grep -o '/[^ ]*\.so[^ ]*' | sort -u) && \
@@ -49,12 +50,16 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/nc 
     mkdir -p /image/etc/ssl/certs && \
     ln -s /usr/lib/ssl/cert.pem /image/etc/ssl/certs/ca-certificates.crt && \
     : >/image/usr/lib/ssl/openssl.cnf && \
-    cp --parents /usr/share/doc/ca-certificates/copyright /usr/share/doc/node-llhttp/copyright /image && \
     cp /src/deploy/LICENSE /image/usr/share/doc/shoal/ && \
-    for file in /bin/dash /bin/sleep $(realpath /bin/nc $libraries); do \
-        package=$(dpkg-query -S "$file" "${file#/usr}" 2>/dev/null | head -n 1) && \
-        cp --parents "/usr/share/doc/${package%%:*}/copyright" /image || exit; \
+    packages=$(for file in /bin/dash /bin/sleep /usr/bin/openssl $(realpath /bin/nc $libraries); do \
+        dpkg-query -S "$file" "${file#/usr}" 2>/dev/null | head -n 1 | cut -d : -f 1; \
+    done | sort -u) && \
+    for package in $packages ca-certificates node-llhttp; do \
+        cp --parents "/usr/share/doc/$package/copyright" /image && \
+        dpkg-query -W -f '${Package} ${Version} ${source:Package}=${source:Version}\n' "$package" \
+            >>/image/usr/share/doc/shoal/PARTS || exit; \
     done && \
+    cp --parents --recursive --no-dereference /usr/share/common-licenses /image && \
     echo 'shoal:x:7400:7400::/var/lib/shoal:/bin/sh' >/image/etc/passwd && \
     echo 'shoal:x:7400:' >/image/etc/group && \
     mkdir -p /owned/etc/shoal /owned/var/lib/shoal && \

@@ -53,7 +53,7 @@ NUMBERS = range(1, 7)
 NAMES = [f'node{number}' for number in NUMBERS]
 VICTIMS = ['node2', 'node6']  # of different zones, so that every key keeps an owner
 USER = 7400
-IMAGE_BYTES_MAX = 15_500_000  # OpenSSL takes 6.4 MB, and zstd 0.8
+IMAGE_BYTES_MAX = 16_000_000  # OpenSSL takes 6.4 MB, zstd 0.8, and the texts of the licences 0.3
 UNOPTIMISED_BYTES = 500_000  # what SHOAL_BUILD_TYPE=plain may add
 ACKS_PER_STEP = 300
 # Stands in for `docker compose` where there is only docker-compose 1.29. That has no `cp`, and takes a
@@ -320,6 +320,10 @@ def test_the_image_is_small_and_runs_as_nobody_of_note(composed):
     licence = run('docker', 'exec', *composed.ids_of(['node1']), 'sh', '-c',
                   'while read -r line; do echo "$line"; done </usr/share/doc/shoal/LICENSE').stdout
     assert 'Apache License' in licence, licence[:200]
+    parts = run('docker', 'exec', *composed.ids_of(['node1']), 'sh', '-ec', '''cd /usr/share
+        for text in GPL-2 GPL-3 LGPL-2.1; do [ -s common-licenses/$text ]; done
+        while read -r name rest; do [ -s doc/$name/copyright ]; echo $name $rest; done <doc/shoal/PARTS''')
+    assert re.search(r'^libc6 \S+ glibc=2\.', parts.stdout, re.M), parts.stdout
 
 
 def test_the_key_is_made_once_and_the_nodes_cannot_change_it(composed):
