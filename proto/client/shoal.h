@@ -83,6 +83,11 @@
  * `lww` the handle does not read. Overwrites of one key that read first take turns, so they take
  * effect in the order of their submission. One refused with `too_many_siblings` reads again.
  *
+ * OVERLOAD. Requests wait in the handle until a node has room for them. If that queue grows too
+ * old, the newest go first (manual/operate/overload.md), but the puts and deletes of one key are
+ * sent in their order. A request whose timeout passes there is never sent, and fails with
+ * `timeout`.
+ *
  * OWNERSHIP. What you pass in is borrowed for the call and copied. A reply is yours: its views and
  * strings live until shoal_reply_fini, also after shoal_close. It is filled only if the call
  * returned 0 (or true); then end it with shoal_reply_fini, once, or harmlessly more often.

@@ -278,6 +278,8 @@ static void send_records(struct shoal *shoal, struct connection *connection)
             break; /* after an error the next read finds it, or the node's alert before it */
         buffer_consume(&tls->wire, (size_t)sent);
     }
+    if (tls->wire.size)
+        client_clogged(&shoal->client, connection->link);
     watch(shoal, connection, tls->wire.size ? EPOLLIN | EPOLLOUT : EPOLLIN);
 }
 
@@ -295,6 +297,7 @@ static void send_output(struct shoal *shoal, struct connection *connection)
     while (output.size) {
         sent = send(connection->fd, output.data, output.size, MSG_NOSIGNAL);
         if (sent < 0 && (errno == EAGAIN || errno == EINTR)) {
+            client_clogged(&shoal->client, connection->link);
             watch(shoal, connection, EPOLLIN | EPOLLOUT);
             return;
         }
@@ -433,10 +436,12 @@ static void begin_handshake(struct shoal *shoal, struct connection *connection)
     const char *failure =
         address ? secure_begin(&shoal->secure, &connection->tls, address) : "was given up";
 
-    if (failure)
+    if (failure) {
         give_up(shoal, connection, failure);
-    else
-        send_records(shoal, connection);
+        return;
+    }
+    step(shoal, (struct client_event){.kind = CLIENT_ACCEPTED, .link = connection->link});
+    send_records(shoal, connection);
 }
 
 static void receive(struct shoal *shoal, uint64_t link)

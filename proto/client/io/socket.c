@@ -12,6 +12,9 @@
 /* The result of a slow lookup is kept three times as long as the lookup took. */
 enum { LOOKUP_SLOW_US = 100 * 1000, LOOKUP_KEPT_FACTOR = 3 };
 
+/* The kernel would take megabytes, and then send them even if their requests have ended. */
+enum { UNSENT_SIZE_MAX = 32 << 10 };
+
 const char *socket_reason(int error)
 {
     switch (-error) {
@@ -50,13 +53,14 @@ void socket_split(const char *address, char host[static SHOAL_NODE_SIZE], const 
 
 static int dial(const struct addrinfo *at, int *ret_fd)
 {
-    const int one = 1;
+    const int one = 1, unsent = UNSENT_SIZE_MAX;
     int fd;
 
     fd = socket(at->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, at->ai_protocol);
     if (fd < 0)
         return -errno;
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof(unsent));
     if (connect(fd, at->ai_addr, at->ai_addrlen) < 0 && errno != EINPROGRESS) {
         const int error = -errno;
 

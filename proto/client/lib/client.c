@@ -8,6 +8,7 @@
 #include "proto/client/lib/health.h"
 #include "proto/client/lib/overwrites.h"
 #include "proto/client/lib/pick.h"
+#include "proto/client/lib/queue.h"
 #include "proto/client/lib/refresh.h"
 #include "proto/client/lib/regions/regions.h"
 #include "proto/client/lib/timing.h"
@@ -18,6 +19,8 @@
 /* An answer of so many bytes is taken only if there is memory: for the buffer that holds it, which
  * may be twice its size, and for its copy. */
 enum { ANSWER_SIZE_LARGE = 1 << 16 };
+
+enum { CROWDED_REQUESTS = 1024 };
 
 int client_init(struct client *client, const struct client_config *config)
 {
@@ -146,7 +149,7 @@ static void greeted(struct client_turn *turn, unsigned index, struct link *link)
 {
     struct endpoint *endpoint = &turn->client->endpoints.at[index];
 
-    turn->client->round_trip_us = MIN(turn->client->round_trip_us, turn->now_us - link->since_us);
+    health_note_round_trip(turn->client, endpoint, turn->now_us - link->since_us);
     if (turn->client->layout_is_from_unfit && !endpoint->health.unfit) {
         turn->client->layout_wanted = true;
         turn->client->layout_us = turn->now_us;
@@ -243,6 +246,8 @@ static void probe(struct client_turn *turn, struct link *link)
 {
     link->probe_us = turn->now_us;
     link->routine_probe = link->waits > 0 && link->waits == link->under_way;
+    if (!link->in.size)
+        queue_forget_answers(link);
     dispatch_ask(turn, link, RPC_PING);
 }
 
@@ -294,6 +299,11 @@ static uint64_t check_link(struct client_turn *turn, unsigned index, struct link
         due_us = link->probe_us ? link->probe_us + CLIENT_PROBE_US + far_us : silent_us;
         reason = "fell silent and did not answer a ping for a second";
         break;
+    }
+    /* A new connection would only join the end of the node's queue of handshakes. */
+    if (link->state != LINK_UP && due_us < link->secure_us) {
+        due_us = link->secure_us;
+        reason = "accepted the connection but did not answer over TLS within 10 seconds";
     }
     /* Silent addresses of a name must not use up a request's time. Later rounds are patient. */
     if (link->state != LINK_UP && endpoint->failures + 1 < endpoint->addresses) {
@@ -377,6 +387,9 @@ static void tick(struct client_turn *turn)
         due_us = check_pending(turn, &client->pending.at[i]);
         dispatch_wake(client, due_us);
     }
+    /* Under overload a request expires every moment, and each tick visits the whole table. */
+    if (client->pending.used > CROWDED_REQUESTS)
+        client->wake_us = MAX(client->wake_us, turn->now_us + client->pending.capacity / 2);
 }
 
 static void give_level(struct rpc_request *request, enum consistency level)
@@ -403,6 +416,7 @@ static void begin(struct client_turn *turn, struct pending *pending)
     client->layout_wanted |= turn->now_us >= client->refresh_us;
     if (client_under_way(client) == 1) /* nobody has looked while the handle was idle */
         client->look_us = UINT64_MAX;
+    pending->answers_before = client->answers;
     dispatch_wake(client, pending->deadline_us);
     if (client->regions.active != 0)
         regions_probe(turn);
@@ -415,6 +429,7 @@ static void begin(struct client_turn *turn, struct pending *pending)
 static int submit(struct client_turn turn, const struct shoal_request *request, bool batched,
                   uint64_t *ret_id)
 {
+    const bool writes = request->method == SHOAL_PUT || request->method == SHOAL_DELETE;
     struct client *client = turn.client;
     struct pending *pending;
     int r;
@@ -429,9 +444,11 @@ static int submit(struct client_turn turn, const struct shoal_request *request, 
     *ret_id = pending->id;
     /* Fixed now: a repeated attempt must not overtake writes that were submitted later. */
     pending->request.options.after_us = client->timestamp_us;
-    if (pending->request.options.overwrite)
+    if (pending->request.options.overwrite || (writes && client->pending.waiting.count > 1))
         overwrites_line_up(&turn, pending);
     begin(&turn, pending);
+    if (writes && pending->state == PENDING_WAITING && !pending->overwrite.in_line)
+        overwrites_line_up(&turn, pending);
     return 0;
 }
 
@@ -458,7 +475,7 @@ int client_submit_register_as(struct client *client, const struct shoal_register
                               enum client_manner manner, uint64_t now_us,
                               struct client_effects *effects, uint64_t *ret_id)
 {
-    const bool hidden = manner == CLIENT_HIDDEN;
+    const bool urgent = manner == CLIENT_URGENT || manner == CLIENT_HIDDEN;
     struct shoal_request plain;
     struct pending *pending;
     int r;
@@ -466,13 +483,14 @@ int client_submit_register_as(struct client *client, const struct shoal_register
     r = pending_check_register(request, &plain);
     if (r)
         return r;
-    r = (hidden ? pending_add_urgent : pending_add)(&client->pending, &plain, now_us, &pending);
+    r = (urgent ? pending_add_urgent : pending_add)(&client->pending, &plain, now_us, &pending);
     if (r)
         return r;
     *ret_id = pending->id;
     pending->batched = manner == CLIENT_BATCHED;
+    pending->hidden = manner == CLIENT_HIDDEN;
     pending_set_register(pending, request);
-    if (pending_writes(pending) && !hidden)
+    if (pending_writes(pending) && !urgent)
         pending->gate = gate_of(&pending->request);
     begin(&(struct client_turn){client, effects, now_us}, pending);
     return 0;
@@ -550,6 +568,9 @@ void client_step(struct client *client, const struct client_event *event,
     if (!link && event->kind != CLIENT_TICK)
         return; /* the driver had not heard yet that it was given up */
     switch (event->kind) {
+    case CLIENT_ACCEPTED:
+        link->secure_us = turn.now_us + CLIENT_SECURE_US;
+        break;
     case CLIENT_CONNECTED:
         if (link->state == LINK_DIALLING)
             greeting_begin(&turn, link);
@@ -575,6 +596,8 @@ void client_step(struct client *client, const struct client_event *event,
 
 uint64_t client_wake_us(const struct client *client)
 {
+    if (client->has_room && client->pending.waiting.count > 0)
+        return 0;
     /* An idle handle is not woken for a look. */
     return client_under_way(client) > 0 ? MIN(client->wake_us, client->look_us) : client->wake_us;
 }
@@ -634,9 +657,25 @@ void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now
         health_note_bulk(found, size, now_us);
     found->batch.end = 0;
     found->announced = found->out.size > 0;
-    /* A large request on a slow way is no silence. */
-    if (size > 0 && !found->probe_us)
+    if (size == 0)
+        return;
+    queue_note_sent(client, found, size);
+    /* A large request on a slow way is no silence. If a full socket takes more, the node has read.
+     */
+    if (found->clogged)
+        found->probe_us = 0;
+    if (!found->probe_us)
         found->heard_us = now_us;
+    found->clogged = false;
+}
+
+void client_clogged(struct client *client, uint64_t link)
+{
+    unsigned index;
+    struct link *found = endpoints_link(&client->endpoints, link, &index);
+
+    if (found)
+        queue_note_clogged(found);
 }
 
 static bool take_between(struct client *client, uint64_t first_id, uint64_t last_id,

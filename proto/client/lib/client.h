@@ -28,6 +28,7 @@
 enum {
     CLIENT_DIAL_US = 2000 * 1000,     /* to connect */
     CLIENT_GREET_US = 1000 * 1000,    /* to answer the greeting */
+    CLIENT_SECURE_US = 10000 * 1000,  /* for the TLS handshake and the greeting, as a node allows */
     CLIENT_SILENCE_US = 300 * 1000,   /* of a link that owes answers, before it is asked */
     CLIENT_PROBE_US = 1000 * 1000,    /* to answer that */
     CLIENT_DIVERT_US = 200 * 1000,    /* to answer that, before registers try another node */
@@ -71,6 +72,7 @@ enum client_event_kind {
     CLIENT_BYTES,         /* link, bytes */
     CLIENT_CLOSED,        /* link, reason: it could not connect, or the peer or the system closed */
     CLIENT_TICK,          /* client_wake_us is reached */
+    CLIENT_ACCEPTED,      /* link: TLS begins, and CLIENT_CONNECTED follows the handshake */
 };
 
 struct client_event {
@@ -118,7 +120,12 @@ struct client {
     uint64_t round_trip_us;           /* the shortest time in which the region has answered */
     uint64_t look_us, ping_us;        /* health.h; UINT64_MAX: nothing is due */
     bool ignores_unfit, ignores_slow; /* too many nodes ail to avoid them (health.h) */
-    uint64_t wake_us;                 /* not later than anything else is due */
+    bool has_room;                    /* a link's output is no longer full (queue.h) */
+    uint32_t answers;                 /* counts them, and wraps around */
+    uint64_t newest_first_us;         /* until then, because callers leave before their timeouts */
+    /* Optional. True: the caller of this unsent request has left, so it fails at once. */
+    bool (*is_unwanted)(uint64_t tag);
+    uint64_t wake_us; /* not later than anything else is due */
 };
 
 /* SHOAL_E_NODES, or 0. */
@@ -138,7 +145,8 @@ MUST_CHECK int client_submit_batched(struct client *client, const struct shoal_r
                                      uint64_t now_us, struct client_effects *effects,
                                      uint64_t *ret_id);
 
-enum client_manner { CLIENT_ALONE, CLIENT_BATCHED, CLIENT_HIDDEN };
+/* An urgent request goes before all others. A hidden one is urgent too. */
+enum client_manner { CLIENT_ALONE, CLIENT_BATCHED, CLIENT_URGENT, CLIENT_HIDDEN };
 MUST_CHECK int client_submit_register_as(struct client *client,
                                          const struct shoal_register_request *request,
                                          enum client_manner manner, uint64_t now_us,
@@ -189,6 +197,8 @@ void client_blocked(struct client *client, uint64_t blocked_us);
 /* What waits to be sent on a link, and how much of it was. */
 struct bytes client_output(const struct client *client, uint64_t link);
 void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now_us);
+/* Tells that the link's socket takes no more for now. */
+void client_clogged(struct client *client, uint64_t link);
 
 /* Takes the reply to one request (`id` 0: to any); false: there is none yet. */
 bool client_take(struct client *client, uint64_t id, struct shoal_reply *ret_reply);

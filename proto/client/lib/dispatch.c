@@ -8,6 +8,7 @@
 #include "proto/client/lib/health.h"
 #include "proto/client/lib/overwrites.h"
 #include "proto/client/lib/pick.h"
+#include "proto/client/lib/queue.h"
 #include "proto/client/lib/read_first.h"
 #include "proto/client/lib/regions/regions.h"
 #include "proto/client/lib/reply.h"
@@ -92,9 +93,21 @@ static void give_caller_id(struct client *client, struct pending *pending, uint6
     options->set |= RPC_OPTION_REQUEST_ID;
 }
 
+static unsigned timeout_ms_of(const struct pending *pending)
+{
+    return (unsigned)((pending->deadline_us - pending->submitted_us) / 1000);
+}
+
 static bool has_deadline(const struct pending *pending)
 {
     return pending_sends_write(pending) || pending->request.method == RPC_DROP;
+}
+
+static bool sends_get(const struct pending *pending)
+{
+    return (pending->request.method == RPC_GET || pending->request.method == RPC_REGISTER_GET ||
+            pending_reads_first(pending)) &&
+           !pending->waits;
 }
 
 static void write_attempt(struct client_turn *turn, const struct pending *pending,
@@ -104,6 +117,7 @@ static void write_attempt(struct client_turn *turn, const struct pending *pendin
         gather_write(turn, link, request);
     else
         dispatch_write(turn, link, request);
+    link->written_us = turn->now_us;
 }
 
 static void send_on(struct client_turn *turn, struct pending *pending, struct link *link)
@@ -123,6 +137,8 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
         if (timing_postpones(turn, pending, link))
             return;
         timing_set_options(turn, pending, link);
+    } else if (sends_get(pending)) {
+        timing_set_read_deadline(turn, pending, link);
     }
     if (pending->maybe_applied) {
         options->retry = true;
@@ -169,16 +185,27 @@ static bool admit(struct client *client, struct pending *pending)
     return pending->admitted;
 }
 
-/* A write has ended. The one that has waited longest for its register takes its place. */
+/* The oldest or the newest write that waits for this gate; NULL: none. */
+static struct pending *find_at_gate(struct pending_table *table, uint16_t gate, bool newest)
+{
+    struct pending *at = pending_at(table, newest ? table->paused.last : table->paused.first);
+
+    while (at && (at->gate != gate || at->admitted))
+        at = pending_at(table, newest ? at->previous : at->next);
+    return at;
+}
+
+/* A write has ended. One that waits for its register takes its place. */
 static void admit_next(struct client_turn *turn, uint16_t gate)
 {
     struct pending_table *table = &turn->client->pending;
-    struct pending *next = pending_at(table, table->paused.first);
+    struct pending *next;
 
     if (turn->client->gates[gate]-- < CLIENT_REGISTER_WRITES_MAX)
         return;
-    while (next && (next->gate != gate || next->admitted))
-        next = pending_at(table, next->next);
+    next = find_at_gate(table, gate, false);
+    if (next && queue_is_overdue(turn, next, table->paused.count))
+        next = find_at_gate(table, gate, true);
     if (next && admit(turn->client, next))
         pending_move(table, next, PENDING_WAITING);
 }
@@ -316,9 +343,12 @@ void dispatch_waiting(struct client_turn *turn)
 
     if (turn->client->ping_us != UINT64_MAX) /* some node ails, or did so lately */
         health_limit_avoiding(turn->client);
+    turn->client->has_room = false;
     while ((pending = pending_at(table, table->waiting.first))) {
         struct link *link;
 
+        if (pending->submitted_us != turn->now_us) /* else it has only just come */
+            pending = queue_next(turn, pending);
         if (turn->now_us >= pending->deadline_us) {
             dispatch_expired(turn, pending);
             continue;
@@ -431,7 +461,8 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
 
     if (pending_sends_write(pending))
         pending->maybe_applied |= error == RPC_UNKNOWN || pending->reply.may_apply == 1;
-    if (error == RPC_NOT_READY && has_deadline(pending))
+    if (error == RPC_NOT_READY &&
+        (has_deadline(pending) || (pending->request.options.set & RPC_OPTION_DEADLINE_MS)))
         timing_ask(turn, link);   /* perhaps its clock has jumped past the deadline */
     if (error == RPC_NOT_READY) { /* all nodes that the client knows may have been removed */
         turn->client->layout_wanted = true;
@@ -527,6 +558,17 @@ static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
     return true;
 }
 
+/* The node was only too busy to begin the request in time, which says nothing against the node. */
+static bool end_late(struct client_turn *turn, struct pending *pending, unsigned index,
+                     const struct link *link, const struct rpc_response *response)
+{
+    if (rpc_error_of(response->code) != RPC_NOT_READY || !timing_came_late(turn, pending, link))
+        return false;
+    fail(turn, pending, (int)index, "timeout", "%s did not begin the request within %u ms",
+         turn->client->endpoints.at[index].address, timeout_ms_of(pending));
+    return true;
+}
+
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
                      struct link *link, const struct rpc_response *response)
 {
@@ -534,17 +576,23 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
     struct client *client = turn->client;
     struct reply_notes notes;
 
+    if (response->failed && end_late(turn, pending, index, link, response))
+        return;
     if (client->regions.count > 1)
         regions_note_answer(turn, pending, link, response);
-    if (!pending_is_urgent(pending) && !room_for(&client->pending, response->result.size)) {
+    if (!pending->urgent && !room_for(&client->pending, response->result.size)) {
         pending->maybe_applied |= pending_sends_write(pending);
         fail(turn, pending, (int)index, "no_room",
              "answers that nobody took fill the handle (256 MiB): take them, then repeat this");
         return;
     }
     notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
-    if (!pending->waits && !response->failed)
-        health_note_answer(turn, link, pending->submitted_us);
+    if (!pending->waits && !response->failed) {
+        health_note_answer(turn, index, link, pending->submitted_us);
+        client->answers++;
+        if (response->result.size > QUEUE_SMALL_ANSWER_SIZE || link->answers.size)
+            queue_note_answer(turn, pending, link, response->result.size);
+    }
     if (notes.fitness != FITNESS_FIT)
         health_note_unfit(turn, index, health_told_in(response->result));
     if (notes.fitness == FITNESS_CUT_OFF && !response->failed && ask_fit_node(turn, pending))
@@ -599,16 +647,19 @@ static void fail_unsent(struct client_turn *turn, struct pending *pending, unsig
 {
     const struct endpoints *endpoints = &turn->client->endpoints;
     const struct endpoint *last = NULL;
+    bool is_busy = false;
 
     for (unsigned i = 0; i < endpoints->count; i++) {
         const struct endpoint *endpoint = &endpoints->at[i];
 
         if (endpoint->failures > 0 && (!last || endpoint->failed_us > last->failed_us))
             last = endpoint;
+        is_busy |= endpoint->links && endpoint->links[0].state == LINK_UP;
     }
-    if (pending->overwrite.in_line && pending->overwrite.before != PENDING_NONE) {
-        fail(turn, pending, -1, "timeout", "earlier writes of the key did not end within %u ms",
-             timeout_ms);
+    if (is_busy) {
+        fail(turn, pending, -1, "timeout",
+             "the request was not sent, because it waited behind others for %u ms", timeout_ms);
+        pending->reply.retry_after_ms = QUEUE_RETRY_AFTER_MS;
     } else if (last) {
         fail(turn, pending, -1, "timeout",
              "no node could be asked within %u ms; the last tried, %s, %s", timeout_ms,
@@ -632,7 +683,7 @@ static void fail_repeated(struct client_turn *turn, struct pending *pending, uns
 
 void dispatch_expired(struct client_turn *turn, struct pending *pending)
 {
-    const unsigned timeout_ms = (unsigned)((pending->deadline_us - pending->submitted_us) / 1000);
+    const unsigned timeout_ms = timeout_ms_of(pending);
     unsigned index;
 
     if (pending->state == PENDING_SENT &&

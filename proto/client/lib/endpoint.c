@@ -89,7 +89,8 @@ int endpoints_add(struct endpoints *endpoints, const char *address)
         endpoints->at = mem_resize(endpoints->at, endpoints->count + 1, sizeof(*endpoints->at));
         endpoints->count++;
     }
-    endpoints->at[slot] = (struct endpoint){0};
+    endpoints->at[slot] =
+        (struct endpoint){.shortest_us = UINT64_MAX, .zone_shortest_us = UINT64_MAX};
     memcpy(endpoints->at[slot].address, address, strlen(address) + 1);
     endpoints->at[slot].links = mem_alloc(endpoints->lanes * sizeof(struct link));
     return (int)slot;
@@ -157,7 +158,7 @@ struct link *endpoint_urgent(const struct endpoints *endpoints, unsigned index)
 
 bool link_is_ready(const struct link *link)
 {
-    return link_answers(link) && link->under_way - link->waits < ENDPOINT_PIPELINE_MAX &&
+    return link_answers(link) && link->under_way - link->waits < link->under_way_max &&
            link->under_way_bytes < ENDPOINT_PIPELINE_BYTES_MAX;
 }
 
@@ -169,7 +170,7 @@ struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index)
     for (unsigned lane = 0; endpoint->links && lane < lock_lane(endpoints); lane++) {
         struct link *link = &endpoint->links[lane];
 
-        if (!link_is_ready(link))
+        if (!link_is_ready(link) || link_is_full(link))
             continue;
         if (link->retired)
             continue;
@@ -281,7 +282,9 @@ void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, u
     *link = (struct link){.id = ++endpoints->serial << LINK_SLOT_BITS |
                                 (index * (uint64_t)endpoints->lanes + lane),
                           .state = LINK_DIALLING,
-                          .since_us = now_us};
+                          .since_us = now_us,
+                          .under_way_max = ENDPOINT_PIPELINE_MAX,
+                          .out_size_max = ENDPOINT_OUTPUT_SIZE};
 }
 
 void link_take_off(struct link *link, uint64_t size, bool waits)

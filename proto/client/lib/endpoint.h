@@ -16,6 +16,7 @@ enum {
     ENDPOINT_PIPELINE_MAX = 512, /* requests under way on one link; servers stop at 1,024 */
     ENDPOINT_URGENT_MAX = 768,   /* the same for a lock's request */
     ENDPOINT_PIPELINE_BYTES_MAX = 4 << 20, /* their bytes; servers stop at 8 MiB */
+    ENDPOINT_OUTPUT_SIZE = 64 << 10,       /* at which a new link is full (queue.h) */
     ENDPOINT_BACKOFF_US_MIN = 100 * 1000,
     ENDPOINT_BACKOFF_US_MAX = 3200 * 1000,
     ENDPOINT_REASON_SIZE = 320,
@@ -49,17 +50,26 @@ struct link_batch {
     size_t end;                    /* in `out`; 0: the driver has begun to send it */
 };
 
+/* The recent answers of a link, while they are large (queue.h). */
+struct link_answers {
+    size_t size; /* a moving average; 0: they are small */
+    uint64_t since_us;
+    unsigned count, before; /* since then, and in the period before */
+};
+
 struct link {
     uint64_t id; /* 0: none; never used twice */
     enum link_state state;
-    uint64_t since_us; /* when it entered this state */
-    uint64_t heard_us; /* last byte from it, or the moment it was given work after being idle */
-    uint64_t probe_us; /* when it was asked whether it lives; 0: no question is open */
-    unsigned under_way;
+    uint64_t since_us;  /* when it entered this state */
+    uint64_t heard_us;  /* last byte from it, or the moment it was given work after being idle */
+    uint64_t probe_us;  /* when it was asked whether it lives; 0: no question is open */
+    uint64_t secure_us; /* TLS: until then the node may take for the handshake and the greeting */
+    unsigned under_way, under_way_max;
+    struct link_answers answers;
     uint64_t under_way_bytes;
     unsigned waits; /* of those under way: they wait for a change, and their bytes do not count */
     bool routine_probe; /* it owed only such answers when it was asked */
-    bool knows_waits;
+    bool knows_waits, takes_read_deadlines;
     bool layout_asked;
     struct remote_clock clock;
     uint64_t clock_asked_us; /* 0: no question is open */
@@ -89,7 +99,10 @@ struct link {
     struct buffer batched; /* the msgids in the batches that have no answer yet */
 
     bool announced; /* the driver knows that `out` has bytes */
-    size_t need;    /* bytes `in` must have before it is worth looking again */
+    bool clogged;   /* its socket has refused the last of them */
+    size_t out_size_max;
+    uint64_t written_us; /* when a request was last added to `out` */
+    size_t need;         /* bytes `in` must have before it is worth looking again */
     struct buffer in, out;
 };
 
@@ -113,6 +126,9 @@ struct endpoint {
     bool seed;                     /* named by the user: never forgotten */
     bool member;                   /* in the layout */
     bool near;                     /* in the client's zone */
+    uint64_t zone;                 /* a hash of its name */
+    /* The shortest time in which it has answered, and in which any node of its zone has. */
+    uint64_t shortest_us, zone_shortest_us;
     struct node_health health;
     unsigned dials;
     unsigned addresses;     /* of its name, as far as is known; 0 or 1: nothing to choose */
@@ -156,7 +172,7 @@ struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index);
 /* The same for a lock's request: an idle link, else the one for locks, else even a full one. */
 struct link *endpoint_urgent(const struct endpoints *endpoints, unsigned index);
 struct link *endpoint_lock_link(const struct endpoints *endpoints, unsigned index);
-bool link_is_ready(const struct link *link);
+bool link_is_ready(const struct link *link); /* whether or not it is full */
 /* A link that should be dialled now, because the node has none that is idle, no dial to it is
  * under way and it is not being left alone; NULL: none. */
 struct link *endpoint_spare(const struct endpoints *endpoints, unsigned index, uint64_t now_us);
@@ -170,6 +186,11 @@ bool endpoint_hopeless(const struct endpoints *endpoints, unsigned index);
 uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_index);
 /* A node of another cluster, if most nodes are such; else NULL. */
 const struct endpoint *endpoints_stranger(const struct endpoints *endpoints);
+
+static inline bool link_is_full(const struct link *link)
+{
+    return link->state == LINK_UP && link->out.size >= link->out_size_max;
+}
 
 /* Links that exist at the same time have different slots, which are small numbers. */
 static inline unsigned link_slot(uint64_t id)

@@ -6,7 +6,7 @@
 
 enum {
     LATE_LOOKS = 2,       /* a node is slow if a ping stays unanswered for so many */
-    ROUND_TRIPS = 3,      /* each limit grows by so many of the client's shortest round trip */
+    ROUND_TRIPS = 3,      /* each limit grows by so many of the zone's shortest round trip */
     PING_US = 250 * 1000, /* between two pings that check a node, or that go to a slow one */
     UNFIT_PING_US = 1000 * 1000,
     QUICK_PINGS = 5,        /* in a row, before a slow node is used again */
@@ -70,49 +70,83 @@ void health_note_unfit(struct client_turn *turn, unsigned index, struct bytes wo
     health_limit_avoiding(turn->client);
 }
 
-static bool is_over_half(const struct client *client, unsigned nodes)
-{
-    return 2 * nodes > client->route.node_count;
-}
+/* Of the layout's addresses, without those that have failed or are cut off. */
+struct census {
+    unsigned all, unfit;
+    unsigned ailing; /* slow, or avoided for being unfit */
+};
 
-/* Returns how many nodes are avoided for being unfit, or are slow. */
-static unsigned count_ailing(const struct client *client, unsigned *ret_unfit)
+static struct census take_census(const struct client *client)
 {
-    unsigned slow = 0, either = 0;
+    struct census census = {0};
+    unsigned slow = 0;
 
-    *ret_unfit = 0;
     for (unsigned i = 0; i < client->endpoints.count; i++) {
         const struct endpoint *endpoint = &client->endpoints.at[i];
 
         if (!endpoint->member || endpoint->failures > 0 || endpoint->health.cut_off)
             continue;
-        *ret_unfit += endpoint->health.unfit;
+        census.all++;
+        census.unfit += endpoint->health.unfit;
+        census.ailing += health_ails(&endpoint->health);
         slow += endpoint->health.slow;
-        either += health_ails(&endpoint->health);
     }
-    return is_over_half(client, *ret_unfit) ? slow : either;
+    if (2 * census.unfit > census.all)
+        census.ailing = slow;
+    return census;
 }
 
 void health_limit_avoiding(struct client *client)
 {
-    unsigned unfit;
+    const struct census census = take_census(client);
 
-    client->ignores_slow = is_over_half(client, count_ailing(client, &unfit));
-    client->ignores_unfit = is_over_half(client, unfit);
+    client->ignores_unfit = 2 * census.unfit > census.all;
+    client->ignores_slow = 2 * census.ailing > census.all;
 }
 
-static uint64_t far_us(const struct client *client)
+static void share_with_zone(const struct endpoints *endpoints, const struct endpoint *endpoint)
 {
-    return ROUND_TRIPS * client->round_trip_us;
+    for (struct endpoint *at = endpoints->at; at < endpoints->at + endpoints->count; at++) {
+        if (at->zone == endpoint->zone)
+            at->zone_shortest_us = MIN(at->zone_shortest_us, endpoint->shortest_us);
+    }
 }
 
-void health_note_answer(struct client_turn *turn, struct link *link, uint64_t asked_us)
+void health_note_round_trip(struct client *client, struct endpoint *endpoint, uint64_t took_us)
 {
+    client->round_trip_us = MIN(client->round_trip_us, took_us);
+    endpoint->shortest_us = MIN(endpoint->shortest_us, took_us);
+    if (took_us < endpoint->zone_shortest_us)
+        share_with_zone(&client->endpoints, endpoint);
+}
+
+void health_measure_zones(struct client *client)
+{
+    const struct endpoints *endpoints = &client->endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++)
+        endpoints->at[i].zone_shortest_us = UINT64_MAX;
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        if (endpoints->at[i].member &&
+            endpoints->at[i].shortest_us < endpoints->at[i].zone_shortest_us)
+            share_with_zone(endpoints, &endpoints->at[i]);
+    }
+}
+
+static uint64_t far_us(const struct endpoint *endpoint)
+{
+    return ROUND_TRIPS * MIN(endpoint->zone_shortest_us, (uint64_t)HEALTH_ROUND_TRIP_US_MAX);
+}
+
+void health_note_answer(struct client_turn *turn, unsigned index, struct link *link,
+                        uint64_t asked_us)
+{
+    struct endpoint *endpoint = &turn->client->endpoints.at[index];
     const uint64_t took_us = turn->now_us - asked_us;
 
-    if (took_us < turn->client->round_trip_us) {
-        turn->client->round_trip_us = took_us;
-    } else if (took_us > (uint64_t)LATE_LOOKS * HEALTH_LOOK_US + far_us(turn->client)) {
+    if (took_us < endpoint->shortest_us) {
+        health_note_round_trip(turn->client, endpoint, took_us);
+    } else if (took_us > (uint64_t)LATE_LOOKS * HEALTH_LOOK_US + far_us(endpoint)) {
         link->late = true;
         health_look_soon(turn);
     }
@@ -139,24 +173,23 @@ static void ping(struct client_turn *turn, struct link *link, enum link_ping pur
 /* If most nodes are late, the cluster is busy. Avoiding them would only overload the rest. */
 static bool may_be_slow(const struct client *client, const struct node_health *health)
 {
-    unsigned unfit;
+    const struct census census = take_census(client);
 
-    return !is_over_half(client,
-                         count_ailing(client, &unfit) + !health_avoids_unfit(client, health));
+    return 2 * (census.ailing + !health_avoids_unfit(client, health)) <= census.all;
 }
 
 /* Returns whether to look again. The ping's age is counted in looks, so that a pause of this
  * process is not blamed on the node. */
-static bool look_at(struct client_turn *turn, struct node_health *health, struct link *link)
+static bool look_at(struct client_turn *turn, struct endpoint *endpoint, struct link *link)
 {
+    struct node_health *health = &endpoint->health;
     const bool owes = link->under_way > link->waits;
-    const bool silent =
-        owes && turn->now_us >= link->heard_us + HEALTH_LOOK_US + far_us(turn->client);
+    const bool silent = owes && turn->now_us >= link->heard_us + HEALTH_LOOK_US + far_us(endpoint);
 
     if (turn->now_us < link->busy_us) {
         link->late = false;
     } else if (link->ping == LINK_PING_CHECK) {
-        if (++link->looks >= LATE_LOOKS + far_us(turn->client) / HEALTH_LOOK_US &&
+        if (++link->looks >= LATE_LOOKS + far_us(endpoint) / HEALTH_LOOK_US &&
             may_be_slow(turn->client, health)) {
             begin_avoiding(turn, health);
             health->slow = true;
@@ -183,7 +216,7 @@ void health_look(struct client_turn *turn)
 
             if (link->state != LINK_UP || link->retired || endpoint->health.slow)
                 link->late = false;
-            else if (look_at(turn, &endpoint->health, link))
+            else if (look_at(turn, endpoint, link))
                 health_look_soon(turn);
         }
     }
@@ -215,9 +248,10 @@ void health_ping_avoided(struct client_turn *turn)
 void health_take_ping(struct client_turn *turn, unsigned index, struct link *link,
                       const struct rpc_response *response)
 {
-    struct node_health *health = &turn->client->endpoints.at[index].health;
+    struct endpoint *endpoint = &turn->client->endpoints.at[index];
+    struct node_health *health = &endpoint->health;
     const bool asked = link->ping == LINK_PING_RECOVERY;
-    const bool quick = turn->now_us <= link->ping_us + HEALTH_LOOK_US + far_us(turn->client);
+    const bool quick = turn->now_us <= link->ping_us + HEALTH_LOOK_US + far_us(endpoint);
 
     link->ping = LINK_PING_NONE;
     if (!asked || response->failed || !health_ails(health))

@@ -44,7 +44,12 @@ static inline bool health_avoids(const struct client *client, const struct node_
 
 /* A request was answered. A late answer proves nothing, because the request may have
  * had much to do, so it only leads to a ping. */
-void health_note_answer(struct client_turn *turn, struct link *link, uint64_t asked_us);
+void health_note_answer(struct client_turn *turn, unsigned index, struct link *link,
+                        uint64_t asked_us);
+/* A node is compared only with those of its zone, because distance is no ailment. These two keep
+ * the shortest round trip of each zone: after any answer, and after a new layout. */
+void health_note_round_trip(struct client *client, struct endpoint *endpoint, uint64_t took_us);
+void health_measure_zones(struct client *client);
 /* So many bytes of large messages were sent or received. A ping may have to wait for them. */
 void health_note_bulk(struct link *link, size_t size, uint64_t now_us);
 

@@ -5,7 +5,7 @@ client_lib = static_library('shoal_client',
   'callers.c', 'client.c', 'dispatch.c', 'endpoint.c', 'footprint.c', 'greeting.c', 'health.c',
   'scan.c', 'wire/numbers.c',
   'lock/lease.c', 'lock/locks.c', 'watch/waits.c', 'mistakes.c', 'outcome.c', 'overwrites.c',
-  'answers/page.c', 'pending.c', 'pick.c', 'read_first.c', 'refresh.c', 'reply.c',
+  'answers/page.c', 'pending.c', 'pick.c', 'queue.c', 'read_first.c', 'refresh.c', 'reply.c',
   'route.c', 'timing.c', 'types/edits.c', 'answers/drops.c', 'answers/items.c', 'answers/wanted.c',
   include_directories: root, dependencies: [proto_dep, dep_msgpack],
   gnu_symbol_visibility: 'hidden')

@@ -44,6 +44,20 @@ void overwrites_note_sent(struct client_turn *turn, struct pending *pending)
         overwrites_leave_line(turn, pending);
 }
 
+/* The line keeps its order under overload, so each overwrite would get its turn too late to end in
+ * time. One that has little time left therefore gives way, if the last in line has much. */
+static bool is_too_late(const struct client_turn *turn, const struct pending *pending)
+{
+    const struct client *client = turn->client;
+    const struct pending *last =
+        &client->pending.at[map_get_number(&client->overwriters, pending->overwrite.line) - 1];
+
+    return turn->now_us < pending->deadline_us &&
+           turn->now_us >
+               pending->deadline_us - (pending->deadline_us - pending->submitted_us) / 8 &&
+           turn->now_us < (last->submitted_us + last->deadline_us) / 2;
+}
+
 void overwrites_leave_line(struct client_turn *turn, struct pending *pending)
 {
     struct client *client = turn->client;
@@ -65,6 +79,8 @@ void overwrites_leave_line(struct client_turn *turn, struct pending *pending)
         return;
     assert(behind->state == PENDING_PAUSED);
     pending_move(&client->pending, behind, PENDING_WAITING);
+    if (!behind->link && is_too_late(turn, behind))
+        behind->deadline_us = turn->now_us;
     if (pending->reply.failed) /* If no node can be reached, no event would come to end the next. */
         dispatch_wake(client, turn->now_us);
 }

@@ -6,7 +6,9 @@
  *
  * - The overwrites of one key wait in a line, and each begins when the one before it has ended. So
  *   they also take effect in the order of their submission. A write that does not read first, such
- *   as one with `lww`, leaves the line as soon as it is sent.
+ *   as one with `lww`, leaves the line as soon as it is sent. All puts and deletes that have to
+ * wait for a link join the line too, because the queue might reverse them, and with `lww` the one
+ * that arrives last wins.
  * - Other clients can still fill the key. An overwrite that is refused with `too_many_siblings`
  *   then reads again, unless an earlier attempt of it may have been applied. */
 #pragma once

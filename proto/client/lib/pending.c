@@ -52,6 +52,7 @@ void pending_trim(struct pending_table *table)
     pending_init(&empty);
     empty.serial = table->serial;
     empty.locks = table->locks;
+    empty.timeout_ms = table->timeout_ms;
     empty.generations = table->generations ? TAKE(table->generations)
                                            : mem_alloc(SHOAL_REQUESTS_MAX * sizeof(uint16_t));
     for (unsigned i = 0; i < table->capacity; i++)
@@ -108,8 +109,7 @@ static void enter(struct pending_table *table, struct pending *pending, bool at_
         return;
     pending->previous = at_front ? PENDING_NONE : list->last;
     pending->next = at_front ? list->first : PENDING_NONE;
-    while (pending->next != PENDING_NONE && !pending_is_urgent(pending) &&
-           pending_is_urgent(&table->at[pending->next])) {
+    while (pending->next != PENDING_NONE && !pending->urgent && table->at[pending->next].urgent) {
         pending->previous = pending->next;
         pending->next = table->at[pending->next].next;
     }
@@ -356,11 +356,13 @@ static int add(struct pending_table *table, const struct shoal_request *request,
                                 .submitted_us = now_us,
                                 .size = size,
                                 .avoid = -1,
-                                .hidden = urgent};
+                                .urgent = urgent};
     enter(table, pending, urgent);
     table->used++;
     table->bytes += size;
     copy_request(pending, request);
+    if (table->timeout_ms && !(request->options.set & SHOAL_OPTION_TIMEOUT_MS))
+        pending->request.options.timeout_ms = table->timeout_ms;
     pending->deadline_us = now_us + (uint64_t)pending->request.options.timeout_ms * 1000;
     reply_init(&pending->reply, request->method);
     pending->tag = request->tag;

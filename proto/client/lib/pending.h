@@ -44,15 +44,17 @@ struct pending {
     uint64_t submitted_us;
     uint64_t deadline_us; /* the request's own; the answer may take a little longer */
     uint64_t resume_us;
-    uint64_t link;        /* that it was sent on */
-    uint64_t size;        /* what it adds to its link's bytes under way */
-    int avoid;            /* endpoint that failed it last; -1: none */
-    bool maybe_applied;   /* a write that was sent and got no answer, or `unknown` */
-    bool asked_again;     /* after an answer from a node that is cut off */
-    uint64_t patient_us;  /* since then it has waited for a better node; 0: it has not */
-    bool once;            /* never to be repeated */
-    bool hidden;          /* a lock's: its reply goes to the list `hidden` instead of `done` */
-    bool batched;         /* its attempts may share a batch with others */
+    uint32_t answers_before; /* the client's count of answers at its submission */
+    uint64_t link;           /* that it was last given to; 0: none yet */
+    uint64_t size;           /* what it adds to its link's bytes under way */
+    int avoid;               /* endpoint that failed it last; -1: none */
+    bool maybe_applied;      /* a write that was sent and got no answer, or `unknown` */
+    bool asked_again;        /* after an answer from a node that is cut off */
+    uint64_t patient_us;     /* since then it has waited for a better node; 0: it has not */
+    bool once;               /* never to be repeated */
+    bool hidden;             /* a lock's: its reply goes to the list `hidden` instead of `done` */
+    bool urgent;  /* it acquires, renews or releases a lock, and must not wait behind others */
+    bool batched; /* its attempts may share a batch with others */
     bool reads_at_level;  /* an overwrite that fails if its read does (read_first.h) */
     bool doubt_ends_drop; /* a repeat could not prove the drop's quorum (drops.h) */
     unsigned attempts;
@@ -96,7 +98,8 @@ struct pending_table {
     uint16_t *generations; /* of all slots, once pending_trim has freed some; else NULL */
     struct pending_list free, waiting, paused, done, hidden;
     uint64_t serial;
-    unsigned locks; /* of the handle; slots are kept for their requests */
+    uint32_t timeout_ms; /* of a request that names none; 0: SHOAL_TIMEOUT_MS_DEFAULT */
+    unsigned locks;      /* of the handle; slots are kept for their requests */
 };
 
 void pending_init(struct pending_table *table);
@@ -139,12 +142,6 @@ bool pending_writes(const struct pending *pending);  /* one key or register */
 bool pending_on_register(const struct pending *pending);
 /* Empties the reply for the answer to the next attempt. */
 void pending_clear_reply(struct pending *pending);
-
-/* It acquires, renews or releases a lock, and must not wait behind other requests. */
-static inline bool pending_is_urgent(const struct pending *pending)
-{
-    return pending->hidden && !pending->waits;
-}
 
 static inline bool pending_reads_first(const struct pending *pending)
 {

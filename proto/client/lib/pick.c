@@ -3,6 +3,7 @@
 
 #include "proto/client/lib/batches/gather.h"
 #include "proto/client/lib/health.h"
+#include "proto/client/lib/queue.h"
 
 /* Which nodes a request may go to; each level includes those before it. */
 enum choice { CHOOSE_FIT, CHOOSE_UNTRIED, CHOOSE_ANY };
@@ -50,8 +51,8 @@ static void prepare_for_locks(struct client_turn *turn, const struct link *link,
 static struct link *ready_for(const struct client *client, const struct pending *pending,
                               unsigned index)
 {
-    return pending_is_urgent(pending) ? endpoint_urgent(&client->endpoints, index)
-                                      : endpoint_ready(&client->endpoints, index);
+    return pending->urgent ? endpoint_urgent(&client->endpoints, index)
+                           : endpoint_ready(&client->endpoints, index);
 }
 
 void pick_dial(struct client_turn *turn, unsigned index)
@@ -139,7 +140,9 @@ static bool is_coming(const struct client_turn *turn, const struct pending *pend
     return endpoint->failures == 0 && !health_avoids(turn->client, &endpoint->health) &&
            endpoint->links && endpoint->links[0].state != LINK_UP &&
            endpoint->links[0].state != LINK_NONE &&
-           (is_bulk(turn->client, pending) || just_dialled(turn, index));
+           ((is_bulk(turn->client, pending) &&
+             turn->now_us < endpoint->links[0].since_us + CLIENT_DIAL_US) ||
+            just_dialled(turn, index));
 }
 
 /* Whether the request may still wait for a better node than those that are ready. Requests wait
@@ -249,9 +252,10 @@ static struct link *pick_owner(struct client_turn *turn, struct pending *pending
         }
         if (link || (link = use(turn, pending, index)))
             return link;
-        /* One node may not have room for the batches of all owners. */
+        /* One node may not have room for the batches of all owners, and would have to forward. */
         owners->awaited =
-            pending->batched && is_coming(turn, pending, index) && is_patient(turn, pending);
+            (pending->batched && is_coming(turn, pending, index) && is_patient(turn, pending)) ||
+            queue_expects_room(turn, index);
         if (owners->awaited)
             return NULL;
     }

@@ -61,7 +61,7 @@ struct rpc_request read_first_request(const struct pending *pending)
     get.method = RPC_GET;
     get.value = bytes_of(NULL, 0);
     options->set &= RPC_OPTION_N | RPC_OPTION_R | RPC_OPTION_PR | RPC_OPTION_SLOPPY |
-                    RPC_OPTION_LWW | RPC_OPTION_CONSISTENCY;
+                    RPC_OPTION_LWW | RPC_OPTION_CONSISTENCY | RPC_OPTION_DEADLINE_MS;
     options->set |= RPC_OPTION_HEAD | RPC_OPTION_NOTFOUND_OK | RPC_OPTION_TIMEOUT_MS;
     options->head = true;
     options->notfound_ok = pending->request.method == RPC_PUT;

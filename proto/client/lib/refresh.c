@@ -79,7 +79,9 @@ static void adopt(struct client_turn *turn, struct route *route, bool from_unfit
             continue;
         client->endpoints.at[node->endpoint].member = true;
         client->endpoints.at[node->endpoint].near = node->near;
+        client->endpoints.at[node->endpoint].zone = node->zone;
     }
+    health_measure_zones(client);
     client->refresh_us = turn->now_us + (complete ? CLIENT_REFRESH_US : CLIENT_REFRESH_SOON_US);
     client->layout_is_from_unfit = from_unfit;
     route_fini(&client->route);

@@ -80,8 +80,8 @@ static bool decode_nodes(struct route *route, const msgpack_object_array *member
     for (unsigned i = 0; i < members->size; i++) {
         const msgpack_object_array *ports;
         struct bytes address, told;
-        const bool near = zone[0] && unpack_bytes(unpack_find(&members->ptr[i], "zone"), &told) &&
-                          bytes_equal(told, bytes_of_string(zone));
+        const bool has_zone = unpack_bytes(unpack_find(&members->ptr[i], "zone"), &told);
+        const bool near = zone[0] && has_zone && bytes_equal(told, bytes_of_string(zone));
 
         if (!find_ports(&members->ptr[i], &ports))
             return false;
@@ -95,7 +95,7 @@ static bool decode_nodes(struct route *route, const msgpack_object_array *member
         for (unsigned loop = 0; loop < ret_loops[i].count; loop++) {
             struct route_node *node = &route->nodes[ret_loops[i].first + loop];
 
-            *node = (struct route_node){.near = near};
+            *node = (struct route_node){.near = near, .zone = has_zone ? digest64(told) : 0};
             set_address(node, address, ports ? &ports->ptr[loop] : NULL);
         }
     }

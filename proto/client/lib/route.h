@@ -20,6 +20,7 @@ enum route_outcome { ROUTE_E_MALFORMED = 1 };
 struct route_node {
     char address[SHOAL_NODE_SIZE]; /* "host:port" for clients; "": it has not told one */
     bool near;                     /* in the zone that route_decode_for was given */
+    uint64_t zone;                 /* a hash of its name */
     int endpoint;                  /* for the client machine; -1 when decoded */
 };
 

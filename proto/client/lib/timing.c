@@ -60,21 +60,38 @@ void timing_answer(struct client_turn *turn, struct link *link, const struct rpc
     resume_writes(&turn->client->pending, link);
 }
 
+/* How far a deadline on the node's clock may lie before the real one. */
+static uint64_t error_ms_of(const struct remote_clock *clock, uint64_t now_us)
+{
+    return (uint64_t)(clock->ahead_max_ms - clock->ahead_min_ms) +
+           (now_us / 1000 - clock->sampled_ms) / DRIFT_DIVISOR;
+}
+
+static bool is_vague(const struct remote_clock *clock, uint64_t now_us, uint64_t spare_us)
+{
+    return error_ms_of(clock, now_us) > MIN(spare_us / 1000 + 1, (uint64_t)CLIENT_GRACE_US / 1000);
+}
+
 bool timing_postpones(struct client_turn *turn, struct pending *pending, struct link *link)
 {
-    const struct remote_clock *clock = &link->clock;
     const uint64_t spare_us = (pending->deadline_us - turn->now_us) / 4;
-    const uint64_t error_ms = (uint64_t)(clock->ahead_max_ms - clock->ahead_min_ms) +
-                              (turn->now_us / 1000 - clock->sampled_ms) / DRIFT_DIVISOR;
 
-    if (!clock->known || pending->clock_waits == CLOCK_WAITS_MAX ||
-        error_ms <= MIN(spare_us / 1000 + 1, (uint64_t)CLIENT_GRACE_US / 1000))
+    if (!link->clock.known || pending->clock_waits == CLOCK_WAITS_MAX ||
+        !is_vague(&link->clock, turn->now_us, spare_us))
         return false;
     timing_ask(turn, link);
     pending->clock_waits++;
     pending->link = link->id;
     dispatch_pause(turn, pending, MIN(spare_us, (uint64_t)CLIENT_SILENCE_US));
     return true;
+}
+
+static void set_deadline(struct pending *pending, const struct link *link)
+{
+    struct rpc_options *options = &pending->request.options;
+
+    options->deadline_ms = remote_clock_earliest(&link->clock, pending->deadline_us / 1000);
+    options->set |= RPC_OPTION_DEADLINE_MS;
 }
 
 void timing_set_options(struct client_turn *turn, struct pending *pending, struct link *link)
@@ -87,8 +104,7 @@ void timing_set_options(struct client_turn *turn, struct pending *pending, struc
         return;
     if (remote_clock_due(&link->clock, turn->now_us / 1000))
         timing_ask(turn, link);
-    options->deadline_ms = remote_clock_earliest(&link->clock, pending->deadline_us / 1000);
-    options->set |= RPC_OPTION_DEADLINE_MS;
+    set_deadline(pending, link);
     if (pending->request.method == RPC_DROP || pending->request.method == RPC_CHANGE ||
         pending_on_register(pending))
         return;
@@ -96,6 +112,26 @@ void timing_set_options(struct client_turn *turn, struct pending *pending, struc
     options->set |= RPC_OPTION_SENT_MS;
     if (options->after_us)
         options->set |= RPC_OPTION_AFTER_US;
+}
+
+void timing_set_read_deadline(struct client_turn *turn, struct pending *pending, struct link *link)
+{
+    pending->request.options.set &= ~RPC_OPTION_DEADLINE_MS;
+    if (!link->takes_read_deadlines || !link->clock.known)
+        return;
+    if (remote_clock_due(&link->clock, turn->now_us / 1000))
+        timing_ask(turn, link);
+    if (is_vague(&link->clock, turn->now_us, (pending->deadline_us - turn->now_us) / 4))
+        return;
+    set_deadline(pending, link);
+}
+
+bool timing_came_late(const struct client_turn *turn, const struct pending *pending,
+                      const struct link *link)
+{
+    return (pending->request.options.set & RPC_OPTION_DEADLINE_MS) &&
+           turn->now_us + (error_ms_of(&link->clock, turn->now_us) + 1) * 1000 >=
+               pending->deadline_us;
 }
 
 void timing_note_timestamp(struct client *client, const struct pending *pending,

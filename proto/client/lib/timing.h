@@ -24,6 +24,11 @@ void timing_answer(struct client_turn *turn, struct link *link,
 bool timing_postpones(struct client_turn *turn, struct pending *pending, struct link *link);
 /* Sets the options for an attempt on this link. */
 void timing_set_options(struct client_turn *turn, struct pending *pending, struct link *link);
+/* The same for a read. It does not wait for the clock, but goes without a deadline. */
+void timing_set_read_deadline(struct client_turn *turn, struct pending *pending, struct link *link);
+/* Whether a node that says `not_ready` may only have found the request's deadline passed. */
+bool timing_came_late(const struct client_turn *turn, const struct pending *pending,
+                      const struct link *link);
 /* A write was answered with this lww timestamp. */
 void timing_note_timestamp(struct client *client, const struct pending *pending,
                            uint64_t timestamp_us);

@@ -128,6 +128,7 @@ static void enter(struct client_turn *turn, unsigned active)
         endpoint->member = false;
         if (belongs)
             endpoint_forgive(endpoint);
+        endpoint->shortest_us = endpoint->zone_shortest_us = UINT64_MAX;
         for (unsigned lane = 0; endpoint->links && lane < client->endpoints.lanes; lane++) {
             if (endpoint->links[lane].state == LINK_UP && endpoint->region[0])
                 endpoint->links[lane].retired = !belongs;

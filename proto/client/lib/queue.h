@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * libshoal under overload (manual/operate/overload.md). Requests wait in the list `waiting`, where
+ * they can still be reordered and dropped, until a link has room in both of its windows:
+ *
+ * - Its output holds about as many bytes as its socket takes at once.
+ * - If its answers are large, it is owed only as many as it delivers in a quarter of a timeout. */
+#pragma once
+
+#include "proto/client/lib/dispatch.h"
+
+enum {
+    QUEUE_RETRY_AFTER_MS = 100,    /* for a request that has timed out behind others */
+    QUEUE_SMALL_ANSWER_SIZE = 256, /* answers up to this size are limited only by their count */
+};
+
+/* Whether the newest of `count` requests should go before their oldest. */
+bool queue_is_overdue(const struct client_turn *turn, const struct pending *oldest, unsigned count);
+/* The waiting request to send or to end next, given the first in the list. */
+struct pending *queue_next(struct client_turn *turn, struct pending *first);
+
+/* The driver has sent so many bytes of the link's output, or has found its socket full. */
+void queue_note_sent(struct client *client, struct link *link, size_t size);
+void queue_note_clogged(struct link *link);
+/* Whether a request should wait for this node, whose output has only just filled up. */
+bool queue_expects_room(struct client_turn *turn, unsigned index);
+
+void queue_note_answer(struct client_turn *turn, const struct pending *pending, struct link *link,
+                       size_t size);
+/* A silent link is not busy with answers, so their size does not limit it. */
+void queue_forget_answers(struct link *link);

@@ -1,0 +1,342 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The client machine under overload: the order of its queue, and the windows of its links. */
+#include "tests/unit/proto/client/client_rig.h"
+
+enum { MS = 1000, WINDOW = ENDPOINT_PIPELINE_MAX, OWED_MAX = 1024 };
+
+static const uint8_t zeroes[100 << 10];
+
+static uint64_t submit_within(struct fixture *f, struct shoal_request request, uint32_t timeout_ms)
+{
+    uint64_t id = 0;
+
+    request.bucket = shoal_text("b");
+    request.key = request.key.size ? request.key : shoal_text("k");
+    request.options.set |= SHOAL_OPTION_TIMEOUT_MS;
+    request.options.timeout_ms = timeout_ms;
+    assert_int_equal(client_submit(&f->client, &request, f->now_us, &f->effects, &id), 0);
+    return id;
+}
+
+/* A node that answers pings at once, and all else in order, one request in each millisecond. */
+struct busy_node {
+    struct fixture f;
+    uint64_t link;
+    size_t value_size;
+    uint32_t owed[OWED_MAX];
+    unsigned heard, answered;
+    unsigned in_time, failed;
+    uint8_t last_value; /* of a put; they must rise */
+};
+
+static void read_requests(struct busy_node *node)
+{
+    for (const struct rpc_request *request; (request = hear(&node->f));) {
+        if (request->method == RPC_PUT && request->value.size == 1) {
+            assert_true(request->value.data[0] > node->last_value);
+            node->last_value = request->value.data[0];
+        }
+        if (request->method == RPC_PING)
+            answer(&node->f, node->link, request->id);
+        else
+            node->owed[node->heard++ % OWED_MAX] = request->id;
+    }
+}
+
+static void answer_oldest(struct busy_node *node)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+    rpc_answer_begin(&buffer, node->owed[node->answered++ % OWED_MAX]);
+    pack_map(&buffer, 1);
+    pack_str(&buffer, "values");
+    pack_array(&buffer, 1);
+    pack_bin(&buffer, bytes_of(zeroes, node->value_size));
+    answer_bytes(&node->f, node->link, &buffer);
+}
+
+static void work_ms(struct busy_node *node, unsigned ms, uint32_t timeout_ms)
+{
+    struct shoal_reply reply;
+
+    wait_us(&node->f, (uint64_t)ms * MS);
+    read_requests(node);
+    if (node->answered < node->heard)
+        answer_oldest(node);
+    while (client_take(&node->f.client, 0, &reply)) {
+        node->failed += reply.failed;
+        node->in_time += !reply.failed && reply.latency_us <= (uint64_t)timeout_ms * MS;
+        shoal_reply_fini(&reply);
+    }
+}
+
+static void start_busy(struct busy_node *node, size_t value_size)
+{
+    *node = (struct busy_node){.value_size = value_size};
+    node->link = start_with_one(&node->f);
+}
+
+static const struct shoal_request get = {.method = SHOAL_GET};
+
+static void test_goodput_holds_at_any_load(void **state)
+{
+    static const unsigned loads[] = {2, 5, 10};
+    struct busy_node node;
+
+    (void)state;
+    for (unsigned i = 0; i < ARRAY_SIZE(loads); i++) {
+        start_busy(&node, 1);
+        for (unsigned ms = 0; ms < 5000; ms++) {
+            for (unsigned j = 0; j < loads[i]; j++)
+                (void)submit_within(&node.f, get, 1000);
+            node.in_time = ms == 2000 ? 0 : node.in_time;
+            work_ms(&node, 1, 1000);
+        }
+        assert_in_range(node.in_time, 2900, 3000);
+        finish(&node.f);
+    }
+}
+
+/* The link delivers 100 answers a second, so a window of 512 would take five timeouts. */
+static void test_goodput_holds_with_large_answers(void **state)
+{
+    struct busy_node node;
+
+    (void)state;
+    start_busy(&node, 10 << 10);
+    for (unsigned ms = 0; ms < 8000; ms += 10) {
+        for (unsigned j = 0; j < 5; j++)
+            (void)submit_within(&node.f, get, 1000);
+        node.in_time = ms == 3000 ? 0 : node.in_time;
+        work_ms(&node, 10, 1000);
+    }
+    assert_in_range(node.in_time, 480, 500);
+    finish(&node.f);
+}
+
+/* Each request takes 3.5 s of its 5 s, and spends more than half of those 5 s in the queue. */
+static void test_a_deep_pipeline_that_fits_its_timeout_loses_nothing(void **state)
+{
+    struct busy_node node;
+
+    (void)state;
+    start_busy(&node, 1);
+    for (unsigned ms = 0; ms < 12000; ms++) {
+        while (client_under_way(&node.f.client) < 3500)
+            (void)submit_within(&node.f, get, 5000);
+        work_ms(&node, 1, 5000);
+    }
+    assert_int_equal(node.failed, 0);
+    finish(&node.f);
+}
+
+static void test_a_burst_that_fits_its_timeout_loses_nothing(void **state)
+{
+    struct busy_node node;
+
+    (void)state;
+    start_busy(&node, 1);
+    for (unsigned i = 0; i < 10000; i++)
+        (void)submit_within(&node.f, get, 10100);
+    while (client_under_way(&node.f.client) > 0)
+        work_ms(&node, 1, 10100);
+    assert_int_equal(node.in_time, 10000);
+    finish(&node.f);
+}
+
+static void test_newest_first_does_not_reverse_the_writes_of_a_key(void **state)
+{
+    struct shoal_request put = {.method = SHOAL_PUT,
+                                .options = {.set = SHOAL_OPTION_LWW, .lww = true}};
+    struct busy_node node;
+
+    (void)state;
+    start_busy(&node, 1);
+    for (unsigned i = 0; i < WINDOW + 1; i++)
+        (void)submit_within(&node.f, get, 5000);
+    for (uint8_t value = 1; value <= 5; value++) {
+        put.value = shoal_view(&value, 1);
+        (void)submit_within(&node.f, put, 5000);
+    }
+    for (unsigned i = 0; i < 26; i++) {
+        wait_us(&node.f, 100 * MS);
+        read_requests(&node);
+    }
+    work_ms(&node, 1, 5000);
+    read_requests(&node);
+    assert_int_equal(node.last_value, 1); /* it has overtaken the last get */
+    while (client_under_way(&node.f.client) > 0)
+        work_ms(&node, 1, 5000);
+    assert_int_equal(node.last_value, 5);
+    finish(&node.f);
+}
+
+static void test_a_busy_key_gets_overwrites_that_can_still_succeed(void **state)
+{
+    const struct shoal_request put = {
+        .method = SHOAL_PUT, .options = {.set = SHOAL_OPTION_OVERWRITE, .overwrite = true}};
+    struct shoal_reply reply;
+    unsigned done = 0;
+    struct fixture f;
+
+    (void)state;
+    (void)start_with_one(&f);
+    for (unsigned ms = 0; ms < 4000; ms += 10) {
+        CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+        for (unsigned i = 0; i < 5; i++)
+            (void)submit_within(&f, put, 1000);
+        rpc_answer_begin(&buffer, hear(&f)->id);
+        pack_map(&buffer, 1);
+        pack_str(&buffer, "sizes");
+        pack_array(&buffer, 0);
+        wait_us(&f, 10 * MS);
+        answer_bytes(&f, f.heard.link, &buffer);
+        for (; client_take(&f.client, 0, &reply); shoal_reply_fini(&reply)) {
+            assert_true(!reply.failed || reply.may_apply == 0);
+            done += !reply.failed;
+        }
+    }
+    assert_int_equal(done, 200);
+    finish(&f);
+}
+
+static void test_a_full_link_gets_no_call_that_has_ended_but_a_renewal(void **state)
+{
+    const struct shoal_register_request renewal = {
+        .method = SHOAL_REGISTER_TOUCH, .bucket = {"b", 1}, .key = {"lock", 4}};
+    const struct shoal_request put = {.method = SHOAL_PUT, .value = {zeroes, sizeof(zeroes)}};
+    struct shoal_reply reply;
+    struct fixture f;
+    uint64_t id;
+
+    (void)state;
+    (void)start_with_one(&f);
+    for (unsigned i = 0; i < 20; i++)
+        (void)submit_within(&f, put, 200);
+    assert_int_equal(client_submit_hidden(&f.client, &renewal, f.now_us, &f.effects, &id), 0);
+    wait_us(&f, 200 * MS);
+    for (unsigned i = 0; i < 19; i++) {
+        assert_true(client_take(&f.client, 0, &reply));
+        assert_true(strcmp(reply.code, "timeout") == 0 && reply.may_apply == 0);
+        shoal_reply_fini(&reply);
+    }
+    assert_int_equal(hear(&f)->method, RPC_PUT);
+    assert_int_equal(hear(&f)->method, RPC_REGISTER_TOUCH);
+    wait_us(&f, MS);
+    assert_null(hear(&f));
+    finish(&f);
+}
+
+static void test_a_node_that_reads_a_large_value_slowly_is_not_silent(void **state)
+{
+    const struct shoal_request put = {.method = SHOAL_PUT, .value = {zeroes, sizeof(zeroes)}};
+    struct fixture f;
+    const uint64_t link = start_with_one(&f);
+
+    (void)state;
+    (void)submit_within(&f, put, 60000);
+    for (unsigned i = 0; i < 10; i++) {
+        client_sent(&f.client, link, 1000, f.now_us);
+        client_clogged(&f.client, link);
+        wait_us(&f, SECOND);
+    }
+    assert_int_equal(effect_of(&f, CLIENT_HANG_UP), 0);
+    wait_us(&f, SECOND);
+    assert_int_equal(effect_of(&f, CLIENT_HANG_UP), link);
+    finish(&f);
+}
+
+static bool has_tag(uint64_t tag)
+{
+    return tag != 0;
+}
+
+static void test_drops_a_waiting_request_whose_caller_has_left(void **state)
+{
+    struct fixture f;
+    uint64_t id;
+
+    (void)state;
+    (void)start_with_one(&f);
+    f.client.is_unwanted = has_tag;
+    for (unsigned i = 0; i < WINDOW; i++)
+        (void)submit_within(&f, get, 5000);
+    id = submit_within(&f, (struct shoal_request){.method = SHOAL_GET, .tag = 1}, 5000);
+    wait_us(&f, CLIENT_SILENCE_US);
+    expect_reply(&f, id, "timeout");
+    finish(&f);
+}
+
+/* The node's clock shows 9000 at the hello. */
+static void start_with_deadlines(struct fixture *f, bool for_reads)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+    start(f, 1, false);
+    (void)submit_within(f, get, 100);
+    step(f, CLIENT_CONNECTED, effect_of(f, CLIENT_DIAL), bytes_of(NULL, 0));
+    rpc_answer_begin(&buffer, hear(f)->id);
+    pack_map(&buffer, 2);
+    pack_entry_uint(&buffer, "clock_ms", 9000);
+    pack_str(&buffer, for_reads ? "read_deadlines" : "other");
+    pack_bool(&buffer, true);
+    answer_bytes(f, f->heard.link, &buffer);
+}
+
+static void test_a_read_has_a_deadline_if_the_node_takes_it(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    start_with_deadlines(&f, false);
+    assert_int_equal(hear(&f)->options.set, RPC_OPTION_TIMEOUT_MS);
+    finish(&f);
+
+    start_with_deadlines(&f, true);
+    assert_int_equal(hear(&f)->options.deadline_ms, 9100);
+    wait_us(&f, 100 * MS);
+    answer_error(&f, f.heard.link, f.heard.request.id, RPC_NOT_READY);
+    expect_reply(&f, 0, "timeout");
+    assert_int_equal(f.client.endpoints.at[0].shunned_us[false], 0);
+    finish(&f);
+}
+
+static void test_a_tls_handshake_outlasts_the_requests_that_wait_for_it(void **state)
+{
+    struct fixture f;
+    uint64_t link;
+
+    (void)state;
+    start(&f, 1, false);
+    (void)submit_within(&f, get, 1000);
+    link = effect_of(&f, CLIENT_DIAL);
+    step(&f, CLIENT_ACCEPTED, link, bytes_of(NULL, 0));
+    wait_us(&f, 6 * SECOND);
+    step(&f, CLIENT_CONNECTED, link, bytes_of(NULL, 0));
+    wait_us(&f, 4 * SECOND - 1);
+    assert_int_equal(effect_of(&f, CLIENT_HANG_UP), 0);
+    wait_us(&f, 1);
+    assert_int_equal(effect_of(&f, CLIENT_HANG_UP), link);
+    finish(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_goodput_holds_at_any_load),
+        cmocka_unit_test(test_goodput_holds_with_large_answers),
+        cmocka_unit_test(test_a_deep_pipeline_that_fits_its_timeout_loses_nothing),
+        cmocka_unit_test(test_a_burst_that_fits_its_timeout_loses_nothing),
+        cmocka_unit_test(test_newest_first_does_not_reverse_the_writes_of_a_key),
+        cmocka_unit_test(test_a_busy_key_gets_overwrites_that_can_still_succeed),
+        cmocka_unit_test(test_a_full_link_gets_no_call_that_has_ended_but_a_renewal),
+        cmocka_unit_test(test_a_node_that_reads_a_large_value_slowly_is_not_silent),
+        cmocka_unit_test(test_drops_a_waiting_request_whose_caller_has_left),
+        cmocka_unit_test(test_a_read_has_a_deadline_if_the_node_takes_it),
+        cmocka_unit_test(test_a_tls_handshake_outlasts_the_requests_that_wait_for_it),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
