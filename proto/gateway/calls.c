@@ -5,8 +5,10 @@
 #include "proto/client/lib/reply.h"
 #include "proto/gateway/driver.h"
 
+#include <stdio.h>
+
 enum { REFUSED_UNGUARDED = -1, REFUSED_NO_TOKEN = -2 }; /* beside libshoal's outcomes */
-enum { PAUSE_US = 50 * 1000 };
+enum { PAUSE_US = 50 * 1000, HALF_CLOSE_US = 250 * 1000 };
 
 static void end_call(struct gateway_call *call, struct shoal_reply *reply)
 {
@@ -19,14 +21,39 @@ static void end_call(struct gateway_call *call, struct shoal_reply *reply)
     shoal_reply_fini(reply);
 }
 
+static struct gateway_call *call_of(uint64_t tag)
+{
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): GATEWAY_SUBMIT made the tag. */
+    return (struct gateway_call *)(uintptr_t)tag;
+}
+
+bool gateway_caller_has_left(const struct gateway_call *call)
+{
+    return call->connection->gone ||
+           call->connection->input_ended_us > call->began_us + HALF_CLOSE_US;
+}
+
+bool gateway_call_is_unwanted(uint64_t tag)
+{
+    return call_of(tag)->is_optional && gateway_caller_has_left(call_of(tag));
+}
+
+/* It has timed out in libshoal's queue. Callers know a refusal better than a timeout. */
+static bool was_never_sent(const struct shoal_reply *reply)
+{
+    return reply->failed && reply->retry_after_ms >= 0 && reply->may_apply != 1 &&
+           !reply->node[0] && strcmp(reply->code, "timeout") == 0;
+}
+
 void gateway_take_replies(struct gateway_tenant *tenant)
 {
     struct shoal_reply reply;
 
     while (shoal_next(tenant->shoal, &reply)) {
-        /* NOLINTNEXTLINE(performance-no-int-to-ptr): GATEWAY_SUBMIT made the tag. */
-        struct gateway_call *call = (struct gateway_call *)(uintptr_t)reply.tag;
+        struct gateway_call *call = call_of(reply.tag);
 
+        if (was_never_sent(&reply))
+            (void)snprintf(reply.code, sizeof(reply.code), "overloaded");
         if (!reply.failed || strcmp(reply.code, "conflict") == 0) {
             tenant->proven = true;
             connection_note_served(call->connection);
@@ -49,6 +76,7 @@ void gateway_submitted(struct gateway_call *call, int outcome)
     struct gateway_connection *connection = call->connection;
 
     connection->calls++;
+    call->began_us = connection->gateway->now_us;
     if (outcome == 0)
         return;
     if (connection->gateway->needs_guard && !connection->gateway->guarded)

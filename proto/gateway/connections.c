@@ -170,6 +170,8 @@ struct gateway_connection *gateway_accept(struct gateway *gateway, enum gateway_
 
 void gateway_received(struct gateway_connection *connection, size_t size)
 {
+    if (connection->input_ended && !connection->input_ended_us)
+        connection->input_ended_us = connection->gateway->now_us;
     if (connection->progress & GATEWAY_CLOSE)
         buffer_clear(&connection->input);
     else if (connection->read_by_us)

@@ -7,6 +7,8 @@
 #include "proto/gateway/gateway.h"
 #include "proto/wire/auth.h"
 
+struct shoal_register_request;
+
 /* A tenant: all clients that present one token, and the handle of libshoal that they share. */
 struct gateway_tenant {
     TAILQ_ENTRY(gateway_tenant) link;
@@ -29,6 +31,9 @@ struct gateway_driver {
     void (*hang_up)(struct gateway_connection *connection); /* closes and frees the socket */
     /* Cancels a wait. False: it is too late, and the reply will come. */
     bool (*abandon)(struct gateway_tenant *tenant, uint64_t id);
+    /* As shoal_register_submit, but ahead of all other requests; it may be NULL. */
+    int (*submit_urgent)(struct shoal *shoal, const struct shoal_register_request *request,
+                         uint64_t *ret_id);
     void (*measure)(struct gateway *gateway); /* sets `handle_memory`; it may be NULL */
     void (*log)(const char *line);
     /* Calls `work`, but abandons it after `limit_us` of processor time. Returns the time that it
@@ -53,6 +58,7 @@ bool gateway_wants_input(const struct gateway_connection *connection);
 void gateway_hang_up(struct gateway_connection *connection);
 
 void gateway_take_replies(struct gateway_tenant *tenant); /* after shoal_step */
+bool gateway_call_is_unwanted(uint64_t tag);              /* for the handles */
 void gateway_run(struct gateway *gateway);
 uint64_t gateway_wake_us(const struct gateway *gateway); /* of gateway_run; UINT64_MAX: never */
 /* Closes slow clients and unused handles. It is due each second, and more often during a stop. */

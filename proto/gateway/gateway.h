@@ -122,6 +122,7 @@ struct gateway_connection {
     size_t unsent, counted; /* bytes that the driver holds; its share of gateway->memory */
     uint64_t read_by_us, write_by_us; /* deadlines of a slow client; 0: none */
     uint64_t opened_us, active_us;
+    uint64_t input_ended_us;
 };
 
 /* The protocol embeds it in its request, and fills the first group. It may be used again as soon
@@ -131,7 +132,10 @@ struct gateway_call {
     /* `reply` is NULL after a pause. The core ends the reply afterwards; to keep it, copy the
      * struct and zero the original. */
     void (*done)(struct gateway_call *call, struct shoal_reply *reply);
+    bool
+        is_optional; /* it fails unsent if its client gives up while it waits in libshoal's queue */
 
+    uint64_t began_us;
     STAILQ_ENTRY(gateway_call) link;
     uint64_t due_us; /* of a pause */
     int outcome;     /* of a refusal */
@@ -167,6 +171,18 @@ void gateway_submitted(struct gateway_call *call, int outcome);
     ((request)->tag = (uintptr_t)(call),                                                           \
      gateway_submitted((call), submit(gateway_handle((call)->connection), (request),               \
                                       &(call)->connection->wait_id)))
+
+/* Whether its client has waited for the answer, and has then closed the connection. A client that
+ * half-closes right behind its request still wants the answer. */
+bool gateway_caller_has_left(const struct gateway_call *call);
+
+/* Of a request that names none. */
+static inline uint64_t gateway_timeout_us(const struct gateway *gateway)
+{
+    const uint32_t given_ms = gateway->settings->timeout_ms;
+
+    return (uint64_t)(given_ms ? given_ms : SHOAL_TIMEOUT_MS_DEFAULT) * 1000;
+}
 
 /* Begins a call that only waits briefly, before a repeat. */
 void gateway_pause(struct gateway_call *call);

@@ -378,7 +378,8 @@ components:
       in: query
       description: The bucket, the key, `prefix`, `after` and `before` are in base64url.
       schema: {type: boolean}
-    timeout_ms: {name: timeout_ms, in: query, schema: {type: integer, minimum: 1, maximum: 60000, default: 5000}}
+    timeout_ms: {name: timeout_ms, in: query, description: "By default the gateway's --timeout-ms.",
+                 schema: {type: integer, minimum: 1, maximum: 60000, default: 5000}}
     consistency:
       name: consistency
       in: query

@@ -22,8 +22,6 @@ static const char *fault_of(const struct arguments *arguments)
     if (settings->redis_bucket &&
         (!*settings->redis_bucket || strlen(settings->redis_bucket) > SHOAL_BUCKET_SIZE_MAX))
         return "--redis-bucket takes a name of 1 to 255 bytes";
-    if (arguments->options.set)
-        return "--timeout-ms has no meaning for gateway; an HTTP request has its own timeout_ms";
     return NULL;
 }
 
@@ -51,6 +49,7 @@ enum exit_code tool_gateway(struct tool *tool)
         return tool_complain("%s", fault);
     if (!settings.http && !settings.redis)
         settings.http = HTTP_DEFAULT;
+    settings.timeout_ms = tool->arguments.options.timeout_ms;
     if (!settings.redis_bucket)
         settings.redis_bucket = "redis";
     return gateway_serve(&settings, &program) ? TOOL_OK : TOOL_ERROR;

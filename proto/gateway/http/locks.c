@@ -5,6 +5,7 @@
  * The gateway keeps nothing between requests: the holder renews the lock itself. */
 #include "proto/base/hash.h"
 #include "proto/base/memory.h"
+#include "proto/gateway/driver.h"
 #include "proto/gateway/http/http.h"
 #include "proto/model/register_state.h"
 
@@ -61,7 +62,12 @@ static void submit(struct http_request *request, enum shoal_method method, uint6
     lock->sent_us = request->gateway->now_us;
     request->waits = false;
     request->call.done = method == SHOAL_REGISTER_GET ? on_read : on_write;
-    GATEWAY_SUBMIT(&request->call, shoal_register_submit, &next);
+    request->call.is_optional = lock->action == LOCK_ACQUIRE;
+    /* A holder must not lose its lock because its renewal waits behind other requests. */
+    if (lock->action != LOCK_ACQUIRE && request->gateway->driver->submit_urgent)
+        GATEWAY_SUBMIT(&request->call, request->gateway->driver->submit_urgent, &next);
+    else
+        GATEWAY_SUBMIT(&request->call, shoal_register_submit, &next);
 }
 
 static void after_pause(struct gateway_call *call, struct shoal_reply *reply)

@@ -46,6 +46,8 @@ bool handles_open(struct gateway *gateway, struct gateway_tenant *tenant, const 
         return false;
     handle = tenant->watcher = handle_new(server, tenant->shoal);
     handle->tenant = tenant;
+    tenant->shoal->client.pending.timeout_ms = gateway->settings->timeout_ms;
+    tenant->shoal->client.is_unwanted = gateway_call_is_unwanted;
     return true;
 }
 
@@ -57,6 +59,12 @@ void handles_close(struct gateway *gateway, struct gateway_tenant *tenant)
 bool handles_abandon(struct gateway_tenant *tenant, uint64_t id)
 {
     return waits_abandon(&tenant->shoal->client, id);
+}
+
+int handles_submit_urgent(struct shoal *shoal, const struct shoal_register_request *request,
+                          uint64_t *ret_id)
+{
+    return handle_submit_register(shoal, request, CLIENT_URGENT, ret_id);
 }
 
 void handles_measure(struct gateway *gateway)

@@ -114,8 +114,8 @@ static void renew_deadline(struct redis_session *session)
 {
     const uint64_t timeouts = session->listing->job == JOB_FLUSH ? 2 : 1;
 
-    session->listing->deadline_us =
-        session->connection->gateway->now_us + timeouts * REDIS_TIMEOUT_US;
+    session->listing->deadline_us = session->connection->gateway->now_us +
+                                    timeouts * gateway_timeout_us(session->connection->gateway);
 }
 
 static void ask(struct redis_session *session)

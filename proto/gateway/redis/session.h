@@ -24,7 +24,6 @@ enum {
     REDIS_DATABASES = 16,
     /* Many clients send a whole pipeline before they read its first answer. */
     REDIS_OUTPUT_MAX = 128 << 20,
-    REDIS_TIMEOUT_US = SHOAL_TIMEOUT_MS_DEFAULT * 1000,
 };
 
 /* Clients choose commands and options by this version. */

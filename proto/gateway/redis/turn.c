@@ -90,6 +90,11 @@ static uint64_t now_us_of(const struct redis_turn *turn)
     return turn->key->keys->gateway->now_us;
 }
 
+static uint64_t timeout_us_of(const struct redis_turn *turn)
+{
+    return gateway_timeout_us(turn->key->keys->gateway);
+}
+
 /* --- choosing steps --- */
 
 /* After a lost turn, steps that need no read go first, unless their connection has earlier ones. */
@@ -160,6 +165,10 @@ static void take_steps(struct redis_turn *turn)
     if (redis_plan_of(&leader->action) == PLAN_PUT && !needs_clock)
         turn->plan = PLAN_PUT;
     turn->call.connection = leader->root->session->connection;
+    /* Redis would have carried out a write before its client left, so only a read is dropped. */
+    turn->call.is_optional = turn->plan == PLAN_READ && !turn->several_commands &&
+                             leader->root->in_lockstep &&
+                             leader->root->step_count == leader->root->session->load - 1;
 }
 
 /* The turn's next step after `step`, or its first. `left` begins as turn->taken. */
@@ -306,7 +315,7 @@ static void end_taken(struct redis_turn *turn, struct redis_step *step, enum end
     step->taken = false;
     step->alone |= ending == END_SPLIT;
     if (ending == END_LOST && step->give_up_us == 0)
-        step->give_up_us = now_us + REDIS_TIMEOUT_US;
+        step->give_up_us = now_us + timeout_us_of(turn);
     if (ending == END_SPLIT || (ending == END_LOST && now_us < step->give_up_us))
         return;
     if (ending == END_DONE) {
@@ -367,7 +376,7 @@ static void ask(struct redis_turn *turn, struct shoal_register_request request)
 {
     turn->request = request;
     turn->in_doubt = false;
-    turn->deadline_us = now_us_of(turn) + REDIS_TIMEOUT_US;
+    turn->deadline_us = now_us_of(turn) + timeout_us_of(turn);
     submit(turn);
 }
 
@@ -515,7 +524,10 @@ static void take_conflict(struct redis_turn *turn)
 static void take_failure(struct redis_turn *turn, struct shoal_reply *reply)
 {
     const bool writes = turn->request.method != SHOAL_REGISTER_GET;
-    const bool may_pass = strcmp(reply->code, "overloaded") == 0;
+    /* An early refusal is for a limit that may soon pass. A late one ends a wait in a queue. */
+    const bool may_pass = strcmp(reply->code, "overloaded") == 0 &&
+                          now_us_of(turn) + timeout_us_of(turn) / 2 < turn->deadline_us &&
+                          !gateway_call_is_unwanted((uintptr_t)&turn->call);
     /* One command must not fail the others, say with a value that is too large. */
     const bool splits = writes && turn->several_commands &&
                         strcmp(redis_error_code(reply->code, true), "UNAVAILABLE") != 0;
