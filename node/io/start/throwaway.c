@@ -33,6 +33,15 @@ struct throwaway {
     unsigned ready; /* so many of the nodes have answered */
     bool open;      /* the first node serves clients of other machines */
     bool logs;      /* the user has chosen a log level */
+
+    const struct config_arguments *arguments; /* these four start a node */
+    int count;
+    char **values;
+    throwaway_node_main *node_main;
+
+    char order[sizeof("start 1")]; /* the line of standard input so far, or its beginning */
+    unsigned order_size;
+    bool starting[NODES]; /* by an order that is not confirmed yet */
 };
 
 /* With one of these, a throwaway node could touch real data or meet a real cluster, or the parent
@@ -292,6 +301,29 @@ static void start_gateway(struct throwaway *cluster)
     }
 }
 
+static int start_node(struct throwaway *cluster, unsigned node, char *ret_error)
+{
+    const pid_t parent = getpid(), child = fork();
+
+    if (child == 0) {
+        become_child(parent);
+        set_variables(cluster, node);
+        exit(cluster->node_main(cluster->arguments, cluster->count, cluster->values));
+    }
+    if (child < 0)
+        return node_refuse(ret_error, "cannot start a node: %s", strerror(errno));
+    cluster->nodes[node] = child;
+    return 0;
+}
+
+/* A node has nothing to save, so it gets no time for an orderly stop. */
+static void kill_child(pid_t *child)
+{
+    if (*child > 0 && kill(*child, SIGKILL) == 0)
+        (void)waitpid(*child, NULL, 0);
+    *child = 0;
+}
+
 static bool is_ready(uint16_t port, const char *path)
 {
     const struct sockaddr_in address = loopback(port);
@@ -342,10 +374,76 @@ static bool announce(const struct throwaway *cluster)
     return dprintf(STDOUT_FILENO, "127.0.0.1:%u\n%s", cluster->ports[0][CLIENT_PORT], url) > 0;
 }
 
+/* A test stops and starts a node with a line such as `stop 2` or `start 2`. The line is printed
+ * again when the order has been carried out. Other lines are ignored. */
+static int obey(struct throwaway *cluster, struct bytes line, char *ret_error)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        char stop[32], start[32];
+
+        (void)snprintf(stop, sizeof(stop), "stop %u", i + 1);
+        (void)snprintf(start, sizeof(start), "start %u", i + 1);
+        if (bytes_equal(line, bytes_of_string(stop))) {
+            kill_child(&cluster->nodes[i]);
+            cluster->starting[i] = false;
+            (void)dprintf(STDOUT_FILENO, "%s\n", stop);
+        } else if (bytes_equal(line, bytes_of_string(start))) {
+            cluster->starting[i] = true;
+            return cluster->nodes[i] ? 0 : start_node(cluster, i, ret_error);
+        }
+    }
+    return 0;
+}
+
+static int take_input(struct throwaway *cluster, const char *input, size_t size, char *ret_error)
+{
+    int r = 0;
+
+    for (size_t i = 0; i < size && r == 0; i++) {
+        if (input[i] == '\n') {
+            r = obey(cluster, (struct bytes){(const uint8_t *)cluster->order, cluster->order_size},
+                     ret_error);
+            cluster->order_size = 0;
+        } else if (cluster->order_size < sizeof(cluster->order)) {
+            cluster->order[cluster->order_size++] = input[i];
+        }
+    }
+    return r;
+}
+
+/* While other nodes are stopped, a node may become neither ready nor caught up. */
+static bool is_back(const struct throwaway *cluster, unsigned node)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        if (cluster->nodes[i] == 0)
+            return is_ready(cluster->ports[node][ADMIN_PORT], "/healthz");
+    }
+    for (unsigned i = 0; i < NODES; i++) {
+        if (!is_ready(cluster->ports[i][ADMIN_PORT], "/caught-up"))
+            return false;
+    }
+    return true;
+}
+
+/* True: a node is still starting. */
+static bool confirm_starts(struct throwaway *cluster)
+{
+    bool starting = false;
+
+    for (unsigned i = 0; i < NODES; i++) {
+        if (cluster->starting[i] && is_back(cluster, i)) {
+            cluster->starting[i] = false;
+            (void)dprintf(STDOUT_FILENO, "start %u\n", i + 1);
+        }
+        starting |= cluster->starting[i];
+    }
+    return starting;
+}
+
 static int check_running(struct throwaway *cluster, char *ret_error)
 {
     for (unsigned i = 0; i < NODES; i++) {
-        if (waitpid(cluster->nodes[i], NULL, WNOHANG) != 0) {
+        if (cluster->nodes[i] > 0 && waitpid(cluster->nodes[i], NULL, WNOHANG) != 0) {
             cluster->nodes[i] = 0;
             return node_refuse(ret_error, "node%u of the throwaway cluster has ended", i + 1);
         }
@@ -371,7 +469,8 @@ static int supervise(struct throwaway *cluster, const sigset_t *signals, bool un
         return node_refuse(ret_error, "cannot wait for signals: %s", strerror(errno));
     while (check_running(cluster, ret_error) == 0) {
         struct signalfd_siginfo got;
-        char ignored[PIPE_BUF];
+        char input[PIPE_BUF];
+        ssize_t size;
 
         if (!ready && advance_start(cluster)) {
             ready = true;
@@ -381,13 +480,19 @@ static int supervise(struct throwaway *cluster, const sigset_t *signals, bool un
         if (!ready && clock_us() / 1000 > deadline_ms)
             return node_refuse(
                 ret_error, "the nodes are not ready after a minute; --log-level info shows why");
-        if (poll(watched, ARRAY_SIZE(watched), ready ? -1 : ASK_EVERY_MS) <= 0)
+        if (poll(watched, ARRAY_SIZE(watched),
+                 ready && !confirm_starts(cluster) ? -1 : ASK_EVERY_MS) <= 0)
             continue;
         if (watched[0].revents && read(watched[0].fd, &got, sizeof(got)) > 0 &&
             got.ssi_signo != SIGCHLD)
             return 0;
-        if (watched[1].revents && read(STDIN_FILENO, ignored, sizeof(ignored)) <= 0)
+        if (!watched[1].revents)
+            continue;
+        size = read(STDIN_FILENO, input, sizeof(input));
+        if (size <= 0)
             return 0;
+        if (ready && take_input(cluster, input, (size_t)size, ret_error) != 0)
+            break;
     }
     return NODE_E_CONFIG;
 }
@@ -400,17 +505,13 @@ static int remove_entry(const char *path, const struct stat *status, int type, s
     return remove(path);
 }
 
-/* The nodes have nothing to save, so they get no time for an orderly stop. */
-static bool destroy(const struct throwaway *cluster)
+static bool destroy(struct throwaway *cluster)
 {
     enum { OPEN_DIRECTORIES = 8 };
 
-    if (cluster->gateway > 0 && kill(cluster->gateway, SIGKILL) == 0)
-        (void)waitpid(cluster->gateway, NULL, 0);
-    for (unsigned i = 0; i < NODES; i++) {
-        if (cluster->nodes[i] > 0 && kill(cluster->nodes[i], SIGKILL) == 0)
-            (void)waitpid(cluster->nodes[i], NULL, 0);
-    }
+    kill_child(&cluster->gateway);
+    for (unsigned i = 0; i < NODES; i++)
+        kill_child(&cluster->nodes[i]);
     return nftw(cluster->directory, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) == 0;
 }
 
@@ -418,8 +519,8 @@ int throwaway_run(const struct config_arguments *arguments, int count, char **va
                   throwaway_node_main *node_main, char ret_error[static CONFIG_ERROR_SIZE])
 {
     static const int awaited[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGPIPE, SIGCHLD};
-    const pid_t parent = getpid();
-    struct throwaway cluster = {0};
+    struct throwaway cluster = {
+        .arguments = arguments, .count = count, .values = values, .node_main = node_main};
     sigset_t signals;
     int r = read_settings(&cluster, arguments, count, values, ret_error);
 
@@ -430,16 +531,8 @@ int throwaway_run(const struct config_arguments *arguments, int count, char **va
     if (r != 0 || reserve_ports(&cluster, ret_error) != 0 ||
         make_directory(&cluster, ret_error) != 0)
         return NODE_E_CONFIG;
-    for (unsigned i = 0; i < NODES && r == 0; i++) {
-        cluster.nodes[i] = fork();
-        if (cluster.nodes[i] == 0) {
-            become_child(parent);
-            set_variables(&cluster, i);
-            exit(node_main(arguments, count, values));
-        }
-        if (cluster.nodes[i] < 0)
-            r = node_refuse(ret_error, "cannot start a node: %s", strerror(errno));
-    }
+    for (unsigned i = 0; i < NODES && r == 0; i++)
+        r = start_node(&cluster, i, ret_error);
     if (r == 0)
         r = supervise(&cluster, &signals, arguments->throwaway.until_eof, ret_error);
     if (!destroy(&cluster) && r == 0)
