@@ -139,7 +139,7 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 		err = checkMembers(m, items, allowed)
 	}
 	if err != nil {
-		return nil, err
+		return nil, first.finish(err)
 	}
 	results, failures := make([]T, len(items)), &BatchError{make([]error, len(items))}
 	var outage *Error
@@ -175,9 +175,9 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 		whole.releaseCaller() // Until now, no later id of this caller could make the shared one too old.
 	}
 	if failures.Unwrap() != nil {
-		return results, failures
+		return results, first.report(failures)
 	}
-	return results, nil
+	return results, first.report(nil)
 }
 
 // joinOverwrites takes all turns in one step, so that two calls cannot wait for each other. A key that
@@ -406,7 +406,7 @@ func (r *request) runBatch(m *method, members []*member) {
 		each := members[0]
 		members = members[1:]
 		if each.unfit, each.mayApply = r.unfit, m.writes; result.get("error") == nil {
-			each.answer = result
+			each.answer = result.detached()
 		} else if each.err = parseError(result.get("error")); each.err == nil {
 			each.err = malformed()
 		} else {

@@ -73,10 +73,10 @@ type Written struct {
 func (b *Bucket) Get(ctx context.Context, key string, opts ...Option) (Object, error) {
 	r, err := b.keyRequest(ctx, "Bucket.Get", key, opts, forGet|1<<optHead|1<<optContext)
 	if err != nil {
-		return Object{}, err
+		return Object{}, r.finish(err)
 	}
 	object, err := r.get()
-	return object, err.orNil()
+	return object, r.finish(err)
 }
 
 // Put stores a value. With [Seen] it replaces the values that you have read, and with [Overwrite]
@@ -93,11 +93,11 @@ func (b *Bucket) Put(ctx context.Context, key string, value []byte, opts ...Opti
 		err = checkValue(value)
 	}
 	if err != nil {
-		return Written{}, err
+		return Written{}, r.finish(err)
 	}
 	r.value = value
 	written, err := r.put()
-	return written, err.orNil()
+	return written, r.finish(err)
 }
 
 // Delete removes the values of a key: with [Seen] those that you have read, and otherwise those that
@@ -107,10 +107,10 @@ func (b *Bucket) Put(ctx context.Context, key string, value []byte, opts ...Opti
 func (b *Bucket) Delete(ctx context.Context, key string, opts ...Option) (Written, error) {
 	r, err := b.keyRequest(ctx, "Bucket.Delete", key, opts, forDelete|ofRepeat|1<<optContext)
 	if err != nil {
-		return Written{}, err
+		return Written{}, r.finish(err)
 	}
 	written, err := r.delete()
-	return written, err.orNil()
+	return written, r.finish(err)
 }
 
 // Update replaces the values of a key with what merge makes of them. merge gets no values if the key
@@ -135,21 +135,28 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func(values [][]b
 		err = badRequest("the merge function of Update is nil")
 	}
 	if err != nil {
-		return Written{}, err
+		return Written{}, first.finish(err)
 	}
+	written, failure := first.update(merge)
+	return written, first.report(failure)
+}
+
+func (first *request) update(merge func([][]byte) ([]byte, error)) (Written, error) {
+	c, ctx := first.client, first.ctx
 	var written Written
+	var err *Error
 	lateAt := never // Each round has a timeout of its own, so only the context can end the wait.
 	if deadline, ok := ctx.Deadline(); ok {
 		lateAt = now() + time.Until(deadline)/2
 	}
-	turn := b.client.join(lineName{toUpdate, b.bucket, key}, lateAt)
+	turn := c.join(lineName{toUpdate, first.bucket, first.key}, lateAt)
 	defer func() { turn.leave(err == nil) }()
 	if err = turn.await(ctx, never, turnStall); err != nil {
-		return Written{}, err
+		return Written{}, first.outcome(err)
 	}
 	for round := 0; round == 0 || round < updateRounds && written.Siblings > 1; round++ {
 		var seen Object
-		if err = b.client.sleep(ctx, b.client.randomUpTo(2*time.Millisecond*(1<<round-1))); err == nil {
+		if err = c.sleep(ctx, c.randomUpTo(2*time.Millisecond*(1<<round-1))); err == nil {
 			read := first.anew()
 			read.options.set &= forGet
 			seen, err = read.get()

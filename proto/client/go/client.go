@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,23 +23,26 @@ const (
 // A Client is the connection to one cluster. It is safe for any number of goroutines, which share
 // one pipelined connection to each node. A program should make one Client and keep it.
 type Client struct {
-	defaults options
-	token    string
-	noToken  string // why a file with a token could not be used
-	zone     string
-	tls      *tlsSettings
-	life     context.Context // ends with Close
-	end      context.CancelFunc
-	running  sync.WaitGroup
-	chance   atomic.Uint64
-	window   window
-	lines    lines
-	messages chan string // nil without Config.Logf
+	defaults  options
+	token     func() string // a function, so that fmt can never print it
+	onRequest func(context.Context, Report)
+	noToken   string // why a file with a token could not be used
+	zone      string
+	tls       *tlsSettings
+	life      context.Context // ends with Close
+	end       context.CancelFunc
+	running   sync.WaitGroup
+	chance    atomic.Uint64
+	window    window
+	lines     lines
+	messages  chan string // nil without Config.Logf
 
 	wakeMonitor chan struct{}
 
 	mu        sync.Mutex // guards the rest, and all nodes, hosts and connections
+	closing   bool       // Close waits for the errands
 	closed    bool
+	errands   map[*errand]bool
 	news      chan struct{} // it is closed when a waiting request should look for a node again
 	clusterID string
 	regions   regions
@@ -77,7 +81,9 @@ func Open(url string) (*Client, error) {
 // New returns a client with exactly these settings; it reads no environment variable. The client
 // connects at its first call, so New succeeds while the cluster is down. Use [Client.Ping] to check.
 func New(config Config) (*Client, error) {
-	c := &Client{token: cleanToken(config.Token), noToken: config.tokenProblem,
+	token := cleanToken(config.Token)
+	c := &Client{token: func() string { return token }, noToken: config.tokenProblem,
+		onRequest: config.OnRequest, errands: map[*errand]bool{},
 		zone: config.Zone, clusterID: config.ClusterID,
 		window: window{line: line{width: windowMax}}, wakeMonitor: make(chan struct{}, 1),
 		failure: newError("unreachable", "none has answered"), roundTrip: roundTripMax,
@@ -120,9 +126,11 @@ func New(config Config) (*Client, error) {
 }
 
 // Close ends all calls with [ErrClosed], closes the connections, and waits for the client's
-// goroutines. Locks that are still held count as lost, and are left to expire. It always returns nil.
+// goroutines. Before that, it waits up to two seconds for locks that are being freed. Locks that are
+// still held count as lost, and are left to expire. It always returns nil.
 func (c *Client) Close() error {
 	c.mu.Lock()
+	c.awaitErrands()
 	c.closed = true
 	for _, k := range c.conns {
 		k.close(closedError())
@@ -137,9 +145,19 @@ func (c *Client) Close() error {
 func (c *Client) Ping(ctx context.Context) error {
 	r := request{client: c, ctx: ctx, options: c.defaults}
 	r.options.set &= forAll
+	r.beginTrace("Client.Ping")
 	r.start()
 	_, err := r.do(methodPing)
-	return r.outcome(err).orNil()
+	return r.finish(r.outcome(err))
+}
+
+// String names the nodes that the client was given.
+func (c *Client) String() string {
+	var seeds []string
+	for _, h := range c.seeds {
+		seeds = append(seeds, h.address)
+	}
+	return "shoal.Client(" + strings.Join(seeds, ",") + ")"
 }
 
 // Region returns the region that the client uses now, or "" until that is known.
@@ -192,7 +210,7 @@ func (c *Client) wait(ctx context.Context, event <-chan struct{}, until moment) 
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
-		return contextError(ctx.Err())
+		return contextError(ctx)
 	case <-c.life.Done():
 		return closedError()
 	case <-event:
@@ -229,7 +247,7 @@ func (c *Client) newHandle(call, bucket string, opts []Option, inherited, allowe
 // call is the name of the method, for messages.
 func (h *handle) request(ctx context.Context, call string, opts []Option, allowed optionSet) (*request, *Error) {
 	r := &request{client: h.client, ctx: ctx, bucket: h.bucket, options: h.defaults}
-	if h.err != nil {
+	if r.beginTrace(call); h.err != nil {
 		return r, h.err
 	}
 	r.options.set &= allowed

@@ -3,6 +3,7 @@
 package shoal
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -25,7 +26,8 @@ type Config struct {
 	// Nodes has the addresses of some nodes, each as "host:port". The client learns the others from
 	// them. A name may stand for several nodes.
 	Nodes []string
-	// Token is the client's secret, if the nodes ask for one.
+	// Token is the client's secret, if the nodes ask for one. Printing a Config hides it. But fmt calls
+	// no methods of unexported fields, so keep a *Config in such a field.
 	Token string
 	// ClusterID names the only cluster that the client may use. Without it, the client stays with
 	// the first cluster that answers.
@@ -56,6 +58,10 @@ type Config struct {
 	// client changes its region. Without it, the client logs nothing.
 	Logf func(format string, arguments ...any)
 
+	// OnRequest gets a [Report] for each call that has ended, with the call's context, for metrics and
+	// traces. It runs in the goroutine of the call before that returns, so it should be quick.
+	OnRequest func(context.Context, Report)
+
 	tokenProblem string // why LoadConfig could not use SHOAL_TOKEN_FILE
 }
 
@@ -64,6 +70,15 @@ func (config Config) String() string { return config.format("%+v") }
 
 // GoString hides the token from the verb %#v.
 func (config Config) GoString() string { return config.format("%#v") }
+
+// Format hides the token from all other verbs, also from those that do not fit.
+func (config Config) Format(state fmt.State, verb rune) {
+	if verb == 'v' && state.Flag('#') {
+		io.WriteString(state, config.GoString())
+	} else {
+		io.WriteString(state, config.String())
+	}
+}
 
 func (config Config) format(verb string) string {
 	if config.Token != "" {
@@ -330,8 +345,8 @@ func (t *tlsSettings) load() error {
 		if err != nil {
 			return err
 		}
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(data) {
-			return fmt.Errorf("%s holds no certificate in the PEM format", t.ca)
+		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(plainCertificates(data, true)) {
+			return fmt.Errorf("%s holds no certificate in the PEM format that may be trusted for servers", t.ca)
 		}
 	}
 	if t.certificate != "" {
@@ -343,7 +358,7 @@ func (t *tlsSettings) load() error {
 		if err != nil {
 			return err
 		}
-		pair, err := tls.X509KeyPair(certificate, key)
+		pair, err := tls.X509KeyPair(plainCertificates(certificate, false), key)
 		if err != nil {
 			return fmt.Errorf("the certificate %s cannot be used with the key %s: %w", t.certificate, t.key, err)
 		}
@@ -353,16 +368,6 @@ func (t *tlsSettings) load() error {
 	}
 	t.loaded = config
 	return nil
-}
-
-// readPEM removes what editors add: a byte order mark, and indentation.
-func readPEM(path string) ([]byte, error) {
-	data, err := readFile(path)
-	lines := strings.Split(string(data), "\n")
-	for i, line := range lines {
-		lines[i] = cleanToken(line)
-	}
-	return []byte(strings.Join(lines, "\n")), err
 }
 
 // configFor also returns why the files could not be read again. They may be halfway through a

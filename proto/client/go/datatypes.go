@@ -73,12 +73,12 @@ type Changed struct {
 func (b *Bucket) GetTyped(ctx context.Context, key string, opts ...Option) (Typed, error) {
 	r, err := b.keyRequest(ctx, "Bucket.GetTyped", key, opts, forRead|1<<optNotFoundOK|1<<optContext)
 	if err != nil {
-		return Typed{}, err
+		return Typed{}, r.finish(err)
 	}
 	r.options.put(optTyped, 1)
 	answer, err := r.do(methodGet)
 	typed, err := parse(r, answer, err, (*parser).typed)
-	return typed, err.orNil()
+	return typed, r.finish(err)
 }
 
 // Add adds amount to a counter, and returns its value, which may lack concurrent increments.
@@ -91,12 +91,12 @@ func (b *Bucket) GetTyped(ctx context.Context, key string, opts ...Option) (Type
 func (b *Bucket) Add(ctx context.Context, key string, amount int64, opts ...Option) (int64, error) {
 	r, err := b.keyRequest(ctx, "Bucket.Add", key, opts, forChange)
 	if err != nil {
-		return 0, err
+		return 0, r.finish(err)
 	}
 	r.increments = true
 	answer, err := r.change(TypeCounter, 1, appendInt(appendName(nil, "add"), amount), nil)
 	count, err := parse(r, answer, err, func(p *parser, _ *request, v value) int64 { return p.int(v.get("value")) })
-	return count, err.orNil()
+	return count, r.finish(err)
 }
 
 // ChangeSet changes a set. A remove takes an element only as far as it was seen: by the read that
@@ -109,11 +109,11 @@ func (b *Bucket) ChangeSet(ctx context.Context, key string, change SetChange, op
 		err = checkItems(len(change.Add), len(change.Remove))
 	}
 	if err != nil {
-		return Changed{}, err
+		return Changed{}, r.finish(err)
 	}
 	answer, err := r.change(TypeSet, 1, appendNames(nil, "add", change.Add), change.Remove)
 	changed, err := parse(r, answer, err, (*parser).changed)
-	return changed, err.orNil()
+	return changed, r.finish(err)
 }
 
 // ChangeMap changes a map. It removes like [Bucket.ChangeSet], and takes the same options. A change
@@ -127,7 +127,7 @@ func (b *Bucket) ChangeMap(ctx context.Context, key string, change MapChange, op
 		err = checkItems(len(change.Set), len(change.Add), len(change.Remove))
 	}
 	if err != nil {
-		return Changed{}, err
+		return Changed{}, r.finish(err)
 	}
 	parts := appendMap(appendName(nil, "set"), len(change.Set))
 	for name, content := range change.Set {
@@ -139,7 +139,7 @@ func (b *Bucket) ChangeMap(ctx context.Context, key string, change MapChange, op
 	}
 	answer, err := r.change(TypeMap, 2, parts, change.Remove)
 	changed, err := parse(r, answer, err, (*parser).changed)
-	return changed, err.orNil()
+	return changed, r.finish(err)
 }
 
 func checkItems(counts ...int) *Error {

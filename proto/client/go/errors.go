@@ -59,7 +59,8 @@ var classes = map[string]error{
 }
 
 // An Error says why a call has failed. If the call's context has ended, the Error also matches
-// [context.Canceled] or [context.DeadlineExceeded].
+// [context.Canceled] or [context.DeadlineExceeded], and the context's cause unless that is the error of
+// another call.
 type Error struct {
 	// Code is one of the protocol's error codes, such as "unavailable", or one of the client's own:
 	// "unreachable", "canceled", "closed", "lock_lost", "merge_failed" and "malformed".
@@ -75,6 +76,7 @@ type Error struct {
 	cause  error
 	own    bool // the client has ended the call, so no further attempt may follow
 	late   bool // the time of the call was over, whatever Code says
+	outage bool // no node could serve the call when its time was over
 	stored bool // by an earlier round of Update
 }
 
@@ -90,7 +92,8 @@ func (e *Error) Error() string {
 
 // Is lets [errors.Is] compare e with the errors of this package.
 func (e *Error) Is(target error) bool {
-	return target == classes[e.Code] || target == ErrMayApply && e.MayApply || target == ErrTimeout && e.late
+	return target == classes[e.Code] || target == ErrMayApply && e.MayApply || target == ErrTimeout && e.late ||
+		target == ErrUnavailable && e.outage
 }
 
 // Unwrap returns the error of the context, the network or a merge function, if one has caused e.
@@ -159,13 +162,40 @@ func closedError() *Error {
 	return &Error{Code: "closed", Message: "the client is closed", own: true}
 }
 
-func contextError(cause error) *Error {
-	code := "canceled"
-	if errors.Is(cause, context.DeadlineExceeded) {
-		code = "timeout"
+func contextError(ctx context.Context) *Error { return endedError(ctx.Err(), ctx) }
+
+// endedError is for a context that has ended with err, or is about to.
+func endedError(err error, ctx context.Context) *Error {
+	e := &Error{Code: "canceled", Message: err.Error(), cause: err, own: true}
+	if errors.Is(err, context.DeadlineExceeded) {
+		e.Code = "timeout"
 	}
-	return &Error{Code: code, Message: cause.Error(), cause: cause, own: true}
+	e.keepCause(ctx)
+	return e
 }
+
+// keepCause adds the cause with which the context has ended, if it has one of its own.
+func (e *Error) keepCause(ctx context.Context) {
+	cause := causeOf(ctx)
+	if cause == nil || cause == context.Canceled || cause == context.DeadlineExceeded {
+		return
+	}
+	if !strings.Contains(e.Message, cause.Error()) {
+		e.Message += ": " + cause.Error()
+	}
+	// With errgroup, the cause may be the error of another call. Its conflict, for example, must not
+	// pass for the outcome of this one.
+	if other := new(Error); !errors.As(cause, &other) || other.Code == "lock_lost" {
+		e.cause = causedEnd{e.cause, cause}
+	}
+}
+
+// A causedEnd matches both the error of a context and its cause.
+type causedEnd struct{ err, cause error }
+
+func (e causedEnd) Error() string        { return e.cause.Error() }
+func (e causedEnd) Is(target error) bool { return errors.Is(e.err, target) }
+func (e causedEnd) Unwrap() error        { return e.cause }
 
 const detailsMax = 64
 

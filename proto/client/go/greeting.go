@@ -29,15 +29,15 @@ func (k *conn) hello() (hello value, asked moment, err *Error) {
 	asked = now()
 	if hello, err = k.ask("hello", &options{}); err == nil {
 		id = hello.get("cluster_id").text()
-	} else if id = err.detail("cluster_id"); err.Code != "unauthorized" || c.token == "" {
+	} else if id = err.detail("cluster_id"); err.Code != "unauthorized" || c.token() == "" {
 		if err.Code == "unauthorized" && c.noToken != "" {
 			err.Message += "; " + c.noToken
 		}
 		return nil, 0, err
 	}
-	if err = c.verify(k.node, id); err == nil && c.token != "" {
+	if err = c.verify(k.node, id); err == nil && c.token() != "" {
 		asked = now()
-		hello, err = k.ask("hello", &options{set: 1 << optToken, token: c.token})
+		hello, err = k.ask("hello", &options{set: 1 << optToken, token: c.token()})
 	}
 	return hello, asked, err
 }

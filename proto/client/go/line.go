@@ -107,7 +107,7 @@ func (r *request) awaitPlace(p *place) *Error {
 	switch {
 	case err != nil:
 	case r.ctx.Err() != nil:
-		err = contextError(r.ctx.Err())
+		err = contextError(r.ctx)
 	case passed:
 		return nil
 	default:

@@ -28,6 +28,42 @@ type Iterator[T any] struct {
 	err     *Error
 }
 
+// iterate reports each fetch as a call.
+func iterate[T any](first *request, err *Error, fetch func() ([]T, bool, *Error)) *Iterator[T] {
+	if err != nil {
+		first.finish(err)
+		return &Iterator[T]{err: err}
+	}
+	return &Iterator[T]{fetch: func() ([]T, bool, *Error) {
+		if first.trace != nil {
+			first.beginTrace(first.trace.call)
+		}
+		page, more, err := fetch()
+		first.finish(err)
+		return page, more, err
+	}}
+}
+
+// All returns the remaining results for a loop with range, which needs Go 1.23. An error comes last,
+// with the zero value as its result:
+//
+//	for entry, err := range bucket.Scan(ctx).All() {
+//		if err != nil { ... }
+//		use(entry)
+//	}
+func (it *Iterator[T]) All() func(yield func(T, error) bool) {
+	return func(yield func(T, error) bool) {
+		for it.Next() {
+			if !yield(it.current, nil) {
+				return
+			}
+		}
+		if it.err != nil {
+			yield(*new(T), it.err)
+		}
+	}
+}
+
 // Next moves to the next result. It returns false at the end, or after an error.
 func (it *Iterator[T]) Next() bool {
 	for len(it.page) == 0 {
@@ -62,7 +98,7 @@ type Entry struct {
 // [Timeout].
 func (b *Bucket) Scan(ctx context.Context, opts ...Option) *Iterator[Entry] {
 	r, err := b.pageRequest(ctx, "Bucket.Scan", opts, forPage|ofListing|1<<optAfter|1<<optBefore|1<<optReverse)
-	return &Iterator[Entry]{fetch: pages(r, methodScan, (*parser).entry), err: err}
+	return iterate(r, err, pages(r, methodScan, (*parser).entry))
 }
 
 // List returns keys in no particular order. It needs no index.
@@ -70,7 +106,7 @@ func (b *Bucket) Scan(ctx context.Context, opts ...Option) *Iterator[Entry] {
 // It takes [Prefix], [Limit], [ReturnValues], [Consistency], [R] and [Timeout].
 func (b *Bucket) List(ctx context.Context, opts ...Option) *Iterator[Entry] {
 	r, err := b.pageRequest(ctx, "Bucket.List", opts, forPage|ofListing)
-	return &Iterator[Entry]{fetch: pages(r, methodList, (*parser).entry), err: err}
+	return iterate(r, err, pages(r, methodList, (*parser).entry))
 }
 
 // Drop deletes all keys of the bucket, or with [Prefix] those that begin with it. An empty prefix is
@@ -81,7 +117,7 @@ func (b *Bucket) List(ctx context.Context, opts ...Option) *Iterator[Entry] {
 func (b *Bucket) Drop(ctx context.Context, opts ...Option) (int, error) {
 	r, err := b.pageRequest(ctx, "Bucket.Drop", opts, forPage|ofWrite)
 	if err != nil {
-		return 0, err
+		return 0, r.finish(err)
 	}
 	return r.drop()
 }
@@ -106,7 +142,7 @@ func pages[T any](first *request, m *method, read func(*parser, *request, value)
 		r.options.put(optLimit, least(left, size))
 		answer, err := r.do(m)
 		page, err := parse(r, answer, err, func(p *parser, r *request, answer value) (page []T) {
-			p.each(answer.get("entries"), func(entry value) { page = append(page, read(p, r, entry)) })
+			p.each(answer.get("entries"), func(entry value) { page = append(page, read(p, r, entry.detached())) })
 			p.cursor(first, answer)
 			return page[:least(int64(len(page)), left)]
 		})
@@ -161,7 +197,7 @@ func (p *parser) entry(_ *request, v value) Entry {
 
 func (first *request) drop() (int, error) {
 	if first.options.has(optPrefix) && first.options.prefix == "" {
-		return 0, badRequest("the prefix of a drop is empty; leave the option out to drop all keys")
+		return 0, first.finish(badRequest("the prefix of a drop is empty; leave the option out to drop all keys"))
 	}
 	total, quietAt := 0, moment(0)
 	var err *Error
@@ -186,5 +222,5 @@ func (first *request) drop() (int, error) {
 	if ended := first.client.sleep(first.ctx, quietAt-now()); err == nil && ended != nil {
 		err = ended.applying(true)
 	}
-	return total, err.orNil()
+	return total, first.finish(err)
 }

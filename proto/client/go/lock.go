@@ -12,7 +12,6 @@ import (
 
 const (
 	lockTTLMin  = 100 * time.Millisecond
-	undoFor     = 250 * time.Millisecond
 	expiriesMax = 3 // of its own puts, before the first renewal has arrived
 )
 
@@ -27,12 +26,18 @@ type Lock struct {
 	holder    []byte // unique, so that a get tells whether the register is still this lock's
 	ttl       time.Duration
 	token     uint64
-	version   uint64 // it belongs to the renewal, and after its end to Unlock
 	ctx       context.Context
-	end       context.CancelFunc
+	end       func(cause error)
 	renewed   chan struct{} // closed when the renewal has ended
+
+	// These belong to the call that takes the lock, then to the renewal, and then to the release.
+	version   uint64   // 0 if it is unknown
+	unsettled *request // the last put that has failed, but may be stored
+	trace     *trace
+
 	unlocking sync.Mutex
-	freed     bool
+	releasing *errand // the last that Unlock has begun
+	mayBeFree bool    // because of a release before that one
 
 	mu    sync.Mutex
 	sent  time.Time // when the last put or touch that has succeeded was begun
@@ -46,47 +51,70 @@ type Lock struct {
 // ttl is how long the lock outlives a holder that has died. It must be at least 100 ms, and should
 // be several seconds, so that a renewal has time to get past a failed node.
 func (g *Registers) Lock(ctx context.Context, key string, ttl time.Duration) (*Lock, error) {
-	return g.lock(ctx, key, ttl, true)
+	return g.lock(ctx, "Registers.Lock", key, ttl, true)
 }
 
 // TryLock is like [Registers.Lock], but fails with [ErrConflict] if somebody else holds the lock.
 func (g *Registers) TryLock(ctx context.Context, key string, ttl time.Duration) (*Lock, error) {
-	return g.lock(ctx, key, ttl, false)
+	return g.lock(ctx, "Registers.TryLock", key, ttl, false)
 }
 
-func (g *Registers) lock(ctx context.Context, key string, ttl time.Duration, waits bool) (*Lock, error) {
-	c := g.client
-	if _, err := g.keyRequest(ctx, "Registers.Lock", key, nil, forAll); err != nil {
-		return nil, err
-	}
-	if ttl < lockTTLMin {
-		return nil, badRequest("the ttl of a lock must be at least %v, not %v", lockTTLMin, ttl)
-	}
-	host, _ := os.Hostname()
-	l := &Lock{registers: g, key: key, ttl: ttl, renewed: make(chan struct{}),
-		holder: []byte(fmt.Sprintf("%s %d %016x", host, os.Getpid(), c.random()))}
-	var err *Error
-	if waits { // Only the first of a client's waiters asks the nodes.
-		turn := c.join(lineName{toLock, g.bucket, key}, never)
-		defer turn.leave(true)
-		if err = turn.await(ctx, never, never/2); err != nil {
-			err = l.explain(err, "was still awaited by an earlier call of this client")
-		}
-	}
-	if err == nil {
-		err = l.compete(ctx, waits)
+func (g *Registers) lock(ctx context.Context, call, key string, ttl time.Duration, waits bool) (*Lock, error) {
+	r, err := g.keyRequest(ctx, call, key, nil, forAll)
+	if err == nil && ttl < lockTTLMin {
+		err = badRequest("the ttl of a lock must be at least %v, not %v", lockTTLMin, ttl)
 	}
 	if err != nil {
-		return nil, err
+		return nil, r.finish(err)
 	}
+	host, _ := os.Hostname()
+	l := &Lock{registers: g, key: key, ttl: ttl, renewed: make(chan struct{}), trace: r.trace,
+		holder: []byte(fmt.Sprintf("%s %d %016x", host, os.Getpid(), g.client.random()))}
+	if err = l.takeUnlessClosed(ctx, waits); err != nil {
+		return nil, r.finish(err)
+	}
+	return l, r.finish(nil)
+}
+
+// takeUnlessClosed lets Close end the attempt early, so that it can still free what it has taken.
+func (l *Lock) takeUnlessClosed(callers context.Context, waits bool) *Error {
+	c := l.registers.client
+	ctx, cancel := context.WithCancel(callers)
+	defer cancel()
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return nil, closedError().applying(true)
+	if c.closing {
+		c.mu.Unlock()
+		return closedError()
 	}
-	l.ctx, l.end = context.WithCancel(c.life)
-	c.spawn(l.renew)
-	return l, nil
+	defer c.endErrand(c.beginErrand(cancel))
+	c.mu.Unlock()
+	err := l.takeInTurn(ctx, waits)
+	c.mu.Lock()
+	closing := c.closing
+	if err == nil && !closing {
+		l.unsettled, l.trace = nil, nil
+		l.ctx, l.end = withCancelCause(context.Background())
+		c.spawn(l.renew)
+	}
+	c.mu.Unlock()
+	if err == nil && closing {
+		l.release()
+		return closedError().applying(true)
+	} else if closing && callers.Err() == nil {
+		return closedError().applying(err.MayApply)
+	}
+	return err
+}
+
+func (l *Lock) takeInTurn(ctx context.Context, waits bool) *Error {
+	if waits { // Only the first of a client's waiters asks the nodes.
+		turn := l.registers.client.join(lineName{toLock, l.registers.bucket, l.key}, never)
+		defer turn.leave(true)
+		if err := turn.await(ctx, never, never/2); err != nil {
+			return l.explain(err, "was still awaited by an earlier call of this client")
+		}
+	}
+	return l.compete(ctx, waits)
 }
 
 func (l *Lock) compete(ctx context.Context, waits bool) *Error {
@@ -94,6 +122,9 @@ func (l *Lock) compete(ctx context.Context, waits bool) *Error {
 	fail := func(err *Error) *Error {
 		if foundHeld {
 			err = l.explain(err, "was held by somebody else")
+		}
+		if inDoubt { // Others should not have to wait for the ttl.
+			l.release()
 		}
 		return err.applying(inDoubt)
 	}
@@ -103,9 +134,7 @@ func (l *Lock) compete(ctx context.Context, waits bool) *Error {
 			return nil
 		}
 		if err.Code != "conflict" {
-			if inDoubt = inDoubt || stored || err.MayApply; inDoubt {
-				l.undoUnlessEnded(ctx)
-			}
+			inDoubt = inDoubt || stored || err.MayApply
 			if !foundHeld || !err.temporary() || ctx.Err() != nil {
 				return fail(err)
 			}
@@ -118,7 +147,11 @@ func (l *Lock) compete(ctx context.Context, waits bool) *Error {
 			return &Error{Code: "conflict", Message: l.title() + " is held", Details: err.Details}
 		} else {
 			if foundHeld = true; inDoubt { // The holder may be an attempt that has failed.
-				l.undo(ctx)
+				release := l.release()
+				if err := release.await(ctx); err != nil {
+					return l.explain(err, "was held by somebody else").applying(true)
+				}
+				inDoubt = release.err != nil && release.err.Code != "conflict"
 			}
 			if held, _ := err.Details["version"].(int64); l.awaitRelease(ctx, held) {
 				continue
@@ -144,6 +177,9 @@ func (l *Lock) try(ctx context.Context) (stored bool, err *Error) {
 	r.options.put(optIfAbsent, 1)
 	r.options.put(optTTL, ceilMS(l.ttl))
 	if l.version, err = r.writeRegister(methodRegPut); err != nil {
+		if err.MayApply {
+			l.unsettled = r
+		}
 		return false, err
 	}
 	if l.token = l.version; l.age() > l.ttl/3 { // A failover has taken much of the ttl.
@@ -170,7 +206,7 @@ func (l *Lock) awaitRelease(ctx context.Context, version int64) bool {
 
 func (l *Lock) request(ctx context.Context) *request {
 	r, _ := l.registers.keyRequest(ctx, "Registers.Lock", l.key, nil, forAll)
-	r.urgent = true
+	r.urgent, r.trace = true, l.trace
 	return r
 }
 
@@ -206,27 +242,6 @@ func (l *Lock) isOurs(ctx context.Context) (bool, *Error) {
 	}
 	l.version = seen.Version
 	return true, nil
-}
-
-// undo briefly tries to free a lock that may be ours, so that others need not wait for its expiry.
-func (l *Lock) undo(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, undoFor)
-	defer cancel()
-	if ours, _ := l.isOurs(ctx); ours {
-		l.write(ctx, methodRegDelete)
-	}
-}
-
-// undoUnlessEnded leaves the undoing to the background if ctx has ended, so the call returns at once.
-func (l *Lock) undoUnlessEnded(ctx context.Context) {
-	c := l.registers.client
-	if ctx.Err() == nil {
-		l.undo(ctx)
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.spawn(func() { l.undo(c.life) })
 }
 
 // age also asks the wall clock, because the monotonic one stands still while a machine is suspended.
@@ -272,8 +287,9 @@ func (l *Lock) lose(reason string) {
 		l.loss = l.lostError(reason)
 		l.registers.client.logf("%s", l.loss.Message)
 	}
+	cause := l.loss.orNil()
 	l.mu.Unlock()
-	l.end()
+	l.end(cause)
 }
 
 // Token returns the fencing token, which is higher for each new holder of the lock. A system that
@@ -281,7 +297,8 @@ func (l *Lock) lose(reason string) {
 func (l *Lock) Token() uint64 { return l.token }
 
 // Context returns a context that is canceled when the lock is lost or unlocked. Without a renewal,
-// that happens before the nodes let anybody else have the lock.
+// that happens before the nodes let anybody else have the lock. After a loss, the context's cause
+// matches [ErrLockLost].
 func (l *Lock) Context() context.Context { return l.ctx }
 
 // Err returns an error that matches [ErrLockLost] if the lock was lost, and otherwise nil. It looks
@@ -298,40 +315,49 @@ func (l *Lock) Err() error {
 }
 
 // Unlock frees the lock. It returns [ErrLockLost] if the lock was lost before, which means that the
-// work may not have been protected. After any other error, the lock expires by itself. If ctx has
-// ended, the client still makes a brief attempt in the background. Calling Unlock again does no harm.
+// work may not have been protected. Calling Unlock again does no harm.
+//
+// ctx limits only how long Unlock waits. If ctx has ended, the client frees the lock in the background,
+// and [Client.Close] waits for that. If the nodes cannot be reached, the lock expires by itself.
 func (l *Lock) Unlock(ctx context.Context) error {
-	if ctx == l.ctx { // It is about to be canceled.
+	r, _ := l.registers.keyRequest(ctx, "Lock.Unlock", l.key, nil, forAll)
+	wasAlive := ctx.Err() == nil
+	release, mayBeFree := l.beginUnlock(r.trace)
+	if wasAlive && ctx.Err() == context.Canceled { // It is derived from the lock's.
 		ctx = context.Background()
 	}
+	err := release.await(ctx)
+	if err != nil {
+		err = err.applying(true)
+	} else {
+		err = release.err
+	}
+	l.mu.Lock()
+	if err != nil && err.Code == "conflict" {
+		if err = nil; l.loss == nil && !mayBeFree {
+			l.loss = l.lostError("it has expired, or somebody has changed it")
+		}
+	}
+	if l.loss != nil {
+		err = l.loss
+	}
+	l.mu.Unlock()
+	return r.finish(err)
+}
+
+// beginUnlock ends the renewal, and begins a release unless one is under way or has had its answer.
+func (l *Lock) beginUnlock(its *trace) (_ *errand, mayBeFree bool) {
 	l.unlocking.Lock()
 	defer l.unlocking.Unlock()
 	l.Err()
 	l.mu.Lock()
-	again, loss := l.ended, l.loss
 	l.ended = true
 	l.mu.Unlock()
-	l.end()
+	l.end(nil)
 	<-l.renewed
-	if loss != nil {
-		l.undo(ctx)
-		return loss
+	if last := l.releasing; last == nil || last.isDone() && last.err != nil && last.err.Code != "conflict" {
+		l.mayBeFree, l.trace = last != nil, its
+		l.releasing = l.release()
 	}
-	if l.freed {
-		return nil
-	}
-	err := l.write(ctx, methodRegDelete)
-	if l.freed = err == nil || err.Code == "conflict"; !l.freed {
-		if l.freed = ctx.Err() != nil; l.freed {
-			l.undoUnlessEnded(ctx)
-		}
-		return err
-	}
-	if err != nil && !again { // Otherwise the earlier Unlock may have freed it.
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.loss = l.lostError("it has expired, or somebody has changed it")
-		return l.loss
-	}
-	return nil
+	return l.releasing, l.mayBeFree
 }

@@ -267,10 +267,19 @@ func TestWaitingInVainForANodeIsATimeout(t *testing.T) {
 	}
 }
 
-func TestAPrintedConfigHidesItsToken(t *testing.T) {
+func TestNoPrintShowsTheToken(t *testing.T) {
 	config := Config{Nodes: []string{"db1:7401"}, Token: "app.secret"}
 	text := fmt.Sprintf("%v %+[1]v %#[1]v %[1]s %v %#[2]v", config, &config)
-	equal(t, []int{strings.Count(text, "secret"), strings.Count(text, "db1:7401")}, []int{0, 6})
+	equal(t, strings.Count(text, "db1:7401"), 6)
+	c, _ := New(config)
+	c.Close()
+	equal(t, fmt.Sprint(c), "shoal.Client(db1:7401)")
+	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%d", "%q"} {
+		for _, each := range []any{config, &config, c, c.Bucket("b"), c.Registers("b"), struct{ db *Client }{c}} {
+			text += fmt.Sprintf(verb, each)
+		}
+	}
+	equal(t, strings.Count(text, "secret"), 0)
 }
 
 // The other cases are in client_settings.txt, which all clients run.

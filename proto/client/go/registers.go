@@ -48,10 +48,10 @@ var DeleteRegister = errors.New("shoal: delete this register")
 func (g *Registers) Get(ctx context.Context, key string, opts ...Option) (Register, error) {
 	r, err := g.keyRequest(ctx, "Registers.Get", key, opts, forAll)
 	if err != nil {
-		return Register{}, err
+		return Register{}, r.finish(err)
 	}
 	register, err := r.getRegister()
-	return register, err.orNil()
+	return register, r.finish(err)
 }
 
 // Put stores a value, and returns its version. Without [TTL] or [KeepTTL], the new value never
@@ -61,7 +61,7 @@ func (g *Registers) Put(ctx context.Context, key string, value []byte, opts ...O
 	if r.value = value; err == nil {
 		version, err = r.writeRegister(methodRegPut)
 	}
-	return version, err.orNil()
+	return version, r.finish(err)
 }
 
 // Delete removes the value, and returns the version of that write. Without a condition, it also
@@ -71,7 +71,7 @@ func (g *Registers) Delete(ctx context.Context, key string, opts ...Option) (ver
 	if err == nil {
 		version, err = r.writeRegister(methodRegDelete)
 	}
-	return version, err.orNil()
+	return version, r.finish(err)
 }
 
 // Touch makes the value expire ttl from now, or never if ttl is 0, and returns its new version. It
@@ -84,7 +84,7 @@ func (g *Registers) Touch(ctx context.Context, key string, ttl time.Duration, op
 	if err == nil {
 		version, err = r.writeRegister(methodRegTouch)
 	}
-	return version, err.orNil()
+	return version, r.finish(err)
 }
 
 // Add adds amount to a value that consists of decimal digits. A register that does not exist counts
@@ -93,14 +93,14 @@ func (g *Registers) Touch(ctx context.Context, key string, ttl time.Duration, op
 func (g *Registers) Add(ctx context.Context, key string, amount int64, opts ...Option) (sum int64, version uint64, _ error) {
 	r, err := g.keyRequest(ctx, "Registers.Add", key, opts, forRegisterPut&^(1<<optKeepTTL)|ofRepeat|1<<optMin|1<<optMax)
 	if err != nil {
-		return 0, 0, err
+		return 0, 0, r.finish(err)
 	}
 	r.more, r.moreCount = appendInt(nil, amount), 1
 	answer, err := r.doRegisterWrite(methodRegAdd)
 	both, err := parse(r, answer, err, func(p *parser, _ *request, v value) [2]int64 {
 		return [2]int64{p.int(v.get("value")), p.int(v.get("version"))}
 	})
-	return both[0], uint64(both[1]), err.orNil()
+	return both[0], uint64(both[1]), r.finish(err)
 }
 
 // Modify replaces the value of a register with what change makes of its present state. It returns
@@ -116,17 +116,24 @@ func (g *Registers) Modify(ctx context.Context, key string, change func(Register
 		err = badRequest("the change function of Modify is nil")
 	}
 	if err != nil {
-		return Register{}, err
+		return Register{}, whole.finish(err)
 	}
+	stored, failure := whole.modify(change)
+	return stored, whole.report(failure)
+}
+
+func (whole *request) modify(change func(Register) ([]byte, error)) (Register, error) {
+	c, ctx, key := whole.client, whole.ctx, whole.key
 	// No round begins in the last tenth of the time, because a put that times out leaves its outcome open.
 	span := whole.span()
 	lastRound := whole.deadline - span/10
-	turn := g.client.join(lineName{toModify, g.bucket, key}, whole.lateAt())
+	turn := c.join(lineName{toModify, whole.bucket, key}, whole.lateAt())
+	var err *Error
 	defer func() { turn.leave(err == nil) }()
 	err = turn.await(ctx, lastRound, least(turnStall, span/4))
 	for round := 0; err == nil; round++ {
 		if now() >= lastRound {
-			err = newError("timeout", "others changed the register until the time was over")
+			err = &Error{Code: "timeout", Message: "others changed the register until the time was over", own: true}
 			break
 		}
 		read, write := *whole, *whole
@@ -156,9 +163,9 @@ func (g *Registers) Modify(ctx context.Context, key string, change func(Register
 		if err.Code != "conflict" {
 			return Register{}, err
 		}
-		err = g.client.sleep(ctx, least(g.client.backoff(round), lastRound-now()))
+		err = c.sleep(ctx, least(c.backoff(round), lastRound-now()))
 	}
-	if err.Code == "timeout" && whole.byContext {
+	if err = whole.outcome(err); err.Code == "timeout" && whole.byContext && err.cause == nil {
 		err.cause = context.DeadlineExceeded
 	}
 	return Register{}, err
@@ -169,18 +176,18 @@ func (g *Registers) Modify(ctx context.Context, key string, change func(Register
 func (g *Registers) List(ctx context.Context, opts ...Option) *Iterator[Register] {
 	r, err := g.request(ctx, "Registers.List", opts, forPage|ofListing)
 	r.options.put(optRegisters, 1)
-	return &Iterator[Register]{err: err, fetch: pages(r, methodList, func(p *parser, _ *request, entry value) Register {
+	return iterate(r, err, pages(r, methodList, func(p *parser, _ *request, entry value) Register {
 		register := p.register(r, entry.get("values").at(0))
 		register.Key = p.text(entry.get("key"))
 		return register
-	})}
+	}))
 }
 
 // Drop is [Bucket.Drop] for registers. It takes [Prefix].
 func (g *Registers) Drop(ctx context.Context, opts ...Option) (int, error) {
 	r, err := g.request(ctx, "Registers.Drop", opts, forAll|1<<optPrefix)
 	if err != nil {
-		return 0, err
+		return 0, r.finish(err)
 	}
 	r.options.put(optRegisters, 1)
 	return r.drop()

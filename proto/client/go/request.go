@@ -61,6 +61,7 @@ type request struct {
 	moreCount   int
 	options     options
 	given       optionSet // by the call itself, and not by its handle
+	trace       *trace    // nil without a hook
 	preferred   []string  // the owners, for a batch
 
 	submitted, deadline moment
@@ -113,7 +114,7 @@ func (r *request) timeout() time.Duration {
 
 func (r *request) timedOut() *Error {
 	if r.byContext {
-		return contextError(context.DeadlineExceeded)
+		return endedError(context.DeadlineExceeded, r.ctx)
 	}
 	return &Error{Code: "timeout", Message: "no answer within " + r.timeout().String(), own: true}
 }
@@ -124,13 +125,38 @@ func (r *request) outcome(err *Error) *Error {
 		return nil
 	}
 	err = err.applying(r.mayApply)
+	if err.own && err.Code == "timeout" && !err.outage {
+		r.explainTimeout(err)
+	}
 	// The nodes work to the same deadline as the context, so they may notice its end first.
 	if r.byContext && now()+lookEvery >= r.deadline && err.temporary() {
 		err.cause, err.late = context.DeadlineExceeded, true
+		if r.ctx.Err() == nil { // Its cause is known only when it has ended.
+			r.client.wait(r.ctx, nil, r.deadline+lookEvery)
+		}
+		err.keepCause(r.ctx)
 	} else if now() >= r.deadline && err.temporary() {
 		err.late = true
 	}
 	return err
+}
+
+// explainTimeout marks a timeout as an outage if the last attempt has failed for that reason, or if no
+// node answers.
+func (r *request) explainTimeout(err *Error) {
+	c := r.client
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r.failure != nil && classes[r.failure.Code] == ErrUnavailable {
+		err.Message, err.outage = err.Message+"; the last attempt failed: "+r.failure.Message, true
+		return
+	}
+	for _, k := range c.conns {
+		if k.verified && c.isLocal(k.node) && k.silentTicks < pingTicks {
+			return
+		}
+	}
+	err.Message, err.outage = err.Message+"; "+c.noNode().Message, true
 }
 
 // do makes one call, with as many attempts as the rules allow.
@@ -171,8 +197,8 @@ func (r *request) cameTooLate(k *conn) bool {
 func (r *request) connect() (*conn, moment, *Error) {
 	c, since := r.client, never
 	for {
-		if err := r.ctx.Err(); err != nil {
-			return nil, 0, contextError(err)
+		if r.ctx.Err() != nil {
+			return nil, 0, contextError(r.ctx)
 		}
 		c.mu.Lock()
 		now := now()
@@ -200,23 +226,9 @@ func (r *request) connect() (*conn, moment, *Error) {
 			err = c.wait(r.ctx, news, until)
 		}
 		if err != nil {
-			return nil, 0, r.explained(err)
+			return nil, 0, err
 		}
 	}
-}
-
-// explained adds to the end of a context's time why the request had found no node by then.
-func (r *request) explained(err *Error) *Error {
-	if err.own && err.Code == "timeout" {
-		r.client.mu.Lock()
-		defer r.client.mu.Unlock()
-		if r.failure != nil {
-			err.Message += "; the last attempt failed: " + r.failure.Message
-		} else {
-			err.Message += "; " + r.client.noNode().Message
-		}
-	}
-	return err
 }
 
 // givesUp decides for a request that has found no connection. After a refusal it waits only briefly.
@@ -343,7 +355,9 @@ func (r *request) prepare(o *options, k *conn, now moment) {
 			r.options.putID(c.newID(now))
 		}
 	}
-	*o, r.node = r.options, k.node
+	if *o, r.node = r.options, k.node; r.trace != nil {
+		r.trace.node, r.trace.attempts = k.node, r.trace.attempts+1
+	}
 	left := r.deadline - now
 	if r.halved {
 		left /= 2
@@ -416,7 +430,7 @@ func (r *request) await(k *conn, id uint32, a *call) reply {
 			r.client.mu.Lock()
 			if k.calls[id] == a { // Otherwise the answer has just come.
 				k.calls[id] = nil
-				a.end(nil, contextError(r.ctx.Err()), now())
+				a.end(nil, contextError(r.ctx), now())
 			}
 			r.client.mu.Unlock()
 			<-a.done

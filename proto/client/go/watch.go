@@ -36,14 +36,14 @@ func (g *Registers) Watch(ctx context.Context, key string, opts ...Option) *Iter
 
 func watch[T any](r *request, err *Error, m *method, read func(*parser, *request, value) T) *Iterator[T] {
 	w := &watcher{first: r, method: m}
-	return &Iterator[T]{err: err, fetch: func() ([]T, bool, *Error) {
+	return iterate(r, err, func() ([]T, bool, *Error) {
 		r, answer, err := w.next()
 		state, err := parse(r, answer, err, read)
 		if err != nil {
 			return nil, false, err
 		}
 		return []T{state}, true, nil
-	}}
+	})
 }
 
 // A watcher follows a key with gets that wait for a change. The request first carries the version

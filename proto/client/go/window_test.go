@@ -4,6 +4,7 @@ package shoal
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -142,6 +143,31 @@ func TestANodeIsNotSilentWhileItReceivesALargeValue(t *testing.T) {
 	})
 	_, err := c.Bucket("b").Put(background, "k", make([]byte, 2<<20))
 	equal(t, err, nil)
+}
+
+func TestOnlyATLSHandshakeGetsTenSeconds(t *testing.T) {
+	stalled, err := net.Listen("tcp", "127.0.0.1:0") // It never answers.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stalled.Close()
+	for settings, want := range map[*tls.Config]int{nil: greetingTickMax, {}: int(10 * time.Second / tickEvery)} {
+		c, _ := New(Config{Nodes: []string{stalled.Addr().String()}, TLS: settings})
+		defer c.Close()
+		c.mu.Lock()
+		c.dial(c.nodes[0], now())
+		k := c.conns[0]
+		c.mu.Unlock()
+		eventually(t, func() bool {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			for !k.lost && (k.secures || k.socket != nil) {
+				c.tick(now())
+			}
+			return k.lost
+		})
+		equal(t, k.silentTicks, want+1)
+	}
 }
 
 func TestAReadingOfTheClockThatHasWaitedIsNarrowed(t *testing.T) {
