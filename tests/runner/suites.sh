@@ -183,7 +183,7 @@ suite_new_seeds()
 suite_new_fuzzing()
 {
     if deploy/install-packages go && (cd proto/client/go &&
-        SHOAL_TEST_WITHOUT_CLUSTER=1 go test -run none -fuzz . -fuzztime 60s .); then
+        go test -run none -fuzz . -fuzztime 60s .); then
         echo "1 passed, 0 failed"
     else
         echo "0 passed, 1 failed"

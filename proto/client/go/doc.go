@@ -38,10 +38,13 @@
 // [Error] for the details. A write that has failed may have been stored all the same. Its error
 // then also matches [ErrMayApply].
 //
+// Under overload, calls wait inside the client. One whose time ends there is never sent, so its error
+// does not match ErrMayApply. [Config].OnRequest gets a report of each call, for metrics and traces.
+//
 // # What is left out
 //
 // This package does not follow the changes of a whole bucket, and has none of the operators'
 // methods. The tool shoal has both, and the HTTP gateway can follow.
 //
-// Package [shoal/shoaltest] starts a cluster for your tests.
+// Package [shoal.invalid/shoal/shoaltest/v2] starts a cluster for your tests.
 package shoal

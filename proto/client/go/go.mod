@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-module shoal
+module shoal.invalid/shoal
 
 go 1.19

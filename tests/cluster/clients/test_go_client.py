@@ -3,6 +3,7 @@
 The tables that all clients share have a test for Go in their own files."""
 import contextlib
 import os
+import pathlib
 import random
 import re
 import select
@@ -30,8 +31,9 @@ def opened(url):
         yield way
 
 
-def test_its_own_tests_pass_without_a_race_or_a_leak():
-    assert run_own_tests().endswith('PASS\n')
+@pytest.mark.parametrize('folder', ['', 'tests'])
+def test_its_own_tests_pass_without_a_race_or_a_leak(folder):
+    assert run_own_tests(folder=folder).endswith('PASS\n')
 
 
 def test_it_is_formatted_and_vetted():
@@ -40,9 +42,12 @@ def test_it_is_formatted_and_vetted():
     assert (PACKAGE / 'LICENSE').read_text() == LICENCE
 
 
-def test_a_module_outside_the_checkout_follows_the_readme(cluster):
+@pytest.mark.parametrize('old_name', [False, True])
+def test_a_module_outside_the_checkout_follows_the_readme(cluster, old_name):
     node, = cluster.start('a')
     module, readme = cluster.directory / 'shop', (PACKAGE / 'README.md').read_text()
+    if old_name:  # as the README of release 0.8 had it
+        readme = readme.replace('shoal.invalid/', '').replace('shoaltest/v2', 'shoaltest')
     module.mkdir()
     go(module, 'mod', 'init', 'shop')
     for command in re.findall(r'^    ((?:mkdir|cp|go) .*)', readme, re.M):
@@ -53,6 +58,8 @@ def test_a_module_outside_the_checkout_follows_the_readme(cluster):
     go(module, 'mod', 'tidy')
     assert go(module, 'run', '.') == re.search(r'// (\[.*\n)', program)[1]
     go(module, 'test', '-vet=off', '.')
+    if not old_name:
+        go(module, 'mod', 'verify')
 
 
 def test_a_refusal_names_the_token_file_that_could_not_be_used(cluster, monkeypatch):
@@ -81,6 +88,28 @@ def test_tls_with_a_name_and_a_renewed_authority(cluster, monkeypatch):
             replace(trusted, Authority(cluster.directory).file.read_bytes())
             way('open', url, '', {})
             assert words in way('get', 'b', 'k', {}).message
+
+
+def test_it_reads_the_pem_files_that_openssl_reads(cluster, monkeypatch):
+    def marked(*flags):
+        return execute(cluster.directory, 'openssl', 'x509', '-in', authority.file, '-trustout', *flags)
+
+    authority, trusted = Authority(cluster.directory), cluster.directory / 'trusted.pem'
+    issued, joined = authority.issue().settings, cluster.directory / 'joined.pem'
+    node = use_tls(cluster.add_group('a', **issued)[0], authority.context())
+    node.start()
+    wait_whole([node])
+    joined.write_text(''.join(pathlib.Path(issued[name]).read_text().strip()
+                              for name in ('tls_certificate_file', 'tls_key_file')))
+    monkeypatch.setattr('harness.ways.environment', lambda: {
+        **environment(), 'SHOAL_CA_FILE': str(trusted), 'SHOAL_CERTIFICATE_FILE': str(joined)})
+    other = Authority(cluster.directory).file.read_text().strip()
+    for flags, code in [([], 'ok'), (['-addtrust', 'serverAuth', '-setalias', 'root'], 'ok'),
+                        (['-addreject', 'serverAuth'], 'unreachable'),
+                        (['-addtrust', 'emailProtection'], 'unreachable')]:
+        trusted.write_text(other + marked(*flags))
+        with opened(f'shoals://localhost:{node.client_port}?timeout_ms=30000') as way:
+            assert way('get', 'b', 'k', {}).code == code, flags
 
 
 def test_nothing_is_lost_or_counted_twice_while_nodes_fail(cluster):

@@ -93,8 +93,7 @@ def test_go_spells_out_a_level_as_python_does(tmp_path):
     (tmp_path / 'cases').write_text(json.dumps([
         dict(zip(('method', 'replicas', 'level', 'named', 'spelled', 'atLevel'), (*case, *spelled)))
         for case, spelled in zip(cases, in_python(cases))]))
-    said = run_own_tests('-test.v', '-test.run=SpelledOut', LEVEL_CASES=str(tmp_path / 'cases'),
-                         SHOAL_TEST_WITHOUT_CLUSTER='1')
+    said = run_own_tests('-test.v', '-test.run=SpelledOut', LEVEL_CASES=str(tmp_path / 'cases'))
     assert '--- PASS: TestSpelledOutLevels' in said
 
 

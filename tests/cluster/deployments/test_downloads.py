@@ -189,7 +189,7 @@ def test_the_go_module_unpacks_and_runs(downloads, address, tmp_path):
     program = first_program('go', 'go', address)
     (tmp_path / 'main.go').write_text(program)
     shell(tmp_path, '''go mod init shop && mkdir third_party && tar -xzf "$FILE" -C third_party
-        go mod edit -require=shoal@v0.0.0 -replace=shoal=./third_party/shoal''',
+        go mod edit -require=shoal.invalid/shoal@v0.0.0 -replace=shoal.invalid/shoal=./third_party/shoal''',
           FILE=str(downloads / f'shoal-go-{VERSION}.tar.gz'))
     assert shell(tmp_path, 'go run .', GOPROXY='off') == re.search(r'// (\[.*\n)', program)[1]
     assert (tmp_path / 'third_party/shoal/LICENSE').read_text() == LICENCE

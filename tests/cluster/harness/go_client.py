@@ -34,6 +34,6 @@ def driver(race=True):
     return build(DRIVER, f'go_driver{"_race" * race}', 'build', *['-race'] * race)
 
 
-def run_own_tests(*flags, **variables):
-    program = build(PACKAGE, 'go_tests', 'test', '-race', '-c')
-    return execute(PACKAGE, program, *flags, **VARIABLES, **variables)
+def run_own_tests(*flags, folder='', **variables):
+    program = build(PACKAGE / folder, f'go_tests{folder and "_of_cluster"}', 'test', '-race', '-c')
+    return execute(PACKAGE / folder, program, *flags, **VARIABLES, **variables)

@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package shoaltest starts a temporary cluster of three nodes for the tests of an application.
+// Package shoaltest is for programs that import the client as "shoal", its name in release 0.8. A
+// package must spell out what it imports, so the same source cannot serve both names.
 //
-// It runs the program shoald from the PATH, or the one that the variable SHOALD names. If the
-// variable SHOALD_IMAGE names an image, Docker runs shoald from that.
-//
-// A cluster takes about a second to start. Tests can share one that TestMain has started with
-// [Start], if each uses buckets of its own.
+// New programs use [shoal.invalid/shoal/shoaltest/v2], which can also stop and start nodes.
 package shoaltest
 
 import (

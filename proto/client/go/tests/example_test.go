@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package shoal_test
+package tests
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal"
+	"shoal.invalid/shoal"
 )
 
 // open connects to the nodes that SHOAL_NODES names.

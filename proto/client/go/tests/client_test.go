@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package shoal_test
+package tests
 
-// These tests use a real cluster, so they need shoald; see package shoaltest.
+// These tests use a real cluster, so they need shoald; see package shoaltest. They import the client
+// by its name, so beside its sources they would break `go mod tidy` for programs that use the old name.
 
 import (
 	"bytes"
@@ -18,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal"
-	"shoal/shoaltest"
+	"shoal.invalid/shoal"
+	"shoal.invalid/shoal/shoaltest/v2"
 )
 
 var (
@@ -28,9 +29,6 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if os.Getenv("SHOAL_TEST_WITHOUT_CLUSTER") != "" {
-		os.Exit(m.Run())
-	}
 	var err error
 	cluster, err = shoaltest.Start(ctx)
 	check(err)
