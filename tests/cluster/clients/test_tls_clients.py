@@ -2,17 +2,22 @@
 """The tool (and with it libshoal), both Python clients and Node.js verify every node, name the cause
 of a failure, and never fall back to plain text."""
 import asyncio
+import contextlib
 import json
 import os
 import pickle
 import random
+import socket
 import subprocess
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 from harness.certificates import Authority, openssl, use_tls
 from harness.client_rules import CLIENTS
 from harness.cluster import SLOW_S, environment, shoal as tool, wait_until, wait_whole
+from harness.node_client import NodeClient
+from harness.proxy import spawn
 from harness.python_client import shoal
 
 VALUE = 'large' * 100_000
@@ -203,3 +208,29 @@ def test_a_running_cluster_switches_without_a_failed_request(cluster):
     health = tool('health', '--node', addresses[0],
                   variables={'SHOAL_TLS': 'required', 'SHOAL_CA_FILE': str(authority.file)})
     assert health.returncode == 0, health
+
+
+def test_a_slow_handshake_is_not_begun_anew(cluster):
+    """Each new attempt would give a busy node one more handshake to compute."""
+    def relay(source, target):
+        with contextlib.suppress(OSError), source, target:
+            while data := source.recv(1 << 16):
+                target.sendall(data)
+
+    def accept(listener):
+        with contextlib.suppress(OSError):
+            while near := listener.accept()[0]:
+                accepted.append(near)
+                far = socket.create_connection(('127.0.0.1', node.client_port))
+                threading.Timer(4, spawn, (relay, near, far)).start()  # plain connections get 3 s
+                spawn(relay, far, near)
+
+    authority, accepted = Authority(cluster.directory), []
+    with socket.create_server(('127.0.0.1', 0)) as listener, ThreadPoolExecutor() as pool:
+        address = f'127.0.0.1:{listener.getsockname()[1]}'
+        node, = cluster.start('a', loops=1, tls='optional', advertise_client=address,
+                              **authority.issue().settings)
+        spawn(accept, listener)
+        with shoal.Client(address, ca_file=authority.file) as python, \
+                NodeClient(address, ca_file=str(authority.file)) as node_js:
+            assert all(pool.map(lambda db: db.ping(), (python, node_js))) and len(accepted) == 2

@@ -8,13 +8,17 @@ import { Framer } from './framer.js';
 import { Gatherer } from './batches/gatherer.js';
 import { splitAddress } from './layout.js';
 import { Output, decode } from './msgpack.js';
+import { Queue } from './schedule.js';
 import { Slots } from './slots.js';
+import { Window } from './window.js';
 
 /** @import { Cluster } from './cluster.js' */
 /** @import { ShoalError } from './errors.js' */
 /** @import { Node } from './hosts.js' */
 /** @typedef {Record<string, any>} Answer */
 /** @typedef {{resolve(answer: Answer): void, reject(error: ShoalError): void}} Caller */
+/** @typedef {{done: boolean, submitted: number, deadline: number, expire(): void}} Waiting */
+/** @typedef {{submitted: number, deadline: number, request: Waiting, go(): void}} Unsent */
 
 // Silence is counted in ticks, not in time, so that a blocked event loop is not blamed on the node.
 const TICK_MS = 250;
@@ -22,10 +26,12 @@ const PING_TICKS = 2;
 const DOUBT_TICKS = 3;
 const SILENT_TICKS_MAX = 5;
 const GREETING_TICKS_MAX = 12;
+const HANDSHAKE_TICKS_MAX = 40; // as long as a node allows; a busy one has many handshakes to compute
 const CLOCK_AGE_MAX_MS = 10_000;
 const NEAR_MS = 10;
 const ROUND_TRIP_MS_MAX = 500;
 const WRITE_BYTES = 64 << 10;
+const UNSENT_BYTES_MAX = 128 << 10; // beyond it, further calls wait where they can still be dropped
 const BULK_BYTES = 16 << 10;
 const BULK_BYTES_PER_MS = 10_000;
 const BATCH_KEY_BYTES = 10_000; // a key of a batch may keep a node as busy as so many bytes
@@ -41,6 +47,10 @@ export class Connection {
   waits = false;
   /** When its last waiting get ends. */
   waitsUntil = 0;
+  /** Such gets that are under way. The window does not count them. */
+  watches = 0;
+  window = new Window();
+  owed = 0; // the calls that were under way when the latest data came
   /** With large messages, which a ping may have to wait for. */
   busyUntil = 0;
   openedAt = now();
@@ -50,6 +60,10 @@ export class Connection {
   /** @type {Slots<Caller>} */
   #calls = new Slots();
   #output = new Output();
+  #writingBytes = 0; // that were taken from the output, and that the socket has yet to take
+  /** The calls that wait for room. @type {Queue<Unsent>} */
+  #unsent = new Queue();
+  #takesReadDeadlines = false;
   #flushing = false;
   #batchedKeys = 0; // since the last flush
   /** Set if the node takes batches. @type {Gatherer | undefined} */
@@ -99,6 +113,42 @@ export class Connection {
     return this.#calls.size === 0 && this.heardAt < time;
   }
 
+  get #underWay() {
+    return this.#calls.size - this.watches;
+  }
+
+  /** Whether a new call has to use `inTurn`. */
+  mustWait() {
+    if (this.#unsent.size > 0) return true;
+    if (this.window.narrow && this.#underWay === 0) this.window.noteIdle(now());
+    return !this.#hasRoom();
+  }
+
+  /**
+   * Calls `send` when there is room, unless the request has ended by then.
+   * @param {Waiting} request @param {() => Promise<Answer>} send @returns {Promise<Answer>}
+   */
+  inTurn(request, send) {
+    return new Promise((resolve, reject) => {
+      const go = () => {
+        try {
+          if (this.#lost) throw errorOf('unreachable', this.#lost);
+          resolve(send());
+        } catch (error) {
+          reject(error);
+        }
+      };
+      if (this.#lost) go();
+      else this.#unsent.insert({ submitted: request.submitted, deadline: request.deadline, request, go });
+    });
+  }
+
+  /** Also tells the window how long the connection takes. */
+  ping() {
+    this.window.notePing(now());
+    return this.call('ping', []).finally(() => this.window.notePong(this.heardAt));
+  }
+
   /** @param {string} method @param {unknown[]} params @returns {Promise<Answer>} */
   call(method, params, batched = false) {
     return new Promise((resolve, reject) => this.send(method, params, { resolve, reject }, batched));
@@ -121,6 +171,7 @@ export class Connection {
     [this.tellsRegion, this.#mayBeFar] = ['region' in hello, hello.regions?.length > 1];
     this.buckets = new Map(Object.entries(buckets));
     if (hello.methods?.includes('get_many')) this.#gatherer ??= new Gatherer(hello.methods, (...call) => this.send(...call));
+    this.#takesReadDeadlines = Boolean(hello.read_deadlines);
     this.waits = Boolean(hello.limits?.wait_ms);
     return hello;
   }
@@ -134,10 +185,8 @@ export class Connection {
     const time = now();
     const vague = this.#clock.answered - this.#clock.asked > Math.min((deadline - time) / 4, TICK_MS);
     if (vague || time > this.#clock.asked + CLOCK_AGE_MAX_MS) {
-      this.#clockQuestion ??= this.#sampleClock('ping', { clock: true })
-        .finally(() => { this.#clockQuestion = undefined; });
       // Each write needs an error of its own, for its `mayApply`.
-      await this.#clockQuestion.catch((error) => { throw errorOf(error.code, error.message); });
+      await this.#askClock().catch((error) => { throw errorOf(error.code, error.message); });
     }
     const { ms, asked, answered } = this.#clock;
     return {
@@ -145,6 +194,17 @@ export class Connection {
       sent_ms: Math.max(Math.ceil(ms + submitted - asked) + 1, 1),
       after_us: afterUs,
     };
+  }
+
+  /**
+   * Gives a read its deadline on the node's clock. It does not wait for the clock, but goes without meanwhile.
+   * @param {{deadline_ms?: number}} options @param {number} deadline @param {number} time
+   */
+  addReadDeadline(options, deadline, time) {
+    const clock = this.#clock;
+    if (!clock || !this.#takesReadDeadlines) return;
+    if (time <= clock.asked + CLOCK_AGE_MAX_MS) options.deadline_ms = Math.ceil(clock.ms + deadline - clock.asked) + 1;
+    else if (!this.#clockQuestion) this.#askClock().catch(() => {});
   }
 
   doubtClock() {
@@ -161,7 +221,23 @@ export class Connection {
     for (const call of this.#calls.all()) call.reject(errorOf('unreachable', this.#lost, details));
     this.#calls = new Slots();
     this.#gatherer?.flush(); // fails its requests
+    for (const { go } of this.#unsent.takeAll()) go();
     this.onLost?.(errorOf('unreachable', this.#lost, details));
+  }
+
+  #hasRoom() {
+    return this.#output.size + this.#writingBytes < UNSENT_BYTES_MAX && (!this.window.narrow || this.#underWay < this.window.size);
+  }
+
+  /** Sends the calls for which there is room now, and ends those whose time is over. */
+  #fill() {
+    const [unsent, time] = [this.#unsent, now()];
+    while (unsent.oldest && (unsent.oldest.request.done || time >= unsent.oldest.deadline)) unsent.takeOldest().request.expire();
+    while (unsent.size > 0 && this.#hasRoom()) unsent.next(time).go();
+  }
+
+  #askClock() {
+    return this.#clockQuestion ??= this.#sampleClock('ping', { clock: true }).finally(() => { this.#clockQuestion = undefined; });
   }
 
   /** @param {string} method @param {object} options */
@@ -182,14 +258,17 @@ export class Connection {
       const bytes = this.#output.take();
       this.#moved(bytes.length + this.#batchedKeys * BATCH_KEY_BYTES);
       this.#batchedKeys = 0;
-      if (bytes.length <= WRITE_BYTES) {
+      if (bytes.length + this.#socket.writableLength <= WRITE_BYTES) {
         this.#socket.write(bytes);
-        continue;
+      } else {
+        for (let at = 0; at < bytes.length && !this.#lost; at += WRITE_BYTES) {
+          this.#writingBytes = bytes.length - at;
+          await new Promise((done) => this.#socket.write(bytes.subarray(at, at + WRITE_BYTES), done));
+          if (at > 0) this.#silentTicks = 0;
+        }
+        this.#writingBytes = 0;
       }
-      for (let at = 0; at < bytes.length && !this.#lost; at += WRITE_BYTES) {
-        await new Promise((done) => this.#socket.write(bytes.subarray(at, at + WRITE_BYTES), done));
-        if (at > 0) this.#silentTicks = 0;
-      }
+      if (this.#unsent.size > 0) this.#fill();
     }
     this.#flushing = false;
   }
@@ -203,12 +282,14 @@ export class Connection {
 
   /** Pings a node that owes answers and is silent; gives it up a second later. */
   #tick() {
+    if (this.#unsent.size > 0) this.#fill();
     if (this.#calls.size === 0) return;
     this.#cluster.monitor.lookSoon();
     const far = this.#mayBeFar && this.roundTripMs >= NEAR_MS ? Math.ceil(2 * this.roundTripMs / TICK_MS) : 0;
+    const greetingTicks = this.#cluster.tls && !this.#socket.connecting ? HANDSHAKE_TICKS_MAX : GREETING_TICKS_MAX;
     if (this.#socket.connecting && this.#cluster.idleFor(TICK_MS)) {
       this.node.close('is not needed'); // until it is connected, it keeps the process alive
-    } else if (++this.#silentTicks - far > (this.onLost ? SILENT_TICKS_MAX : GREETING_TICKS_MAX)) {
+    } else if (++this.#silentTicks - far > (this.onLost ? SILENT_TICKS_MAX : greetingTicks)) {
       this.close('did not answer');
     } else if (this.#silentTicks === 1 && now() < this.waitsUntil) {
       this.call('ping', []).catch(() => {}); // so that a wait never looks like silence
@@ -223,6 +304,7 @@ export class Connection {
   #receive(chunk) {
     this.#silentTicks = 0;
     this.heardAt = now();
+    this.owed = this.#underWay;
     this.#moved(chunk.length);
     try {
       for (const message of this.#framer.feed(chunk)) {
@@ -238,5 +320,7 @@ export class Connection {
     } catch {
       this.close('answered something that is not MessagePack-RPC');
     }
+    // By then the callers have adjusted the window, and newer requests have joined the queue.
+    if (this.#unsent.size > 0) setImmediate(() => this.#fill());
   }
 }

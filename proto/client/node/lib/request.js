@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // One request for a key, a register or a page of a listing, from its first attempt to its result.
+import { AsyncResource } from 'node:async_hooks';
 import { randomFillSync } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.js';
 import { counted } from './counts.js';
 import { repeatProvesQuorum } from './drop.js';
-import { asShoalError, errorOf, failInCaller } from './errors.js';
+import { asShoalError, copyOf, errorOf, failInCaller } from './errors.js';
 import { registerName } from './layout.js';
 import { mustReadAtLevel, spellOutLevel } from './levels.js';
 import { URGENT, checkTimeout, splitOptions, toBytes } from './options.js';
@@ -37,6 +38,7 @@ const TOO_OLD = ['refused', 'unknown_method']; // a member before 0.3 rules out 
 const CUT_OFF = ['cut_off', 'broken_link']; // from most other nodes, or from one
 // No writes: the repeat of an acknowledged change may add an item that a later remove does not cover.
 const ASKED_AGAIN = ['get', 'list', 'scan'];
+const TIMED_READS = ['get', 'register_get']; // may have `deadline_ms`
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
 
 /** After such a refusal, a request is repeated until its timeout. @param {ShoalError} error */
@@ -79,6 +81,8 @@ export class Request {
   /** The node of its last failed attempt. @type {Node | undefined} */
   failedAt;
   #patientUntil = 0;
+  #sentAt = 0; // its last attempt
+  #repeated = 0; // how often one of its calls was sent again
   #askedAgain = false; // after an answer from a node that is cut off
   #cluster;
   /** @type {Key} */
@@ -94,6 +98,8 @@ export class Request {
   #options;
   #timeoutMs;
   #onRequest;
+  /** The caller's asynchronous context, in which the hook runs. @type {AsyncResource | undefined} */
+  #scope;
   #afterUs;
   #mayApply;
   #urgent;
@@ -123,6 +129,7 @@ export class Request {
     this.#options = options;
     this.#timeoutMs = timeoutMs;
     this.#onRequest = onRequest;
+    if (onRequest) this.#scope = new AsyncResource('shoal');
     this.#mayApply = Boolean(options.retry);
     this.#urgent = URGENT in options;
     // Fixed now: a repeated attempt must not overtake writes that were submitted later.
@@ -292,11 +299,13 @@ export class Request {
     // An option such as r=1 may call for an owner.
     const anywhere = this.#cluster.readsAnywhere && !this.batched && Object.keys(this.#options).length === 0;
     this.#connection = this.#cluster.ready(anywhere ? null : this.#key, 'read', undefined, time, this);
-    if (!this.#connection || !this.#key || time >= this.deadline) {
+    if (!this.#connection || !this.#key || time >= this.deadline || this.#connection.mustWait()) {
       return this.#await(this.#call('get', this.#options, []).then(readOf));
     }
     this.#node = this.#connection.node;
+    this.#sentAt = time;
     this.#options.timeout_ms = this.#wholeMs(this.deadline - time);
+    this.#connection.addReadDeadline(this.#options, this.deadline, time);
     if (this.#options.consistency) spellOutLevel('get', this.#options, this.#cluster.replicas);
     this.#connection.send('get', [this.#key[0], this.#key[1], this.#options], this, this.batched);
   }
@@ -304,9 +313,9 @@ export class Request {
   /** Takes the answer to the first attempt of a get. @param {Answer} answer */
   resolve(answer) {
     try {
-      this.#cluster.monitor.took(/** @type {Connection} */ (this.#connection), this.submitted);
+      this.#answered(/** @type {Connection} */ (this.#connection));
       if (answer.unfit && this.#asksFitNode('get', 'read', answer)) {
-        this.#await(this.#call('get', this.#options, []).then(readOf));
+        this.#await(this.#call('get', this.#options, [], 1, 2).then(readOf));
         return;
       }
       this.#cluster.sawLayout(answer.layout);
@@ -322,8 +331,18 @@ export class Request {
   /** Takes the error of the first attempt of a get. @param {ShoalError} error */
   reject(error) {
     const [connection, refusals] = [/** @type {Connection} */ (this.#connection), new Map()];
+    this.#answered(connection, error);
     this.#await(this.#beforeRepeat(connection, error, 1, refusals)
       .then(() => this.#call('get', this.#options, [], 1, 2, refusals)).then(readOf));
+  }
+
+  /** Tells the connection's window, and the monitor, how the last attempt went. @param {Connection} connection @param {ShoalError} [error] */
+  #answered(connection, error) {
+    const { window, heardAt, owed } = connection;
+    if (!error) this.#cluster.monitor.took(connection, this.submitted);
+    if (error?.code === 'overloaded' && error.details.reason !== 'rate_limit') return window.cut(1, owed, heardAt);
+    const timedOut = heardAt >= this.deadline || error?.code === 'timeout';
+    window.noteAnswer(this.#sentAt, this.#timeoutMs, connection.roundTripMs, timedOut, owed, heardAt);
   }
 
   /** Whether it may still wait for a better node than those that are connected. @param {number} time */
@@ -347,6 +366,7 @@ export class Request {
 
   /** Its work sends nothing more, because #call checks the deadline. */
   expire() {
+    if (this.done) return;
     // The stack of a timer tells nothing, and takes most of the time when thousands expire.
     const limit = Error.stackTraceLimit;
     Reflect.set(Error, 'stackTraceLimit', 0);
@@ -388,14 +408,18 @@ export class Request {
     this.#task = undefined;
     this.#schedule.remove(this);
     this.#registerWrite?.end();
-    if (this.#onRequest) this.#report(error?.code ?? 'ok');
+    this.#scope?.runInAsyncScope(this.#report, this, error);
   }
 
-  /** Never rejects. @param {string} outcome */
-  async #report(outcome) {
-    const [durationMs, unfit] = [now() - this.submitted, this.#node?.health.unfit];
+  /** Never rejects. @param {ShoalError} [error] */
+  async #report(error) {
+    const [durationMs, unfit, bucket] = [now() - this.submitted, this.#node?.health.unfit, this.#key?.[0] ?? this.#bucket];
     try {
-      await this.#onRequest?.({ method: this.#method, node: this.#node?.address, durationMs, outcome, ...unfit && { unfit } });
+      await this.#onRequest?.({
+        method: this.#method, node: this.#node?.address, durationMs, outcome: error?.code ?? 'ok', ...unfit && { unfit },
+        ...bucket && { bucket: String(bucket) }, attempts: this.#repeated + (this.#node ? 1 : 0),
+        ...error && { error: copyOf(error, this.#mayApply) },
+      });
     } catch (error) {
       this.#cluster.log('warn', `onRequest failed: ${error}`);
     }
@@ -476,7 +500,7 @@ export class Request {
     const writes = method === 'put' || method === 'delete' || method === 'change' || method === 'drop' ||
       !!this.#registerWrite;
     const use = writes || this.onRegister || method === 'group' ? 'write' : 'read'; // the first owner serves a register
-    for (; ; attempt++) {
+    for (let again = attempt > 1; ; attempt++, again = true) {
       let connection = this.#cluster.ready(this.#place, use, refusals, now(), this) ??
         await this.#pick(use, refusals);
       if (this.#urgent) connection = await this.#cluster.unhindered(connection);
@@ -484,6 +508,7 @@ export class Request {
       const retry = this.#mayApply;
       if (sent.consistency) spellOutLevel(method, sent, this.#cluster.replicas);
       if (method === 'drop') this.#dropMayRepeat = repeatProvesQuorum(sent, this.#settingsAt(connection));
+      this.#sentAt = 0;
       try {
         if (writes) {
           const times = await connection.timeOptions(this.submitted, this.deadline, this.#afterUs);
@@ -491,21 +516,17 @@ export class Request {
           else sent.deadline_ms = times.deadline_ms;
           if (this.#change?.increments === false) Object.assign(sent, this.#identity(retry));
         }
-        sent.timeout_ms = this.#wholeMs((this.deadline - now()) * share);
-        if (sent.timeout_ms <= 0 || this.done) throw this.#timeout();
-        if (this.#wait) this.#addWait(sent, connection, this.#wait);
-        this.#registerWrite?.identify(sent, retry, this.#cluster.time.unixMs());
-        this.#mayApply ||= writes;
-        this.#node = connection.node;
-        const answer = await connection.call(method,
-          this.#key ? [this.#key[0], this.#key[1], ...params, sent] : [...params, sent], this.batched);
-        if (!this.#wait) this.#cluster.monitor.took(connection, this.submitted);
+        const answer = await (connection.mustWait() && !this.#wait && !this.#urgent && method !== 'ping'
+          ? this.#sendInTurn(connection, method, params, sent, share, writes, again)
+          : this.#send(connection, method, params, sent, share, writes, again));
+        if (!this.#wait) this.#answered(connection);
         if (answer.unfit && this.#asksFitNode(method, use, answer, refusals)) continue;
         this.#cluster.sawLayout(answer.layout);
         if (method !== 'ping') this.#cluster.regions.served(); // a region that is being removed answers pings
         return answer;
       } catch (cause) {
         const error = asShoalError(cause);
+        if (this.#sentAt && !this.#wait) this.#answered(connection, error);
         // The request must last until the failover.
         if (error.code === 'not_ready' && this.#cluster.regions.givesHope) attempt = Math.min(attempt, 4);
         if (passesSoon(error)) attempt = Math.min(attempt, 4);
@@ -523,6 +544,38 @@ export class Request {
         if (error.details.reason === 'rate_limit') attempt--;
       }
     }
+  }
+
+  /** @param {[Connection, string, unknown[], Options, number, boolean, boolean]} attempt as for #send */
+  #sendInTurn(...attempt) {
+    return attempt[0].inTurn(this, () => this.#send(...attempt));
+  }
+
+  /**
+   * Completes the options of an attempt, and sends it. Only from now on may a write apply.
+   * @param {Connection} connection @param {string} method @param {unknown[]} params @param {Options} sent
+   * @param {number} share @param {boolean} writes @param {boolean} again
+   */
+  #send(connection, method, params, sent, share, writes, again) {
+    const time = now();
+    sent.timeout_ms = this.#wholeMs((this.deadline - time) * share);
+    if (sent.timeout_ms <= 0 || this.done) throw this.#timeout();
+    if (this.#wait) {
+      this.#addWait(sent, connection, this.#wait);
+    } else if (!writes && TIMED_READS.includes(method)) {
+      delete sent.deadline_ms; // a first attempt may have left that of another node's clock
+      connection.addReadDeadline(sent, this.deadline, time);
+    }
+    this.#registerWrite?.identify(sent, this.#mayApply, this.#cluster.time.unixMs());
+    this.#mayApply ||= writes;
+    this.#node = connection.node;
+    this.#sentAt = time;
+    if (again) this.#repeated++;
+    const answer = connection.call(method,
+      this.#key ? [this.#key[0], this.#key[1], ...params, sent] : [...params, sent], this.batched);
+    if (!this.#wait) return answer;
+    connection.watches++;
+    return answer.finally(() => connection.watches--);
   }
 
   /**
@@ -548,6 +601,7 @@ export class Request {
    * @param {Map<Node, ShoalError>} refusals
    */
   async #beforeRepeat(connection, error, attempt, refusals) {
+    if (error.code === 'not_ready' && now() >= this.deadline) throw this.#timeout(); // the node is not to blame
     if (error.code === 'not_ready') this.#cluster.sawNotReady(connection.node);
     else if (error.code !== 'unreachable') this.#cluster.regions.served();
     if (error.details.reason === 'rate_limit') {

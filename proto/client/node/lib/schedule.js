@@ -3,10 +3,10 @@
 // process alive only while there are requests.
 import { now } from './clock.js';
 import { Slots } from './slots.js';
+import { CALLS_MAX } from './window.js';
 
 /** @typedef {{submitted: number, deadline: number, slot: number, start(): void, expire(): void}} Request */
 
-const REQUESTS_MAX = 512; // a node stops reading from a connection at 1,024
 const GRACE_MS = 500; // after the deadline, for the node's own answer
 const SLEEP_MS_MAX = 250; // timers stop while the machine is suspended
 const EXPIRY_BATCH = 128;
@@ -18,12 +18,64 @@ export function backoffMs(round) {
   return Math.random() * Math.min(2 ** round, PAUSE_MS_MAX);
 }
 
+/**
+ * Gives out the oldest request, but the newest once the oldest has used half of its time. Under overload,
+ * requests would otherwise begin too late to succeed.
+ * @template {{submitted: number, deadline: number}} T
+ */
+export class Queue {
+  /** From #first on. @type {T[]} */
+  #items = [];
+  #first = 0;
+
+  get size() {
+    return this.#items.length - this.#first;
+  }
+
+  /** @returns {T | undefined} */
+  get oldest() {
+    return this.#items[this.#first];
+  }
+
+  /** @param {T} item */
+  push(item) {
+    this.#items.push(item);
+  }
+
+  /** For an item that may be older than others. @param {T} item */
+  insert(item) {
+    let at = this.#items.length;
+    while (at > this.#first && this.#items[at - 1].submitted > item.submitted) at--;
+    this.#items.splice(at, 0, item);
+  }
+
+  /** It must not be empty. @param {number} time */
+  next(time) {
+    const { submitted, deadline } = this.#items[this.#first];
+    return time > (submitted + deadline) / 2 ? /** @type {T} */ (this.#items.pop()) : this.takeOldest();
+  }
+
+  takeOldest() {
+    const item = this.#items[this.#first++];
+    if (2 * this.#first >= this.#items.length) {
+      this.#items.splice(0, this.#first);
+      this.#first = 0;
+    }
+    return item;
+  }
+
+  takeAll() {
+    const items = this.#items.slice(this.#first);
+    [this.#items, this.#first] = [[], 0];
+    return items;
+  }
+}
+
 export class Schedule {
   /** @type {Slots<Request>} */
   #active = new Slots();
-  /** From #first on. @type {Request[]} */
-  #queue = [];
-  #first = 0;
+  /** @type {Queue<Request>} */
+  #queue = new Queue();
   /** Their time ran out in the queue. @type {Request[]} */
   #overdue = [];
   #queueSweptAt = 0;
@@ -32,7 +84,7 @@ export class Schedule {
   #closed = false;
   #limit;
 
-  constructor(limit = REQUESTS_MAX) {
+  constructor(limit = CALLS_MAX) {
     this.#limit = limit;
   }
 
@@ -49,9 +101,9 @@ export class Schedule {
   /** @param {Request} request */
   remove(request) {
     if (!this.#active.take(request.slot)) return;
-    while (this.#active.size < this.#limit && this.#queue.length > 0) {
+    while (this.#active.size < this.#limit && this.#queue.size > 0) {
       const time = now();
-      const next = this.#nextInLine(time);
+      const next = this.#queue.next(time);
       if (time < next.deadline) this.#start(next);
       else this.#overdue.push(next);
     }
@@ -70,23 +122,6 @@ export class Schedule {
     if (!this.#closed) return;
     clearTimeout(this.#timer);
     this.#timer = undefined;
-  }
-
-  /**
-   * The oldest request, but the newest once the oldest has used half of its time. Under overload,
-   * requests would otherwise begin too late to succeed.
-   * @param {number} time
-   */
-  #nextInLine(time) {
-    const { submitted, deadline } = this.#queue[this.#first];
-    const late = time > (submitted + deadline) / 2;
-    const request = this.#queue[late ? this.#queue.length - 1 : this.#first++];
-    if (late) this.#queue.pop();
-    if (2 * this.#first >= this.#queue.length) {
-      this.#queue.splice(0, this.#first);
-      this.#first = 0;
-    }
-    return request;
   }
 
   /** @param {Request} request */
@@ -115,9 +150,8 @@ export class Schedule {
 
   /** @param {number} time */
   #sweepQueue(time) {
-    const waiting = this.#queue.slice(this.#first);
-    [this.#queue, this.#first, this.#queueSweptAt] = [[], 0, time];
-    for (const request of waiting) (time < request.deadline ? this.#queue : this.#overdue).push(request);
+    this.#queueSweptAt = time;
+    for (const request of this.#queue.takeAll()) (time < request.deadline ? this.#queue : this.#overdue).push(request);
   }
 }
 

@@ -4,21 +4,23 @@ where, what is repeated, and when a request ends. It does no I/O, and one thread
 
 After each event a driver carries out `router.changed` and `router.lookups`, hands over `finished`,
 and arranges for `wake` to be called at `wake_at`."""
+import bisect
 import heapq
 import itertools
 import math
 from collections import deque
 from functools import partial
+from operator import attrgetter
 
 from ._cluster import Cluster, log
 from ._errors import MALFORMED, ShoalError, error_of
 from ._health import LOOK_S
-from ._link import BATCH_KEY_BYTES, Link
+from ._link import BATCH_KEY_BYTES, UNSENT_BYTES_MAX, Link
 from ._request import Name, Request
 from ._router import TICK_S, Router
 from ._types import Answer
+from ._window import CALLS_MAX
 
-_REQUESTS_MAX = 512  # under way; a node stops reading from a connection at 1,024
 # Under way for one register. It keeps the outcomes of 128 callers, and other clients need some too.
 _REGISTER_WRITES_MAX = 64
 _NO_NODE = 'not_ready', 'unreachable'
@@ -61,9 +63,10 @@ class Engine:
         self.finished: list[Request] = []
         self._cluster = cluster
         self._active: set[Request] = set()
-        self._active_max = _REQUESTS_MAX  # and one more for each get that waits for a change
+        self._active_max = CALLS_MAX  # and one more for each get that waits for a change
         self._waiting: list[Request] = []  # active, but for a link or the end of a pause
         self._queue: deque[Request] = deque()  # not active yet
+        self._unsent: dict[Link, deque[Request]] = {}  # active, but waiting for room in that link
         self._expiries: list[tuple[float, int, Request]] = []  # a heap of the queued and held ones
         self._turns: dict[Name, _Turns] = {}
         self._small_answers = 0  # to the latest shortcuts
@@ -99,7 +102,7 @@ class Engine:
             return None
         owners = request.likely_owners() if self._small_answers >= _SMALL_IN_A_ROW else request.owners()
         link = router.pick(request, owners)
-        if not link or link.calls or router.changed or router.lookups:
+        if not link or link.calls or router.changed or router.lookups or now >= link.lead_until:
             return None
         return link, link.encode(*request.attempt(link, now))
 
@@ -118,6 +121,7 @@ class Engine:
         except MALFORMED:
             pass
         self._active.add(request)
+        request.sent_at = self.router.now
         request.begin(next(request.plan))
         link.expect(partial(self._answered, request, link))
         self._due_at = min(self._due_at, request.ends_at)
@@ -135,6 +139,11 @@ class Engine:
         self.router.now = now
         if fault := link.feed(data, now):
             self.router.fail(link, fault)
+        self._settle()
+
+    def drained(self, now: float) -> None:
+        """A crowded link has passed its output to the socket."""
+        self.router.now = now
         self._settle()
 
     def lost(self, link: Link, reason: str, now: float, cause: str = '') -> None:
@@ -164,7 +173,7 @@ class Engine:
         for request in *self._active, *self._queue, *held:
             if not request.whole:  # the whole ends its parts
                 self._finish(request, closed_error())
-        self._queue, self._expiries, self._waiting = deque(), [], []
+        self._queue, self._expiries, self._waiting, self._unsent = deque(), [], [], {}
         self.router.close()
 
     def _postpone(self, request: Request, queue: deque[Request]) -> None:
@@ -208,15 +217,39 @@ class Engine:
             router.news = False
             if self._waiting:
                 self._resume_waiting()
+        if self._queue:
+            self._begin_queued()
+        while self._unsent and self._fill_links():
+            self._begin_queued()
+
+    def _begin_queued(self) -> None:
         while self._queue and len(self._active) < self._active_max:
-            if request := next_in_line(self._queue, router.now):
+            if request := next_in_line(self._queue, self.router.now):
                 self._activate(request)
             if not self._queue and not self._turns:
                 self._expiries.clear()
 
+    def _fill_links(self) -> bool:
+        """Sends the calls for which there is room now. Returns whether queued requests can begin."""
+        now = self.router.now
+        for link, queue in list(self._unsent.items()):
+            while queue and (queue[0].done or now >= queue[0].deadline):
+                late = queue.popleft()
+                self._finish(late, None if late.done else late.failure or late.timeout())
+            while (link.lost or link.has_room()) and (request := next_in_line(queue, now)):
+                if link.lost:
+                    self._dispatch(request)
+                else:
+                    self._transmit(request, link)
+            if not queue:
+                link.crowded = False
+                del self._unsent[link]
+        return bool(self._queue) and len(self._active) < self._active_max
+
     def _activate(self, request: Request) -> None:
         self._active.add(request)
-        self._due_at = min(self._due_at, request.ends_at)
+        if request.ends_at < self._due_at:  # cheaper than min
+            self._due_at = request.ends_at
         if self.router.now >= request.deadline:
             self._finish(request, request.timeout())
         else:
@@ -247,6 +280,7 @@ class Engine:
     def _end_part(self, part: Request, whole: Request) -> None:
         part.whole, whole.node = None, part.node or whole.node
         whole.parts_left -= 1
+        whole.repeated += part.repeated
         if not whole.parts_left and not whole.done:
             whole.parts = None
             self._advance(whole, {})
@@ -313,6 +347,8 @@ class Engine:
         elif request.writes and link.needs_clock(request.deadline, now):
             router.ask_clock(link, partial(self._clock_told, request, link))
         else:
+            if now >= link.lead_until and not link.clock_waiters:
+                router.ask_clock(link, lambda _: None)  # until the answer, reads have no `deadline_ms`
             self._send(request, link)
         return True
 
@@ -325,15 +361,48 @@ class Engine:
             self._send(request, link)
 
     def _send(self, request: Request, link: Link) -> None:
-        if self.router.now >= request.deadline:
+        if (link.crowded or link.window.narrow or len(link.output) >= UNSENT_BYTES_MAX) and (
+                self._has_to_wait(request, link)):
+            link.crowded = True
+            bisect.insort(self._unsent.setdefault(link, deque()), request, key=attrgetter('submitted'))
+        else:
+            self._transmit(request, link)
+
+    def _has_to_wait(self, request: Request, link: Link) -> bool:
+        if not link.crowded and len(link.calls) == link.watches:
+            link.window.note_idle(self.router.now)
+        return (link.crowded or not link.has_room()) and request.wait_until is None and (
+            request.method != 'ping')
+
+    def _transmit(self, request: Request, link: Link) -> None:
+        now = request.sent_at = self.router.now
+        if now >= request.deadline:
             self._advance(request, request.failure or request.timeout())
             return
-        method, params = request.attempt(link, self.router.now)
+        method, params = request.attempt(link, now)
+        if request.failure:
+            request.repeated += 1
         if request.keys:
-            link.moved(request.keys * BATCH_KEY_BYTES, self.router.now)
+            link.moved(request.keys * BATCH_KEY_BYTES, now)
+        elif request.wait_until is not None:
+            link.watches += 1
         self.router.call(link, method, params, partial(self._answered, request, link))
 
+    def _adjust_window(self, request: Request, link: Link, answer: Answer | ShoalError) -> None:
+        now = self.router.now
+        error = answer if isinstance(answer, ShoalError) else None
+        timed_out = now >= request.deadline or bool(error and error.code == 'timeout')
+        if error and error.code == 'overloaded' and error.details.get('reason') != 'rate_limit':
+            link.window.cut(1, link.owed, now)
+        else:
+            link.window.note_answer(request.sent_at, request.deadline - request.submitted,
+                                    link.node.zone.round_trip, timed_out, link.owed, now)
+
     def _answered(self, request: Request, link: Link, answer: Answer | ShoalError) -> None:
+        if request.wait_until is not None:
+            link.watches -= 1
+        elif link.window.narrow or self.router.now - request.sent_at > LOOK_S or type(answer) is not dict:
+            self._adjust_window(request, link, answer)
         if request.done:
             return
         # A region that is being removed still answers pings.
@@ -364,11 +433,14 @@ class Engine:
         other = router.pick(request, request.owners())
         if other and other.node.health.unfit in _CUT_OFF:
             return False
+        request.repeated += 1
         self._dispatch(request)
         return True
 
     def _failed(self, request: Request, link: Link, error: ShoalError) -> None:
-        if error.code == 'not_ready':  # perhaps its clock has jumped past the deadline
+        if error.code == 'not_ready' and self.router.now >= request.deadline:  # the node is not to blame
+            error = request.timeout()
+        elif error.code == 'not_ready':  # perhaps its clock has jumped past the deadline
             link.doubt_clock()
             if self._cluster.regions.gives_hope():  # the request must last until the failover
                 request.attempts = min(request.attempts, _UNREADY_ATTEMPTS_MAX)

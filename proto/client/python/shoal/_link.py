@@ -10,6 +10,7 @@ from ._cluster import Node
 from ._errors import MALFORMED, ShoalError, error_of
 from ._tls import Tls, in_words
 from ._types import Answer
+from ._window import Window
 
 Callback = Callable[[Answer | ShoalError], None]
 
@@ -19,6 +20,7 @@ _NEAR_S, _ROUND_TRIP_MAX_S = 0.01, 0.5
 _ANSWER_BYTES_MAX = 64 << 20
 _ANSWER_VALUES_MAX = 1 << 19
 BULK_BYTES = 1 << 14
+UNSENT_BYTES_MAX = 1 << 17  # beyond it, further calls wait where they can still be dropped
 BATCH_KEY_BYTES = 10_000  # a key of a batch may keep a node as busy as so many bytes
 _BULK_BYTES_PER_S, _BULK_MAX_S = 1e7, 1
 _RECORD_BYTES = 1 << 14
@@ -54,6 +56,7 @@ class Link:
         self.methods: frozenset[str] = frozenset()  # that the node has
         self.waits = False  # the node knows `wait_ms`
         self.waits_until = 0.0  # when its last waiting get ends
+        self.watches = 0  # such gets that are under way; the window does not count them
         self.foreign = False  # it was not verified because of the node's region
         self.tells_region = False  # so the node knows the option `regions`
         self.may_be_far = False  # the cluster has several regions; in one, a slow answer means load
@@ -64,6 +67,10 @@ class Link:
         self.check_looks: int | None = None  # since that ping, while it is unanswered
         self.recovery_asked = False  # a ping to an avoided node is unanswered
         self.busy_until = 0.0  # with large messages, which a ping may have to wait for
+        self.has_begun_tls = False
+        self.window = Window()
+        self.owed = 0  # the calls that were under way when the latest data came
+        self.crowded = False  # the engine has calls that wait for room here
         self.output = bytearray()
         self.calls: dict[int, Callback] = {}
         self._impatient: set[int] = set()  # the calls that soon go elsewhere if the node is silent
@@ -77,10 +84,16 @@ class Link:
         # The node's clock showed _clock_ms at some moment between _asked and _answered.
         self._clock_ms: int | None = None
         self._asked = self._answered = 0.0
+        self.takes_read_deadlines = False
+        self.lead_ms = 0  # of the node's clock over ours, at most
+        self.lead_until = math.inf  # then a read asks for the clock again
 
     def call(self, method: str, params: object, callback: Callback) -> None:
         self.output += self.encode(method, params)
         self.expect(callback)
+
+    def has_room(self) -> bool:
+        return len(self.calls) - self.watches < self.window.size and len(self.output) < UNSENT_BYTES_MAX
 
     def encode(self, method: str, params: object) -> bytes:
         self._msgid = msgid = (self._msgid + 1) & 0xffffffff
@@ -118,7 +131,7 @@ class Link:
 
     def feed(self, data: bytes, now: float) -> str | None:
         """Passes complete answers to their callbacks. Returns what is wrong with the data."""
-        self.heard_at, self.silent_ticks = now, 0
+        self.heard_at, self.silent_ticks, self.owed = now, 0, len(self.calls) - self.watches
         self._partial_bytes += len(data)
         if self._partial_bytes >= BULK_BYTES:
             self.moved(len(data), now)
@@ -140,6 +153,9 @@ class Link:
         if isinstance(clock_ms := answer.get('clock_ms'), int):
             self._clock_ms, self._asked, self._answered = clock_ms, asked, self.heard_at
             self._round_trip = min(self._round_trip, self.heard_at - asked)
+            if self.takes_read_deadlines:
+                self.lead_ms = clock_ms + 2 - math.floor(asked * 1000)
+                self.lead_until = asked + _CLOCK_AGE_MAX_S
 
     def far_s(self) -> float:
         """Extra time before a far node counts as silent: two round trips."""
@@ -147,11 +163,12 @@ class Link:
 
     def doubt_clock(self) -> None:
         self._asked -= _CLOCK_AGE_MAX_S
+        self.lead_until -= _CLOCK_AGE_MAX_S
 
     def needs_clock(self, deadline: float, now: float) -> bool:
+        error = self._answered - self._asked
         return self._clock_ms is not None and (
-            now > self._asked + _CLOCK_AGE_MAX_S
-            or self._answered - self._asked > min((deadline - now) / 4, _CLOCK_ERROR_MAX_S))
+            now > self._asked + _CLOCK_AGE_MAX_S or error > _CLOCK_ERROR_MAX_S or 4 * error > deadline - now)
 
     def time_options(self, submitted: float, deadline: float, after_us: int) -> Answer:
         """The times of a write, on the node's clock. A node before 0.2 takes none."""
@@ -159,7 +176,8 @@ class Link:
             return {}
         deadline_ms = self._clock_ms + math.floor((deadline - self._answered) * 1000)
         sent_ms = self._clock_ms + math.ceil((submitted - self._asked) * 1000) + 1
-        return {'deadline_ms': max(deadline_ms, 1), 'sent_ms': max(sent_ms, 1), 'after_us': after_us}
+        return {'deadline_ms': deadline_ms if deadline_ms > 0 else 1,  # cheaper than max
+                'sent_ms': sent_ms if sent_ms > 0 else 1, 'after_us': after_us}
 
 
 class Stream:

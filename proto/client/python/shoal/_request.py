@@ -29,6 +29,7 @@ _CANNOT_SERVE = {'unavailable', 'incomplete', 'stale', 'refused', 'unknown_metho
 REPEATABLE = _TRANSIENT | _CANNOT_WRITE | _CANNOT_SERVE
 # No writes: the repeat of an acknowledged change may add an item that a later remove does not cover.
 _ASKED_AGAIN = {'get', 'get_many', 'list', 'scan'}
+_TIMED_READS = {'get', 'get_many', 'register_get', 'register_get_many'}  # may have `deadline_ms`
 _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
 
 T = TypeVar('T')
@@ -52,6 +53,8 @@ class Request:
     outcome: Any = None  # the result, or a ShoalError
     waiter: Any = None  # belongs to the driver
     node: Node | None = None  # that was asked last
+    sent_at = 0.0  # its last attempt
+    repeated = 0  # how often one of its calls was sent again
     changes: Name | None = None  # the register, if this is a write of one
     urgent = False  # it keeps or frees a lock, so it shares no queue or connection with other requests
     zoned = True  # an owner in the client's zone serves it best
@@ -75,6 +78,7 @@ class Request:
     _patient_until = 0.0
 
     _key: tuple[bytes, bytes] | None = None
+    _bucket: bytes | None = None  # of a request without a single key
     _owners: list[str] | None = None
     _share = 1.0  # of the time that is left, for the present call
 
@@ -92,6 +96,10 @@ class Request:
         self._cluster, self._options = cluster, options
         # Fixed now: a repeated attempt must not overtake writes that were submitted later.
         self._after_us = cluster.timestamp_us
+
+    @property
+    def bucket(self) -> bytes | None:
+        return self._key[0] if self._key else self._bucket
 
     def get(self, bucket: Data, key: Data) -> 'Request':
         self.call = 'get', self._set_key(bucket, key), self._options
@@ -131,7 +139,8 @@ class Request:
     def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes) -> 'Request':
         self._options.update(prefix=to_bytes('prefix', prefix, 0, 1024), cursor=cursor,
                              return_body=bool(values or self._options.get('return_body')))
-        self.plan = self._page(None if bucket is None else to_bytes('bucket', bucket, 1, 255))
+        self._bucket = None if bucket is None else to_bytes('bucket', bucket, 1, 255)
+        self.plan = self._page(self._bucket)
         return self
 
     def scan(self, bucket: bytes, options: Options) -> 'Request':
@@ -145,6 +154,7 @@ class Request:
         return self
 
     def _aim_at_prefix(self, bucket: bytes, options: Options) -> None:
+        self._bucket = bucket
         self._options.update(options)
         layout = self._cluster.layout
         if layout and (group := layout.group(bucket, options.get('prefix', b''))):
@@ -194,8 +204,8 @@ class Request:
             self._retry, self.may_apply = self.may_apply, True
             options.update(link.time_options(self.submitted, self.deadline, self._after_us))
             options['retry'] = self._retry
-        elif self.wait_until is not None:
-            self._add_wait(options, link, now)
+        else:
+            self._add_read_times(method, options, link, now)
         return method, (*params, options)
 
     def refused(self, error: ShoalError) -> None:
@@ -285,11 +295,14 @@ class Request:
 
     def _left_ms(self, now: float) -> int:
         """Neither a wait nor rounding takes it above the timeout, which may be the most that nodes allow."""
-        return min(math.ceil((self.deadline - now) * self._share * 1000), self._timeout_ms)
+        left_ms = math.ceil((self.deadline - now) * self._share * 1000)
+        return left_ms if left_ms < self._timeout_ms else self._timeout_ms  # cheaper than min
 
-    def _add_wait(self, options: Options, link: Link, now: float) -> None:
-        assert self.wait_until is not None
-        if link.waits:
+    def _add_read_times(self, method: str, options: Options, link: Link, now: float) -> None:
+        if self.wait_until is None:
+            if link.takes_read_deadlines and now < link.lead_until and method in _TIMED_READS:
+                options['deadline_ms'] = link.lead_ms + math.ceil(self.deadline * 1000)
+        elif link.waits:
             link.waits_until = max(link.waits_until, self.wait_until)
             options['wait_ms'] = max(math.ceil((self.wait_until - now) * 1000), 0)
             if self.method != 'follow':

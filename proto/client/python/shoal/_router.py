@@ -16,7 +16,8 @@ from ._types import Answer
 # Silence is counted in ticks, not in time, so that a blocked process is not blamed on the node.
 TICK_S = 0.25
 _PING_TICKS, _DOUBT_TICKS, _SILENT_TICKS_MAX, _GREETING_TICKS_MAX = 2, 3, 5, 12
-_GREETING_ABANDONED_S = 8  # a node closes a connection that shows no token for 10 s
+_HANDSHAKE_TICKS_MAX = 40  # as long as a node allows; a busy one has many handshakes to compute
+_GREETING_ABANDONED_S = 8  # without ticks; a node closes a connection that shows no token for 10 s
 _ALERT_S = 10  # after a late answer, each call is looked at; otherwise a timer for each would cost too much
 _DIALS_MAX = 3  # while no link is ready; as many more with each tick, as some may be silent
 _READS_IN_A_ROW = 32  # for one owner, so that they share a system call and warm caches
@@ -135,12 +136,14 @@ class Router:
                     self._cluster.avoid(link.node, '', now)
             elif (silent or link.late) and now >= link.check_at:
                 link.late, link.check_looks, link.check_at = False, 0, now + PING_S
+                link.window.note_ping(now)
                 self.call(link, 'ping', (), partial(self._checked, link))
             again |= silent or link.late or link.check_looks is not None or owes and now < self._alert_until
         self.look_at = now + LOOK_S if again else math.inf
 
     def _checked(self, link: Link, answer: Answer | ShoalError) -> None:
         link.check_looks = None
+        link.window.note_pong(self.now)
         self.heard(link, answer)
 
     def _ping_ailing(self) -> None:
@@ -154,11 +157,13 @@ class Router:
                 node.health.note_ping(now)
                 if (link := self._ready(node, dial=True)) and not link.recovery_asked:
                     link.recovery_asked = True
+                    link.window.note_ping(now)
                     self.call(link, 'ping', (), partial(self._recovery_told, link, now))
             cluster.ping_at = min(cluster.ping_at, node.health.ping_at)
 
     def _recovery_told(self, link: Link, asked: float, answer: Answer | ShoalError) -> None:
         link.recovery_asked = False
+        link.window.note_pong(self.now)
         quick = self.now - asked <= LOOK_S + ROUND_TRIPS * link.node.zone.round_trip
         if not isinstance(answer, ShoalError) and link.node.health.note_answer(
                 bool(answer.get('unfit')), quick, self.now):
@@ -237,7 +242,8 @@ class Router:
         for link in owing:
             link.silent_ticks += 1
             far = math.ceil(link.far_s() / TICK_S)
-            if link.silent_ticks - far > (_SILENT_TICKS_MAX if link.verified else _GREETING_TICKS_MAX):
+            greeting_ticks = _HANDSHAKE_TICKS_MAX if link.has_begun_tls else _GREETING_TICKS_MAX
+            if link.silent_ticks - far > (_SILENT_TICKS_MAX if link.verified else greeting_ticks):
                 self.fail(link, 'did not answer')
             elif link.silent_ticks == 1 and self.now < link.waits_until:
                 self.call(link, 'ping', (), lambda _: None)  # so that a wait never looks like silence
@@ -314,7 +320,8 @@ class Router:
             return
         self._close(link)
         # A blocking client that is idle leaves its greetings unfinished; that is not the node's fault.
-        abandoned = not link.verified and self.now - link.opened_at > _GREETING_ABANDONED_S
+        abandoned = not link.verified and (
+            self.now - link.opened_at - link.silent_ticks * TICK_S > _GREETING_ABANDONED_S)
         # The links of many threads fail together, and count as one failure.
         if link.opened_at >= link.node.failed_at and not abandoned:
             self._cluster.failed(link.node, error, self.now, link.foreign)
@@ -358,6 +365,7 @@ class Router:
         if cluster.token:
             asked = self.now
             hello = yield 'hello', {'token': cluster.token}
+        link.takes_read_deadlines = bool(hello.get('read_deadlines')) and 'clock_ms' in hello
         self._note_clocks(link, hello, asked)
         self.heard(link, hello)
         took = self.now - asked

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What both drivers need from the operating system: clock, chance, names and sockets."""
 import _thread
+import contextlib
 import errno
 import os
 import select
@@ -14,7 +15,7 @@ from typing import Protocol
 from ._cluster import Cluster, Host
 from ._engine import Engine
 from ._layout import split_address
-from ._link import BULK_BYTES, Link, Stream
+from ._link import BULK_BYTES, UNSENT_BYTES_MAX, Link, Stream
 from ._tls import Tls
 
 _READ_BYTES = 1 << 16
@@ -119,6 +120,9 @@ class _Socket:
         try:
             self.socket.setblocking(False)
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if hasattr(socket, 'TCP_NOTSENT_LOWAT'):  # what the kernel has taken cannot be dropped any more
+                with contextlib.suppress(OSError):
+                    self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX)
             address = (host, port) if '%' not in host else socket.getaddrinfo(host, port)[0][4]
             if (error := self.socket.connect_ex(address)) not in _CONNECTING:
                 raise OSError(error, os.strerror(error))
@@ -225,6 +229,8 @@ class Sockets:
             return
         if known.blocked != bool(link.output):
             self._watch(known, not known.blocked)
+        if link.crowded:
+            self._engine.drained(now())
 
     def _receive_records(self, known: _Socket, tls: Stream, data: bytes) -> None:
         if data:
@@ -245,7 +251,7 @@ class Sockets:
                 del tls.wire[:known.socket.send(tls.wire, _NO_SIGPIPE)]
                 del link.output[:tls.seal(link.output)]
                 if known.blocked:
-                    link.silent_ticks = 0
+                    link.silent_ticks, link.has_begun_tls = 0, True
         except OSError as error:  # the next read finds it again, or the node's alert before it
             if error.errno is None:
                 raise
@@ -253,6 +259,8 @@ class Sockets:
             self._engine.lost(link, tls.failure, now(), tls.cause)
         elif known.blocked != bool(tls.wire):
             self._watch(known, not known.blocked)
+        if link.crowded:
+            self._engine.drained(now())
 
     def _exchange_records(self, known: _Socket, tls: Stream, message: bytes, poller: Poller,
                           wait_ms: float) -> bytes:

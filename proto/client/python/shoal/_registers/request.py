@@ -55,8 +55,8 @@ class RegisterRequest(Request):
             if times := link.time_options(self.submitted, self.deadline, 0):
                 options['deadline_ms'] = times['deadline_ms']
             options['retry'] = self._retry
-        elif self.wait_until is not None:
-            self._add_wait(options, link, now)
+        else:
+            self._add_read_times(method, options, link, now)
         return method, (*params, options)
 
     def refused(self, error: ShoalError) -> None:

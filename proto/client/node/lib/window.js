@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// How many calls one connection may have under way (client-protocol.md, "When a node is busy").
+
+export const CALLS_MAX = 512; // a node stops reading from a connection at 1,024
+const CALLS_MIN = 2;
+const QUICK_SHARE = 1 / 8; // of a call's timeout
+const SLOW_GROWTH = 1 / 16;
+const FORGET_MS = 1000;
+
+/** A long call alone never narrows it, because that call may have to wait for another region. */
+export class Window {
+  size = CALLS_MAX;
+  narrow = false;
+  #quickAt = -Infinity;
+  #cutAt = -Infinity;
+  #pingedAt = Infinity; // while that ping is unanswered
+  #pingMs = 0;
+
+  /** @param {number} time */
+  notePing(time) {
+    this.#pingedAt = Math.min(this.#pingedAt, time);
+  }
+
+  /** @param {number} time */
+  notePong(time) {
+    [this.#pingMs, this.#pingedAt] = [Math.max(time - this.#pingedAt, 0), Infinity];
+  }
+
+  /**
+   * @param {number} sentAt @param {number} timeoutMs @param {number} roundTripMs @param {boolean} timedOut
+   * @param {number} underWay @param {number} time
+   */
+  noteAnswer(sentAt, timeoutMs, roundTripMs, timedOut, underWay, time) {
+    const quickMs = QUICK_SHARE * timeoutMs + roundTripMs;
+    if (!timedOut && time - sentAt <= quickMs) {
+      this.#quickAt = time;
+      if (this.narrow) this.#resize(this.size + 1);
+    } else if ((timedOut && this.#quickAt < sentAt) || Math.max(this.#pingMs, time - this.#pingedAt) > quickMs) {
+      this.cut(0.5, underWay, time);
+    } else if (!timedOut) {
+      this.#resize(this.size + SLOW_GROWTH);
+    }
+  }
+
+  /** @param {number} calls @param {number} underWay @param {number} time */
+  cut(calls, underWay, time) {
+    this.#cutAt = time;
+    this.#resize(Math.min(this.size, underWay) - calls);
+  }
+
+  /** @param {number} time */
+  noteIdle(time) {
+    if (time <= this.#cutAt + FORGET_MS) return;
+    this.#pingMs = 0;
+    this.#resize(CALLS_MAX);
+  }
+
+  /** @param {number} size */
+  #resize(size) {
+    this.size = Math.min(Math.max(size, CALLS_MIN), CALLS_MAX);
+    this.narrow = this.size < CALLS_MAX;
+  }
+}

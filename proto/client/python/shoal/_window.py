@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: Apache-2.0
+"""How many calls one connection may have under way (client-protocol.md, "When a node is busy")."""
+import math
+
+CALLS_MAX = 512  # a node stops reading from a connection at 1,024
+_CALLS_MIN = 2
+_QUICK_SHARE = 1 / 8  # of a call's timeout
+_SLOW_GROWTH = 1 / 16
+_FORGET_S = 1
+
+
+class Window:
+    """A long call alone never narrows it, because that call may have to wait for another region."""
+
+    def __init__(self) -> None:
+        self.size: float = CALLS_MAX
+        self.narrow = False
+        self._quick_at = self._cut_at = -math.inf
+        self._pinged_at = math.inf  # while that ping is unanswered
+        self._ping_s = 0.0
+
+    def note_ping(self, now: float) -> None:
+        self._pinged_at = min(self._pinged_at, now)
+
+    def note_pong(self, now: float) -> None:
+        self._ping_s, self._pinged_at = max(now - self._pinged_at, 0), math.inf
+
+    def note_answer(self, sent_at: float, timeout_s: float, round_trip: float, timed_out: bool,
+                    under_way: int, now: float) -> None:
+        quick_s = _QUICK_SHARE * timeout_s + round_trip
+        if not timed_out and now - sent_at <= quick_s:
+            self._quick_at = now
+            self._resize(self.size + 1)
+        elif timed_out and self._quick_at < sent_at or max(self._ping_s, now - self._pinged_at) > quick_s:
+            self.cut(0.5, under_way, now)
+        elif not timed_out:
+            self._resize(self.size + _SLOW_GROWTH)
+
+    def cut(self, calls: float, under_way: int, now: float) -> None:
+        self._cut_at = now
+        self._resize(min(self.size, under_way) - calls)
+
+    def note_idle(self, now: float) -> None:
+        if now > self._cut_at + _FORGET_S:
+            self._ping_s = 0
+            self._resize(CALLS_MAX)
+
+    def _resize(self, size: float) -> None:
+        self.size = min(max(size, _CALLS_MIN), CALLS_MAX)
+        self.narrow = self.size < CALLS_MAX
