@@ -23,6 +23,11 @@ export interface Report {
   outcome: string;
   /** If that node is unfit, its reason, such as 'disk_full'. */
   unfit?: string;
+  /** Missing if the request has none. */
+  bucket?: string;
+  /** One more than the request's repeats, or 0 if nothing was sent. */
+  attempts: number;
+  error?: ShoalError;
 }
 
 /** `console` is one. */
@@ -601,8 +606,11 @@ export class Client {
   bucket(name: Data, options?: BucketOptions): Bucket<Buffer, Data>;
   /** Waits until it holds the lock, which is the register with this name. */
   lock(bucket: Data, key: Data, options?: LockOptions): Promise<Lock>;
-  /** Requests that are under way fail with the code 'closed'. */
-  close(): void;
+  /**
+   * Requests that are under way fail with the code 'closed'. If a lock is being taken or freed, it first waits briefly
+   * for that, so await it before `process.exit()`. It never rejects.
+   */
+  close(): Promise<void>;
 }
 
 export class ShoalError extends Error {

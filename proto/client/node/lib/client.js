@@ -10,7 +10,7 @@ import { drop } from './drop.js';
 import { ShoalError, errorOf } from './errors.js';
 import { DECODE, Follower } from './following/follower.js';
 import { declareGroups } from './groups.js';
-import { Lock } from './lock.js';
+import { Lock, Locks } from './lock.js';
 import { many } from './batches/many.js';
 import { checkTimeout, exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
@@ -47,8 +47,7 @@ export class Client {
   #registers;
   /** @type {Lines} */
   #updates = new Map();
-  /** @type {Lines} */
-  #locks = new Map();
+  #locks = new Locks();
 
   /** @param {string | readonly string[] | null} [nodes] @param {ClientOptions} [options] */
   constructor(nodes, options) {
@@ -268,7 +267,8 @@ export class Client {
     return Lock.acquire(this.#registers, this.#locks, [bucket, key], options, this.#timeoutMs);
   }
 
-  close() {
+  async close() {
+    if (this.#locks.unsettled.size > 0) await this.#locks.settle();
     this.#cluster.close();
   }
 

@@ -58,6 +58,11 @@ export function asShoalError(cause) {
   return Object.assign(errorOf('malformed', 'the answer is not what the protocol says'), { cause });
 }
 
+/** Several requests may share an error, but each has its own `mayApply`. @param {ShoalError} error @param {boolean} mayApply */
+export function copyOf(error, mayApply) {
+  return Object.assign(errorOf(error.code, error.message, error.details), error, { mayApply });
+}
+
 /**
  * Rejects with a copy of the error whose stack names the functions that await the request. The
  * original was made in a callback of a socket or a timer, and several requests may share it. V8 finds
@@ -69,7 +74,7 @@ export async function failInCaller(error, mayApply, names) {
   // The promise of this function becomes a link of that chain only after the first of these steps.
   await null;
   await null;
-  const copy = Object.assign(errorOf(error.code, error.message, error.details), error, { mayApply });
+  const copy = copyOf(error, mayApply);
   Error.captureStackTrace(copy, failInCaller);
   if (names) {
     // Loggers print what is enumerable, and a key may be a secret, such as the id of a session.

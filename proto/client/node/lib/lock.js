@@ -20,10 +20,25 @@ const TTL_MS_MIN = 100;
 const TRUSTED_SHARE = 0.9; // of the ttl; the rest is for late timers and the nodes' clocks
 const EXPIRIES_MAX = 3; // of its own puts, before the first renewal arrived
 const WATCH_MS = 250; // timers stop while the machine is suspended
+const CLOSE_MS = 2000;
+const POLL_MS = 2;
 const RETRY_MS_MAX = 600; // long enough for an idle client to let the process end
 
 /** A program that keeps only the signal keeps the lock. @type {WeakMap<AbortSignal, Lock>} */
 const locksOfSignals = new WeakMap();
+
+/** What the locks of one client share. */
+export class Locks {
+  /** @type {import('./turns.js').Lines} */
+  lines = new Map();
+  /** Those that are being taken or freed. Each would stay held until it expires if the client closed now. @type {Set<Lock>} */
+  unsettled = new Set();
+
+  /** Waits briefly until there are none. */
+  async settle() {
+    for (const until = now() + CLOSE_MS; this.unsettled.size > 0 && now() < until;) await sleep(POLL_MS);
+  }
+}
 
 /** @implements {Api} */
 export class Lock {
@@ -39,6 +54,9 @@ export class Lock {
   #renewing = false;
   /** A renewal without a known outcome may have changed the version, or may still change it. */
   #inDoubt = false;
+  /** A put whose attempt has failed may be stored until then. */
+  #doubtUntil = -Infinity;
+  #unsettled;
   #loss = new AbortController();
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
@@ -48,16 +66,21 @@ export class Lock {
   #released;
 
   /**
-   * @param {Registers} registers @param {import('./turns.js').Lines} lines @param {[Data, Data]} names
+   * @param {Registers} registers @param {Locks} locks @param {[Data, Data]} names
    * @param {LockOptions | undefined} options @param {number} timeoutMs
    */
-  static async acquire(registers, lines, names, options, timeoutMs) {
+  static async acquire(registers, { lines, unsettled }, names, options, timeoutMs) {
     const { wait_ms: waitMs = Infinity, signal, ...settings } = protocolOptions('lock', options);
     if (!(typeof waitMs === 'number' && waitMs >= 0)) throw errorOf('bad_request', 'waitMs must be a number from 0');
-    const lock = new Lock(registers, names, { timeout_ms: timeoutMs, ...settings });
+    const lock = new Lock(registers, unsettled, names, { timeout_ms: timeoutMs, ...settings });
     const turn = new Turn(lines, lock.#names);
     try {
       await lock.#contend(turn, now() + waitMs, signal);
+      unsettled.delete(lock);
+    } catch (error) {
+      if (lock.#doubtUntil > -Infinity) lock.#free();
+      else unsettled.delete(lock);
+      throw error;
     } finally {
       // The next task watches the register like any other client, so all have the same chance.
       turn.pass(lock.#version || turn.version);
@@ -68,14 +91,18 @@ export class Lock {
     return lock;
   }
 
-  /** @param {Registers} registers @param {[Data, Data]} names @param {import('./options.js').Options} options */
-  constructor(registers, [bucket, key], { ttl_ms: ttlMs = TTL_MS, timeout_ms: timeoutMs, holder }) {
+  /**
+   * @param {Registers} registers @param {Set<Lock>} unsettled @param {[Data, Data]} names
+   * @param {import('./options.js').Options} options
+   */
+  constructor(registers, unsettled, [bucket, key], { ttl_ms: ttlMs = TTL_MS, timeout_ms: timeoutMs, holder }) {
     if (!(Number.isInteger(ttlMs) && ttlMs >= TTL_MS_MIN)) {
       throw errorOf('bad_request', `the ttlMs of a lock must be an integer from ${TTL_MS_MIN}`);
     }
     // It is unique, so that a get tells whether the register is still this lock's.
     this.holder = `${holder ?? `${hostname()} ${process.pid}`} ${randomBytes(8).toString('hex')}`;
     this.#registers = registers;
+    this.#unsettled = unsettled;
     this.#names = [toBytes('bucket', bucket, 1, 255), toBytes('key', key, 1, 1024)];
     this.#ttlMs = ttlMs;
     this.#timeoutMs = checkTimeout(timeoutMs);
@@ -105,13 +132,15 @@ export class Lock {
   /** @param {Turn} turn @param {number} until @param {AbortSignal} [signal] */
   async #contend(turn, until, signal) {
     for (let round = 1, foundHeld = false, expiries = 0; ; round++) {
+      this.#unsettled.delete(this);
       await turn.take(until, Infinity, signal);
       foundHeld ||= turn.version > 0;
       const absent = turn.version > 0 &&
         await this.#registers.awaitAbsence(this.#names, turn.version, { timeout_ms: this.#timeoutMs }, until, signal);
       if (!absent && round > 1 && !signal?.aborted) await sleep(Math.max(Math.min(backoffMs(round), until - now()), 0));
       signal?.throwIfAborted();
-      const trustedBefore = this.#trustedUntil;
+      const [trustedBefore, begun] = [this.#trustedUntil, now()];
+      this.#unsettled.add(this);
       try {
         return await this.#take();
       } catch (cause) {
@@ -127,6 +156,7 @@ export class Lock {
           }
           if (now() >= until) throw errorOf('conflict', `the lock ${this.#names.join('/')} is held`, error.details);
         } else {
+          if (error.mayApply || this.#trustedUntil !== trustedBefore) this.#doubtUntil = begun + this.#timeoutMs;
           if (!foundHeld) turn.failed(error);
           if (!(foundHeld && isTemporary(error)) || now() >= until) throw error;
           this.#inDoubt = true;
@@ -191,15 +221,41 @@ export class Lock {
 
   async #release() {
     clearTimeout(this.#timer);
+    if (this.lost) this.#free(); // a late renewal may have kept it
     this.signal.throwIfAborted();
     this.#inDoubt ||= this.#renewing;
+    this.#unsettled.add(this);
     try {
       await this.#delete();
     } catch (error) {
       if (!(error instanceof Conflict)) throw error;
       this.#lose('its register has changed');
       throw this.#loss.signal.reason;
+    } finally {
+      this.#unsettled.delete(this);
     }
+  }
+
+  /**
+   * Frees a lock that may be ours, while the caller goes on. A put that is still under way may be stored until its
+   * deadline, so it keeps looking until then. Never rejects.
+   */
+  async #free() {
+    this.#unsettled.add(this);
+    for (let round = 1, isLast = false; !isLast; round++) {
+      if (round > 1) await sleep(backoffMs(round));
+      isLast = now() >= this.#doubtUntil;
+      try {
+        const { value, version } = await this.#registers.get(...this.#names, { timeoutMs: this.#timeoutMs });
+        if (!value?.equals(Buffer.from(this.holder))) continue;
+        [this.#version, this.#inDoubt] = [version, true];
+        await this.#delete();
+        break;
+      } catch (error) {
+        isLast ||= !isTemporary(/** @type {ShoalError} */ (error));
+      }
+    }
+    this.#unsettled.delete(this);
   }
 
   #delete() {

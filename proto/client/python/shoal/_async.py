@@ -207,8 +207,15 @@ class AsyncClient(BaseClient):
         return AsyncBucket(self, name, codec, defaults)
 
     async def close(self) -> None:
-        """Requests that are under way fail with the code 'closed'."""
+        """Waits briefly for locks that are being taken or freed. Other requests that are under way then
+        fail with the code 'closed'."""
         self._notice_fork()
+        try:
+            await follow_async(self._unsettled.await_all(), self._run)
+        finally:
+            self._close_drivers()
+
+    def _close_drivers(self) -> None:
         for drivers in self._drivers, self._urgent_drivers:
             loop = drivers.closed_in = asyncio.get_running_loop()
             if driver := drivers.by_loop.pop(id(loop), None):

@@ -11,6 +11,7 @@ from ._data_types import TypedRequest
 from ._errors import ShoalError
 from ._options import Options, check_options, to_bytes
 from ._registers.request import RegisterRequest
+from ._registers.unsettled import Unsettled
 from ._request import Request
 from ._settings import (File, clean_token, default_nodes, default_token, parse_level, parse_nodes,
                         parse_regions, parse_url, parse_zone)
@@ -84,6 +85,7 @@ class BaseClient:
         """Begins without connections, in a new client or a new process."""
         self._cluster = cluster
         self._lines = Lines()
+        self._unsettled = Unsettled()
         self._pid = os.getpid()
 
     def _notice_fork(self) -> None:
@@ -120,7 +122,7 @@ class BaseClient:
                    options: Mapping[str, object]) -> Steps[Written]:
         """Runs the put after the earlier overwrites of its key, or not at all."""
         with self._turn('overwrite', bucket, key) as turn:
-            turn.terms = {**options, 'timeout_ms': None}
+            turn.terms = {name: value for name, value in options.items() if name != 'timeout_ms'}
             has_turn = yield from turn.wait(put.deadline)
             if has_turn and not (now() > (put.submitted + put.deadline) / 2 and turn.step_aside()):
                 written: Written = yield put
@@ -138,10 +140,12 @@ class BaseClient:
         outcome, node = request.outcome, request.node
         code = outcome.code if isinstance(outcome, ShoalError) else 'ok' if outcome else 'cancelled'
         method = request.method if request.wait_until is None else 'watch'  # a wait is no latency
+        attempts = request.repeated + bool(node)
         try:
             self._on_request(Report(method, node.address if node else None,
                                     (now() - request.submitted) * 1000, code,
-                                    node and node.health.unfit or None))
+                                    node and node.health.unfit or None, request.bucket, attempts,
+                                    outcome if isinstance(outcome, ShoalError) else None))
         except Exception:
             log.exception('on_request failed')
 

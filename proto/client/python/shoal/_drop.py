@@ -57,6 +57,7 @@ class DropRequest(Request):
         return error.code not in ('refused', 'unknown_method') and super().repeats(node, error, now)
 
     def one_page(self, bucket: bytes, cursor: bytes) -> Plan[tuple[int, bytes | None]]:
+        self._bucket = bucket
         answer = yield 'drop', (bucket,), {**self._options, 'cursor': cursor}
         # A delete or a later read has failed. The cursor still points before it.
         if answer.get('uncounted') and not (self._may_repeat and answer['cursor']):

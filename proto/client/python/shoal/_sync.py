@@ -177,8 +177,10 @@ class Client(BaseClient):
         return Bucket(self, name, codec, defaults)
 
     def close(self) -> None:
-        """Requests that are under way fail with the code 'closed'."""
+        """Waits briefly for locks that are being taken or freed. Other requests that are under way then
+        fail with the code 'closed'."""
         self._notice_fork()
+        follow(self._unsettled.await_all(), self._run)
         self._pool.close()
         self._urgent_pool.close()
 

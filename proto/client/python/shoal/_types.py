@@ -347,12 +347,17 @@ class Sum:
 @dataclass(frozen=True, slots=True)
 class Report:
     """A request that has ended. `node` is the address that was asked last, if any was. `outcome` is
-    'ok', the code of the error, or 'cancelled'. If that node is unfit, `unfit` is its reason."""
+    'ok', the code of the error, or 'cancelled'. If that node is unfit, `unfit` is its reason.
+    `bucket` is None if the request has none. `attempts` is one more than its repeats, or 0 if nothing
+    was sent."""
     method: str
     node: str | None
     duration_ms: float
     outcome: str
     unfit: str | None = None
+    bucket: bytes | None = None
+    attempts: int = 0
+    error: ShoalError | None = field(default=None, compare=False)
 
 
 Hook = Callable[[Report], object]

@@ -83,6 +83,7 @@ def _goes_on_alone(error: ShoalError, batch: _Batch) -> bool:
 
 class Many(Request):
     """Its outcome has a result or an error for each key."""
+    _bucket: bytes
 
     def __init__(self, cluster: Cluster, method: str, bucket: bytes, options: Options, timeout_ms: int,
                  now: float) -> None:

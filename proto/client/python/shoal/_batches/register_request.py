@@ -67,6 +67,7 @@ def _goes_on_alone(error: ShoalError) -> bool:
 
 class ManyRegisters(RegisterRequest):
     """Its outcome has a result or an error for each key."""
+    _bucket: bytes
 
     def __init__(self, cluster: Cluster, method: str, bucket: bytes, options: Options, timeout_ms: int,
                  now: float) -> None:

@@ -17,16 +17,19 @@ from .._turns import Turn
 from .._types import Register
 from .._watch import Watch
 from .calls import RegisterCalls
+from .unsettled import Unsettled
 
 _RENEW_AFTER, _LOST_AFTER = 1 / 3, 0.9  # of the ttl, from when the last put or touch was sent
-_UNDO_S = 0.25
+_UNDO_S = 0.25  # for which a caller that has failed waits until its lock is free
 _EXPIRIES_MAX = 3  # of its own puts, before the first renewal arrived
 
 
 class Lease:
     """The renewal and the holder share it without a lock."""
 
-    def __init__(self, calls: RegisterCalls, name: Name, options: Options) -> None:
+    def __init__(self, calls: RegisterCalls, name: Name, options: Options, unsettled: Unsettled,
+                 spawn: Callable[[Steps[None]], object]) -> None:
+        """`spawn` runs steps in a thread or a task of their own."""
         self.pid = os.getpid()
         # Unique, so that a get tells whether the lock is still this lease's.
         self.holder = f'{options.get("holder", f"{socket.gethostname()} {self.pid}")} {os.urandom(8).hex()}'
@@ -34,6 +37,8 @@ class Lease:
         self.ended = False
         self.forgotten: object = None  # the lock, once nothing else refers to it
         self._calls, self._name, self._options = calls, name, options
+        self._unsettled, self._spawn = unsettled, spawn
+        self._doubt_until = -math.inf  # a put whose attempt has failed may be stored until then
         self._ttl = options['ttl_ms'] / 1000
         self._version = 0
         self._sent = -math.inf
@@ -47,9 +52,17 @@ class Lease:
 
     def acquire(self) -> Steps[None]:
         """Only the first of a client's waiters asks the nodes, and competes there with other clients."""
-        with self._calls.turn('lock', *self._name) as turn:
-            yield from self._compete(turn, now() + self._options.get('wait_ms', math.inf) / 1000)
-            turn.line.held_version = self._version
+        try:
+            with self._calls.turn('lock', *self._name) as turn:
+                yield from self._compete(turn, now() + self._options.get('wait_ms', math.inf) / 1000)
+                turn.line.held_version = self._version
+        except BaseException as error:
+            if self._doubt_until > -math.inf and not isinstance(error, GeneratorExit):
+                yield from self._free_apart()
+            else:
+                self._unsettled.discard(self)
+            raise
+        self._unsettled.discard(self)
 
     def _compete(self, turn: Turn, limit: float) -> Steps[None]:
         waits, in_doubt, expiries = pauses(), False, 0
@@ -63,7 +76,8 @@ class Lease:
                 return (yield from self._try())
             except Conflict as conflict:
                 if in_doubt:  # the holder may be an attempt that failed
-                    yield from self._undo()
+                    with contextlib.suppress(ShoalError):
+                        yield from self._free_if_ours()
                 found_held, in_doubt, held = True, False, conflict.version
                 turn.line.held_version = held
                 expired = self._sent != sent_before and now() >= self._sent + _LOST_AFTER * self._ttl
@@ -77,6 +91,7 @@ class Lease:
                 if not (found_held and is_temporary(error)) or now() >= limit:
                     raise
                 in_doubt = True
+            self._unsettled.discard(self)
             yield from turn.wait(limit)  # an outage may have broken up the line
             if not (held and (yield from self._await_release(held, limit))):
                 yield max(min(next(waits), limit - now()), 0)
@@ -122,27 +137,36 @@ class Lease:
         if self.pid != os.getpid():
             return
         if self._loss:
-            yield from self._undo()
+            yield from self._free_apart()
             raise self._lost_error()
+        self._unsettled.add(self)
         try:
             yield from self._write('register_delete', {}, math.inf)
-        except Conflict as conflict:
-            self._lose(conflict)
+        except BaseException as error:
+            if not isinstance(error, (ShoalError, GeneratorExit)):  # it was cancelled or interrupted
+                yield from self._free_apart()
+                raise
+            self._unsettled.discard(self)
+            if not isinstance(error, Conflict):
+                raise
+            self._lose(error)
             raise self._lost_error() from None
+        self._unsettled.discard(self)
 
     def _try(self) -> Steps[None]:
         options = {'if_absent': True, 'ttl_ms': self._options['ttl_ms']}
         put = self._calls.put(*self._name, self.holder, options | self._timeout(math.inf))
+        self._unsettled.add(self)
         try:
             self._version = token = (yield put).version
             self._sent = put.submitted
             if now() > self._sent + _RENEW_AFTER * self._ttl:  # a failover has taken much of the ttl
                 yield from self._touch(math.inf)
-        except (Conflict, GeneratorExit):
+        except Conflict:
             raise
         except BaseException:
             if put.may_apply:
-                yield from self._undo()
+                self._doubt_until = put.deadline
             raise
         self.token = token
 
@@ -180,12 +204,33 @@ class Lease:
         self._version = seen.version
         return True
 
-    def _undo(self) -> Steps[None]:
-        """Briefly tries to free a lock that may be ours, so that others need not wait for its expiry."""
-        until = now() + _UNDO_S
-        with contextlib.suppress(ShoalError):
-            if (yield from self._is_ours(until)):
-                yield from self._write('register_delete', {}, until)
+    def _free_apart(self) -> Steps[None]:
+        """Frees a lock that may be ours, whatever becomes of the caller, and waits briefly for that."""
+        self._unsettled.add(self)
+        self._spawn(self._free())
+        yield from self._unsettled.await_one(self, _UNDO_S)
+
+    def _free(self) -> Steps[None]:
+        """A put that is still under way may be stored until its deadline, so it keeps looking until then."""
+        try:
+            for pause in pauses():
+                is_last = now() >= self._doubt_until
+                try:
+                    if (yield from self._free_if_ours()):
+                        return
+                except ShoalError as error:
+                    is_last |= not is_temporary(error)
+                if is_last:
+                    return
+                yield pause
+        finally:
+            self._unsettled.discard(self)
+
+    def _free_if_ours(self) -> Steps[bool]:
+        if not (yield from self._is_ours(math.inf)):
+            return False
+        yield from self._write('register_delete', {}, math.inf)
+        return True
 
     def _ending(self, request: Request, until: float) -> Request:
         request.ends_at = min(request.ends_at, until)

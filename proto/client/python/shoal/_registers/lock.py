@@ -5,13 +5,15 @@ import asyncio
 import contextlib
 import sys
 import weakref
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from .._base import BaseClient
 from .._cluster import log
 from .._errors import ShoalError, error_of
 from .._options import check_options, to_bytes
+from .._request import Request
 from .._steps import Steps, follow, follow_async
 from .._types import Data
 from .._typing import Self
@@ -23,6 +25,21 @@ if TYPE_CHECKING:
     from .._sync import Client
 
 _TTL_MS, _TTL_MIN_MS = 10_000, 100
+_freeing: set[asyncio.Task[None]] = set()  # an event loop does not keep its tasks alive
+
+
+def _spawn_thread(run: Callable[[Request], Any], steps: Steps[None]) -> None:
+    try:
+        if sys.is_finalizing():
+            raise RuntimeError('a new thread would never run')
+        _thread.start_new_thread(follow, (steps, run))
+    except RuntimeError:
+        follow(steps, run)
+
+
+def _spawn_task(run: Callable[[Request], Awaitable[Any]], steps: Steps[None]) -> None:
+    _freeing.add(task := asyncio.create_task(follow_async(steps, run), name='shoal lock'))
+    task.add_done_callback(_freeing.discard)
 
 
 class _BaseLock:
@@ -38,7 +55,7 @@ class _BaseLock:
             raise error_of('bad_request', 'wait_ms must not be negative')
         if not 1 <= self._options['timeout_ms'] <= 60000:
             raise error_of('bad_request', 'timeout_ms must be 1 to 60000')
-        self._calls, self._on_lost = RegisterCalls(client), on_lost
+        self._client, self._calls, self._on_lost = client, RegisterCalls(client), on_lost
         self._in_use: dict[str, Lease] = {}  # so that setdefault picks one winner
 
     def __del__(self) -> None:
@@ -65,8 +82,9 @@ class _BaseLock:
             raise RuntimeError('this lock has not been acquired')
         return self._latest
 
-    def _acquire(self) -> Steps[Lease]:
-        lease = Lease(self._calls, self._name, self._options)
+    def _acquire(self, spawn: Callable[[Steps[None]], object]) -> Steps[Lease]:
+        self._client._notice_fork()
+        lease = Lease(self._calls, self._name, self._options, self._client._unsettled, spawn)
         if self._in_use.setdefault('lease', lease) is not lease:
             raise RuntimeError('this lock object is in use; call lock() for each holder')
         try:
@@ -112,7 +130,7 @@ class Lock(_BaseLock):
 
     def acquire(self) -> Self:
         """Waits for the lock. Raises Conflict when `wait_ms` is over."""
-        self._start_renewal(follow(self._acquire(), self._run))
+        self._start_renewal(follow(self._acquire(partial(_spawn_thread, self._run)), self._run))
         return self
 
     def release(self) -> None:
@@ -147,7 +165,7 @@ class AsyncLock(_BaseLock):
         self._run = client._run
 
     async def acquire(self) -> Self:
-        lease = await follow_async(self._acquire(), self._run)
+        lease = await follow_async(self._acquire(partial(_spawn_task, self._run)), self._run)
         self._renewal = asyncio.create_task(follow_async(self._renew(lease), self._run), name='shoal lock')
         return self
 

@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the Python and Node.js clients tell their hooks, and what they show when they are printed."""
+import asyncio
+import contextvars
+import json
+
+import pytest
+
+from harness.client_rules import CLIENTS, behind_proxies, execute, fails
+from harness.python_client import shoal
+
+pytestmark = pytest.mark.quick
+
+SECRET = '5a' * 32
+NOT_READY, TOO_LARGE = ['not_ready', 'as planned', {'may_apply': False}], ['too_large', 'as planned', {}]
+# The caller's context, the method, the bucket, the attempts and the code of the error.
+EXPECTED = [['first', 'put', 'b', 3, None], ['second', 'put', 'c', 1, 'too_large'],
+            ['third', 'list', 'd', 1, None], ['fourth', 'ping', None, 1, None]]
+NODE_JS = f"""
+import {{ AsyncLocalStorage }} from 'node:async_hooks';
+import {{ inspect }} from 'node:util';
+import {{ Client }} from './lib/client.js';
+
+const [span, reports] = [new AsyncLocalStorage(), []];
+const onRequest = ({{ method, bucket, attempts, error }}) =>
+  reports.push([span.getStore(), method, bucket, attempts, error?.code]);
+const db = new Client(process.argv[1], {{ timeoutMs: 30000, onRequest }});
+await span.run('first', () => db.put('b', 'k', 'v'));
+await span.run('second', () => db.put('c', 'k', 'v').catch(() => {{}}));
+await span.run('third', () => db.list('d').next());
+await span.run('fourth', () => db.ping());
+const secret = Client.fromUrl('shoal://app.{SECRET}@127.0.0.1:1');
+const printed = [secret, secret.bucket('b')].map(
+  (each) => inspect(each, {{ depth: 9, showHidden: true }}) + JSON.stringify(each));
+console.log(JSON.stringify([reports, printed.join()]));
+"""
+
+
+class PlannedPuts:
+    def __init__(self):
+        self.answers = [NOT_READY, NOT_READY, None, TOO_LARGE]
+
+    def get(self, method):
+        return self.answers.pop(0) if method == 'put' else None
+
+
+def test_a_hook_gets_each_call_in_the_context_of_its_caller(cluster):
+    def hook(report):
+        assert report.node == proxy.address and report.duration_ms > 0
+        reports.append([span.get(), report.method, report.bucket and report.bucket.decode(), report.attempts,
+                        report.error and report.error.code])
+
+    async def listed(db):
+        return [each async for each in db.list('d')]
+
+    async def within(name, call):
+        span.set(name)
+        await call
+
+    async def with_tasks():
+        async with shoal.AsyncClient(proxy.address, on_request=hook) as db:
+            calls = db.put('b', 'k', 'v'), db.put('c', 'k', 'v'), listed(db), db.ping()
+            for (name, *_), call in zip(EXPECTED, calls):
+                await asyncio.gather(within(name, call), return_exceptions=True)
+
+    proxy, = behind_proxies(cluster, 'a')
+    span, reports, proxy.faults = contextvars.ContextVar('span'), [], PlannedPuts()
+    with shoal.Client(proxy.address, on_request=hook) as db:
+        for (name, *_), call in zip(EXPECTED, (lambda: db.put('b', 'k', 'v'),
+                                               lambda: fails('TooLarge', '', db.put, 'c', 'k', 'v'),
+                                               lambda: list(db.list('d')), db.ping)):
+            span.set(name)
+            call()
+    proxy.faults = PlannedPuts()
+    asyncio.run(with_tasks())
+    assert reports == 2 * EXPECTED
+
+    proxy.faults = PlannedPuts()
+    said = execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS, proxy.address)
+    reports, printed = json.loads(said)
+    assert reports == EXPECTED and 'Client' in printed and SECRET not in printed
+
+
+def test_printing_a_python_client_shows_no_token():
+    for kind in shoal.Client, shoal.AsyncClient:
+        db = kind.from_url(f'shoal://app.{SECRET}@127.0.0.1:1')
+        for each in db, db.bucket('b'), db.registers, db.lock('b', 'k'):
+            assert SECRET not in f'{each} {each!r} {vars(each)}'
