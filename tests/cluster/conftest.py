@@ -98,9 +98,10 @@ def only_listed_packages(request):
 @pytest.fixture
 def patient_clients(monkeypatch):
     """The Python and Node.js clients wait for a silent node, which they usually give up after a second.
-    With sanitizers on a busy machine, one large request can keep a node silent for longer."""
+    With sanitizers on a busy machine, one large request can keep a node silent for longer. Nor do they
+    avoid a node as slow, so a test may rely on which node they choose."""
     from harness.python_client import shoal
-    for name in '_PING_TICKS', '_DOUBT_TICKS', '_SILENT_TICKS_MAX', '_GREETING_TICKS_MAX':
+    for name in '_PING_TICKS', '_DOUBT_TICKS', '_SILENT_TICKS_MAX', '_GREETING_TICKS_MAX', 'LATE_LOOKS':
         monkeypatch.setattr(shoal._router, name, 100 * getattr(shoal._router, name))
     script = ROOT / 'tests/cluster/harness/patient_clients.cjs'
     monkeypatch.setenv('NODE_OPTIONS', f'--require "{script}"', prepend=' ')

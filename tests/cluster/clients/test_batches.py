@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """get_many, put_many and delete_many: on the wire, in Python and Node.js, and in the tool."""
 import asyncio
+import functools
 import json
+import types
 
 import pytest
 
@@ -130,7 +132,8 @@ def check_calls(db, b, proxies):
     db.put_many(b, [(key, key) for key in keys], overwrite=True)
     seen = db.get_many(b, keys + ['absent'])
     assert values(seen) == [[key.encode()] for key in keys] + [[]]
-    assert not heard(proxies, 'get') and not heard(proxies, 'put') and len(heard(proxies, 'put_many')) < 60
+    assert not heard(proxies, 'get') and not heard(proxies, 'put')
+    assert len(heard(proxies, 'put_many')) < len(keys) / 5  # answers that trickle in make batches smaller
     assert not any('overwrite' in params[-1] for params in heard(proxies, 'put_many'))
     contexts = [fields(each).context for each in seen]
     error = fails('TooLarge', "2 of 4 keys failed; the first, 'k1': ", db.put_many, b, [
@@ -153,10 +156,17 @@ def check_calls(db, b, proxies):
 def check_repeats(db, b, proxies):
     """Only what failed is sent again, and under its request id."""
     forget(proxies)
-    proxies[0].faults = {'put_many': WITHHOLD}
+    chosen = {}  # a client may avoid any one node as slow, so the first that gets a batch loses it
+
+    def loses(proxy, method):
+        return method == 'put_many' and chosen.setdefault('proxy', proxy) is proxy and WITHHOLD
+
+    for proxy in proxies:
+        proxy.faults = types.SimpleNamespace(get=functools.partial(loses, proxy))
     db.put_many(b, [(f'r{number}', 'v') for number in range(60)])
-    lost = [element for params in proxies[0].heard('put_many') for element in params[1]]
-    sent = [(element, params) for params in heard(proxies[1:], 'put_many') for element in params[1]]
+    others = [proxy for proxy in proxies if proxy is not chosen['proxy']]
+    lost = [element for params in chosen['proxy'].heard('put_many') for element in params[1]]
+    sent = [(element, params) for params in heard(others, 'put_many') for element in params[1]]
     ids = {element[0]: element[2]['request_id'] for element in lost}
     assert 0 < len(ids) < 60 and len(sent) == 60
     for (key, _, options), params in sent:

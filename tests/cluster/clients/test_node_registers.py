@@ -73,7 +73,7 @@ def test_a_watch_reports_outages_and_ends_with_its_cluster(cluster):
         assert process.wait() == 0
 
 
-def test_requests_go_to_the_first_owner_from_few_callers(cluster):
+def test_requests_go_to_the_first_owner_from_few_callers(cluster, patient_clients):
     proxies = behind_proxies(cluster)
     for proxy in proxies:
         proxy.faults = {'drop': WITHHOLD}

@@ -5,3 +5,11 @@ const usual = globalThis.setInterval;
 
 globalThis.setInterval = (tick, ms, ...rest) =>
   usual(tick, new Error().stack.includes('/lib/connection.js') ? 100 * ms : ms, ...rest);
+
+// It also finds no node slow, because its looks at late connections become as rare.
+const timers = require('node:timers');
+const { setTimeout: later } = timers;
+
+timers.setTimeout = (look, ms, ...rest) =>
+  later(look, new Error().stack.includes('/lib/health.js') ? 100 * ms : ms, ...rest);
+require('node:module').syncBuiltinESMExports();
