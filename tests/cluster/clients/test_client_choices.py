@@ -119,8 +119,8 @@ class Case:
         elif claim == 'rising':
             assert numbers == sorted(set(numbers)) and numbers[-1] == len(self.outcomes) - 1, numbers
         elif claim == 'newest_first':
-            later = numbers[self.nodes.written_while_held:]
-            assert statistics.mean(later[:len(later) // 2]) > statistics.mean(later[len(later) // 2:]), later
+            held, later = self.nodes.written_while_held, numbers[self.nodes.written_while_held:]
+            assert statistics.mean(later[:len(later) // 3 + 1]) > (held + len(self.outcomes)) / 2, later
         else:
             assert claim == 'some_unsent'
             assert len(unsent) >= len(self.outcomes) / 4 and not unsent & set(numbers), self.outcomes
@@ -139,7 +139,7 @@ class Case:
         elif first in ('connect', 'flood', 'expect'):
             getattr(self, first)(*words)
         elif first == 'hold':
-            self.nodes.held_until = time.monotonic() + float(words[0][:-1])
+            self.nodes.hold_s = float(words[0][:-1])
         elif 'are' in words:
             for name in first, *words[:-2]:
                 self.nodes.set_state(name, words[-1])

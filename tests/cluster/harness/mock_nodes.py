@@ -42,8 +42,9 @@ class MockNodes:
         self.greeted = set()
         self.requests = []  # the names of the nodes that got them, with ! for a retry
         self.written = []  # the key and the first bytes of the value of each put
-        self.held_until = 0  # no request is answered before
+        self.hold_s = 0  # answers are held until no request has come for so long
         self.written_while_held = 0
+        self._held, self._held_until = [], 0
         self.options = {}  # of the last request
         self.token = None  # that they ask for
         self.on_request = None
@@ -74,6 +75,9 @@ class MockNodes:
             if key.data:
                 self._read(key.fileobj, *key.data)
         now = time.monotonic()
+        if self._held and now >= self._held_until:
+            self._answers = sorted(self._answers + self._held)
+            self._held, self.hold_s, self.written_while_held = [], 0, len(self.written)
         while self._answers and self._answers[0][0] <= now:
             _, _, connection, packed = heapq.heappop(self._answers)
             with contextlib.suppress(OSError):
@@ -135,10 +139,11 @@ class MockNodes:
             if state in REFUSALS:
                 error, result = [REFUSALS[state], 'as the case says', {'may_apply': False, **unfit}], None
         due = time.monotonic() + delay_s(state, method, options)
-        if method not in UPKEEP and due < self.held_until:
-            due, self.written_while_held = self.held_until, len(self.written)
         packed = msgpack.packb([1, msgid, error, result])
-        heapq.heappush(self._answers, (due, next(self._serials), connection, packed))
+        held = self.hold_s and method not in UPKEEP
+        if held:
+            self._held_until = time.monotonic() + self.hold_s
+        heapq.heappush(self._held if held else self._answers, (due, next(self._serials), connection, packed))
 
     def _result(self, name, method, params):
         digest = 2 if self.states[name] == 'stranded' else 1

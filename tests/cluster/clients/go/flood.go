@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -39,6 +40,7 @@ func flood(db *shoal.Client, kind string, numbers []string) string {
 				_, errs[i] = bucket.Put(ctx, items[i].Key, items[i].Value, timeout)
 			}
 		}(i)
+		runtime.Gosched()
 		if kind == "overwrite" { // so that the calls enter the library in their order
 			time.Sleep(20 * time.Millisecond)
 		}
