@@ -31,9 +31,7 @@ struct walk {
     struct export_totals exported;
     bool plain_follows; /* export: this is the walk through the registers */
     uint64_t count;
-    bool uncounted;     /* a failed delete or write of the output may have taken effect */
-    bool counted_first; /* drop: `first_count` keys were there before it began */
-    uint64_t first_count;
+    bool uncounted; /* a failed delete or write of the output may have taken effect */
     bool denied;    /* the token does not allow it */
     json_t *report; /* drop --json: takes the error in place of standard output */
 };
@@ -161,10 +159,6 @@ static enum exit_code walk_pages(struct walk *walk)
         }
         progress_show(&progress, page.done_ppm, walk->count, shoal_now_us());
     } while (page.cursor_size > 0 || turn_to_plain_keys(walk, &progress));
-    if (walk->uncounted && walk->counted_first) {
-        walk->count = MAX(walk->count, walk->first_count);
-        walk->uncounted = false;
-    }
     progress_end(&progress, walk->count, shoal_now_us());
     return TOOL_OK;
 }
@@ -208,30 +202,6 @@ enum exit_code tool_list(struct tool *tool)
     return TOOL_OK;
 }
 
-/* If a node fails during a drop, nobody knows how many of its deletes took effect. The number of
- * keys before the drop then gives the count. False: they could not be counted. */
-static bool count_first(const struct tool *tool, uint64_t *ret_count)
-{
-    struct shoal_page page = {0};
-    struct progress progress;
-
-    progress_begin(&progress, "counting", 1000000, shoal_now_us());
-    progress.quiet = tool->arguments.json;
-    do {
-        struct shoal_request request = page_request(&tool->arguments, SHOAL_LIST, &page);
-        CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-
-        request.options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS |
-                               SHOAL_OPTION_REGISTERS;
-        if (interrupted() || shoal_call(tool->shoal, &request, &reply) != 0 ||
-            !shoal_page_open(&reply, &page))
-            return false;
-        *ret_count += page.count;
-        progress_show(&progress, page.done_ppm, *ret_count, shoal_now_us());
-    } while (page.cursor_size > 0);
-    return true;
-}
-
 /* Whoever erases a customer's data must learn what is left. `report` is NULL without --json. */
 static void report_registers_left(const struct tool *tool, json_t *report)
 {
@@ -259,7 +229,6 @@ enum exit_code tool_drop(struct tool *tool)
     if (check_names(&tool->arguments) != TOOL_OK)
         return TOOL_ERROR;
     interrupt_defer();
-    walk.counted_first = count_first(tool, &walk.first_count);
     code = walk_pages(&walk);
     if (report) {
         (void)json_object_set_new(report, "dropped", json_integer((json_int_t)walk.count));

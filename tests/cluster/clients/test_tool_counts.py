@@ -112,7 +112,7 @@ def test_an_interrupted_command_says_what_it_did(cluster):
     assert said == f'{before - count(node)} keys dropped; stopped early\n' and count(node) > 0, said
 
 
-def test_drop_counts_deletes_whose_answer_was_lost(cluster):
+def test_drop_says_at_least_if_an_answer_was_lost(cluster):
     node, = cluster.start('a', partitions=16)
     proxy = Proxy(node)
 
@@ -122,11 +122,20 @@ def test_drop_counts_deletes_whose_answer_was_lost(cluster):
             return LATE
     fill(node, 30)
     Choosy(proxy, 'drop', first_answer_is_lost)
-    assert tool(proxy, 'drop', 'b', '--no-route').stdout == '30 keys dropped\n'
+    assert tool(proxy, 'drop', 'b', '--no-route').stdout == 'at least 20 keys dropped\n' and count(node) == 0
     fill(node, 1200)
     Choosy(proxy, 'drop', lambda _, options: LATE if options.get('cursor') else None)
     report = json.loads(tool(proxy, 'drop', 'b', '--no-route', '--json', '--retry-seconds', 0, code=2).stdout)
     assert report['dropped'] == 1200 - count(node) > 0 and report['at_least'] and report['error'], report
+
+
+def test_drop_deletes_before_it_lists_anything(cluster):
+    node, = cluster.start('a', partitions=16)
+    proxy = Proxy(node)
+    listed = []
+    fill(node, 1200)
+    Choosy(proxy, 'drop', lambda *_: listed.extend(proxy.heard('list')))
+    assert tool(proxy, 'drop', 'b', '--no-route').stdout == '1200 keys dropped\n' and not listed
 
 
 def test_a_node_says_that_a_page_has_deletes_that_it_could_not_count(cluster):
