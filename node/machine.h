@@ -59,6 +59,10 @@ struct node {
         struct unreached unreached;
     } fitness; /* as the control was told last */
     struct {
+        uint64_t measured_ms;
+        unsigned thousandths;
+    } opening; /* how much of the store is read, as the control was told last */
+    struct {
         uint64_t until_ms;
         bool drained, ending, clean;
     } stopping;

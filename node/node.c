@@ -3,11 +3,13 @@
 
 #include "node/machine.h"
 #include "node/status/status.h"
+#include "node/store/recovery/progress.h"
 #include "proto/base/memory.h"
 
 enum {
-    DRAIN_MS = 5000, /* how long a stopping node waits for its requests */
-    END_MS = 1000,   /* and then for its last sync */
+    DRAIN_MS = 5000,   /* how long a stopping node waits for its requests */
+    END_MS = 1000,     /* and then for its last sync */
+    OPENING_MS = 1000, /* between two reports on how much of the store is read */
 };
 
 static int load_files(struct node *node, char ret_error[static NODE_ERROR_SIZE])
@@ -85,6 +87,7 @@ static void tell_facts(struct node *node)
         .time_offset_ms = node->env.wall_is_known ? node->peers.time.offset_us / 1000 : 0,
         .tokens_digest = member_tokens_digest(&node->clients.auth),
         .unfit = fitness_of_loop(node),
+        .opened = node->opening.thousandths,
         .store_id = node->env.store_id};
 
     node->env.facts_changed = false;
@@ -104,6 +107,16 @@ static void spread_store_news(struct node *node, bool had_failed)
     if (node->replica.open && node->env.phase == NODE_OPENING)
         node->env.phase = NODE_JOINING;
     requests_durable(&node->requests);
+}
+
+static void measure_opening(struct node *node)
+{
+    if (node->env.phase != NODE_OPENING ||
+        node->env.now_ms < MAX(node->env.started_ms, node->opening.measured_ms) + OPENING_MS)
+        return;
+    node->opening.measured_ms = node->env.now_ms;
+    node->opening.thousandths = store_opening_progress(node->replica.store);
+    node->env.facts_changed = true;
 }
 
 static void step_store(struct node *node, const struct event *event)
@@ -205,6 +218,7 @@ static void tick_modules(struct node *node, uint64_t worked_us)
     subscriptions_tick(&node->replica);
     if (node->replica.store) {
         replica_tick(&node->replica);
+        measure_opening(node);
         fitness_tick(node);
         background_tick(&node->background, gap_ms, worked_us);
         compact_steps_tick(&node->background, requests_oldest_us(&node->requests));

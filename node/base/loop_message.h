@@ -21,7 +21,8 @@ enum note_kind {
     /* a loop to the control */
     NOTE_HELLO = 1, /* what its store says: HAS_STATE, READABLE, incarnation, store_id */
     NOTE_FACTS,     /* BEGUN, OPEN, CATCHING_UP, UNCOMPARED, DRAINED, ENDED, CLEAN; tokens_digest,
-                       time_offset_ms, unfit; DISK_FAILED, DISK_MENDED; bytes = struct unreached */
+                       time_offset_ms, unfit, opened; DISK_FAILED, DISK_MENDED; bytes = struct
+                       unreached */
     NOTE_LEARNED,   /* bytes = a layout that a peer sent */
     NOTE_REFUSED,   /* address, bytes = why a link or datagram from there does not fit; from the
                        control to all loops, too */
@@ -102,6 +103,7 @@ struct note {
     uint64_t incarnation, kept_incarnation; /* kept: of the cluster file */
     unsigned state;                         /* enum gossip_state */
     unsigned unfit;                         /* bits of enum unfit */
+    unsigned opened;                        /* thousandths of the store that it has read */
     struct address address;
 };
 

@@ -78,7 +78,7 @@ static void encode_fitness(const struct member_meta *meta, struct buffer *buffer
 
 void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
 {
-    const bool has_trouble = meta->unfit || meta->unreached.ids[0];
+    const bool has_trouble = meta->unfit || meta->unreached.ids[0] || meta->opening.stage;
 
     buffer_append_u8(buffer, MEMBER_META_VERSION);
     buffer_append_text(buffer, meta->name);
@@ -115,6 +115,10 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
         buffer_append_u64(buffer, meta->memory_bytes);
     if (has_trouble)
         encode_fitness(meta, buffer);
+    if (meta->opening.stage) {
+        buffer_append_u8(buffer, (uint8_t)meta->opening.stage);
+        buffer_append_u16(buffer, (uint16_t)meta->opening.thousandths);
+    }
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -167,6 +171,19 @@ static void decode_fitness(struct reader *reader, struct member_meta *meta)
     }
 }
 
+/* Ignores a stage that only a later version knows. */
+static void decode_opening(struct reader *reader, struct member_meta *meta)
+{
+    unsigned stage, thousandths;
+
+    if (reader->rest.size < sizeof(uint8_t) + sizeof(uint16_t))
+        return;
+    stage = reader_u8(reader);
+    thousandths = reader_u16(reader);
+    if (stage != OPENING_NONE && stage < OPENING_STAGES)
+        meta->opening = (struct member_opening){(enum opening_stage)stage, MIN(thousandths, 1000U)};
+}
+
 bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
 {
     struct reader reader = {.rest = bytes};
@@ -215,5 +232,6 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
     else
         reader.rest.size = 0;
     decode_fitness(&reader, ret_meta);
+    decode_opening(&reader, ret_meta);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

@@ -18,7 +18,8 @@
  *     internal ("host:port", or empty)
  *     memory_bytes u64
  *     unfit u16 (enum unfit from UNFIT_DISK_SLOW on, and then UNFIT_SLOW), count u8,
- *         the ids of so many unreached members u64 each */
+ *         the ids of so many unreached members u64 each
+ *     opening u8 (enum opening_stage), its thousandths u16 */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -62,6 +63,21 @@ struct member_pace {
     enum budget_pace pace;
 };
 
+/* In the order of a start. The loops run only in the last stage. */
+enum opening_stage {
+    OPENING_NONE,
+    OPENING_COPIES, /* for another number of loops */
+    OPENING_SYNCS,
+    OPENING_READS,
+    OPENING_STAGES,
+};
+
+/* How far a start has come with its store. A quick start reports nothing. */
+struct member_opening {
+    enum opening_stage stage;
+    unsigned thousandths; /* of that stage */
+};
+
 struct member_meta {
     char name[NODE_NAME_SIZE_MAX + 1];
     char zone[ZONE_SIZE_MAX + 1];
@@ -92,7 +108,14 @@ struct member_meta {
     enum disk_health disk;
     unsigned unfit; /* bits of enum unfit; derived from `disk` for a node before 0.8 */
     struct unreached unreached;
+    struct member_opening opening;
 };
+
+/* A number that grows during a start, from one stage to the next too. */
+static inline unsigned member_opening_rank(struct member_opening opening)
+{
+    return 1001 * opening.stage + opening.thousandths;
+}
 
 /* The member's address to give to a client. `internal`: the client came through an internal
  * port. */

@@ -2,7 +2,10 @@
  *
  * Finds out which members are away, and since when. A member is away if it cannot take part in
  * purging, for whatever reason: it is down, its store has failed, only gossip reaches it, or it
- * never runs for long. Each member judges by what it has seen since its own start. */
+ * never runs for long. Each member judges by what it has seen since its own start.
+ *
+ * A member that is still opening its store is not away while it advances. It will probably serve
+ * before the others could have copied its replicas, and giving it up would discard its store. */
 #include "node/control/machine.h"
 #include "proto/base/memory.h"
 
@@ -30,7 +33,9 @@ bool member_keeps_crashing(const struct member_watch *watch)
 
 uint64_t member_away_since(const struct member_watch *watch)
 {
-    return member_keeps_crashing(watch) ? watch->troubled_ms : watch->unwell_ms;
+    if (member_keeps_crashing(watch))
+        return watch->troubled_ms;
+    return watch->opens ? 0 : MAX(watch->unwell_ms, watch->advanced_ms);
 }
 
 static bool lacks_link(const struct control *control, uint64_t id)
@@ -69,6 +74,8 @@ static const char *ailment_of(const struct control *control, uint64_t id)
         return "has a full disk";
     if (!epoch_has_member(control->epoch, id))
         return NULL;
+    if (meta->opening.stage)
+        return "makes no progress in opening its store";
     if (!(meta->flags & MEMBER_SERVING))
         return "does not serve";
     if (lacks_link(control, id))
@@ -76,17 +83,49 @@ static const char *ailment_of(const struct control *control, uint64_t id)
     return follows_epochs(control, id) ? NULL : "does not follow the others";
 }
 
-static void watch_one(const struct control *control, struct member_watch *watch)
+/* Returns whether the member has started anew. It takes its new incarnation only when its loops
+ * begin, so a start that first prepares the store shows earlier, as a fall of its progress. */
+static bool watch_start(const struct control *control, struct member_watch *watch)
+{
+    const struct member_meta *meta = control_running(control, watch->id);
+    struct gossip_member member;
+    unsigned before, now;
+    bool started = false;
+
+    if (!gossip_find(control->gossip, watch->id, &member))
+        return false;
+    if (watch->run != 0 && watch->run != member.incarnation / INCARNATION_STEP) {
+        started = watch->opening.stage == OPENING_NONE || watch->opening.stage == OPENING_READS;
+        watch->opening = (struct member_opening){.stage = OPENING_READS};
+    }
+    watch->run = member.incarnation / INCARNATION_STEP;
+    if (!meta || !meta->opening.stage || meta->disk == DISK_FULL ||
+        member.payload_version == watch->payload_version)
+        return started;
+    before = member_opening_rank(watch->opening);
+    now = member_opening_rank(meta->opening);
+    watch->opening = meta->opening;
+    watch->payload_version = member.payload_version;
+    if (now > before)
+        watch->advanced_ms = control->now_ms;
+    return started || now < before || (before == 0 && meta->opening.stage != OPENING_READS);
+}
+
+static void watch_progress(struct control *control, struct member_watch *watch)
+{
+    if (!watch->ailment)
+        watch->advanced_ms = 0;
+    watch->opens = watch->advanced_ms && control->now_ms < watch->advanced_ms + steady_ms(control);
+    if (watch->opens)
+        control_epochs_due(control, watch->advanced_ms + steady_ms(control));
+}
+
+static void watch_one(struct control *control, struct member_watch *watch)
 {
     const uint64_t now_ms = MAX(control->now_ms, UINT64_C(1));
     const char *ailment = ailment_of(control, watch->id);
-    struct gossip_member member;
-    bool started = false;
+    const bool started = watch_start(control, watch);
 
-    if (gossip_find(control->gossip, watch->id, &member)) {
-        started = watch->run != 0 && watch->run != member.incarnation / INCARNATION_STEP;
-        watch->run = member.incarnation / INCARNATION_STEP;
-    }
     /* The wait for a new epoch must not make one crash loop out of starts that lie hours apart. */
     if (!watch->unwell_ms && now_ms >= watch->well_ms + steady_ms(control))
         watch->troubled_ms = watch->starts = 0;
@@ -98,6 +137,7 @@ static void watch_one(const struct control *control, struct member_watch *watch)
     watch->starts += started;
     watch->unwell_ms = !ailment ? 0 : watch->unwell_ms ? watch->unwell_ms : now_ms;
     watch->ailment = ailment;
+    watch_progress(control, watch);
 }
 
 static void follow_members(struct control *control)

@@ -17,7 +17,7 @@ enum {
 
 void control_tell_all(struct control *control, const struct note *note, struct bytes bytes)
 {
-    for (unsigned i = 0; i < control->config.loops; i++)
+    for (unsigned i = 0; i < control->config.loops && !control_only_gossips(control); i++)
         note_tell(control->effects, MACHINE_LOOP + i, note, bytes);
 }
 
@@ -221,6 +221,17 @@ static void begin_gossiping(struct control *control)
     control_commit(control); /* a removed node must not begin to serve */
 }
 
+/* No loop runs, so a stop need not wait for any. Only a member has a place to lose. */
+static void begin_without_loops(struct control *control)
+{
+    for (unsigned i = 0; i < control->config.loops; i++)
+        control->loops[i].flags = NOTE_DRAINED | NOTE_ENDED;
+    if (!control->epoch || !control->formed || control->agreement.removed_in)
+        return;
+    (void)draw_incarnation(control);
+    control_start_gossip(control);
+}
+
 static void take_hello(struct control *control, struct loop_facts *loop, const struct note *note)
 {
     assert(!loop->said_hello);
@@ -286,6 +297,7 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
     assert(unreached.size == sizeof(loop->unreached));
     memcpy(&loop->unreached, unreached.data, unreached.size);
     loop->unfit = note->unfit;
+    loop->opened = note->opened;
     loop->tokens_digest = note->tokens_digest;
     loop->flags = note->flags;
     loop->store_id = note->store_id;
@@ -300,6 +312,8 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
     } else if (news & (NOTE_CATCHING_UP | NOTE_UNCOMPARED) || new_verdict || new_tokens) {
         control_publish(control);
     }
+    if (control->phase == OPENING)
+        control_follow_opening(control);
     control_restart_if_mended(control);
     check_stop(control);
 }
@@ -422,6 +436,8 @@ void control_step(struct control *control, const struct event *event, struct eff
     switch ((int)event->kind) {
     case EVENT_START:
         control->started_ms = event->now_ms;
+        if (control_only_gossips(control))
+            begin_without_loops(control);
         break;
     case EVENT_TICK:
         tick_control(control);

@@ -34,5 +34,9 @@ MUST_CHECK bool control_allows_keys(const struct control *control, const uint32_
 void control_note_aside(struct control *control, bool has_aside);
 /* Whether some loop has stood still for DISK_HUNG_MS, which it cannot report by itself. */
 void control_note_hung_loop(struct control *control, bool hangs);
+/* How far the driver has come with copying the store for another number of loops, or with syncing
+ * it. A first call before EVENT_START makes this a run without loops, which only gossips. That run
+ * must be read-only. */
+void control_note_preparing(struct control *control, bool copies, unsigned thousandths);
 /* Its part of the node's numbers: gossip and members. */
 void control_metrics(const struct control *control, struct metrics *metrics);

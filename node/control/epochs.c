@@ -286,7 +286,8 @@ void control_run_epochs(struct control *control)
     struct announcement own = {0};
 
     control->epochs_ms = UINT64_MAX;
-    if (!control->gossip || control->has_duplicate || control->phase >= ENDING)
+    if (!control->gossip || control->has_duplicate || control->phase >= ENDING ||
+        control_only_gossips(control))
         return;
     if (control->phase == SERVING)
         control_watch_members(control);

@@ -54,8 +54,13 @@ static void find_absent(struct control *control, struct survey *survey)
             survey->absent = (int)i;
     }
     for (unsigned i = 0; i < layout->member_count; i++) {
-        if ((int)i == survey->absent || !away_since(control, i) ||
-            control->now_ms < away_since(control, i) + control_grace_ms(control))
+        const bool is_away = away_since(control, i) &&
+                             control->now_ms >= away_since(control, i) + control_grace_ms(control);
+        /* A member that opens its store cannot agree to a removal yet. */
+        const bool opens =
+            survey->absent >= 0 && control->give_up.watches[i].opens && !layout->members[i].removed;
+
+        if ((int)i == survey->absent || (!is_away && !opens))
             continue;
         survey->other = (int)i;
         control->give_up.crowded_ms = control->now_ms;

@@ -34,8 +34,9 @@ enum control_sequel { SEQUEL_EXIT, SEQUEL_RESTART };
 
 struct loop_facts {
     bool said_hello;
-    uint32_t flags; /* enum note_flag */
-    unsigned unfit; /* bits of enum unfit */
+    uint32_t flags;  /* enum note_flag */
+    unsigned unfit;  /* bits of enum unfit */
+    unsigned opened; /* thousandths of its store */
     struct unreached unreached;
     uint64_t incarnation, store_id, tokens_digest;
     uint64_t epoch, ignore_serial, linked; /* NOTE_EPOCH_FACTS */
@@ -53,12 +54,16 @@ struct member_address {
 /* How a member has behaved lately, as this node has seen it. */
 struct member_watch {
     uint64_t id;
-    uint64_t run;         /* its incarnation, without the refutations */
-    unsigned starts;      /* since `troubled_ms` */
-    uint64_t troubled_ms; /* it has not worked steadily since then; 0: it does */
-    uint64_t unwell_ms;   /* it has not worked at all since then; 0: it works now */
-    uint64_t well_ms;     /* when it last started, or began to work */
-    const char *ailment;  /* with `unwell_ms` */
+    uint64_t run;                  /* its incarnation, without the refutations */
+    unsigned starts;               /* since `troubled_ms` */
+    uint64_t troubled_ms;          /* it has not worked steadily since then; 0: it does */
+    uint64_t unwell_ms;            /* it has not worked at all since then; 0: it works now */
+    uint64_t well_ms;              /* when it last started, or began to work */
+    const char *ailment;           /* with `unwell_ms` */
+    struct member_opening opening; /* as it has last reported */
+    uint64_t payload_version;      /* of the record that said so */
+    uint64_t advanced_ms; /* when `opening` last grew; 0: it has worked since, or that never did */
+    bool opens;           /* it does not work yet, but `opening` has grown lately */
     bool is_member;
 };
 
@@ -100,15 +105,17 @@ struct control {
     struct prng prng;
     struct loop_facts loops[LOOPS_MAX];
     uint64_t incarnation, kept_incarnation;
-    struct gossip *gossip; /* NULL: some loop has not begun */
-    struct gate *gate;     /* stands before gossip */
-    struct map metas;      /* node id: struct member_meta */
-    bool formed;           /* the layout was acked by all its members once */
-    uint64_t form_ms;      /* news and ticks cause no look at the formation before */
-    bool form_due;         /* gossip brought news: look at the formation after the step */
-    bool publish_due;      /* likewise: this node's record has changed */
-    bool has_aside;        /* the data directory has a store that was set aside */
-    bool loop_hangs;       /* some loop has been stuck in a system call for DISK_HUNG_MS */
+    struct gossip *gossip;         /* NULL: some loop has not begun */
+    struct gate *gate;             /* stands before gossip */
+    struct map metas;              /* node id: struct member_meta */
+    bool formed;                   /* the layout was acked by all its members once */
+    uint64_t form_ms;              /* news and ticks cause no look at the formation before */
+    bool form_due;                 /* gossip brought news: look at the formation after the step */
+    bool publish_due;              /* likewise: this node's record has changed */
+    bool has_aside;                /* the data directory has a store that was set aside */
+    bool loop_hangs;               /* some loop has been stuck in a system call for DISK_HUNG_MS */
+    struct member_opening opening; /* opening.c */
+    unsigned logged_rank;
     struct member_pace pace;
     struct buffer expect;             /* sorted names of `expect`, each ended by a newline */
     char forming[FORMATION_WHY_SIZE]; /* what formation waits for or objects to */
@@ -199,6 +206,14 @@ void control_restart_if_mended(struct control *control);
 /* For a read-only run. False: the node cannot even serve reads, so it only waits for room. */
 bool control_begin_read_only(struct control *control);
 void control_end_read_only(struct control *control);
+
+/* opening.c */
+static inline bool control_only_gossips(const struct control *control)
+{
+    return control->opening.stage == OPENING_COPIES || control->opening.stage == OPENING_SYNCS;
+}
+void control_follow_opening(struct control *control); /* A loop has sent its facts. */
+void control_log_opening(struct control *control);
 
 /* founding.c */
 void control_ask_seeds(struct control *control);

@@ -62,7 +62,9 @@ static void describe_self(const struct control *control, struct member_meta *met
     meta->memory_bytes = control->first_memory_bytes;
     meta->port_step = config->loop_port_step;
     meta->pace = control->pace;
-    control_judge_fitness(control, meta);
+    meta->opening = control->phase == OPENING ? control->opening : (struct member_opening){0};
+    if (!control_only_gossips(control)) /* That run is read-only, but not for lack of room. */
+        control_judge_fitness(control, meta);
 }
 
 static struct member_meta *meta_of(struct control *control, uint64_t id)
@@ -103,6 +105,7 @@ void control_publish(struct control *control)
 
     describe_self(control, meta);
     control_log_fitness(control, meta, was_unfit);
+    control_log_opening(control);
     if (!control->gossip)
         return;
     member_meta_encode(meta, &payload);
@@ -406,7 +409,8 @@ static void gossip_tells(void *context, const struct gossip_member *member)
 
     assert(member->state < ARRAY_SIZE(states));
     if (member->payload.size && member_meta_decode(member->payload, &decoded)) {
-        log_differs(control, &decoded, meta);
+        if (!control_only_gossips(control)) /* Only the loops know the tokens. */
+            log_differs(control, &decoded, meta);
         if (member->id != control->config.node_id)
             control_log_fitness(control, &decoded, meta ? meta->unfit : 0);
         control_see_pace(control, &decoded);
@@ -430,6 +434,8 @@ static void gossip_brings(void *context, uint64_t from, struct bytes message)
 {
     struct control *control = context;
 
+    if (control_only_gossips(control))
+        return;
     announcements_receive(&control->announcements, from, message, control->now_ms);
     control_epochs_due(control, control->now_ms);
 }

@@ -41,7 +41,7 @@ shoald = executable('shoald', commit_c,
   'loop/threads.c',
   'start/check.c', 'start/main.c', 'start/setup.c', 'start/setup_addresses.c',
   'start/setup_config.c', 'start/setup_dry_run.c', 'start/setup_limits.c',
-  'start/setup_memory.c', 'start/setup_reload.c', 'start/throwaway.c',
+  'start/setup_memory.c', 'start/setup_opening.c', 'start/setup_reload.c', 'start/throwaway.c',
   include_directories: root, dependencies: [store_tools_dep, packed_json_dep], install: true)
 test('sample_configuration', shoald, suite: 'unit', args: ['--print-config', '--config',
   meson.project_source_root() / 'deploy' / 'shoald.conf',

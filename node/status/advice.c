@@ -281,6 +281,24 @@ static bool advise_on_udp(struct adviser *adviser, const struct layout_member *m
     return true;
 }
 
+/* True: the member runs, and needs only time. */
+static bool advise_on_opening(struct adviser *adviser, unsigned index)
+{
+    const struct layout_member *member = &adviser->layout->members[index];
+    const struct cluster_member *gossiped = cluster_find(&adviser->node->cluster, member->id);
+    static const char *const done[OPENING_STAGES] = {
+        [OPENING_COPIES] = "copied", [OPENING_SYNCS] = "synced", [OPENING_READS] = "read"};
+
+    if (!gossiped || !gossiped->meta.opening.stage || !is_in_state(adviser, index, "alive"))
+        return false;
+    advise(adviser, (struct subject){"member", member->name, false}, "",
+           "%s is starting, and has %s %u %% of its store. Let it go on, because another start "
+           "would begin again",
+           member->name, done[gossiped->meta.opening.stage],
+           gossiped->meta.opening.thousandths / 10);
+    return true;
+}
+
 static void advise_on_broken_links(struct adviser *adviser, const struct layout_member *member,
                                    const struct unfit_text *text)
 {
@@ -592,8 +610,8 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
         const struct layout_member *member = &layout->members[i];
 
         advise_on_fitness(adviser, i);
-        if (adviser->doubts.silent[i] && stays(adviser, i) && !advise_on_udp(adviser, member) &&
-            adviser->region_up[member->region] > 0)
+        if (stays(adviser, i) && !advise_on_opening(adviser, i) && adviser->doubts.silent[i] &&
+            !advise_on_udp(adviser, member) && adviser->region_up[member->region] > 0)
             advise_on_member(adviser, i);
         if (flags_of(adviser, i) & MEMBER_ASIDE && !member->removed) {
             advise(

@@ -173,6 +173,11 @@ void observe_waiting(const struct node *node, char ret_for[static NODE_ERROR_SIZ
     ret_for[0] = '\0';
     if (node->env.phase == NODE_JOINING || (node->env.config.read_only && !node->replica.store))
         (void)snprintf(ret_for, NODE_ERROR_SIZE, "%s", node->cluster.forming);
+    if (node->env.phase == NODE_OPENING && node->opening.thousandths > 0) {
+        (void)snprintf(ret_for, NODE_ERROR_SIZE,
+                       "it is still reading its store, and has done %u %%",
+                       node->opening.thousandths / 10);
+    }
     if (node->env.phase == NODE_SERVING && regions_why_idle(node))
         (void)snprintf(ret_for, NODE_ERROR_SIZE, "%s", regions_why_idle(node));
     if (node->env.phase != NODE_SERVING || node->peers.reached ||

@@ -8,20 +8,19 @@
 #include "node/io/log.h"
 #include "node/store/recovery/copy.h"
 #include "node/store/state_file.h"
+#include "proto/base/memory.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-enum { TURN_BYTES = 4 << 20, SETTLE_ROUNDS_MAX = 16 };
+enum { TURN_BYTES = 4 << 20 }; /* that all targets together collect before they write */
 
 /* A store that is being written. */
 struct target {
     struct data_dir data;
-    struct store *store;
-    struct effects effects;
-    uint64_t turn_bytes; /* put since the last turn */
+    struct store_fresh_log *log;
 };
 
 struct resharding {
@@ -29,6 +28,8 @@ struct resharding {
     struct data_dir *data;
     struct data_dir fresh; /* whose `store` is the copy */
     struct target targets[LOOPS_MAX];
+    unsigned target_count;   /* those that are open */
+    struct buffer adjoining; /* the bytes of one write to a target */
     struct state_file state;
     uint64_t store_ids[LOOPS_MAX]; /* of the parts there are: one that was wiped has its own */
     bool crashed[LOOPS_MAX];       /* the machine, since the part was open */
@@ -45,75 +46,47 @@ struct resharding {
 
 /* --- writing --------------------------------------------------------------------------------- */
 
-static int carry_out_for_target(struct target *target, const struct effect *effect,
-                                struct bytes bytes)
+/* Each write is synced, so chunks that adjoin in a file are written together. */
+static int write_target(struct resharding *resharding, struct target *target)
 {
-    struct event done = {.write = effect->write};
-    struct store_result result;
-    char name[SEGMENT_NAME_SIZE];
-    int r;
+    CLEANUP(effects_fini) struct effects writes = {0};
+    struct buffer *bytes = &resharding->adjoining;
 
-    if (effect->kind != EFFECT_DISK_WRITE)
-        return 0;
-    segment_name(effect->file, name);
-    r = directory_write(target->data.store, name, effect->offset, bytes);
-    if (r < 0)
-        return r;
-    done.kind = EVENT_WRITTEN;
-    (void)!store_step(target->store, &done, &target->effects, &result);
-    done.kind = EVENT_SYNCED;
-    (void)!store_step(target->store, &done, &target->effects, &result);
-    return 0;
-}
+    store_fresh_log_emit(target->log, &writes);
+    for (unsigned first = 0, end = 0; first < writes.count; first = end) {
+        char name[SEGMENT_NAME_SIZE];
+        int r;
 
-/* Writes what was put; true while more comes of it. */
-static int end_target_turn(struct target *target, bool *ret_more)
-{
-    struct effects effects;
-    int r = 0;
+        buffer_clear(bytes);
+        for (; end < writes.count && writes.at[end].file == writes.at[first].file; end++) {
+            const struct bytes chunk = effect_bytes(&writes, &writes.at[end]);
 
-    store_turn_end(target->store, false, &target->effects);
-    effects = target->effects;
-    target->effects = (struct effects){0};
-    *ret_more = false;
-    for (unsigned i = 0; i < effects.count && r == 0; i++) {
-        *ret_more = *ret_more || effects.at[i].kind == EFFECT_DISK_WRITE;
-        r = carry_out_for_target(target, &effects.at[i], effect_bytes(&effects, &effects.at[i]));
+            assert(writes.at[end].offset == writes.at[first].offset + bytes->size);
+            buffer_append(bytes, chunk.data, chunk.size);
+        }
+        segment_name(writes.at[first].file, name);
+        r = directory_write(target->data.store, name, writes.at[first].offset, buffer_bytes(bytes));
+        if (r < 0)
+            return r;
     }
-    effects_fini(&effects);
-    target->turn_bytes = 0;
-    return r;
-}
-
-static int settle_target(struct target *target)
-{
-    bool more = true;
-    int r = 0;
-
-    for (unsigned i = 0; i < SETTLE_ROUNDS_MAX && more && r == 0; i++)
-        r = end_target_turn(target, &more);
-    return r == 0 && more ? -EIO : r;
+    store_fresh_log_synced(target->log);
+    return 0;
 }
 
 static int put(struct resharding *resharding, const struct store_record *record, bool readable)
 {
     struct target *target = &resharding->targets[record->key.partition % resharding->options->to];
-    uint64_t write;
-    bool more;
-    int r;
 
     /* The store had more parts than were found: nodes before 0.2 did not record their number. */
     resharding->misplaced = record->key.partition % resharding->options->from != resharding->part;
     if (resharding->misplaced)
         return -ENOENT;
-    r = readable ? store_put(target->store, record, &write)
-                 : store_put_unreadable(target->store, record, &write);
-    if (r != 0)
-        return -EIO;
     resharding->copied.records++;
     resharding->copied.unreadable += !readable;
-    target->turn_bytes += record->object.size + record->key.key.size;
-    return target->turn_bytes >= TURN_BYTES ? end_target_turn(target, &more) : 0;
+    if (store_fresh_log_append(target->log, record, readable) <
+        TURN_BYTES / resharding->options->to)
+        return 0;
+    return write_target(resharding, target);
 }
 
 /* --- reading --------------------------------------------------------------------------------- */
@@ -131,6 +104,8 @@ static int copy_segment(struct resharding *resharding, struct store_reader *read
         next = store_copy_next(copy, &record, &readable);
         if (next == 0)
             r = put(resharding, &record, readable);
+        else if (read_meter_is_abandoned(reader->meter))
+            r = -ECANCELED;
         else if (next == STORE_COPY_E_READ)
             store_reader_feed(reader, copy);
     }
@@ -156,7 +131,7 @@ static int copy_store(struct resharding *resharding, int directory, unsigned ind
                                           .outdated_below = resharding->outdated_below[index],
                                           .log_end = resharding->log_ends[index]};
     const struct copied before = resharding->copied;
-    CLEANUP(store_reader_fini) struct store_reader reader = {0};
+    CLEANUP(store_reader_fini) struct store_reader reader = {.meter = resharding->options->meter};
     CLEANUP(store_copy_fini) struct store_copy copy = {0};
     struct store_status status;
     int r = store_reader_open(&reader, directory, &options);
@@ -249,11 +224,9 @@ static int write_files(const struct resharding *resharding, struct target *targe
 {
     CLEANUP(buffer_fini) struct buffer state = {0};
     struct state_file file = resharding->state;
-    struct store_status status;
     int r = data_dir_replace(&target->data, NODE_FILE_FORMAT, buffer_bytes(&resharding->format));
 
-    store_status(target->store, &status);
-    file.log_end = status.log_end;
+    file.log_end = store_fresh_log_end(target->log);
     file.loops = resharding->options->to;
     file.trusted = false; /* the new files would hide that the old ones were copies */
     file.peer_starts = bytes_of(NULL, 0);
@@ -290,12 +263,6 @@ static int check_dirs(const struct resharding *resharding, char *ret_error)
 
 static int open_targets(struct resharding *resharding, char *ret_error)
 {
-    const struct store_options options = {.segment_bytes = resharding->options->segment_bytes,
-                                          .hint_bytes_max = UINT64_MAX,
-                                          .checkpoint_bytes = UINT64_MAX / 2,
-                                          .partitions = resharding->options->partitions,
-                                          .store_id = resharding->state.store_id};
-
     for (unsigned i = 0; i < resharding->options->to; i++) {
         struct target *target = &resharding->targets[i];
 
@@ -304,7 +271,9 @@ static int open_targets(struct resharding *resharding, char *ret_error)
             data_dir_close(&target->data);
             return RESHARD_E_FAILED;
         }
-        target->store = store_new(&options, NULL, 0, &target->effects);
+        target->log =
+            store_fresh_log_new(resharding->state.store_id, resharding->options->segment_bytes);
+        resharding->target_count++;
     }
     return 0;
 }
@@ -323,11 +292,25 @@ static int copy_all(struct resharding *resharding)
         r = copy_store(resharding, part.store, i);
     }
     for (unsigned i = 0; i < resharding->options->to && r == 0; i++) {
-        r = settle_target(&resharding->targets[i]);
+        r = write_target(resharding, &resharding->targets[i]);
+        if (r == 0) /* This write notes in the log that the last records are synced. */
+            r = write_target(resharding, &resharding->targets[i]);
         if (r == 0)
             r = write_files(resharding, &resharding->targets[i]);
     }
     return r;
+}
+
+/* Each segment is read twice: to find out which of its records are live, and to copy those. */
+static void add_to_meter(struct read_meter *meter, int directory)
+{
+    CLEANUP(mem_freep) struct store_segment *files = NULL;
+    unsigned count = 0;
+
+    if (!meter || segments_list(directory, &files, &count) < 0)
+        return;
+    for (unsigned i = 0; i < count; i++)
+        meter->total_bytes += files[i].id < STORE_CHECKPOINT ? 2 * files[i].size : 0;
 }
 
 static int read_states(struct resharding *resharding, char *ret_error)
@@ -340,6 +323,8 @@ static int read_states(struct resharding *resharding, char *ret_error)
         r = data_dir_open_loop(resharding->data, i, resharding->options->from, &part, ret_error);
         if (r == 0)
             r = merge_state(resharding, &part, i, ret_error);
+        if (r == 0)
+            add_to_meter(resharding->options->meter, part.store);
     }
     return r;
 }
@@ -361,15 +346,11 @@ static int check_partitions(struct resharding *resharding, char *ret_error)
 
 static void release_resharding(struct resharding *resharding)
 {
-    for (unsigned i = 0; i < LOOPS_MAX; i++) {
-        struct target *target = &resharding->targets[i];
-
-        if (!target->store)
-            continue;
-        store_free(target->store);
-        effects_fini(&target->effects);
-        data_dir_close(&target->data);
+    for (unsigned i = 0; i < resharding->target_count; i++) {
+        store_fresh_log_free(resharding->targets[i].log);
+        data_dir_close(&resharding->targets[i].data);
     }
+    buffer_fini(&resharding->adjoining);
     buffer_fini(&resharding->format);
     buffer_fini(&resharding->layout);
     buffer_fini(&resharding->epoch);

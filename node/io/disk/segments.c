@@ -101,7 +101,7 @@ static uint64_t synced_before(int fd, uint64_t id)
  * That does not concern segments which the log itself shows to be synced. Nor does it concern
  * checkpoints: their root is written after all the rest is synced. */
 int segments_sync(int directory, const struct store_segment *segments, unsigned count,
-                  char ret_name[static SEGMENT_NAME_SIZE])
+                  struct read_meter *meter, char ret_name[static SEGMENT_NAME_SIZE])
 {
     uint64_t synced_below = 0;
 
@@ -111,6 +111,8 @@ int segments_sync(int directory, const struct store_segment *segments, unsigned 
         int fd, r;
 
         segment_name(id, ret_name);
+        if (read_meter_is_abandoned(meter))
+            return -ECANCELED;
         fd = openat(directory, ret_name, O_RDONLY | O_CLOEXEC);
         if (fd < 0)
             return -errno;
@@ -118,7 +120,9 @@ int segments_sync(int directory, const struct store_segment *segments, unsigned 
         if (is_log && synced_below == 0)
             synced_below = synced_before(fd, id);
         if (r == 0 && (is_log ? id >= synced_below : id >= STORE_DICTIONARY))
-            r = unsaved_pages_save(directory, ret_name, fd);
+            r = unsaved_pages_save(directory, ret_name, fd, meter);
+        else
+            read_meter_add(meter, segments[i].size);
         (void)close(fd);
         if (r < 0)
             return r;

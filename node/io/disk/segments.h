@@ -58,11 +58,14 @@ void segments_init(struct segments *segments, int directory, uint64_t size);
 MUST_CHECK int segments_list(int directory, struct store_segment **ret_segments,
                              unsigned *ret_count);
 
+struct read_meter;
+
 /* Makes sure that what a process before this one wrote, and the names, are on the disk, and that
  * reads show nothing else. The files must be ordered by id. -errno: ret_name is the file that
- * cannot be opened or synced; empty: it is the directory. */
+ * cannot be opened or synced; empty: it is the directory. The meter may be NULL; it advances by the
+ * size of each file. */
 MUST_CHECK int segments_sync(int directory, const struct store_segment *segments, unsigned count,
-                             char ret_name[static SEGMENT_NAME_SIZE]);
+                             struct read_meter *meter, char ret_name[static SEGMENT_NAME_SIZE]);
 
 /* The open segment. With `create` a missing file is made, of a spare one or allocated as far as the
  * file system can, if it is a segment: *ret_created tells. Else -errno. */

@@ -5,6 +5,8 @@
 #include "node/store/log/log.h"
 #include "proto/base/memory.h"
 
+#include <errno.h>
+
 ssize_t store_reader_read(struct store_reader *reader, uint64_t segment, uint64_t offset,
                           uint64_t size, uint8_t *ret_bytes)
 {
@@ -15,6 +17,8 @@ ssize_t store_reader_read(struct store_reader *reader, uint64_t segment, uint64_
     got = (ssize_t)directory_read(reader->directory, name, offset, size, ret_bytes);
     if (got < 0)
         reader->error = (int)-got;
+    else
+        read_meter_add(reader->meter, (uint64_t)got);
     return got;
 }
 
@@ -59,7 +63,7 @@ static void recover(struct store_reader *reader, const struct store_options *opt
     struct effects asked = {0}, next = {0};
 
     reader->store = store_new(options, reader->listed, reader->count, &asked);
-    while (!opened(reader)) {
+    while (!opened(reader) && !read_meter_is_abandoned(reader->meter)) {
         struct effects done;
 
         assert(asked.count > 0);
@@ -87,7 +91,7 @@ int store_reader_open(struct store_reader *reader, int directory,
     read_only.read_only = true;
     reader->directory = directory;
     recover(reader, &read_only);
-    return 0;
+    return opened(reader) ? 0 : -ECANCELED;
 }
 
 void store_reader_fini(struct store_reader *reader)

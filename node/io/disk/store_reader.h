@@ -3,12 +3,14 @@
  * Opens a stopped store read_only and synchronously, for `--check` and for a start. */
 #pragma once
 
+#include "node/io/disk/read_meter.h"
 #include "node/io/disk/segments.h"
 #include "node/store/recovery/copy.h"
 #include "node/store/state_file.h"
 
 /* All zeroes is closed. */
 struct store_reader {
+    struct read_meter *meter; /* The caller may set it before it opens the store. */
     int directory;
     struct store_segment *listed;
     unsigned count;
@@ -16,7 +18,8 @@ struct store_reader {
     int error; /* errno of the last read that failed, and may succeed another time; 0: none did */
 };
 
-/* `directory` stays the caller's. Returns when recovery is over; -errno: it cannot be listed. */
+/* `directory` stays the caller's. Returns when recovery is over; -errno: it cannot be listed, or
+ * the read was abandoned. */
 MUST_CHECK int store_reader_open(struct store_reader *reader, int directory,
                                  const struct store_options *options);
 /* Whether the log in `directory` is that of this store: some file begins as only its files do. */

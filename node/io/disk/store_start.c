@@ -3,7 +3,6 @@
 
 #include "node/control/store_fate.h"
 #include "node/io/disk/old_store.h"
-#include "node/io/disk/reshard.h"
 #include "node/io/disk/store_parts.h"
 #include "node/io/log.h"
 #include "proto/base/memory.h"
@@ -223,7 +222,7 @@ static int prepare_dir(struct dir_start *start, unsigned dir_index, char *ret_er
 }
 
 int stores_prepare(struct data_dir *data, const struct node_config *config,
-                   char ret_error[static NODE_ERROR_SIZE])
+                   struct reshard_options *ret_copy, char ret_error[static NODE_ERROR_SIZE])
 {
     const struct kept_cluster cluster = kept_cluster_read(config->cluster_file, config->node_id);
     struct dir_start start = {.data = data, .config = config, .cluster = &cluster};
@@ -238,7 +237,8 @@ int stores_prepare(struct data_dir *data, const struct node_config *config,
         r = prepare_dir(&start, dir_index, ret_error);
     if (r == 0)
         r = store_parts_count(data, &options.from, ret_error);
-    if (r != 0 || options.from == 0 || options.from == options.to)
-        return r;
-    return reshard(data, &options, ret_error);
+    if (options.from == 0)
+        options.from = options.to;
+    *ret_copy = options;
+    return r;
 }

@@ -46,7 +46,7 @@ static int write_again(int directory, const char *name, off_t offset, const uint
 
 /* Dropping the pages would not be enough: some kernels then refuse to read that part of the file
  * until the next mount. What cannot be read in the first place is left to recovery. */
-int unsaved_pages_save(int directory, const char *name, int fd)
+int unsaved_pages_save(int directory, const char *name, int fd, struct read_meter *meter)
 {
     CLEANUP(mem_freep) uint8_t *cached = mem_resize(NULL, 2, PIECE_SIZE);
     uint8_t *stored = cached + PIECE_SIZE;
@@ -55,9 +55,11 @@ int unsaved_pages_save(int directory, const char *name, int fd)
 
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM); /* reading ahead would fill the cache */
     for (off_t at = 0; r == 0 && at < status.st_size; at += PIECE_SIZE) {
+        const size_t piece = (size_t)MIN(status.st_size - at, (off_t)PIECE_SIZE);
         ssize_t size;
 
-        if (!is_partly_cached(fd, at, (size_t)MIN(status.st_size - at, (off_t)PIECE_SIZE)))
+        read_meter_add(meter, piece);
+        if (!is_partly_cached(fd, at, piece))
             continue;
         size = pread(fd, cached, PIECE_SIZE, at);
         r = -posix_fadvise(fd, at, PIECE_SIZE, POSIX_FADV_DONTNEED);

@@ -4,8 +4,9 @@
  * then succeeds without writing them, and their contents are gone after the next mount. */
 #pragma once
 
-#include "proto/base/base.h"
+#include "node/io/disk/read_meter.h"
 
 /* Compares what the page cache has of a synced file with what the disk has, and writes and syncs
  * the parts that differ. `fd` is the file `name`, open for reading. 0 or -errno. */
-MUST_CHECK int unsaved_pages_save(int directory, const char *name, int fd);
+MUST_CHECK int unsaved_pages_save(int directory, const char *name, int fd,
+                                  struct read_meter *meter);

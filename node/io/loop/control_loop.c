@@ -27,6 +27,12 @@ static void exit_loop(struct control_loop *loop, int exit_code)
     loop->ended = true;
 }
 
+void control_loop_restart(struct control_loop *loop)
+{
+    assert(loop->post->count == MACHINE_LOOP);
+    exit_loop(loop, CONTROL_LOOP_RESTART);
+}
+
 /* The following effects depend on the file. */
 static void replace_or_exit(struct control_loop *loop, const struct effect *effect,
                             struct bytes bytes)

@@ -81,6 +81,9 @@ enum { CONTROL_LOOP_RESTART = 75 }; /* in place of an exit code: start the node 
  * the process's exit code. */
 int control_loop_run(struct control_loop *loop, struct control *control);
 
+/* Ends the run at once, with CONTROL_LOOP_RESTART. It is for a control that has no loops. */
+void control_loop_restart(struct control_loop *loop);
+
 void control_loop_tell(struct control_loop *loop, const struct mail *mail); /* all loops */
 
 /* Call it after the threads of the loops have ended. False: a helper thread hangs in a system call,

@@ -156,7 +156,8 @@ static int run_node(struct setup_settings *settings)
             return EXIT_SUCCESS;
         r = setup_init(&setup, settings, error);
     }
-    r = r == 0 ? setup_run(&setup, error) : -EINVAL;
+    if (!setup.stopped)
+        r = r == 0 ? setup_run(&setup, error) : -EINVAL;
     setup_fini(&setup);
     return r < 0 ? fail(error) : r;
 }

@@ -83,11 +83,13 @@ static int read_file(struct data_dir *data, enum node_file file, struct buffer *
 }
 
 /* Syncs the segments, so that a later power loss cannot take records that recovery has read. */
-static int sync_store(const struct setup_store *store, const struct node_config *node,
-                      char *ret_error)
+static int sync_store(struct setup *setup, unsigned loop, char *ret_error)
 {
+    const struct setup_store *store = &setup->stores[loop];
+    const struct node_config *node = &setup->nodes[loop];
     char part[SEGMENT_NAME_SIZE] = "", name[SEGMENT_NAME_SIZE];
-    int r = segments_sync(store->data.store, store->segments, node->segment_count, name);
+    int r =
+        segments_sync(store->data.store, store->segments, node->segment_count, &setup->meter, name);
 
     if (r == 0)
         return 0;
@@ -125,9 +127,31 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
     node->state_copied = originals_state_copied(store->data.store);
     node->log_copied =
         originals_log_copied(store->data.store, store->segments, node->segment_count);
+    store->old.reader.meter = &setup->old_meter; /* so that a stop need not wait for it */
     old_store_open(&store->old, store->data.store, node);
-    r = sync_store(store, node, ret_error);
     node->segments = store->segments;
+    return 0;
+}
+
+int setup_open_stores(struct setup *setup, char ret_error[static NODE_ERROR_SIZE])
+{
+    const bool copies = setup->copy.from != setup->copy.to;
+    uint64_t bytes = 0;
+    int r = 0;
+
+    setup->copy.meter = &setup->meter;
+    if (copies)
+        r = reshard(&setup->data, &setup->copy, ret_error);
+    for (unsigned i = 0; i < setup->node.loops && r == 0; i++) {
+        r = open_store(setup, i, ret_error);
+        for (unsigned k = 0; r == 0 && k < setup->nodes[i].segment_count; k++)
+            bytes += setup->stores[i].segments[k].size;
+    }
+    if (copies) /* This process has written the files, and has seen each of their syncs succeed. */
+        return r;
+    setup->meter.total_bytes = bytes;
+    for (unsigned i = 0; i < setup->node.loops && r == 0; i++)
+        r = sync_store(setup, i, ret_error);
     return r;
 }
 
@@ -186,10 +210,8 @@ static int open_data(struct setup *setup, char *ret_error)
     setup->node.node_id = setup->identity.node_id;
     if (read_file(&setup->data, NODE_FILE_CLUSTER, &setup->cluster, &setup->node.cluster_file) != 0)
         return node_refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);
-    r = stores_prepare(&setup->data, &setup->node, ret_error);
-    for (unsigned i = 0; i < setup->node.loops && r == 0; i++)
-        r = open_store(setup, i, ret_error);
-    return r;
+    r = stores_prepare(&setup->data, &setup->node, &setup->copy, ret_error);
+    return r == 0 ? setup_open_gossiping(setup, ret_error) : r;
 }
 
 static struct address loop_address(const struct setup *setup, struct address address, unsigned loop)

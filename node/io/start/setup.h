@@ -10,6 +10,7 @@
 #include "node/io/config/config.h"
 #include "node/io/disk/data_dir.h"
 #include "node/io/disk/old_store.h"
+#include "node/io/disk/reshard.h"
 
 enum { HOST_NAME_SIZE = 256 };
 
@@ -47,6 +48,9 @@ struct setup {
     struct data_dir data;
     struct identity identity;
     struct buffer cluster, tokens; /* files */
+    struct reshard_options copy;
+    struct read_meter meter, old_meter; /* of setup_open_stores; the second for an old store */
+    bool stopped;                       /* by the operator, before the stores were open */
     struct setup_store stores[LOOPS_MAX];
     struct sealing sealing;
     struct certificates certificates;
@@ -111,6 +115,13 @@ MUST_CHECK int setup_reload(struct settings_reloader *reloader, struct control_l
                             char *ret_error);
 void setup_tell_report(const struct setup *setup, struct control_loop *loop); /* to all loops */
 void setup_log_warnings(const struct config *config);
+
+/* The part of a start whose time grows with the store, and that the loops cannot do: it copies the
+ * store if `loops` has changed, or else syncs its files. Any thread may call it. */
+MUST_CHECK int setup_open_stores(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
+/* Calls that, and meanwhile tells the other members how far it has come. If the operator stops the
+ * node, it returns 0 and sets `stopped`. */
+MUST_CHECK int setup_open_gossiping(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 
 /* Runs the node until it has stopped: its exit code, or a negative value and *ret_error. */
 MUST_CHECK int setup_run(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);

@@ -22,8 +22,23 @@ enum store_copy_outcome { STORE_COPY_E_READ = 1, STORE_COPY_E_END };
 void store_copy_begin(struct store_copy *copy, const struct store *from,
                       const struct store_segment *segment);
 /* 0: *ret_record is live, its views until the next call; *ret_readable false: its object cannot be
- * read, only its key (store_put_unreadable). Removals are left out: a fresh log has nothing that
+ * read, only its key is known. Removals are left out: a fresh log has nothing that
  * they would hide. */
 MUST_CHECK int store_copy_next(struct store_copy *copy, struct store_record *ret_record,
                                bool *ret_readable);
 void store_copy_fini(struct store_copy *copy);
+
+/* A new log that takes the records. Each key comes only once, so it needs no index, and its memory
+ * does not grow with the keys. */
+struct store_fresh_log;
+
+struct store_fresh_log *store_fresh_log_new(uint64_t store_id, uint64_t segment_bytes);
+/* Takes what store_copy_next has given. Returns how many bytes wait to be written. */
+uint64_t store_fresh_log_append(struct store_fresh_log *log, const struct store_record *record,
+                                bool readable);
+/* Emits what was appended. Without new records, it emits once more, to note in the log that all is
+ * synced. The caller carries the writes out, syncs them, and then calls store_fresh_log_synced. */
+void store_fresh_log_emit(struct store_fresh_log *log, struct effects *effects);
+void store_fresh_log_synced(struct store_fresh_log *log);
+struct store_log_end store_fresh_log_end(const struct store_fresh_log *log);
+void store_fresh_log_free(struct store_fresh_log *log);

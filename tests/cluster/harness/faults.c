@@ -43,6 +43,7 @@ static struct controls {
     int64_t fsyncs_fail; /* not 0: each fsync is EIO, so no small file can be replaced */
     int64_t
         no_space; /* not 0: the errno of each mkdirat and each write to a file, as on a full ZFS */
+    int64_t read_ms; /* each read that may wait takes so much longer */
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -59,15 +60,19 @@ __attribute__((constructor)) static void start(void)
         controls = at;
 }
 
-static void wait_for_disk(bool writes)
+static void wait_ms(int64_t ms)
 {
-    int64_t ms = controls ? __atomic_load_n(writes ? &controls->write_ms : &controls->sync_ms,
-                                            __ATOMIC_RELAXED)
-                          : 0;
     struct timespec wait = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
 
     if (ms > 0)
         (void)nanosleep(&wait, NULL);
+}
+
+static void wait_for_disk(bool writes)
+{
+    if (controls)
+        wait_ms(
+            __atomic_load_n(writes ? &controls->write_ms : &controls->sync_ms, __ATOMIC_RELAXED));
 }
 
 /* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
@@ -219,8 +224,10 @@ static int read_fails(int flags)
 {
     if (!controls)
         return 0;
-    if (!(flags & RWF_NOWAIT))
+    if (!(flags & RWF_NOWAIT)) {
         __atomic_add_fetch(&controls->reads_waited, 1, __ATOMIC_RELAXED);
+        wait_ms(__atomic_load_n(&controls->read_ms, __ATOMIC_RELAXED));
+    }
     if (__atomic_load_n(&controls->reads_fail, __ATOMIC_RELAXED)) {
         __atomic_add_fetch(&controls->reads_failed, 1, __ATOMIC_RELAXED);
         errno = EIO;

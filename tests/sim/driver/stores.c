@@ -61,6 +61,7 @@ static int prepare_with_deaths(const struct driver *driver, const struct machine
 {
     struct prng prng = {.state = prng_mix(driver->prng.state ^ machine->id)};
     struct data_dir data = data_of(machine);
+    struct reshard_options copy = {0};
     unsigned deaths = 0;
     int r;
 
@@ -71,7 +72,9 @@ static int prepare_with_deaths(const struct driver *driver, const struct machine
         sim_directory_die_at(deaths++ < DEATHS_MAX ? step : 0);
         r = store_switch_recover(data.store);
         if (r == 0)
-            r = stores_prepare(&data, config, ret_error);
+            r = stores_prepare(&data, config, &copy, ret_error);
+        if (r == 0 && copy.from != copy.to)
+            r = reshard(&data, &copy, ret_error);
     } while (sim_directory_died());
     sim_directory_die_at(0);
     return r;

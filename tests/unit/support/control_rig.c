@@ -156,12 +156,31 @@ void control_rig_start(struct control_rig *rig, unsigned index, uint64_t seeds)
             buffer_append(&addresses, &address, sizeof(address));
     }
     (void)snprintf(config.name, sizeof(config.name), "n%u", machine->member);
+    config.read_only = machine->opens == OPENING_COPIES ? "it copies its store" : NULL;
     r = control_new(&config, &config.state_file, &machine->control, error);
     assert(r == 0);
+    if (machine->opens == OPENING_COPIES)
+        control_note_preparing(machine->control, true, 0);
     step(rig, index, (struct event){.kind = EVENT_START});
     step(rig, index, (struct event){.kind = EVENT_SEEDS, .bytes = buffer_bytes(&addresses)});
+    if (machine->opens == OPENING_COPIES)
+        return;
     loop_says(rig, index, NOTE_HELLO, 0);
-    loop_says(rig, index, NOTE_FACTS, NOTE_BEGUN | NOTE_OPEN);
+    control_rig_advance(rig, index, machine->opens ? 0 : 1000);
+}
+
+void control_rig_advance(struct control_rig *rig, unsigned index, unsigned thousandths)
+{
+    const struct unreached none = {0};
+    const struct note facts = {.kind = NOTE_FACTS,
+                               .flags = NOTE_BEGUN | (thousandths == 1000 ? NOTE_OPEN : 0),
+                               .store_id = 1,
+                               .opened = thousandths};
+
+    if (rig->machines[index].opens == OPENING_COPIES)
+        control_note_preparing(rig->machines[index].control, true, thousandths);
+    else
+        tell(rig, index, &facts, bytes_of(&none, sizeof(none)));
 }
 
 void control_rig_kill(struct control_rig *rig, unsigned index)

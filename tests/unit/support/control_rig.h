@@ -7,6 +7,7 @@
 #pragma once
 
 #include "node/base/loop_message.h"
+#include "node/cluster/member_record.h"
 #include "node/control/control.h"
 #include "proto/base/prng.h"
 #include "ring/plan/plan.h"
@@ -15,17 +16,18 @@
 enum { CONTROL_RIG_MACHINES = 64, CONTROL_RIG_MACHINES_MAX = LAYOUT_MEMBERS_MAX };
 
 struct control_rig_machine {
-    struct control *control; /* NULL: not running */
-    unsigned member;         /* whose identity it has; at first the machine's number */
-    struct buffer file;      /* `cluster` */
-    uint64_t deaf_to;        /* machines whose datagrams are lost */
-    unsigned generation;     /* another one gives the same name another identity */
-    bool joins;              /* its setting `join` */
-    bool stalls;             /* its loop confirms nothing */
-    uint32_t withholds;      /* of NOTE_COPIED, NOTE_HANDED_OVER and NOTE_PURGE_NONE */
-    uint64_t unlinked;       /* the opposite of `linked` in its NOTE_EPOCH_FACTS */
-    bool hurries;            /* NOTE_PURGE_MANY */
-    struct note facts;       /* what its loop said last */
+    struct control *control;  /* NULL: not running */
+    unsigned member;          /* whose identity it has; at first the machine's number */
+    struct buffer file;       /* `cluster` */
+    uint64_t deaf_to;         /* machines whose datagrams are lost */
+    unsigned generation;      /* another one gives the same name another identity */
+    bool joins;               /* its setting `join` */
+    bool stalls;              /* its loop confirms nothing */
+    uint32_t withholds;       /* of NOTE_COPIED, NOTE_HANDED_OVER and NOTE_PURGE_NONE */
+    uint64_t unlinked;        /* the opposite of `linked` in its NOTE_EPOCH_FACTS */
+    bool hurries;             /* NOTE_PURGE_MANY */
+    enum opening_stage opens; /* what it does after its next start, instead of serving */
+    struct note facts;        /* what its loop said last */
     /* What the control has told its loop in this run: */
     bool serving, ever_served, stays_out;
     uint64_t met;      /* machines whose records it got: a loop would dial them */
@@ -71,6 +73,8 @@ void control_rig_run(struct control_rig *rig, uint64_t ms);
 void control_rig_learn(struct control_rig *rig, unsigned index, const struct layout *layout);
 /* Its loop has dialled a member, and found another node at the address of machine `at`. */
 void control_rig_refuse(struct control_rig *rig, unsigned index, unsigned at);
+/* It has come so far with what `opens` says. With 1000 and OPENING_READS, its store is open. */
+void control_rig_advance(struct control_rig *rig, unsigned index, unsigned thousandths);
 /* Its loop says that waiting tombstones are about to fill it. */
 void control_rig_threaten(struct control_rig *rig, unsigned index);
 uint64_t control_rig_id(const struct control_rig *rig, unsigned index);

@@ -148,6 +148,18 @@ static void test_the_reasons_keep_the_bits_that_they_have_in_0_8(void **state)
     }
 }
 
+static void test_the_progress_of_a_start_comes_back(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct member_meta meta = known, decoded;
+
+    (void)state;
+    meta.opening = (struct member_opening){OPENING_COPIES, 999};
+    member_meta_encode(&meta, &buffer);
+    assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
+    assert_memory_equal(&decoded, &meta, sizeof(meta));
+}
+
 static void test_a_node_before_0_8_is_unfit_by_its_disk(void **state)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
@@ -189,6 +201,7 @@ static void test_the_longest_fits_a_gossip_record(void **state)
     memset(longest.region, 'r', REGION_NAME_SIZE_MAX);
     longest.flags |= MEMBER_CAPACITY | MEMBER_REGION | MEMBER_DEFAULTS;
     longest.key_count = CLUSTER_KEYS_MAX;
+    longest.opening.stage = OPENING_READS;
     for (uint64_t id = 1; id <= UNREACHED_MAX; id++)
         unreached_add(&longest.unreached, id);
     member_meta_encode(&longest, &buffer);
@@ -204,6 +217,7 @@ int main(void)
         cmocka_unit_test(test_an_unknown_disk_health_counts_as_slow),
         cmocka_unit_test(test_the_verdict_of_fitness_comes_back),
         cmocka_unit_test(test_the_reasons_keep_the_bits_that_they_have_in_0_8),
+        cmocka_unit_test(test_the_progress_of_a_start_comes_back),
         cmocka_unit_test(test_a_node_before_0_8_is_unfit_by_its_disk),
         cmocka_unit_test(test_more_keys_than_there_can_be_are_refused),
         cmocka_unit_test(test_the_longest_fits_a_gossip_record),

@@ -341,6 +341,95 @@ static void test_nobody_is_given_up_until_the_last_one_has_been_copied(void **st
     assert_blocked(rig, D, "another change");
 }
 
+static void restart_opening(struct control_rig *rig, unsigned index, enum opening_stage stage)
+{
+    control_rig_kill(rig, index);
+    rig->machines[index].opens = stage;
+    start(rig, index);
+}
+
+/* Each step is a thousandth, and takes longer than the grace for everyday delays. */
+static void advance_slowly(struct control_rig *rig, unsigned index, unsigned steps)
+{
+    for (unsigned i = 1; i <= steps; i++) {
+        control_rig_advance(rig, index, i);
+        run_threatened(rig, DELAY_MS);
+    }
+}
+
+static void test_a_member_that_advances_with_its_store_is_not_away(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+    CLEANUP(buffer_fini) struct buffer file = {0};
+
+    restart_opening(rig, D, OPENING_READS); /* One earlier start makes no crash loop. */
+    advance_slowly(rig, D, 1);
+    buffer_append(&file, rig->machines[D].file.data, rig->machines[D].file.size);
+    restart_opening(rig, D, OPENING_COPIES);
+    advance_slowly(rig, D, LONG_MS / DELAY_MS);
+    assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_NOBODY);
+    assert_true(bytes_equal(buffer_bytes(&file), buffer_bytes(&rig->machines[D].file)));
+    restart_opening(rig, D, OPENING_READS);
+    advance_slowly(rig, D, LONG_MS / DELAY_MS);
+    assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_NOBODY);
+    assert_true(is_member(rig, D));
+    control_rig_advance(rig, D, 1000);
+    control_rig_run(rig, SOON_MS);
+    assert_true(is_settled(rig, ABCD));
+}
+
+static void test_a_member_that_hangs_in_opening_is_away_since_its_last_progress(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    restart_opening(rig, D, OPENING_READS);
+    advance_slowly(rig, D, LONG_MS / DELAY_MS);
+    control_rig_run(rig, AFTER_MS - DELAY_MS - 1000);
+    assert_true(is_member(rig, D));
+    assert_non_null(strstr(rig->machines[A].progress.give_up.ailment, "no progress"));
+    for (unsigned waited_ms = 0; is_member(rig, D); waited_ms++) { /* It returns at once. */
+        assert_in_range(waited_ms, 0, DEAD_MS);
+        control_rig_run(rig, 1);
+    }
+}
+
+static void assert_given_up_for_crashes(struct control_rig *rig, enum opening_stage stage)
+{
+    for (unsigned starts = 0; starts < 3; starts++) {
+        assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_NOBODY);
+        restart_opening(rig, D, stage);
+        for (unsigned i = 1; i <= 3; i++) {
+            control_rig_advance(rig, D, i);
+            control_rig_run(rig, 3000);
+        }
+    }
+    assert_string_equal(rig->machines[A].progress.give_up.ailment, "keeps restarting");
+    control_rig_kill(rig, D);
+    control_rig_run(rig, AFTER_MS / 2);
+    assert_false(is_member(rig, D));
+}
+
+static void test_a_member_that_keeps_crashing_while_it_reads_is_given_up(void **state)
+{
+    assert_given_up_for_crashes(form_watchful(state, 4), OPENING_READS);
+}
+
+static void test_a_member_that_keeps_crashing_while_it_copies_is_given_up(void **state)
+{
+    assert_given_up_for_crashes(form_watchful(state, 4), OPENING_COPIES);
+}
+
+static void test_nobody_is_given_up_while_another_member_opens_its_store(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 6);
+
+    lose(rig, F);
+    restart_opening(rig, E, OPENING_READS);
+    advance_slowly(rig, E, LONG_MS / DELAY_MS);
+    assert_true(is_member(rig, F));
+    assert_non_null(strstr(rig->machines[A].progress.give_up.obstacle, "n4 is away too"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -363,6 +452,11 @@ int main(void)
         TEST(test_a_repaired_member_takes_over_from_one_that_has_died_since),
         TEST(test_a_return_does_not_wait_for_ever_for_a_member_that_dies),
         TEST(test_nobody_is_given_up_until_the_last_one_has_been_copied),
+        TEST(test_a_member_that_advances_with_its_store_is_not_away),
+        TEST(test_a_member_that_hangs_in_opening_is_away_since_its_last_progress),
+        TEST(test_a_member_that_keeps_crashing_while_it_reads_is_given_up),
+        TEST(test_a_member_that_keeps_crashing_while_it_copies_is_given_up),
+        TEST(test_nobody_is_given_up_while_another_member_opens_its_store),
     };
 
     if (hash_start() < 0)

@@ -432,7 +432,7 @@ static unsigned dropped_by_start(struct fixture *fixture, const uint64_t synced_
     }
     dropped_files = 0;
     on_cache_drop = note_drop;
-    assert_int_equal(segments_sync(fixture->directory, files, ARRAY_SIZE(files), name), 0);
+    assert_int_equal(segments_sync(fixture->directory, files, ARRAY_SIZE(files), NULL, name), 0);
     for (unsigned i = 0; i < ARRAY_SIZE(files); i++) {
         uint8_t first = 0;
         int fd;
