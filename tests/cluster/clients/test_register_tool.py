@@ -9,11 +9,13 @@ import pty
 import select
 import signal
 import subprocess
+import threading
 import time
 
 import pytest
 
 from harness.cluster import SHOAL, SLOW_S, TOOL, environment, free_port, shoal, wait_until
+from harness.proxy import Proxy
 
 TTL_MS = 1500
 # Prints the ids of itself, of a child, and of an orphan in another session. All ignore SIGTERM.
@@ -146,6 +148,21 @@ def test_the_commands_can_be_scripted(cluster):
     for check in (check_conditions, check_sums, check_mistakes, check_the_command, check_signals,
                   check_a_terminal):
         check(tool)
+
+
+def test_a_signal_during_the_attempt_leaves_no_lock(cluster):
+    """The put that takes the lock has been stored, but its answer comes only after the signal."""
+    node, = Tool(cluster, 'a').nodes
+    proxy, signalled = Proxy(node), threading.Event()
+    proxy.faults['layout'] = ['not_ready', 'it would lead past the proxy', {}]
+    proxy.edit = lambda result: proxy.heard('register_put') and signalled.wait(SLOW_S)
+    with subprocess.Popen([*TOOL, 'lock', 'jobs', 'k', '--ttl-ms', '600000', '--node', proxy.address,
+                           '--', 'true'], env=environment()) as tool:
+        wait_until('it is stored', lambda: node.call('register_get', 'jobs', 'k')['version'] > 0)
+        tool.terminate()
+        signalled.set()
+        assert tool.wait(SLOW_S) == -signal.SIGTERM
+    assert node.call('register_get', 'jobs', 'k')['version'] == 0
 
 
 @pytest.mark.timed
