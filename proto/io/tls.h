@@ -79,6 +79,8 @@ struct tls_date tls_date_of(int64_t seconds);
 
 /* Whether the context's own certificate is made out to this host name or IP address. */
 bool tls_context_covers(const struct tls_context *context, const char *host);
+/* Whether it has this host only as its common name, which OpenSSL accepts and Go does not. */
+bool tls_context_needs_common_name(const struct tls_context *context, const char *host);
 /* Whether it has an IP address only as its common name or as a DNS name, where no client looks. */
 bool tls_context_misnames(const struct tls_context *context,
                           char ret_address[static TLS_NAME_SIZE]);

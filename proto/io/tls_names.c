@@ -10,7 +10,7 @@
 
 enum { NO_ADDRESS = -2 }; /* from X509_check_ip_asc: the text is not an IP address */
 
-bool tls_context_covers(const struct tls_context *context, const char *host)
+static bool covers(const struct tls_context *context, const char *host, unsigned flags)
 {
     X509 *own = SSL_CTX_get0_certificate(context->ssl);
     const size_t size = strlen(host);
@@ -21,7 +21,17 @@ bool tls_context_covers(const struct tls_context *context, const char *host)
     /* A final dot is no part of the name, and a first one would match every name below it. */
     return size > 0 && host[0] != '.' &&
            X509_check_host(own, host, size - (host[size - 1] == '.'),
-                           X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
+                           X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | flags, NULL) == 1;
+}
+
+bool tls_context_covers(const struct tls_context *context, const char *host)
+{
+    return covers(context, host, 0);
+}
+
+bool tls_context_needs_common_name(const struct tls_context *context, const char *host)
+{
+    return covers(context, host, 0) && !covers(context, host, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
 }
 
 static bool is_missing_address(X509 *own, const char *text)

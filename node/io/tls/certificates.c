@@ -63,6 +63,19 @@ int certificates_init(struct certificates *certificates, const struct node_confi
     return 0;
 }
 
+static void warn_of_common_name(const struct tls_context *context, const char *host_port)
+{
+    char host[NET_HOST_SIZE] = "";
+    uint16_t port;
+
+    if (net_split(host_port, host, &port) && tls_context_needs_common_name(context, host)) {
+        log_write(LOG_WARNING,
+                  "certificate-lacks-name name=%s reason=\"the certificate has this name only as "
+                  "its CN, which Go programs ignore\" hint=\"add subjectAltName=DNS:%s\"",
+                  host, host);
+    }
+}
+
 static void warn_of_names(const struct certificates *certificates)
 {
     const struct tls_context *context = certificates->served.context;
@@ -70,6 +83,8 @@ static void warn_of_names(const struct certificates *certificates)
     const bool misnames = tls_context_misnames(context, address);
     uint16_t port;
 
+    warn_of_common_name(context, certificates->config->client_host_port);
+    warn_of_common_name(context, certificates->config->internal_host_port);
     if (misnames) {
         log_write(LOG_WARNING,
                   "certificate-lacks-name name=%s reason=\"the certificate has this address as a "

@@ -189,6 +189,13 @@ def test_an_address_that_is_given_as_a_name_gets_a_warning(cluster):
     assert warned[0] == '127.0.0.1' and set(warned[1:]) == {'192.0.2.7'}, node.log()
 
 
+def test_a_name_that_is_only_the_common_name_gets_a_warning(cluster):
+    issued = Authority(cluster.directory).issue('IP:127.0.0.1')
+    name = issued.file.stem  # also its common name
+    node = cluster.add('a', **issued.settings, tls='optional', advertise_client=f'{name}:7401').start()
+    wait_until('it warns', lambda: f'subjectAltName=DNS:{name}' in node.log())
+
+
 def test_the_gateway_judges_a_renewal_as_a_node_does(cluster):
     root = Authority(cluster.directory)
     first, last = root.issue(), root.issue('IP:127.0.0.1')
