@@ -60,8 +60,13 @@ const msgpack_object *unpack_find(const msgpack_object *map, const char *key)
     if (!map || map->type != MSGPACK_OBJECT_MAP)
         return NULL;
     for (uint32_t i = 0; i < map->via.map.size; i++) {
-        if (unpack_bytes(&map->via.map.ptr[i].key, &found) && bytes_equal(found, wanted))
-            return &map->via.map.ptr[i].val;
+        const msgpack_object_kv *entry = &map->via.map.ptr[i];
+
+        /* Each reply is searched a dozen times, and most keys differ in their size. */
+        if (entry->key.type == MSGPACK_OBJECT_STR && entry->key.via.str.size != wanted.size)
+            continue;
+        if (unpack_bytes(&entry->key, &found) && bytes_equal(found, wanted))
+            return &entry->val;
     }
     return NULL;
 }

@@ -423,7 +423,9 @@ static void begin(struct client_turn *turn, struct pending *pending)
     if (turn->now_us >= client->ping_us)
         health_ping_avoided(turn);
     refresh_ask(turn);
-    dispatch_waiting(turn);
+    if (pending->urgent ||
+        client->pending.waiting.count == 1) /* else others wait for room already */
+        dispatch_waiting(turn);
 }
 
 static int submit(struct client_turn turn, const struct shoal_request *request, bool batched,
