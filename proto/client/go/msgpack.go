@@ -134,7 +134,14 @@ func (v value) kind() kind {
 
 // skip returns what follows v.
 func (v value) skip() value {
-	for left := uint64(1); left > 0; left-- {
+	for left := uint64(1); left > 0 && len(v) > 0; left-- {
+		if t := v[0]; t < 0x80 { // Small numbers and names are most of an answer, so they save a call.
+			v = v[1:]
+			continue
+		} else if t>>5 == 5 {
+			v = v[1+t&31:]
+			continue
+		}
 		k, n, size := head(v)
 		v = v[size:]
 		switch k {
@@ -167,6 +174,10 @@ func (v value) text() string { return string(v.bytes()) }
 
 // bytes returns a part of the message. Appending to it cannot overwrite the rest.
 func (v value) bytes() []byte {
+	if len(v) > 0 && v[0]>>5 == 5 {
+		end := 1 + int(v[0]&31)
+		return v[1:end:end]
+	}
 	if k, n, size := head(v); k == kindBytes {
 		end := size + int(n)
 		return v[size:end:end]
