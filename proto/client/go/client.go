@@ -206,15 +206,19 @@ func (c *Client) forwardMessages(logf func(string, ...any)) {
 
 // wait returns when event is ready or until has come. It fails if ctx ends or the client is closed.
 func (c *Client) wait(ctx context.Context, event <-chan struct{}, until moment) *Error {
-	timer := time.NewTimer(until - now())
-	defer timer.Stop()
+	var due <-chan time.Time
+	if until != never {
+		timer := time.NewTimer(until - now())
+		defer timer.Stop()
+		due = timer.C
+	}
 	select {
 	case <-ctx.Done():
 		return contextError(ctx)
 	case <-c.life.Done():
 		return closedError()
 	case <-event:
-	case <-timer.C:
+	case <-due:
 	}
 	return nil
 }

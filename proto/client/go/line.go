@@ -103,7 +103,11 @@ func (p *place) await(ctx context.Context, c *Client, until moment) (passed bool
 
 // awaitPlace gives up the place if the request ends before it may go on.
 func (r *request) awaitPlace(p *place) *Error {
-	passed, err := p.await(r.ctx, r.client, r.deadline)
+	until := r.deadline
+	if r.byContext { // Under overload most calls end here, so they save a timer of their own.
+		until = never
+	}
+	passed, err := p.await(r.ctx, r.client, until)
 	switch {
 	case err != nil:
 	case r.ctx.Err() != nil:
