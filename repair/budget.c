@@ -12,6 +12,9 @@ enum {
     LIMITED_PORTIONS = 20, /* portions per second under a rate limit */
     COPIES_MIN = 4,        /* a tick that copied fewer batches does not count as copying */
     REACHED_DEFAULT = 700,
+    LISTING_PAUSE_US_MAX = 2000 * 1000,
+    DISK_READS_PER_MS = 3,
+    DISK_BYTES_PER_MS = 125 * 1000,
 };
 
 static const struct pace {
@@ -188,7 +191,30 @@ unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, 
                          (uint64_t)BUDGET_PAUSE_MS_MAX);
 }
 
+/* A listing writes nothing, so a slow sync does not lower its share. Not all askers pause, so the
+ * debt has a limit. */
+unsigned budget_spend_listing(struct budget *budget, uint64_t now_ms, unsigned records,
+                              uint64_t bytes)
+{
+    const uint64_t now_us = now_ms * 1000, spent_us = cost_us(records, bytes);
+    const unsigned share = MAX(present_share(budget), paces[budget->pace].least);
+
+    budget->spent_us += spent_us;
+    if (!is_serving(budget))
+        return 0;
+    budget->listed_until_us =
+        MIN(MAX(budget->listed_until_us, now_us) + spent_us * BUDGET_WHOLE / share,
+            now_us + LISTING_PAUSE_US_MAX);
+    return (unsigned)((budget->listed_until_us - now_us) / 1000);
+}
+
 /* --- estimating --- */
+
+/* A disk does not tell its limits, and the time of single reads does not show them. */
+uint64_t budget_disk_ms(uint64_t reads, uint64_t bytes)
+{
+    return MAX(reads / DISK_READS_PER_MS, bytes / DISK_BYTES_PER_MS);
+}
 
 void budget_note_copy(struct budget *budget)
 {

@@ -50,6 +50,7 @@ struct budget { /* all zeroes: idle, at the normal pace */
 
     uint64_t spent_us;        /* time booked since the last tick */
     uint64_t booked_until_us; /* the work so far has used up the budget until this time */
+    uint64_t listed_until_us; /* the same for listings */
     unsigned copies, copying_ticks;
     unsigned reached; /* the part of its share that copying has lately used; 0: not measured */
 };
@@ -90,7 +91,15 @@ static inline unsigned budget_spend_locally(struct budget *budget, uint64_t now_
     return budget->bytes_per_s ? MIN(pause_ms, (unsigned)BUDGET_LOCAL_PAUSE_MS) : pause_ms;
 }
 
+/* Charges the reads of a listing, and returns the pause. Listings get the same share as the other
+ * work, but on an account of their own: a client waits for them, so they must not queue behind
+ * repair, or behind its rate limit. */
+unsigned budget_spend_listing(struct budget *budget, uint64_t now_ms, unsigned records,
+                              uint64_t bytes);
+
 /* Notes that a portion was copied from or to another owner, to measure the speed of copying. */
 void budget_note_copy(struct budget *budget);
 /* How long copying so much would take at the present share and the measured rate. */
 uint64_t budget_estimate_ms(const struct budget *budget, uint64_t records, uint64_t bytes);
+/* How long an ordinary cloud disk takes to deliver so many bytes in so many reads. */
+uint64_t budget_disk_ms(uint64_t reads, uint64_t bytes);

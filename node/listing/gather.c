@@ -42,6 +42,7 @@ enum counting { COUNT_VOTES, COUNT_EXPECTED /* open, and not late */, COUNT_POSS
 struct gather {
     struct timer timer;
     uint64_t link, call, deadline_ms, hedge_ms, poll_ms;
+    uint32_t pause_ms;   /* the longest that an owner has asked for */
     uint64_t charged;    /* in env->request_bytes */
     struct epoch *epoch; /* held, so that it cannot end before this work does */
     const struct layout *layout;
@@ -314,8 +315,11 @@ static void gather_free(struct listing *listing, struct gather *gather)
 static void finish_gather(struct listing *listing, struct gather *gather,
                           enum message_outcome outcome, struct bytes payload)
 {
-    const struct message reply = {
-        .kind = gather->kind->answer, .id = gather->call, .outcome = outcome, .payload = payload};
+    const struct message reply = {.kind = gather->kind->answer,
+                                  .id = gather->call,
+                                  .outcome = outcome,
+                                  .timeout_ms = gather->pause_ms,
+                                  .payload = payload};
 
     assert(gather->link & LOCAL_LINK);
     peers_send(listing->peers, gather->link, &reply, (struct after){0});
@@ -536,6 +540,7 @@ void gather_reply(struct listing *listing, const struct call_for *call, const st
     if (!reply) {
         refuse_ask(ask, "is down");
     } else if (reply->outcome == MESSAGE_DONE) {
+        gather->pause_ms = MAX(gather->pause_ms, reply->timeout_ms);
         take_part(listing, gather, ask, reply->payload);
     } else if (reply->outcome == MESSAGE_ABSENT && reply->kind == MESSAGE_SCANNED) {
         (void)snprintf(ask->trouble, sizeof(ask->trouble),

@@ -14,7 +14,8 @@ static enum message_outcome check_position(struct listing *listing, uint64_t pos
 /* The partition may have lost its vote, or moved, while the disk was reading. */
 static void read_end(struct listing *listing, struct owner_read *read)
 {
-    struct message reply = {.kind = MESSAGE_LISTED, .outcome = read->trouble};
+    struct message reply = {
+        .kind = MESSAGE_LISTED, .outcome = read->trouble, .timeout_ms = read->pause_ms};
 
     if (reply.outcome == MESSAGE_DONE)
         reply.outcome = check_position(listing, read->query.first);
@@ -88,6 +89,7 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
         store_select(listing->replica->store, &selection, items, query->records_max + 1);
     const unsigned count = count_fitting(items, found, query);
     struct owner_read *read = owner_read_new(listing, &listing->list_reads, link, message, count);
+    uint64_t bytes = 0;
     uint8_t *names;
 
     buffer_reserve(&read->names, query->bucket.size + query->prefix.size + 1);
@@ -111,7 +113,11 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
 
         owner_read_fetch(listing, read, (struct replica_op){.key = key, .run = take_record},
                          items[i].size);
+        bytes += items[i].size;
     }
+    if (count > 0)
+        read->pause_ms =
+            budget_spend_listing(&listing->env->budget, listing->env->now_ms, count, bytes);
     if (count == 0)
         read_end(listing, read);
 }

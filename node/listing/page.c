@@ -294,6 +294,22 @@ static bool take_next_slice(struct listing *listing, struct page *page)
     return page->deletes_waiting == 0;
 }
 
+/* Keeps a listing to the operator's pace. Clients ask for the next page as soon as they have this
+ * one, so the answer itself waits. A drop does not, because it is meant to make room quickly. */
+static void finish_after_pause(struct listing *listing, struct page *page)
+{
+    const uint64_t resume_ms = MIN(page->resume_ms, page->half_ms);
+
+    assert(!page->call);
+    if (page->ended || page->request.method == RPC_DROP || resume_ms <= listing->env->now_ms) {
+        page_finish(listing, page);
+        return;
+    }
+    read_ahead_free(listing, TAKE(page->ahead));
+    page->pauses = true;
+    timers_set(&listing->pages, &page->timer, resume_ms);
+}
+
 /* The cursor passes a slice only if all its deletes have met their quorum. False: the page waits
  * for a probe, or has been freed. */
 static bool pass_slice(struct listing *listing, struct page *page)
@@ -309,7 +325,7 @@ static bool pass_slice(struct listing *listing, struct page *page)
     probe_skip(listing, page);
     if (page_goes_on(listing, page))
         return !page->slice_empty || !probe_begin(listing, page);
-    page_finish(listing, page);
+    finish_after_pause(listing, page);
     return false;
 }
 
@@ -455,6 +471,7 @@ void page_take_slice(struct listing *listing, const struct call_for *call,
     struct page *page = call->owner;
 
     assert(call->target > 0 || page->call);
+    page->resume_ms = MAX(page->resume_ms, listing->env->now_ms + reply->timeout_ms);
     if (call->target == 0)
         page->call = NULL;
     else if (!read_ahead_store(listing, page, call->target, reply))
@@ -607,8 +624,14 @@ void listing_begin(struct listing *listing, struct client *client,
 
 void pages_wake(struct listing *listing)
 {
-    for (struct timer *timer; (timer = timers_pop(&listing->pages, listing->env->now_ms));)
-        page_finish_late(listing, CONTAINER_OF(timer, struct page, timer));
+    for (struct timer *timer; (timer = timers_pop(&listing->pages, listing->env->now_ms));) {
+        struct page *page = CONTAINER_OF(timer, struct page, timer);
+
+        if (page->pauses)
+            page_finish(listing, page);
+        else
+            page_finish_late(listing, page);
+    }
 }
 
 void pages_fini(struct listing *listing)

@@ -18,6 +18,8 @@ struct page {
     struct call *call;        /* for the next slice */
     uint64_t last;            /* of the present slice, as far as it is taken */
     bool full, ended;         /* the page; the ring */
+    uint64_t resume_ms;       /* the owners have asked for a pause until then */
+    bool pauses;              /* it is complete, and waits for that time */
     unsigned slices, keys, values;
     unsigned records_left; /* list and drop: how many more an owner may be asked to read */
     struct buffer entries; /* counted in env->request_bytes */

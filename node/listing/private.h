@@ -59,6 +59,7 @@ struct owner_read {
     uint8_t trouble;                /* an enum message_outcome */
     struct changes_work *changes;   /* of `changes`; one block of memory */
     struct reporting *reporting;    /* of `follow`; likewise */
+    uint32_t pause_ms;              /* that the asker of a `list` should make */
     unsigned waiting;
     struct owner_op {
         struct replica_op op;

@@ -64,7 +64,7 @@ enum {
     /* The payloads are a query and a slice of node/listing/slice.h. */                            \
     ROW(list, BULK_IF_UP, 1 << 4,                                                                  \
         (LIST, 17, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
-        (LISTED, 18, F(id) | F(outcome), F(payload)))                                              \
+        (LISTED, 18, F(id) | F(outcome), F(timeout_ms) | F(payload)))                              \
     /* A round of a register. The objects are records (proto/model/register.h) or deltas. */       \
     ROW(join, INTERACTIVE, MESSAGE_FEATURE_REGISTERS,                                              \
         (JOIN, 19, F(id) | F(cluster_id) | F(key), F(object) | F(predecessor) | F(epoch)),         \

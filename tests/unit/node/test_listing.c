@@ -199,6 +199,36 @@ static void test_slow_disks_cost_one_hedge_or_a_timeout(void **state)
     assert_string_equal(code(f, f->rig.requests), "overloaded");
 }
 
+/* Returns how long a listing takes while only the owners that do not coordinate it serve requests.
+ */
+static uint64_t list_beside_requests(struct fixture *f, const char *pace)
+{
+    CLEANUP(buffer_fini) struct buffer name = {0};
+    uint64_t begun_ms;
+
+    pack_str(&name, pace);
+    assert_string_equal(await(f, node_rig_command(&f->rig, 1, RPC_PACE, buffer_bytes(&name), NULL)),
+                        "");
+    node_rig_run(&f->rig, 2000);
+    for (unsigned i = 1; i < 3; i++)
+        f->rig.machines[i].node->env.budget.serving_until_ms = UINT64_MAX;
+    node_rig_run(&f->rig, 100);
+    begun_ms = f->rig.now_ms;
+    assert_int_equal(listed(f, 0), ALL);
+    return f->rig.now_ms - begun_ms;
+}
+
+static void test_a_listing_keeps_to_the_pace_of_its_owners(void **state)
+{
+    static char value[30 * BUDGET_BYTES_PER_US * 10 + 1]; /* costs 0.3 ms, or 30 ms at 1 % */
+    struct fixture *f = filled(state);
+
+    memset(value, 'v', sizeof(value) - 1);
+    write_keys(f, 0, ALL, value);
+    assert_in_range(list_beside_requests(f, "fast"), 0, 5 * KEYS);
+    assert_in_range(list_beside_requests(f, "gentle"), 10 * KEYS, 300 * KEYS);
+}
+
 static void test_older_members_are_not_asked(void **state)
 {
     struct fixture *f = filled(state);
@@ -592,6 +622,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_damaged_record_is_not_taken_for_absent, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_slow_disks_cost_one_hedge_or_a_timeout, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_listing_keeps_to_the_pace_of_its_owners, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_older_members_are_not_asked, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_question_with_a_wrong_stamp_is_refused, setup,
