@@ -91,6 +91,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has unreadable records: look at its disk"
+      - alert: ShoalScrubLate
+        expr: shoal_store_scrub_age_seconds > 7 * 86400
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has not checked its whole store for a week: see whether its disk is overloaded"
       - alert: ShoalCatchingUp
         expr: shoal_store_catching_up == 1
         for: 1h

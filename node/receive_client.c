@@ -33,6 +33,14 @@ static void begin_reload(struct node *node, struct client_call *call)
     reload_begin(node, call->client, call->request->id, &call->answer);
 }
 
+/* The loops copy side by side, but they share one disk. */
+static uint64_t estimate_copy_ms(const struct node *node, const struct loop_status *sum)
+{
+    return MAX(budget_estimate_ms(&node->env.budget, sum->keys, sum->live_bytes) /
+                   node->env.config.loops,
+               sum->ring_reads > 0 ? budget_disk_ms(sum->ring_reads, sum->live_bytes) : 0);
+}
+
 /* One at a time: a plan takes the time of the control, which must also answer probes. */
 static void ask_control(struct node *node, struct client_call *call)
 {
@@ -49,14 +57,12 @@ static void ask_control(struct node *node, struct client_call *call)
     node->asked_control_us = node->env.now_us;
     client_owe_answer(client);
     loops_sum(node, &sum);
-    note_tell(
-        node->env.effects, MACHINE_CONTROL,
-        &(struct note){.kind = NOTE_COMMAND,
-                       .id = client->id,
-                       .live_bytes = sum.live_bytes,
-                       .copy_ms = budget_estimate_ms(&node->env.budget, sum.keys, sum.live_bytes) /
-                                  node->env.config.loops},
-        call->event->bytes);
+    note_tell(node->env.effects, MACHINE_CONTROL,
+              &(struct note){.kind = NOTE_COMMAND,
+                             .id = client->id,
+                             .live_bytes = sum.live_bytes,
+                             .copy_ms = estimate_copy_ms(node, &sum)},
+              call->event->bytes);
 }
 
 static bool has_those_groups(const struct node *node, const struct rpc_request *request)

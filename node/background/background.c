@@ -2,7 +2,11 @@
 #include "node/background/private.h"
 #include "proto/base/memory.h"
 
-enum { SCRUB_LOADED_BYTES = 16 << 10 };
+enum {
+    SCRUB_LOADED_BYTES = 16 << 10,
+    SCRUB_SAVE_MS = 3600 * 1000,
+    SHRINK_PART = 16, /* of its keys, that a store must have handed over to shrink */
+};
 
 void background_init(struct background *background, struct replica *replica,
                      const struct loop_status *loops)
@@ -17,15 +21,47 @@ void background_init(struct background *background, struct replica *replica,
     rescue_init(background);
 }
 
-/* One read a tick is too little to be worth booking in the budget. */
+/* A clean stop saves the scrub's place too, so this is for crashes. store/state also names the
+ * epoch, which all members must have confirmed. A save that found no space would end the run. */
+static void save_scrub_place(struct background *background)
+{
+    const uint64_t now_ms = background->env->now_ms;
+    const struct cluster *cluster = background->cluster;
+
+    if (background->scrub_saved_ms == 0)
+        background->scrub_saved_ms = now_ms;
+    if (now_ms < background->scrub_saved_ms + SCRUB_SAVE_MS || cluster->is_out ||
+        !(cluster->all_announced || cluster->epoch->number == 1) ||
+        store_space_limit(background->replica->store) == SPACE_LIMIT_RESERVE)
+        return;
+    background->scrub_saved_ms = now_ms;
+    replica_save_state(background->replica, false);
+}
+
+/* The scrub has a deadline, so it is not booked in the budget. */
 static void scrub(struct background *background)
 {
     const bool loaded = budget_is_loaded(&background->env->budget);
 
-    if (background->env->phase == NODE_SERVING && !background->replica->disk_failed) {
-        store_scrub(background->replica->store, loaded ? SCRUB_LOADED_BYTES : UINT64_MAX,
-                    background->env->effects);
-    }
+    if (background->env->phase != NODE_SERVING || background->replica->disk_failed)
+        return;
+    store_scrub(background->replica->store, loaded ? SCRUB_LOADED_BYTES : UINT64_MAX,
+                background->env->wall_ms, background->env->effects);
+    save_scrub_place(background);
+}
+
+/* This waits for the end of the handover, or compaction would copy records that are about to go. */
+static void shrink_after_handover(struct background *background)
+{
+    struct store_status status;
+
+    if (!background->handover.done || background->handed_over == 0)
+        return;
+    store_status(background->replica->store, &status);
+    if (background->handed_over < status.keys / SHRINK_PART)
+        return;
+    background->handed_over = 0;
+    store_shrink(background->replica->store);
 }
 
 static void add_waits(struct budget_sample *sample, const struct histogram *waits)
@@ -73,6 +109,7 @@ void background_tick(struct background *background, uint64_t gap_ms, uint64_t wo
     purging_tick(background);
     reclaiming_wake(background); /* begins a search; background_wake only continues one */
     scrub(background);
+    shrink_after_handover(background);
     repair_status_tick(background);
     compact_lead_tick(background);
 }

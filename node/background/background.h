@@ -106,6 +106,8 @@ struct background {
     struct map redirects;   /* hints that get other targets, by position */
     uint64_t redirect_cursor;
     struct handover handover;
+    uint64_t handed_over;    /* keys that handover has erased since the store last shrank */
+    uint64_t scrub_saved_ms; /* when store/state was last saved for the scrub; 0: not yet */
     struct reporting reporting;
     struct purge *purge; /* NULL until the node serves */
     LIST_HEAD(, strip_portion) strips;

@@ -161,8 +161,10 @@ static void continue_handover(struct background *background, struct handover_por
     if (portion->waiting > 0)
         return;
     if (!portion->failed && !handover_is_outdated(background, portion)) {
-        portion->failed =
-            replica_erase(background->replica, items, offer_sort_out(&portion->offer, items)) != 0;
+        const unsigned count = offer_sort_out(&portion->offer, items);
+
+        portion->failed = replica_erase(background->replica, items, count) != 0;
+        background->handed_over += portion->failed ? 0 : count;
     }
     if (!portion->failed && !singly && portion->offer.count > 0)
         send_offer(background, portion);

@@ -46,7 +46,8 @@
 enum effect_limits {
     EFFECTS_MAX = 1 << 20, /* per step; a defect if passed */
     SEGMENT_SIZE_DEFAULT = 64 << 20,
-    NODE_ERROR_SIZE = 512, /* of a sentence for the operator */
+    DISK_BLOCK_SIZE = 64 << 10, /* that is fetched at a time for a reader in ring order */
+    NODE_ERROR_SIZE = 512,      /* of a sentence for the operator */
 };
 
 /* Small files beside and in the store, always written whole. */
@@ -104,6 +105,7 @@ struct effect {
     unsigned lane;   /* LINK_OPEN: handed back; odd: a link for bulk */
     struct address address;
     uint16_t slack_ms; /* LINK_OPEN: a far peer gets so much more time to connect and shake hands */
+    bool in_order;     /* DISK_READ: the records behind this one will probably be read soon */
     size_t bytes_at, bytes_size; /* in struct effects.bytes, ... */
     const uint8_t *lent;         /* ... or here, until the next step: a large DISK_WRITE */
 };

@@ -142,6 +142,9 @@ static const struct setting table[] = {
      "the most disk space for hints, the writes kept for owners that are down"},
     {"compression", LIVE, SETTING_BOOLEAN, AT(store.compression), 0, 0, {.number = false},
      "compress stored records in the background"},
+    {"reorder_log", LIVE, SETTING_BOOLEAN, AT(store.reorder), 0, 0, {.number = true},
+     "rewrite a store that is larger than the memory once, so that repair and backups can read it "
+     "in large pieces"},
     {"log_level", LIVE, SETTING_LEVEL, AT(log_level), 0, 0, {.number = LOG_INFO},
      "=Process\nerror, warning, info or debug"},
     {"slow_request", LIVE, SETTING_DURATION, AT(slow_request_ms), 0, 600000, {.number = 1000},

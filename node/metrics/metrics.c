@@ -39,6 +39,7 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
     sum->purge_blocker = MAX(sum->purge_blocker, part->purge_blocker);
     sum->memory_left_ms = loop_status_sooner(sum->memory_left_ms, part->memory_left_ms);
     sum->disk_left_ms = loop_status_sooner(sum->disk_left_ms, part->disk_left_ms);
+    sum->scrub_age_ms = MAX(sum->scrub_age_ms, part->scrub_age_ms);
     sum->group_percent = MAX(sum->group_percent, part->group_percent);
     sum->threat_ms = loop_status_sooner(sum->threat_ms, part->threat_ms);
     for (size_t i = 0; i < ARRAY_SIZE(sum->region_lag_ms); i++) {
@@ -360,6 +361,15 @@ static void load_text(const struct loop_status *l, struct buffer *text)
             l->scrubs);
     gauge(text, "shoal_store_scrub_pending_bytes",
           "Log bytes that the current pass of the scrub has yet to read.", l->scrub_pending_bytes);
+    gauge(text, "shoal_store_scrub_age_seconds",
+          "Time since the scrub last finished a pass, also across restarts.",
+          l->scrub_age_ms / 1000);
+    gauge(text, "shoal_store_scattered_bytes",
+          "Live bytes that are not known to lie in ring order; 0 if the store fits into memory.",
+          l->scattered_bytes);
+    counter(text, "shoal_store_reordered_bytes_total",
+            "Live bytes that compaction has rewritten only to bring them into ring order.",
+            l->reordered_bytes);
     gauge(text, "shoal_hints_pending", "Copies kept for owners that are down.", l->hints);
     gauge(text, "shoal_hints_pending_bytes", "Their size; hint_bytes_max is the limit.",
           l->hint_bytes);

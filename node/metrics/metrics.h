@@ -47,6 +47,7 @@ struct loop_status {
     uint64_t keys, live_bytes, log_bytes, segments, unreadable_keys, corrupt_bytes, compactions;
     uint64_t saved_bytes; /* by compression */
     uint64_t scrubs, scrub_pending_bytes;
+    uint64_t scattered_bytes, ring_reads, reordered_bytes; /* as in struct store_status */
     uint64_t sorted_indexes, sorted_bytes;
     uint64_t sorted_behind; /* loops that cannot serve the scans in use yet */
     uint64_t plain_clients, tls_clients;
@@ -62,8 +63,9 @@ struct loop_status {
     uint64_t distrust;                                /* enum distrust */
     uint64_t purge_since_ms, purge_blocker;           /* as in struct purge_status */
     uint64_t memory_left_ms, disk_left_ms, threat_ms; /* as in struct forecast */
-    uint64_t region_lag_ms[REGIONS_MAX];              /* by the index of the region */
-    uint64_t region_lag_unknown;                      /* a bit for each region */
+    uint64_t scrub_age_ms;               /* since the last pass ended; the longest of the loops */
+    uint64_t region_lag_ms[REGIONS_MAX]; /* by the index of the region */
+    uint64_t region_lag_unknown;         /* a bit for each region */
     struct region_link region_links[REGIONS_MAX];
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
     char catching_up[96];                            /* why; "": it is not */

@@ -151,6 +151,7 @@ void replica_open(struct replica *replica, const struct note *note)
     options.purged_below = replica->files.purged_below;
     options.outdated_below = replica->files.outdated_below;
     options.log_end = replica->files.log_end;
+    options.scrub = replica->files.scrub;
     options.sorted = &replica->sorted.sets;
     replica->store = store_new(&options, replica->env->config.segments,
                                replica->env->config.segment_count, replica->env->effects);

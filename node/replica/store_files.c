@@ -17,7 +17,7 @@ void replica_save_state(struct replica *replica, bool clean)
     CLEANUP(buffer_fini) struct buffer peer_starts = {0};
     CLEANUP(buffer_fini) struct buffer sorted = {0};
     CLEANUP(buffer_fini) struct buffer bookmarks = {0};
-    struct store_status status = {.log_end = replica->files.log_end};
+    struct store_status status = {.log_end = replica->files.log_end, .scrub = replica->files.scrub};
     struct state_file file = {.store_id = replica->env->store_id,
                               .incarnation = replica->env->incarnation,
                               .loops = replica->env->config.loops,
@@ -37,6 +37,7 @@ void replica_save_state(struct replica *replica, bool clean)
     file.horizon = replica->horizon.epoch;
     file.entered_wall_ms = replica->purge_times.entered_wall_ms;
     file.log_end = status.log_end;
+    file.scrub = status.scrub;
     file.trusted = replica->trust.distrust == DISTRUST_NONE;
     file.starts = replica->trust.starts;
     peers_save_starts(replica->peers, &peer_starts);
@@ -212,6 +213,7 @@ static int load_state(struct replica *replica, char *ret_error)
     replica->horizon.epoch = file.horizon;
     replica->purge_times.entered_wall_ms = file.entered_wall_ms;
     replica->files.log_end = file.log_end;
+    replica->files.scrub = file.scrub;
     replica->files.has_state = true;
     replica->files.has_served = file.layout.size > 0;
     replica->files.machine_crashed =

@@ -21,6 +21,7 @@ struct store_files {
     uint64_t note_ms;            /* when a failed store next tries to save store/state */
     uint64_t stored_incarnation; /* this and `log_end` are from store/state at the start */
     struct store_log_end log_end;
+    struct store_scrub_place scrub;             /* likewise */
     uint64_t stored_epoch;                      /* in store/state at the start */
     uint64_t purged_below, outdated_below;      /* as in struct store_options */
     struct buffer withheld_runs, member_stores; /* as in struct state_file */

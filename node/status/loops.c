@@ -105,6 +105,12 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->compactions = store.compactions;
     status->scrubs = store.scrubs;
     status->scrub_pending_bytes = store.scrub_pending_bytes;
+    if (store.scrub.ended_wall_ms > 0)
+        status->scrub_age_ms =
+            node->env.wall_ms - MIN(node->env.wall_ms, store.scrub.ended_wall_ms);
+    status->scattered_bytes = store.scattered_bytes;
+    status->ring_reads = store.ring_reads;
+    status->reordered_bytes = store.reordered_bytes;
     status->hints = store.hints;
     status->hint_bytes = store.hint_bytes;
     status->space_limit = store_space_limit(node->replica.store);
@@ -175,7 +181,8 @@ void loops_tick(struct node *node)
     if (node->env.config.loops == 1)
         return;
     loops_own_status(node, &status);
-    status.scrubs = status.scrub_pending_bytes = 0; /* they would wake idle loops for nothing */
+    /* These would wake idle loops for nothing. */
+    status.scrubs = status.scrub_pending_bytes = status.scrub_age_ms = 0;
     if (memcmp(&status, told, sizeof(status)) == 0)
         return;
     *told = status;

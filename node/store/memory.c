@@ -50,6 +50,7 @@ void store_set_limits(struct store *store, const struct store_options *options)
     store->options.hint_bytes_max = options->hint_bytes_max;
     store->options.disk_free_min = options->disk_free_min;
     store->options.compression = options->compression;
+    store->options.reorder = options->reorder;
     store->compaction.look = true;
 }
 
@@ -69,10 +70,23 @@ uint64_t store_memory_buffer(const struct store *store, uint64_t wanted)
     return limit > 0 ? MIN(wanted, limit) : wanted;
 }
 
+/* Reordering is never urgent, so a client's sync should not have to wait for much of it. But a
+ * pass must still end if heavy writes begin, because other passes wait for it. */
+static uint64_t own_unsynced_max(const struct store *store)
+{
+    enum { REORDER_BYTES = 8 << 20 };
+    const uint64_t limit = store->options.memory.unsynced;
+
+    return store->reorder.runs && store->reorder.rate <= REORDER_BYTES &&
+                   (limit == 0 || limit > REORDER_BYTES)
+               ? REORDER_BYTES
+               : limit;
+}
+
 /* They may pass the limit by half, because clients would otherwise leave them no room at all. */
 bool store_memory_allows_own_writes(const struct store *store)
 {
-    const uint64_t limit = store->options.memory.unsynced;
+    const uint64_t limit = own_unsynced_max(store);
 
     return limit == 0 || store_writer_unsynced(&store->writer) <= limit + limit / 2;
 }
@@ -81,7 +95,7 @@ bool store_memory_allows_own_writes(const struct store *store)
 void store_memory_turn(struct store *store, struct effects *effects)
 {
     const struct store_writer *writer = &store->writer;
-    const uint64_t limit = store->options.memory.unsynced;
+    const uint64_t limit = own_unsynced_max(store);
 
     if (limit == 0 || writer->unsynced_bytes <= limit / 4 || store->hurried_write > writer->synced)
         return;

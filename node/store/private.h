@@ -23,6 +23,8 @@
 #include "node/store/upkeep/failure.h"
 #include "node/store/upkeep/full_compaction.h"
 #include "node/store/upkeep/mend.h"
+#include "node/store/upkeep/reorder.h"
+#include "node/store/upkeep/scatter.h"
 #include "node/store/upkeep/scrub.h"
 #include "proto/base/map.h"
 
@@ -55,6 +57,8 @@ struct store {
     struct store_hints hints;
     struct store_recovery *recovery; /* NULL: the store is open */
     struct store_compaction compaction;
+    struct store_scatter scatter;
+    struct store_reorder reorder;
     struct store_full full;
     struct store_checkpoint checkpoint;
     struct store_scrub scrub;

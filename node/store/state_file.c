@@ -70,6 +70,7 @@ void state_file_encode(const struct state_file *file, struct buffer *buffer)
     size_t boot_size = strnlen(file->boot_id, STORE_BOOT_SIZE - 1);
     const struct bytes optional[] = {file->sorted,  file->solo_runs,     file->bookmarks,
                                      file->moments, file->withheld_runs, file->member_stores};
+    const bool has_scrub = file->scrub.ended_wall_ms != 0;
     size_t count = ARRAY_SIZE(optional);
 
     assert(file->loops <= UINT8_MAX);
@@ -97,11 +98,16 @@ void state_file_encode(const struct state_file *file, struct buffer *buffer)
     buffer_append_u64(buffer, file->starts);
     buffer_append_u32(buffer, (uint32_t)file->peer_starts.size);
     buffer_append(buffer, file->peer_starts.data, file->peer_starts.size);
-    while (count > 0 && optional[count - 1].size == 0)
+    while (!has_scrub && count > 0 && optional[count - 1].size == 0)
         count--;
     for (size_t i = 0; i < count; i++) {
         buffer_append_u32(buffer, (uint32_t)optional[i].size);
         buffer_append(buffer, optional[i].data, optional[i].size);
+    }
+    if (has_scrub) {
+        buffer_append_u64(buffer, file->scrub.next);
+        buffer_append_u64(buffer, file->scrub.last);
+        buffer_append_u64(buffer, file->scrub.ended_wall_ms);
     }
 }
 
@@ -157,6 +163,11 @@ int state_file_decode(struct bytes bytes, struct state_file *ret_file)
         file.withheld_runs = reader_bytes(&reader, reader_u32(&reader));
     if (reader.rest.size > 0)
         file.member_stores = reader_bytes(&reader, reader_u32(&reader));
+    if (reader.rest.size >= 3 * sizeof(uint64_t)) { /* fewer bytes are the zeroes of a slot */
+        file.scrub.next = reader_u64(&reader);
+        file.scrub.last = reader_u64(&reader);
+        file.scrub.ended_wall_ms = reader_u64(&reader);
+    }
     if (reader.failed || boot.size >= STORE_BOOT_SIZE)
         return STATE_FILE_E_CUT;
     if (boot.size > 0)

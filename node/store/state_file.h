@@ -34,6 +34,7 @@ struct state_file {
     struct bytes moments;   /* as in struct kept_deletes */
     struct bytes withheld_runs; /* solo runs of the store of which this one is a copy */
     struct bytes member_stores; /* as in node/cluster/member_stores.h */
+    struct store_scrub_place scrub;
     char boot_id[STORE_BOOT_SIZE];
 };
 

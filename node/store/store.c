@@ -46,6 +46,7 @@ struct store *store_new(const struct store_options *options, const struct store_
         .owner = store,
         .announced = true,
     };
+    store->scrub.place = options->scrub;
     store->sorted.sets = options->sorted ? options->sorted : &store->sorted.none;
     store_merkle_reset(&store->tree, options->partitions);
     store_candidates_reset(&store->candidates);
@@ -74,6 +75,7 @@ void store_free(struct store *store)
     }
     store_recovery_free(store->recovery);
     store_compaction_fini(&store->compaction);
+    store_scatter_fini(&store->scatter);
     buffer_fini(&store->checkpoint.object);
     store_scan_fini(&store->scrub.scan);
     store_scan_fini(&store->sorted.scan);
@@ -224,6 +226,14 @@ void store_expect(const struct store *store, struct store_key *key)
     key->fingerprint = store_state_fingerprint(store, key);
 }
 
+/* Only the readers that walk the ring ask for records without knowing their names. */
+static bool is_read_in_order(const struct store *store, const struct store_key *key,
+                             const struct entry *entry)
+{
+    return key->nameless && store->scatter.matters &&
+           !segment_may_be_scattered(store_segments_find(&store->segments, entry->segment));
+}
+
 int store_read(struct store *store, const struct store_key *key, uint64_t tag,
                struct effects *effects, struct store_record *ret_record)
 {
@@ -245,6 +255,8 @@ int store_read(struct store *store, const struct store_key *key, uint64_t tag,
     r = read_memory(store, key, entry, ret_record);
     if (r == STORE_E_PENDING) {
         read_entry(pending_new(store, key, tag), entry, effects);
+        if (is_read_in_order(store, key, entry))
+            effects->at[effects->count - 1].in_order = true;
         ret_record->object.size = entry_plain_size(entry);
     }
     return r;
@@ -471,6 +483,8 @@ void store_tick(struct store *store, uint64_t now_ms, struct effects *effects)
         store_dictionaries_tick(store, effects);
         store_probe_tick(store);
         store_rewrite_tick(store);
+        store_scatter_tick(store);
+        store_reorder_tick(store);
     }
     store->index.cramped =
         store->options.memory.keys > 0 && store_key_memory(store) > store->options.memory.keys;
@@ -607,6 +621,10 @@ void store_status(const struct store *store, struct store_status *ret_status)
         .checkpoints = store->checkpoints,
         .scrubs = store->scrub.passes,
         .scrub_pending_bytes = store->scrub.pending_bytes,
+        .scrub = store->scrub.place,
+        .scattered_bytes = store->scatter.bytes,
+        .ring_reads = store->scatter.ring_reads,
+        .reordered_bytes = store->reorder.total_bytes,
         .from_checkpoint = store->from_checkpoint,
         .refused = store->refused,
     };

@@ -92,6 +92,12 @@ struct store_log_end {
     uint64_t segment, offset;
 };
 
+/* How far the scrub has come. The node saves it, so that the next start goes on from there. */
+struct store_scrub_place {
+    uint64_t next, last;    /* the segments that the pass has yet to read; 0: none is under way */
+    uint64_t ended_wall_ms; /* of the last pass, or when the first one began; 0: not known */
+};
+
 /* What the node's memory leaves for the store's buffers. 0: no limit. */
 struct store_memory_limits {
     uint64_t unsynced; /* past it writes should wait (store_is_crowded); none is refused for it */
@@ -107,18 +113,22 @@ struct store_options {
     uint64_t hint_bytes_max;     /* past it a fallback refuses new hints; 0: the default */
     uint64_t disk_free_min;      /* SPACE_LIMIT_CLIENT; 0: a tenth of the node's part of the disk */
     struct store_memory_limits memory;
+    uint64_t memory_bytes;     /* the loop's part of the machine or container; 0: any store fits */
     uint64_t checkpoint_bytes; /* of log that a checkpoint may be behind; 0: see checkpoint.h */
     unsigned partitions;
     unsigned loops;       /* stores that share the disk; 0 is 1 */
     uint64_t store_id;    /* seeds checksums: records of another store are damage */
     bool machine_crashed; /* since the store was open last: of what was not synced any part may be
                              gone. Until the first write is synced, also at the next start */
-    struct store_log_end log_end; /* from an earlier store_status: a shorter log has lost data */
+    struct store_log_end log_end;   /* from an earlier store_status: a shorter log has lost data */
+    struct store_scrub_place scrub; /* from an earlier store_status */
     uint64_t purged_below;      /* owners may have purged the keys of records below this sequence */
     uint64_t outdated_below;    /* records below it are from an old backup; UINT64_MAX: all are */
     struct sorted_sets *sorted; /* borrowed; NULL: none */
     bool compression; /* compaction compresses records; compressed ones can be read without it */
     bool compress_eagerly; /* for tests: also in segments that are young, open or nearly empty */
+    bool reorder;          /* compaction brings a store that exceeds its memory into ring order */
+    bool reorder_eagerly;  /* for tests: before other passes, and at the least disorder */
     bool read_only; /* a check: emits nothing but reads, lists what is damaged; reads it all */
 };
 
@@ -156,7 +166,12 @@ struct store_status {
     uint64_t compactions, checkpoints;
     uint64_t scrubs,
         scrub_pending_bytes; /* finished passes; what the current one has yet to read */
-    bool from_checkpoint;    /* opened without reading the whole log */
+    struct store_scrub_place scrub;
+    /* These are 0 while the store fits into its memory. */
+    uint64_t scattered_bytes; /* live in segments that are not known to be in ring order */
+    uint64_t ring_reads;      /* from the disk, to read all records in ring order; an estimate */
+    uint64_t reordered_bytes; /* since the start */
+    bool from_checkpoint;     /* opened without reading the whole log */
     bool refused; /* read_only: there were read errors, so the damage that it reports may not be
                      real */
 };
@@ -272,8 +287,13 @@ void store_full_begin(struct store *store, struct effects *effects);
 uint64_t store_full_advance(struct store *store, struct effects *effects);
 struct store_full_status store_full_status(const struct store *store);
 
-/* Lets the scrub read up to `bytes_max` more of the log, unless it rests or waits for the disk. */
-void store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects);
+/* Lets the scrub read `bytes` more of the log, unless it rests or waits for the disk. It reads more
+ * if it would otherwise not get through the log in time. */
+void store_scrub(struct store *store, uint64_t bytes, uint64_t wall_ms, struct effects *effects);
+
+/* Many records have gone to other owners. Compaction frees their space, although it would usually
+ * wait until much more of a segment is dead. */
+void store_shrink(struct store *store);
 
 /* Every partition was compared with its other owners since keys were last lost, and the result is
  * synced. The store gives up its damaged segments in the background, then clears `lost_keys`. */
@@ -406,8 +426,8 @@ uint64_t store_index_memory(const struct store *store);
 uint64_t store_keys_until_growth(const struct store *store);
 /* Call it between steps: it may free the record that store_read showed last. */
 void store_limit_memory(struct store *store, struct store_memory_limits limits);
-/* Takes only `unsynced_bytes_max`, `hint_bytes_max`, `disk_free_min` and `compression`. What
- * exceeds the limits already stays. */
+/* Takes only `unsynced_bytes_max`, `hint_bytes_max`, `disk_free_min`, `compression` and
+ * `reorder`. What exceeds the limits already stays. */
 void store_set_limits(struct store *store, const struct store_options *options);
 /* True: so much is unsynced that further writes should wait for the sync, which is under way. */
 bool store_is_crowded(const struct store *store);

@@ -31,6 +31,7 @@ struct coming_reads {
         struct segment *segment; /* NULL: it could not be opened, `error` */
         uint64_t tag, offset, size;
         int error;
+        bool in_order; /* as in struct effect */
     } * at;
     unsigned next, fetched; /* before these they are carried out; fetched from memory */
     unsigned count, capacity;

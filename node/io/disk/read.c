@@ -21,6 +21,8 @@ enum {
     COPIED_BYTES_PER_US = 4096, /* a large read takes that much longer without any fault */
     READ_AHEAD_FROM = 1 << 20,
     READ_AHEAD_SIZE = 8 << 20,
+    PAGE_BYTES = 4096,
+    BLOCK_LEAD = 16 << 10, /* so far before the end of a block, the next one is fetched */
 };
 
 struct read_job {
@@ -161,7 +163,8 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     disk->turn_read_bytes += read->size;
     buffer_clear(&disk->scratch);
     buffer_reserve(&disk->scratch, read->size);
-    if (read_mapped(disk, read))
+    /* Such a reader streams through the cache, so its pages will not stay there. */
+    if (!read->in_order && read_mapped(disk, read))
         return true;
     into = (struct iovec){.iov_base = disk->scratch.data, .iov_len = read->size};
     got = preadv2(segment->fd, &into, 1, (off_t)read->offset, disk->reads_wait ? 0 : RWF_NOWAIT);
@@ -173,7 +176,8 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     }
     if (got < 0 || (uint64_t)got != read->size)
         return false;
-    mapped_segment_note(&segment->window, read->offset, read->size);
+    if (!read->in_order)
+        mapped_segment_note(&segment->window, read->offset, read->size);
     return true;
 }
 
@@ -191,16 +195,42 @@ static void read_ahead(const struct coming_read *read)
     segment->read_to = end;
 }
 
+/* A reader in ring order follows all runs of the log side by side, and needs cache for each. The
+ * kernel's read-ahead may take megabytes for a run, and would push out what it has read for the
+ * others. So such a reader gets blocks of a fixed size instead. Asking for one that is cached costs
+ * only the call, and only a read that reaches a new page makes it. */
+static void fetch_blocks(const struct coming_read *read)
+{
+    struct segment *segment = read->segment;
+    const uint64_t end = read->offset + read->size;
+    const uint64_t from = read->offset - read->offset % DISK_BLOCK_SIZE;
+    const uint64_t to = ((end + BLOCK_LEAD) / DISK_BLOCK_SIZE + 1) * DISK_BLOCK_SIZE;
+
+    if (segment->by_blocks != read->in_order) {
+        segment->by_blocks = read->in_order;
+        (void)posix_fadvise(segment->fd, 0, 0,
+                            read->in_order ? POSIX_FADV_RANDOM : POSIX_FADV_NORMAL);
+    }
+    if (read->in_order && read->size < DISK_BLOCK_SIZE / 2 &&
+        read->offset / PAGE_BYTES != end / PAGE_BYTES)
+        (void)posix_fadvise(segment->fd, (off_t)from, (off_t)(to - from), POSIX_FADV_WILLNEED);
+}
+
 void disk_read(struct disk *disk, const struct effect *effect)
 {
     struct coming_reads *coming = &disk->coming;
-    struct coming_read read = {.tag = effect->to, .offset = effect->offset, .size = effect->size};
+    struct coming_read read = {.tag = effect->to,
+                               .offset = effect->offset,
+                               .size = effect->size,
+                               .in_order = effect->in_order};
     bool created;
 
     read.error = -segments_open(&disk->segments, effect->file, false, &read.segment, &created);
     if (read.error == 0) {
         read.segment->users++;
         read_ahead(&read);
+        if (read.in_order || read.segment->by_blocks)
+            fetch_blocks(&read);
     }
     if (coming->count == coming->capacity) {
         coming->capacity = MAX(16U, coming->capacity * 2);
@@ -217,7 +247,7 @@ static void fetch(struct coming_reads *coming)
     for (; coming->fetched < end; coming->fetched++) {
         const struct coming_read *read = &coming->at[coming->fetched];
 
-        if (read->segment)
+        if (read->segment && !read->in_order)
             mapped_segment_expect(&read->segment->window, read->offset, read->size);
     }
 }

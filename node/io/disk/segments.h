@@ -22,6 +22,7 @@ struct segment {
     bool sync_failed; /* the file is never written or synced again */
     bool unsound;     /* a write has failed or was abandoned: the file must not become a spare */
     bool unlinked;
+    bool by_blocks;        /* the kernel's own read-ahead is switched off (read.c) */
     uint64_t read_to;      /* end of its last large read */
     uint64_t spare_size;   /* of its file, if that was a spare when it was opened; else 0 */
     uint64_t filled_to;    /* the end of the last block that was written since */

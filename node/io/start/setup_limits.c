@@ -62,6 +62,7 @@ void setup_share_limits(struct node_config *node)
 {
     node->inflight_bytes_max /= node->loops;
     node->memory_max /= node->loops;
+    node->store.memory_bytes /= node->loops;
     node->repair_bytes_per_second = (node->repair_bytes_per_second + node->loops - 1) / node->loops;
     node->wan_rate = (node->wan_rate + node->loops - 1) / node->loops;
     node->store.unsynced_bytes_max /= node->loops;

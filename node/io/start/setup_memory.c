@@ -23,6 +23,7 @@ void setup_memory(struct setup *setup)
 
     if (node->memory_max == 0)
         node->memory_max = memory_limit_read(node->nodes_per_machine) / 4 * 3;
+    node->store.memory_bytes = memory_limit_read(node->nodes_per_machine);
     node->chosen.inflight = if_chosen(config, "inflight_bytes_max", node->inflight_bytes_max);
     node->chosen.client = if_chosen(config, "client_bytes_max", node->client_bytes_max);
     node->chosen.unsynced = if_chosen(config, "unsynced_bytes_max", node->store.unsynced_bytes_max);

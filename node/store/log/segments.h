@@ -25,6 +25,11 @@ struct segment {
     uint64_t closed_ms;    /* when it was first seen closed; 0: not yet */
     uint32_t dictionaries; /* a bit for each dictionary that its records may need */
     bool shrinks;          /* a probe has found it worth rewriting */
+    /* For reordering (upkeep/scatter.h). */
+    bool scattered;        /* as the last survey has found */
+    uint8_t stray_percent; /* of its records, that are not in ring order */
+    uint64_t copied;       /* the part of `size` that compaction has written since the start */
+    uint64_t surveyed;     /* the rest of `size`, when the last survey began */
 };
 
 static inline bool segment_has_damage(const struct segment *segment)

@@ -80,7 +80,7 @@ static bool lies_at(const struct entry *entry, uint64_t segment, uint64_t offset
     return entry && entry->segment == segment && entry->offset == offset;
 }
 
-static void copy_item(struct store *store, const struct compaction_item *item)
+static void append_item(struct store *store, const struct compaction_item *item)
 {
     struct store_compaction *compaction = &store->compaction;
     struct bytes held = buffer_bytes(&compaction->held);
@@ -107,6 +107,17 @@ static void copy_item(struct store *store, const struct compaction_item *item)
     entry = store_state_find(store, &record.record.key);
     if (lies_at(entry, item->segment, item->offset))
         copy_live(store, &record, damaged, entry);
+}
+
+static void copy_item(struct store *store, const struct compaction_item *item)
+{
+    const uint64_t before = store_writer_unsynced(&store->writer);
+    uint64_t copied;
+
+    append_item(store, item);
+    copied = store_writer_unsynced(&store->writer) - before;
+    store->compaction.copied += copied;
+    store->segments.at[store->segments.count - 1].copied += copied;
 }
 
 static int compare_items(const void *a, const void *b)
@@ -149,9 +160,12 @@ static void copy_bucket(struct store *store, uint32_t first)
     }
 }
 
-static void end_compaction(struct store_compaction *compaction)
+static void end_compaction(struct store *store)
 {
+    struct store_compaction *compaction = &store->compaction;
+
     assert(compaction->item_count == 0);
+    store_reorder_end_pass(store);
     compaction->state = COMPACTION_IDLE;
     compaction->look = true;
 }
@@ -238,7 +252,7 @@ static void end_copies(struct store *store, struct effects *effects)
     compaction->write = store->writer.last_number;
     compaction->state = COMPACTION_COPIED;
     if (compaction->victims.count == 0)
-        end_compaction(compaction);
+        end_compaction(store);
     else
         store_writer_hurry(compaction->write, effects);
 }
@@ -417,6 +431,7 @@ static void begin_compaction(struct store *store, struct effects *effects)
         victims->waiting > 0 ? MIN(victims->room, store_pace_debt(store)) : store_pace_debt(store);
     if (compaction->first_passes > 0)
         compaction->first_passes = store_pace_debt(store) > 0 ? compaction->first_passes - 1 : 0;
+    store_reorder_choose(store, victims);
     if (victims->count == 0)
         return;
     store_held_reserve(store);
@@ -464,12 +479,14 @@ static void work_on(struct store *store, struct effects *effects)
 /* --- The end --- */
 
 /* The segments stay. Copies that were made already are valid, as they are after a crash. */
-static void abandon(struct store_compaction *compaction)
+static void abandon(struct store *store)
 {
+    struct store_compaction *compaction = &store->compaction;
+
     assert(compaction->state == COMPACTION_READ || compaction->state == COMPACTION_WAIT);
     store_held_release(compaction);
     memset(compaction->buckets, 0, sizeof(compaction->buckets));
-    end_compaction(compaction);
+    end_compaction(store);
 }
 
 static void void_victims(struct store *store, struct effects *effects)
@@ -506,7 +523,7 @@ static void forget_segments(struct store *store)
         store_writer_note_void(&store->writer, compaction->victims.at[i]);
         store->compactions++;
     }
-    end_compaction(compaction);
+    end_compaction(store);
 }
 
 bool store_compaction_has_work(const struct store *store)
@@ -518,7 +535,7 @@ bool store_compaction_has_work(const struct store *store)
     if (state == COMPACTION_COPIED)
         return store->compaction.write <= store->writer.synced;
     return (state == COMPACTION_READ || state == COMPACTION_COPY) && store_pace_may_copy(store) &&
-           !store_pace_applies(store);
+           (!store_pace_applies(store) || store_reorder_is_behind(store));
 }
 
 void store_compaction_turn(struct store *store, struct effects *effects)
@@ -529,7 +546,7 @@ void store_compaction_turn(struct store *store, struct effects *effects)
     assert(!store->recovery && !store->failed);
     store_pace_renew(store);
     if (compaction->state == COMPACTION_READ && store->stopping)
-        abandon(compaction);
+        abandon(store);
     if (compaction->state == COMPACTION_COPIED && synced)
         void_victims(store, effects);
     else if (compaction->state == COMPACTION_VOID && synced)
@@ -544,7 +561,7 @@ static void let_rest(struct store *store)
 {
     assert(store->compaction.state == COMPACTION_WAIT);
     current_victim(store)->rests_until_ms = store->now_ms + REST_MS;
-    abandon(&store->compaction);
+    abandon(store);
 }
 
 void store_compaction_read(struct store *store, const struct event *event, struct effects *effects)

@@ -45,11 +45,13 @@ struct store_compaction {
     struct store_victims victims;
     unsigned victim; /* the one being read */
     uint64_t paid;   /* of all bytes appended to the log, those that compaction has made up for */
-    unsigned first_passes; /* that still go before the next checkpoint; 0: it has caught up */
-    uint64_t renewed_ms;   /* when a turn last had a budget */
-    uint64_t put_bytes;    /* since then */
-    uint64_t budget;       /* bytes that this turn may still read or copy */
-    uint64_t sweep_to;     /* segments up to this one are compacted oldest first */
+    unsigned first_passes;  /* that still go before the next checkpoint; 0: it has caught up */
+    uint64_t renewed_ms;    /* when a turn last had a budget */
+    uint64_t put_bytes;     /* since then */
+    uint64_t budget;        /* bytes that this turn may still read or copy */
+    uint64_t spent, copied; /* of all budgets; the bytes that all copies take in the log */
+    uint64_t shrink_to;     /* in segments up to this one, little waste is enough (store_shrink) */
+    uint64_t sweep_to;      /* segments up to this one are compacted oldest first */
     uint64_t write;
     uint64_t tag;
     uint64_t damaged_at; /* the first damaged value in the victim being read; UINT64_MAX: none */

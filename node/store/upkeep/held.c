@@ -13,10 +13,23 @@ static void release_bytes(struct store_compaction *compaction)
     compaction->held = (struct buffer){0};
 }
 
+/* Twice the usual limit. What is held becomes one run in the log, and a reader in ring order needs
+ * a block of the page cache for each run. */
+uint64_t store_held_reorder_max(const struct store *store, uint64_t wanted)
+{
+    return MIN(wanted, 2 * store_memory_buffer(store, wanted));
+}
+
+static uint64_t held_max(const struct store *store, uint64_t wanted)
+{
+    return store->reorder.runs ? store_held_reorder_max(store, wanted)
+                               : store_memory_buffer(store, wanted);
+}
+
 /* The last read, and a record that it completes, may pass the limit. */
 static uint64_t size_for(const struct store *store, uint64_t live)
 {
-    return MIN(live, store_memory_buffer(store, live) + 2 * SCAN_READ_SIZE);
+    return MIN(live, held_max(store, live) + 2 * SCAN_READ_SIZE);
 }
 
 /* Growing the buffer step by step took a third of compaction's time. */
@@ -66,7 +79,7 @@ bool store_held_is_full(const struct store *store)
     const uint64_t taken =
         compaction->held.size + compaction->item_count * sizeof(struct compaction_item);
 
-    return store_memory_buffer(store, taken) < taken;
+    return held_max(store, taken) < taken;
 }
 
 void store_held_clear(struct store_compaction *compaction)

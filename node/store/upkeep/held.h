@@ -6,6 +6,8 @@
 
 #include "node/store/upkeep/compaction.h"
 
+/* How much of `wanted` a pass may hold if it reorders. */
+uint64_t store_held_reorder_max(const struct store *store, uint64_t wanted);
 void store_held_reserve(struct store *store); /* for the pass that begins */
 void store_held_add(struct store_compaction *compaction, const struct scan_item *item);
 /* True: they take all the memory that they may, and must be copied before more is read. */

@@ -68,8 +68,11 @@ void store_pace_renew(struct store *store)
 
     assert(compaction->renewed_ms <= store->now_ms);
     compaction->budget = 0;
-    if (store_pace_applies(store) && earned < PACED_SIZE)
+    if (store_pace_applies(store) && earned < PACED_SIZE) {
+        /* Reordering takes its steps more often, but they are no larger. */
+        compaction->budget = store_reorder_is_behind(store) ? PACED_SIZE : 0;
         return;
+    }
     compaction->budget = MIN(MAX(earned, store_pace_step(store)), (uint64_t)BUDGET_MAX);
     compaction->put_bytes -= put_bytes;
     compaction->renewed_ms = store->now_ms;
@@ -78,4 +81,5 @@ void store_pace_renew(struct store *store)
 void store_pace_spend(struct store_compaction *compaction, uint64_t bytes)
 {
     compaction->budget -= MIN(compaction->budget, bytes);
+    compaction->spent += bytes;
 }

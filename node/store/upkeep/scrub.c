@@ -6,25 +6,27 @@
 #include <inttypes.h>
 
 enum {
-    READ_SIZE_MAX = 256 << 10,
+    READ_SIZE = 256 << 10, /* at most, unless the log is too large for that */
+    READ_SIZE_MAX = 8 << 20,
+    PASS_S_MAX = 3 * 24 * 3600,
     FIRST_MS = 2000,  /* after a start */
     REST_FACTOR = 50, /* the rest after a pass is so many times as long as the pass */
     REST_MS_MIN = 60 * 1000,
-    REST_MS_MAX = 7 * 24 * 3600 * 1000,
+    REST_MS_MAX = 3 * 24 * 3600 * 1000,
 };
 
 /* False: the pass has none left. */
 static bool next_segment(struct store *store)
 {
     struct store_scrub *scrub = &store->scrub;
-    const uint64_t done = scrub->scan.segment;
+    const uint64_t first = MAX(scrub->place.next, scrub->scan.segment + 1);
 
     assert(scrub->end == 0);
     scrub->pending_bytes = 0;
     for (unsigned i = 0; i < store->segments.count; i++) {
         const struct segment *segment = &store->segments.at[i];
 
-        if (segment->id <= done || segment->id > scrub->last)
+        if (segment->id < first || segment->id > scrub->place.last)
             continue;
         scrub->pending_bytes += store_writer_synced_end(&store->writer, segment);
         if (scrub->end > 0)
@@ -32,45 +34,68 @@ static bool next_segment(struct store *store)
         scrub->end = store_writer_synced_end(&store->writer, segment);
         scrub->whole_segment = store_writer_has_closed(&store->writer, segment->id);
         scrub->dictionaries = 0;
-        store_scan_start(&scrub->scan, store->options.store_id, segment->id, scrub->end,
-                         READ_SIZE_MAX);
+        scrub->place.next = segment->id;
+        store_scan_start(&scrub->scan, store->options.store_id, segment->id, scrub->end, READ_SIZE);
     }
     return scrub->end > 0;
 }
 
-static void end_pass(struct store_scrub *scrub, uint64_t now_ms)
+/* A pass that had not left the oldest segment has nothing to skip. */
+static void begin_pass(struct store *store)
+{
+    struct store_scrub *scrub = &store->scrub;
+    const uint64_t newest = store->writer.next_segment - 1;
+
+    scrub->resumed = store->segments.count > 0 && scrub->place.next > store->segments.at[0].id;
+    scrub->place.last = scrub->resumed ? MIN(scrub->place.last, newest) : newest;
+    scrub->runs = true;
+    scrub->rate = store->segments.size / PASS_S_MAX;
+    scrub->begin_ms = scrub->read_ms = store->now_ms;
+}
+
+static void end_pass(struct store_scrub *scrub, uint64_t now_ms, uint64_t wall_ms)
 {
     const uint64_t rest_ms = MAX(REST_FACTOR * (now_ms - scrub->begin_ms), (uint64_t)REST_MS_MIN);
 
     assert(scrub->tag == 0);
     assert(scrub->begin_ms <= now_ms);
     store_scan_fini(&scrub->scan);
-    scrub->begin_ms = now_ms + MIN(rest_ms, (uint64_t)REST_MS_MAX);
-    scrub->last = 0;
-    scrub->passes++;
+    scrub->begin_ms = now_ms + (scrub->resumed ? 0 : MIN(rest_ms, (uint64_t)REST_MS_MAX));
+    scrub->place = (struct store_scrub_place){.ended_wall_ms = wall_ms};
+    scrub->runs = false;
+    scrub->passes += !scrub->resumed;
 }
 
-void store_scrub(struct store *store, uint64_t bytes_max, struct effects *effects)
+/* The time since the last read counts, so a slow disk gets fewer and larger reads. */
+static uint64_t read_size(const struct store *store, uint64_t usual)
+{
+    const uint64_t due = store->scrub.rate * (store->now_ms - store->scrub.read_ms) / 1000;
+
+    return MAX(MIN(usual, (uint64_t)READ_SIZE), MIN(due, (uint64_t)READ_SIZE_MAX));
+}
+
+void store_scrub(struct store *store, uint64_t bytes, uint64_t wall_ms, struct effects *effects)
 {
     struct store_scrub *scrub = &store->scrub;
     struct effect read = {.kind = EFFECT_DISK_READ};
 
-    assert(!store->recovery && bytes_max > 0);
+    assert(!store->recovery && bytes > 0);
+    if (scrub->place.ended_wall_ms == 0 || scrub->place.ended_wall_ms > wall_ms)
+        scrub->place.ended_wall_ms = wall_ms;
     if (scrub->begin_ms == 0)
         scrub->begin_ms = store->now_ms + FIRST_MS;
     if (scrub->tag || store->now_ms < scrub->begin_ms)
         return;
-    if (scrub->last == 0) {
-        scrub->last = store->writer.next_segment - 1;
-        scrub->begin_ms = store->now_ms;
-    }
+    if (!scrub->runs)
+        begin_pass(store);
     if (scrub->end == 0 && !next_segment(store)) {
         store->checkpoint.outdated |= scrub->tagged;
         scrub->tagged = false;
-        end_pass(scrub, store->now_ms);
+        end_pass(scrub, store->now_ms, wall_ms);
         return;
     }
-    scrub->scan.read_size = MIN(bytes_max, (uint64_t)READ_SIZE_MAX);
+    scrub->scan.read_size = read_size(store, bytes);
+    scrub->read_ms = store->now_ms;
     store_scan_want(&scrub->scan, &read.offset, &read.size);
     read.file = scrub->scan.segment;
     read.to = scrub->tag = STORE_TAG_OWN | ++store->next_tag;

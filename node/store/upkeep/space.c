@@ -269,15 +269,20 @@ static void close_if_dead(struct store *store)
     const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
     const uint64_t room = store->writer.segment_bytes;
     uint64_t copied;
+    bool shrinks;
 
     assert(!store_stalled(store));
-    if (!open || (!store->idle && !store_space_is_short(store)) ||
-        store->compaction.state != COMPACTION_IDLE)
+    if (!open || store->compaction.state != COMPACTION_IDLE)
+        return;
+    shrinks = open->id <= store->compaction.shrink_to;
+    if (!store->idle && !store_space_is_short(store) && !shrinks)
         return;
     copied = open->live + (open->removals > store->segments.live ? 0 : open->removals);
     if (store->total_bytes > 0 && store->free_bytes / store->options.loops < copied + room / 8)
         return; /* deletes need the rest of its file */
-    if (copied < open->size / (store->idle ? 2 : 3) && open->size > closed_size_min(store))
+    if (open->size > closed_size_min(store) &&
+        (copied < open->size / (store->idle ? 2 : 3) ||
+         (shrinks && copied + store_space_dead_min(store, room) < open->size)))
         store_writer_close_segment(&store->writer);
 }
 

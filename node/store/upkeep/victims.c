@@ -39,6 +39,12 @@ void store_victims_plan_sweep(struct store *store)
     }
 }
 
+void store_shrink(struct store *store)
+{
+    store->compaction.shrink_to = store->writer.next_segment - 1;
+    store->compaction.look = true;
+}
+
 /* Damage waits for space, so that it does not block the passes that make some. */
 static bool is_urgent(const struct store *store, const struct segment *segment)
 {
@@ -58,8 +64,9 @@ bool store_victims_must_stay(const struct store *store, const struct segment *se
  * log then takes 1.65 times what is live, and a write has 0.5 records copied and 1.5 looked at; at
  * a half it would be 1.4 times, and 1 and 2 records. An idle store has time for that.
  *
- * Where the disk is short a tenth is enough. But that must be dead records, not an unused end:
- * large records leave the same end unused in the next segment, and compaction would never rest. */
+ * Where the disk is short, or after store_shrink, a tenth is enough. But that must be dead records,
+ * not an unused end: large records leave the same end unused in the next segment, and compaction
+ * would never rest. */
 static bool is_worth_it(const struct store *store, const struct candidate *candidate, bool pressed)
 {
     const struct segment *segment = candidate->segment;
@@ -73,7 +80,7 @@ static bool is_worth_it(const struct store *store, const struct candidate *candi
         return true;
     if (store->idle && candidate->live < segment->size / 2)
         return true;
-    return pressed &&
+    return (pressed || segment->id <= store->compaction.shrink_to) &&
            candidate->live + store_space_dead_min(store, candidate->room) < segment->size;
 }
 

@@ -23,7 +23,7 @@ LIVE = {'epoch_ms': 500, 'admin_host': ['a.example.net', 'b.example.net'], 'admi
         'repair_bytes_per_second': '1 MiB', 'wan_rate': '1 MiB', 'unsynced_bytes_max': '4 MiB',
         'disk_free_min': '1 MiB',
         'hint_bytes_max': '1 MiB', 'log_level': 'error', 'slow_request': '1 ms', 'stop_timeout': '20 s',
-        'compression': 'true', 'give_up_after': '2 h', 'seed': None,
+        'compression': 'true', 'reorder_log': 'false', 'give_up_after': '2 h', 'seed': None,
         'group_keys_max': 5000, 'group_bytes_max': '64 MiB'}
 
 

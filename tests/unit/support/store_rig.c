@@ -340,7 +340,7 @@ uint64_t rig_scrub_step(struct rig *rig, uint64_t bytes)
 {
     const unsigned before = rig->effects.count;
 
-    store_scrub(rig->store, bytes, &rig->effects);
+    store_scrub(rig->store, bytes, rig->now_ms + 1, &rig->effects);
     return rig->effects.count > before ? rig->effects.at[before].size : 0;
 }
 

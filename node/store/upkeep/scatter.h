@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds the segments that are scattered: a reader who walks the ring would have to jump from place
+ * to place in them. A survey plays such a reader on a stretch of the index, a few entries in each
+ * tick. It reads nothing from the disk and stores nothing there, so it also judges the segments
+ * that an earlier run or release has written. Only a store that is larger than its memory is
+ * surveyed. Private to node/store. */
+#pragma once
+
+#include "node/store/log/segments.h"
+
+enum { SCATTER_PART = 16 }; /* a segment is scattered if more than one record in so many is */
+
+struct store_scatter {
+    /* The survey that is under way. */
+    struct surveyed_segment *segments; /* NULL: there is none */
+    struct surveyed_zone *zones;
+    unsigned segment_count;
+    uint32_t visited, wanted; /* entries */
+    uint64_t position;        /* of the next entry */
+
+    uint64_t next_ms;           /* the next survey does not begin earlier */
+    bool matters;               /* the store is larger than its memory */
+    uint64_t bytes, ring_reads; /* as `scattered_bytes` and `ring_reads` in struct store_status */
+};
+
+/* The bytes that came in the order of their writes, and not from compaction. */
+static inline uint64_t segment_fresh_bytes(const struct segment *segment)
+{
+    return segment->size - MIN(segment->size, segment->copied);
+}
+
+/* Compaction has written nearly all of it, so another pass could not improve its order. */
+static inline bool segment_was_ordered(const struct segment *segment)
+{
+    return segment_fresh_bytes(segment) <= segment->size / SCATTER_PART;
+}
+
+static inline bool segment_needs_survey(const struct segment *segment)
+{
+    return segment_fresh_bytes(segment) > segment->surveyed + segment->size / SCATTER_PART;
+}
+
+static inline bool segment_is_scattered(const struct segment *segment)
+{
+    return segment->scattered && !segment_was_ordered(segment);
+}
+
+static inline bool segment_may_be_scattered(const struct segment *segment)
+{
+    return segment_is_scattered(segment) || segment_needs_survey(segment);
+}
+
+struct store;
+
+void store_scatter_fini(struct store_scatter *scatter);
+void store_scatter_tick(struct store *store);
