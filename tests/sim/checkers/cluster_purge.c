@@ -43,6 +43,8 @@ void cluster_on_step(void *context, const struct driver_part *part)
         return;
     if (part->node->replica.store && part->node->replica.store->segments.saved > 0)
         ((struct sim_cluster *)context)->compressed_nodes |= UINT32_C(1) << machine;
+    if (part->node->replica.store && part->node->replica.store->reorder.runs)
+        ((struct sim_cluster *)context)->reordered_nodes |= UINT32_C(1) << machine;
     for (unsigned i = 0; layout && i < layout->member_count && others == 0; i++)
         others +=
             !layout->members[i].removed && layout->members[i].id != part->node->env.config.node_id;

@@ -111,6 +111,10 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
                   .checkpoint_bytes = driver->config.checkpoint_bytes,
                   .compression = compresses(driver, machine),
                   .compress_eagerly = true,
+                  /* The same runs take every store for larger than its memory. */
+                  .memory_bytes = driver->config.compression != 0,
+                  .reorder = true,
+                  .reorder_eagerly = true,
                   .hint_bytes_max = driver->config.hint_bytes_max},
         .cluster_file = disk_small(&machine->parts[MACHINE_CONTROL].disk, NODE_FILE_CLUSTER),
     };

@@ -54,7 +54,7 @@ struct cluster_options {
     bool wrong_clock;  /* one machine's clock is wrong by hours, and so is that of libshoal */
     bool sick_disks;   /* disks are slow, hang and fail, and the power fails */
     bool read_only;    /* small files find no space, so nodes become read-only */
-    bool compression;  /* nodes compress their stores; otherwise the seed decides */
+    bool compression;  /* nodes compress and reorder their logs; otherwise the seed decides */
     bool overload;     /* the run has regions, and overloads their lines in place of other faults */
     bool absences;     /* members stay away, are given up, and return; otherwise the seed decides */
     bool cancels;      /* the same, and the first absence meets a change that is cancelled */
@@ -66,6 +66,7 @@ struct cluster_options {
 
 struct sim_cluster {
     uint32_t compressed_nodes; /* a bit for each node that has had compressed records */
+    uint32_t reordered_nodes;  /* likewise for those that have reordered their logs */
     struct cluster_options options;
     struct heap heap;
     struct network network;
@@ -156,6 +157,7 @@ struct cluster_result {
     unsigned changes; /* of members, completed */
     unsigned overlaps_checked, acks_checked, levels_checked;
     unsigned compressed; /* nodes that have had compressed records */
+    unsigned reordered;  /* nodes that have reordered their logs */
     unsigned register_requests, registers_excused;
 };
 
