@@ -6,6 +6,7 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -227,4 +228,11 @@ uint64_t net_silent_ms(int fd)
 
     return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_last_data_recv
                                                                     : UINT64_MAX;
+}
+
+bool net_peer_has_closed(int fd)
+{
+    struct pollfd watched = {.fd = fd, .events = POLLRDHUP};
+
+    return poll(&watched, 1, 0) > 0;
 }

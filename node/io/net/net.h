@@ -40,3 +40,4 @@ void net_keep_little(int fd);
  * (UINT64_MAX: not known). */
 size_t net_unread(int fd);
 uint64_t net_silent_ms(int fd);
+bool net_peer_has_closed(int fd); /* even if bytes before the end are unread */

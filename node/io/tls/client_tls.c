@@ -3,6 +3,7 @@
 
 #include "node/io/clock.h"
 #include "node/io/log.h"
+#include "node/io/net/net.h"
 #include "proto/base/memory.h"
 
 #include <errno.h>
@@ -13,6 +14,9 @@ enum {
     PATIENCE_MS = 1000, /* with a silent client, while others wait for their handshakes */
     HANDSHAKES_MIN = 8,
     HANDSHAKES_MAX = 256,
+    /* First messages that the helper thread has at once. Further ones wait where they can still be
+     * reordered and dropped, and the second messages of others do not queue behind them. */
+    COMPUTING_MAX = 4,
     WAITING_TIMES = 16,
     SURPLUS_MAX = 32,
     /* What OpenSSL keeps for a connection that is in the middle of a record, and for a handshake
@@ -27,6 +31,7 @@ struct handshake {
     struct job job;
     struct client_tls *tls;
     bool running;
+    bool opens;                /* it runs for the first time, and counts in `computing` */
     struct tls_client *client; /* NULL: it has ended */
     struct tls_stream *stream;
     struct buffer arrived, wire;
@@ -156,15 +161,32 @@ static void hand_to_helper(struct client_tls *tls, struct tls_client *client)
 }
 
 /* The oldest and the newest take turns. So none starves, and a crowd that never completes its
- * handshakes does not hold up a client that comes after it. */
+ * handshakes does not hold up a client that comes after it. Once the oldest has used half of its
+ * time, it might give up before it has an answer, so only the newest go. */
+static struct tls_client *next_waiting(struct client_tls *tls)
+{
+    struct tls_client *oldest = TAILQ_FIRST(&tls->waiting);
+    const bool is_old = clock_us() / 1000 > oldest->accepted_ms + HANDSHAKE_MS / 2;
+
+    return tls->turns++ % 2 || is_old ? TAILQ_LAST(&tls->waiting, tls_clients) : oldest;
+}
+
+/* A connection is not read while it waits, so only the kernel knows whether its client has left. */
 static void admit_waiting(struct client_tls *tls)
 {
-    while (!TAILQ_EMPTY(&tls->waiting) &&
+    while (!TAILQ_EMPTY(&tls->waiting) && tls->computing < COMPUTING_MAX &&
            tls->counts[CLIENT_HANDSHAKE] + tls->orphans < tls->handshakes_max) {
-        struct tls_client *client =
-            tls->turns++ % 2 ? TAILQ_LAST(&tls->waiting, tls_clients) : TAILQ_FIRST(&tls->waiting);
+        struct tls_client *client = next_waiting(tls);
 
+        if (net_peer_has_closed(client->connection.fd)) {
+            become(tls, client, CLIENT_CLOSING);
+            connection_hold(&client->connection, false);
+            connection_close(&client->connection);
+            continue;
+        }
         become(tls, client, CLIENT_HANDSHAKE);
+        client->handshake->opens = true;
+        tls->computing++;
         hand_to_helper(tls, client);
     }
 }
@@ -234,6 +256,8 @@ static void on_helper_done(struct job *job)
     struct client_tls *tls = handshake->tls;
 
     handshake->running = false;
+    tls->computing -= handshake->opens;
+    handshake->opens = false;
     if (handshake->client) {
         continue_handshake(tls, handshake->client);
     } else {

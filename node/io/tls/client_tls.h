@@ -6,6 +6,7 @@
  * - A connection has 10 s to complete its handshake.
  * - At most 256 handshakes are under way, fewer when memory is short. Sixteen times as many wait
  *   for their turn. While any wait, a client that is silent for a second loses its place.
+ * - The helper thread gets only a few new handshakes at a time, and none whose client has left.
  * - Connections take their share of `memory_max`. One beyond it gets `overloaded`, unless a
  *   connection without a token can be closed instead. */
 #pragma once
@@ -50,7 +51,8 @@ struct client_tls {
     struct worker worker;
     struct tls_clients waiting; /* oldest first */
     unsigned counts[CLIENT_KINDS];
-    unsigned orphans; /* handshakes on the helper thread whose connections have ended */
+    unsigned orphans;   /* handshakes on the helper thread whose connections have ended */
+    unsigned computing; /* first messages on the helper thread */
     unsigned handshakes_max, connections_max, turns;
     uint64_t failures;     /* of handshakes, since the start */
     struct buffer content; /* of the records that are being opened */

@@ -325,3 +325,25 @@ def test_handshakes_and_connections_keep_to_their_limits(cluster):
         assert silent.recv(1) == b''
         assert 'has not completed a TLS handshake in 10 s' in node.log()
         crowd[0].call('ping')
+
+
+def test_no_handshake_is_computed_for_a_client_that_has_left(cluster):
+    authority = Authority(cluster.directory)
+    node = start(cluster, authority)
+    outgoing = ssl.MemoryBIO()
+    with pytest.raises(ssl.SSLWantReadError):
+        authority.context().wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname='127.0.0.1').do_handshake()
+    hello = outgoing.read()
+    with contextlib.ExitStack() as stack:
+        node.pause()
+        crowd = [stack.enter_context(socket.create_connection(('127.0.0.1', node.client_port), SLOW_S))
+                 for _ in range(20)]
+        staying, *leaving = crowd
+        for client in crowd:
+            client.sendall(hello)
+        for client in leaving:
+            client.shutdown(socket.SHUT_WR)
+        node.resume()
+        assert [client.recv(1) for client in leaving] == [b''] * len(leaving)
+        assert staying.recv(1) == b'\x16'
+    node.call('ping')
