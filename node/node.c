@@ -424,7 +424,7 @@ bool node_has_work(const struct node *node)
 
 bool node_refuses(const struct node *node)
 {
-    return overload_refused_lately(node->clients.overloaded_us, node->env.now_us);
+    return overload_refused_lately(node->requests.refused_us, node->env.now_us);
 }
 
 uint64_t node_intake_bytes(const struct node *node)

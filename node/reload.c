@@ -31,7 +31,6 @@ static void replace_settings(struct node *node, struct bytes encoded)
 
     env_take_settings(&node->env, encoded);
     replica_take_settings(&node->replica);
-    requests_take_settings(&node->requests);
     if (budget_limit_rises(repair_rate, config->repair_bytes_per_second) ||
         budget_limit_rises(wan_rate, config->wan_rate))
         background_limit_rose(&node->background);

@@ -70,7 +70,9 @@ void client_measure(struct client *client, bool blind, uint64_t taken, bool done
 {
     const uint64_t expected = client->expected[blind];
 
-    if (!done)
+    if (done)
+        client->taken[blind] = taken;
+    else
         taken = MAX(taken, MIN(expected, (uint64_t)FAILED_BYTES));
     client->expected[blind] = MAX(taken, expected / 2);
     client->measured = true;
@@ -178,8 +180,6 @@ void client_note_error(struct clients *clients, enum rpc_error error, const char
         return;
     clients->env->counters.errors++;
     from->tenant->counts.errors++;
-    if (error == RPC_OVERLOADED)
-        clients->overloaded_us = clients->env->now_us;
     log_error(clients, from, error, message);
 }
 

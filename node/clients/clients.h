@@ -17,6 +17,7 @@ struct client {
     uint64_t bytes;    /* of those requests, and what they are expected to take besides */
     /* Memory that its next request may need for objects and the answer. [1]: for a blind write. */
     uint64_t expected[2];
+    uint64_t taken[2];  /* what its last successful request has needed of that */
     bool measured;      /* one was answered: `expected` is more than a guess */
     bool string_errors; /* as its hello asked */
     bool internal;      /* it came through listen_internal */
@@ -45,7 +46,6 @@ struct clients {
     char tokens_error[NODE_ERROR_SIZE]; /* why client_auth_file could not be reloaded; "": it was */
     uint64_t tokens_digest;             /* of the file in use */
     bool tokens_changed;                /* at its last loading */
-    uint64_t overloaded_us;             /* when a client was last told so; 0: never */
     uint64_t refused_log_ms[RPC_ERROR_COUNT]; /* by error: not before */
     struct {
         uint64_t window_ms; /* in which `lines` lines told of slow requests */

@@ -64,6 +64,7 @@ void replica_begin(struct replica *replica, struct replica_op *op)
         assert(holder != op);
         holder->last->next = op;
         holder->last = op;
+        op->last = NULL;
         return;
     }
     if (op->exclusive)

@@ -26,11 +26,12 @@ struct replica_op {
     uint64_t item_hash; /* set for skips_read */
     void *owner;        /* the module that began it */
     uint64_t tag;
-    uint64_t link;             /* for a peer's read: the link of the reply */
-    uint64_t deadline_ms;      /* for a peer's read: when the peer stops waiting, or 0 */
-    uint64_t large;            /* the bytes that it adds to the link's `unsent` */
-    struct replica_op *next;   /* the next operation that waits for the same key */
-    struct replica_op *last;   /* in the holder of the key's lock: the last waiter, or itself */
+    uint64_t link;           /* for a peer's read: the link of the reply */
+    uint64_t deadline_ms;    /* for a peer's read: when the peer stops waiting, or 0 */
+    uint64_t large;          /* the bytes that it adds to the link's `unsent` */
+    struct replica_op *next; /* the next operation that waits for the same key */
+    struct replica_op
+        *last; /* in the holder of the key's lock: the last waiter, or itself. NULL in a waiter. */
     struct replica_op *behind; /* the next in a struct replica_list */
 };
 
@@ -59,6 +60,11 @@ static inline struct store_key replica_key(const struct key_preflist *preflist, 
 bool replica_aim_read(const struct replica *replica, struct store_key *key);
 
 void replica_begin(struct replica *replica, struct replica_op *op);
+/* Whether the operation, which has begun, waits for another one's lock. */
+static inline bool replica_op_waits(const struct replica_op *op)
+{
+    return op->last == NULL;
+}
 bool replica_locked(const struct replica *replica, const struct store_key *key);
 /* The last exclusive operation of this position that has not run yet, or NULL. */
 struct replica_op *replica_last_in_line(const struct replica *replica, const struct store_key *key);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Admits a request, queues it, or refuses it because the node is overloaded or not ready. */
+ * Admits a request and sets its deadline, or refuses it because the node lacks memory or is not
+ * ready. queueing.c then decides when it begins. */
 #include "node/requests/batches/key_batch.h"
 #include "node/requests/regions/regions.h"
 
@@ -9,15 +10,8 @@
 
 enum {
     REQUEST_OVERHEAD_BYTES = sizeof(struct request),
-    SELF_REPAIR_MS = 10,     /* the least time between two reads that heal damaged keys */
-    FORWARDED_TIMES = 2,     /* forwarded requests get twice the limit: work was spent on them */
-    MODEST_BYTES = 64 << 10, /* smaller requests are never queued */
-    MODEST_TIMES = 2, /* clients with fewer than MODEST requests under way get twice the limit */
-    MODEST = 64,
+    SELF_REPAIR_MS = 10,             /* the least time between two reads that heal damaged keys */
     FORCED_VALUE_SIZE_MAX = 8 << 20, /* the most that value_bytes_max may be */
-    /* The longest that a request waits for unsent answers to drain. By then the driver has
-     * disconnected slow clients. */
-    ANSWERS_WAIT_MS = 2000,
 };
 
 /* Whether the request would exceed inflight_bytes_max. It is admitted anyway if it is the only one,
@@ -33,17 +27,6 @@ static bool is_full(const struct requests *requests, const struct client *client
      * cannot lock it out. */
     return !client || requests->clients->auth.count < 2 ||
            client->tenant->bytes + charge > max / 16 || used + charge > max + max / 8;
-}
-
-/* The factor on the overload limit for this client. `client` is NULL for a request from a peer or
- * another loop. */
-static unsigned overload_times(const struct requests *requests, const struct client *client)
-{
-    if (!client)
-        return FORWARDED_TIMES;
-    if (requests->clients->auth.count > 1 && client->tenant->requests >= requests->overload.least)
-        return 1; /* a busy tenant gains nothing by opening more connections */
-    return client->requests < MODEST ? MODEST_TIMES : 1;
 }
 
 /* Why a request is refused. A formatted text is kept in `room`. */
@@ -105,16 +88,10 @@ static enum rpc_error check_value_size(const struct requests *requests,
     return RPC_TOO_LARGE;
 }
 
-/* Returns why a request is refused, or RPC_OK. A request from another region (`relay`) is admitted
- * even if this node is leaving, or its region does not serve yet. */
-static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
-                                uint64_t charge, const struct client *client, bool relay,
-                                struct why *ret_why)
+/* Refuses requests at a node that is no member any more. */
+static inline enum rpc_error check_membership(const struct requests *requests, bool relay,
+                                              struct why *ret_why)
 {
-    if (requests->env->phase == NODE_STOPPING || requests->env->phase == NODE_STOPPED) {
-        ret_why->text = "this node is stopping; use another";
-        return RPC_NOT_READY;
-    }
     if (requests->cluster->is_out) {
         ret_why->text = requests->cluster->forming;
         return requests->cluster->has_duplicate ? RPC_REFUSED : RPC_NOT_READY;
@@ -124,19 +101,29 @@ static enum rpc_error admission(const struct requests *requests, const struct rp
             "this node has handed over its data and is leaving the cluster; use another";
         return RPC_NOT_READY;
     }
+    return RPC_OK;
+}
+
+/* Returns why a request is refused, or RPC_OK. A request from another region (`relay`) is admitted
+ * even if this node is leaving, or its region does not serve yet. */
+static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
+                                uint64_t charge, const struct client *client, bool relay,
+                                struct why *ret_why)
+{
+    enum rpc_error error;
+
+    if (requests->env->phase == NODE_STOPPING || requests->env->phase == NODE_STOPPED) {
+        ret_why->text = "this node is stopping; use another";
+        return RPC_NOT_READY;
+    }
+    error = check_membership(requests, relay, ret_why);
+    if (error != RPC_OK)
+        return error;
     if (!requests->cluster->layout || requests->env->phase != NODE_SERVING)
         return refuse_starting(requests, ret_why);
     if (!cluster_region_serves(requests->cluster) && !relay) {
         ret_why->text = REGION_NOT_SERVING_TEXT;
         return RPC_NOT_READY;
-    }
-    if (requests->env->busy_us >= OVERLOAD_BUSY_US &&
-        overload_refuses(&requests->overload, requests->env->busy_us,
-                         overload_times(requests, client))) {
-        ret_why->text = "this node has more requests than it can answer in 50 ms; try again later "
-                        "or use another";
-        static_assert(OVERLOAD_DELAY_MS == 50, "the message names it");
-        return RPC_OVERLOADED;
     }
     if (is_full(requests, client, charge))
         return refuse_full(requests, ret_why);
@@ -152,65 +139,43 @@ static int64_t retry_after_ms(enum rpc_error error)
 }
 
 /* The local loop that has the request's key. NULL: this loop, or there is no layout yet. */
-static struct peer *hop_target(struct requests *requests, const struct rpc_request *request)
+static struct peer *loop_of(struct requests *requests, const struct operation *operation,
+                            struct bytes bucket, struct bytes key)
 {
     struct key_preflist preflist;
 
     if (requests->env->config.loops == 1 || !requests->cluster->layout)
         return NULL;
-    operation_of(request)->preflist(requests->cluster, requests->cluster->epoch, request->bucket,
-                                    request->key, &preflist);
+    operation->preflist(requests->cluster, requests->cluster->epoch, bucket, key, &preflist);
     return other_loop_for(requests->peers, preflist.partition);
 }
 
-static bool waits_for_answers(const struct requests *requests, const struct request *request)
+static struct peer *hop_target(struct requests *requests, const struct rpc_request *request)
 {
-    return requests->env->answers_pile_up && !request->admission.blind &&
-           requests->env->now_ms <
-               MIN(request->half_ms, request->begun_us / 1000 + ANSWERS_WAIT_MS);
+    if (requests->env->config.loops == 1)
+        return NULL;
+    return loop_of(requests, operation_of(request), request->bucket, request->key);
 }
 
-static bool may_begin_large(const struct requests *requests, const struct request *request)
+bool admission_renew(struct requests *requests, struct request *request)
 {
-    if (waits_for_answers(requests, request))
-        return false;
-    return requests->expected_bytes == 0 ||
-           requests->env->request_bytes + requests->expected_bytes <
-               requests->env->config.inflight_bytes_max;
-}
+    struct why why;
+    enum rpc_error error = check_membership(requests, false, &why);
 
-void requests_begin_queued(struct requests *requests)
-{
-    struct request *request;
-
-    while ((request = TAILQ_FIRST(&requests->queued)) && may_begin_large(requests, request)) {
-        assert(request->admission.queued);
-        request_unqueue(requests, request);
-        if (map_get(&requests->clients->connections, request->answer.client)) {
-            request_begin(requests, request);
-            continue;
-        }
-        request_fail(requests, request, RPC_TIMEOUT, &RPC_NOT_APPLIED, "its client is gone");
-        request_release(requests, request);
+    if (error == RPC_OK && !requests->cluster->layout)
+        error = refuse_starting(requests, &why);
+    if (error == RPC_OK && !cluster_region_serves(requests->cluster)) {
+        why.text = REGION_NOT_SERVING_TEXT;
+        error = RPC_NOT_READY;
     }
-}
-
-static void enqueue(struct requests *requests, struct request *request)
-{
-    assert(request->answer.client != 0);
-    request->admission.queued = true;
-    requests->queued_count++;
-    TAILQ_INSERT_TAIL(&requests->queued, request, admission.in_queue);
-    request_arm(requests, request);
-}
-
-enum request_next admission_fail_late(struct requests *requests, struct request *request)
-{
-    return request_fail(requests, request, RPC_OVERLOADED, &RPC_RETRY_AFTER(RETRY_SOON_MS, false),
-                        "this node has too much under way to begin this in its time "
-                        "(inflight_bytes_max allows %" PRIu64
-                        " bytes for each loop); try again later or use another",
-                        requests->env->config.inflight_bytes_max);
+    if (error != RPC_OK) {
+        request_fail(requests, request, error, &RPC_RETRY_AFTER(retry_after_ms(error), false), "%s",
+                     why.text);
+        return false;
+    }
+    /* The key belongs to another loop if its bucket was divided into groups meanwhile. */
+    request->forwarding.hop = loop_of(requests, request->operation, request->bucket, request->key);
+    return true;
 }
 
 bool request_outgrows_answers(const struct requests *requests, const struct request *request,
@@ -218,7 +183,8 @@ bool request_outgrows_answers(const struct requests *requests, const struct requ
 {
     return requests->env->answers_pile_up && !request->writes && request->answer.client &&
            !request->answered &&
-           size > (request->admission.first ? 0 : request->admission.expected) + MODEST_BYTES;
+           size >
+               (request->admission.first ? 0 : request->admission.expected) + REQUEST_MODEST_BYTES;
 }
 
 /* The first attempt may still wait for the disk, so the second one gets a new struct request. */
@@ -243,7 +209,7 @@ bool request_queue_again(struct requests *requests, struct request *first, uint6
     request->admission.expected = 2 * size; /* once for the object, and once for the answer */
     client_charge(requests->clients, client,
                   request->admission.charged + request->admission.expected);
-    enqueue(requests, request);
+    queueing_await_memory(requests, request);
     request->admission.counted = true;
     request_withdraw(requests, first);
     return true;
@@ -267,9 +233,10 @@ static void refuse_late(struct requests *requests, struct request *request)
 }
 
 /* Sets the deadline, and begins or queues the request. The time spent in the socket (`waited_ms`)
- * counts only for writes, because a late get is harmless. */
-static void start_request(struct requests *requests, struct request *request, uint32_t timeout_ms,
-                          uint64_t waited_ms)
+ * counts only for writes, because a late get is harmless. `client` is NULL unless the request has
+ * come from a client of this loop. */
+static void start_request(struct requests *requests, struct request *request,
+                          const struct client *client, uint32_t timeout_ms, uint64_t waited_ms)
 {
     const struct rpc_options *options = &request->options;
 
@@ -284,13 +251,8 @@ static void start_request(struct requests *requests, struct request *request, ui
         refuse_late(requests, request);
         return;
     }
-    request->half_ms = requests->env->now_ms + MAX(1U, request_remaining_ms(requests, request) / 2);
-    if (request->admission.expected <= MODEST_BYTES || request->admission.first ||
-        (TAILQ_EMPTY(&requests->queued) && may_begin_large(requests, request))) {
-        request_begin(requests, request);
-        return;
-    }
-    enqueue(requests, request);
+    request_set_half(requests, request);
+    queueing_start(requests, request, client);
 }
 
 /* `options` are the client's own, without the bucket's defaults. */
@@ -309,6 +271,8 @@ void request_refuse_client(struct requests *requests, struct request_answer to,
     answer_note_outright(error, &details);
     rpc_error_encode(answer, request->id, error, why, &details);
     client_note_error(requests->clients, error, why, to.client);
+    if (error == RPC_OVERLOADED)
+        requests->refused_us = requests->env->now_us;
     requests->env->counters.requests[request->method][error]++;
     if (to.batch)
         key_batch_answer(requests, to.batch, request->id, buffer_bytes(answer), (struct after){0});
@@ -355,7 +319,7 @@ void requests_begin(struct requests *requests, struct client *client,
     timeout_ms = request->options.timeout_ms;
     if (batch) /* each key's timeout began when the batch arrived */
         timeout_ms -= (uint32_t)MIN(key_batch_age_ms(requests, batch), (uint64_t)timeout_ms);
-    start_request(requests, request, timeout_ms, event->waited_ms);
+    start_request(requests, request, client, timeout_ms, event->waited_ms);
 }
 
 /* Starts a get without a client, so that its read repair replaces the damaged record. */
@@ -376,7 +340,7 @@ void requests_heal(struct requests *requests, struct damaged_key damaged)
     rpc_options_default(&get.options);
     request = request_new(requests, &get, raw, REQUEST_OVERHEAD_BYTES + raw.size);
     request->reading.hint_for = damaged.hint_for;
-    start_request(requests, request, TIMEOUT_MS_DEFAULT, 0);
+    start_request(requests, request, NULL, TIMEOUT_MS_DEFAULT, 0);
 }
 
 /* Begins a client's request that another loop of this node has passed on. The answer goes back
@@ -410,7 +374,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
     request = request_new(requests, &decoded, message->payload, charge);
     request->answer = (struct request_answer){
         .link = link, .link_call = message->id, .id = decoded.id, .link_reply = reply.kind};
-    start_request(requests, request, message->timeout_ms,
+    start_request(requests, request, NULL, message->timeout_ms,
                   requests->env->now_ms - MIN(requests->env->now_ms, message->clock_ms));
 }
 
@@ -451,6 +415,8 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
         reply.outcome = MESSAGE_STALE;
     else if (fits)
         error = admission(requests, &decoded, charge, NULL, relay, &why);
+    if (error == RPC_OK && queueing_refuses_peer(requests, message->timeout_ms))
+        error = RPC_OVERLOADED;
     if (error != RPC_NOT_READY)
         reply.outcome = outcome_of(error);
     if (reply.outcome != MESSAGE_DONE) {
@@ -464,6 +430,6 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     request->forwarded_here = true;
     if (relay)
         relayed_init(requests, request, &decoded.options, message);
-    start_request(requests, request, MAX(1U, MIN(message->timeout_ms, (uint32_t)TIMEOUT_MS_MAX)),
-                  0);
+    start_request(requests, request, NULL,
+                  MAX(1U, MIN(message->timeout_ms, (uint32_t)TIMEOUT_MS_MAX)), 0);
 }

@@ -5,6 +5,7 @@ requests_lib = static_library('requests',
   'batches/key_batch.c',
   'change.c',
   'explain.c',
+  'fair_queue.c',
   'forwarding.c',
   'grouped.c',
   'lww.c',
@@ -19,6 +20,7 @@ requests_lib = static_library('requests',
   'options.c',
   'full_errors.c',
   'overload.c',
+  'queueing.c',
   'read_quorum.c',
   'read_replies.c',
   'read_repair.c',
@@ -43,6 +45,7 @@ requests_lib = static_library('requests',
   'writing.c',
   dependencies: [replica_dep, clients_dep])
 requests_dep = declare_dependency(link_with: requests_lib, dependencies: [replica_dep, clients_dep])
+unit_tests += {'node/requests/fair_queue': requests_dep}
 unit_tests += {'node/requests/lww': requests_dep}
 unit_tests += {'node/requests/overload': requests_dep}
 unit_tests += {'node/requests/read_quorum': requests_dep}

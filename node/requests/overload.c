@@ -1,35 +1,142 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/overload.h"
 
-void overload_began(struct overload *overload)
+enum {
+    ROUND_TARGETS_MAX = 3, /* a round with few successes ends after so many times the target */
+    PROBES = 16,
+    TIMEOUT_CUT = 4, /* divides the window when nothing succeeds */
+};
+
+void window_init(struct window *window)
 {
-    overload->under_way++;
+    *window = (struct window){.size = WINDOW_FIRST, .target_us = WINDOW_TARGET_US};
 }
 
-void overload_answered(struct overload *overload, bool done, uint64_t now_us)
+static void begin_round(struct window *window, uint64_t size, bool is_cut, uint64_t now_us)
 {
-    uint64_t took_us = now_us - overload->window_us;
+    window->size = MIN(MAX(size, (uint64_t)WINDOW_MIN), (uint64_t)WINDOW_MAX);
+    window->least_rounds = window->size == WINDOW_MIN ? window->least_rounds + 1 : 0;
+    if (is_cut)
+        window->cut_us = now_us;
+    window->round = (struct window_round){.begun_us = now_us, .peak = window->used};
+}
 
-    assert(overload->under_way > 0);
-    overload->under_way--;
-    overload->answered += done;
-    if (took_us < OVERLOAD_WINDOW_US)
+void window_reweigh(struct window *window, struct window_share *share, uint32_t weight)
+{
+    if (weight <= share->weight || share->generation != window->generation)
         return;
-    overload->per_s = (overload->per_s + overload->answered * UINT64_C(1000000) / took_us) / 2;
-    overload->answered = 0;
-    overload->window_us = now_us;
+    (void)window_enter(window, weight - share->weight, share->begun_us);
+    share->weight = weight;
 }
 
-bool overload_refuses(const struct overload *overload, uint64_t busy_us, unsigned times)
+static bool was_idle(const struct window_round *round)
 {
-    uint64_t allowed = MAX(overload->least, overload->per_s * OVERLOAD_DELAY_MS / 1000);
+    return !round->full && round->peak <= WINDOW_MIN;
+}
 
-    assert(times > 0);
-    return busy_us >= OVERLOAD_BUSY_US &&
-           overload->under_way >= allowed * times + overload->far_away;
+/* The base rises only when hardly anything was in progress. Right after a cut, latency may still
+ * come from earlier work. The target leaves a request at least half of its timeout. */
+static void take_latency(struct window *window)
+{
+    const struct window_round *round = &window->round;
+    const uint64_t latency_us = round->latencies_us / round->successes;
+    const uint64_t timeout_us = round->timeouts_ms * 1000 / round->successes;
+    uint64_t base_us;
+
+    if (latency_us < window->base_us || was_idle(round) || window->least_rounds > 1)
+        window->base_us = (window->base_us + latency_us) / 2;
+    base_us = MAX(window->base_us, round->syncs_us / round->successes);
+    window->latency_us = latency_us;
+    window->target_us = MAX((uint64_t)WINDOW_TARGET_US, MIN(2 * base_us, timeout_us / 2));
+}
+
+/* The first requests to succeed are the quickest, so a round needs a good part of them. */
+static bool is_measured(const struct window *window, uint64_t now_us)
+{
+    const struct window_round *round = &window->round;
+
+    return 2 * round->measured >= MIN(window->size, round->peak) ||
+           now_us >= round->first_us + ROUND_TARGETS_MAX * window->target_us;
+}
+
+/* Scales the work that was in progress to the latency that is wanted. Growth aims a little above
+ * the target, and a cut well below it. So a full window is cut again and again, which reveals a
+ * base that has been overestimated. */
+static uint64_t next_size(const struct window *window, bool cuts)
+{
+    const struct window_round *round = &window->round;
+    const uint64_t aim_us = cuts ? MAX((uint64_t)WINDOW_TARGET_US / 2, window->target_us * 2 / 5)
+                                 : window->target_us * 5 / 4;
+    const uint64_t size = MIN(window->size, round->peak) * aim_us / (window->latency_us + 1);
+
+    return was_idle(round) ? window->size : MIN(size, window->size * (round->full ? 2 : 1));
+}
+
+void window_end_round(struct window *window, uint64_t now_us)
+{
+    const struct window_round *round = &window->round;
+    bool cuts;
+
+    assert(round->successes > 0);
+    if (!is_measured(window, now_us))
+        return;
+    take_latency(window);
+    cuts = window->latency_us > window->target_us && !was_idle(round);
+    begin_round(window, next_size(window, cuts), cuts, now_us);
+}
+
+/* Without a success, no latency would tell that the window is far too large. */
+void window_note_timeout(struct window *window, uint64_t begun_us, uint64_t now_us)
+{
+    if (begun_us < window->cut_us || now_us < window->round.begun_us + window->target_us)
+        return;
+    if (window->round.successes > 0)
+        window_end_round(window, now_us);
+    else if (!was_idle(&window->round))
+        begin_round(window, window->size / TIMEOUT_CUT, true, now_us);
+}
+
+/* Old requests are stuck, and not queued, if newer ones overtake them. When nothing succeeds at
+ * all, a few more requests may begin, to find that out. */
+static void forget_stuck(struct window *window, uint64_t now_us)
+{
+    uint64_t *older = &window->used_by[(window->generation + 1) % 2];
+    const uint64_t period_us = window->target_us * 3 / 2;
+
+    if (now_us < window->generation_us + period_us)
+        return;
+    if (*older == 0 || window->overtaken) {
+        window->used -= *older;
+        *older = window->probes = 0;
+        window->overtaken = false;
+        window->generation++;
+        window->generation_us = now_us;
+    } else if (now_us >= window->moved_us + period_us) {
+        window->probes += PROBES;
+        window->moved_us = now_us;
+    }
+}
+
+/* Whether a whole window has passed through far below the target. A burst then need not wait for
+ * the end of the round until the window grows. */
+static bool is_far_too_small(const struct window *window)
+{
+    const struct window_round *round = &window->round;
+
+    return round->measured >= window->size && window->latency_us < window->target_us / 4 &&
+           round->latencies_us < round->successes * window->target_us / 4;
+}
+
+bool window_make_room(struct window *window, uint64_t now_us)
+{
+    if (is_far_too_small(window))
+        begin_round(window, 2 * window->size, false, now_us);
+    window->round.full = true;
+    forget_stuck(window, now_us);
+    return window->used < window->size + window->probes;
 }
 
 bool overload_refused_lately(uint64_t refused_us, uint64_t now_us)
 {
-    return refused_us > 0 && now_us < refused_us + OVERLOAD_WINDOW_US;
+    return refused_us > 0 && now_us < refused_us + OVERLOAD_REMEMBERED_US;
 }

@@ -17,7 +17,8 @@ void request_release(struct requests *requests, struct request *request);
 void request_refuse_client(struct requests *requests, struct request_answer to,
                            const struct rpc_request *request, enum rpc_error error,
                            const char *why);
-enum request_next admission_fail_late(struct requests *requests, struct request *request);
+/* Admits a queued request again, since the cluster may have changed. False: it has failed. */
+MUST_CHECK bool admission_renew(struct requests *requests, struct request *request);
 /* Whether a get should go back into the queue: its `size` is larger than expected, and unsent
  * answers are piling up. */
 bool request_outgrows_answers(const struct requests *requests, const struct request *request,
@@ -26,6 +27,21 @@ bool request_outgrows_answers(const struct requests *requests, const struct requ
  * loop. */
 MUST_CHECK bool request_queue_again(struct requests *requests, struct request *first,
                                     uint64_t size);
+
+/* queueing.c */
+/* Begins, queues or refuses an admitted request. `client` is NULL if it is not from a client. */
+void queueing_start(struct requests *requests, struct request *request,
+                    const struct client *client);
+/* Whether peers' requests have become too slow for one with this timeout. That takes a sender
+ * without a window: a node before 0.9, or another region. */
+bool queueing_refuses_peer(struct requests *requests, uint32_t timeout_ms);
+/* Weighs a write by its record. A crowd of small changes to one large key would otherwise all begin
+ * before the first has shown what they cost. */
+void queueing_weigh_record(struct requests *requests, struct request *request);
+void queueing_await_memory(struct requests *requests, struct request *request);
+enum request_next queueing_wake(struct requests *requests, struct request *request);
+enum request_next queueing_fail_late(struct requests *requests, struct request *request);
+void queueing_leave(struct requests *requests, struct request *request);
 
 /* request.c */
 struct request *request_new(struct requests *requests, const struct rpc_request *decoded,
@@ -38,10 +54,9 @@ void request_memory_free(struct request *request);
 void request_charge(struct requests *requests, struct request *request, uint64_t bytes);
 /* Pauses the request until `at_ms`, when it is routed again. Returns REQUEST_WAITS. */
 enum request_next request_pause(struct requests *requests, struct request *request, uint64_t at_ms);
-void request_unqueue(struct requests *requests, struct request *request);
 void request_wait_for_disk(struct requests *requests, struct request *request, bool synced);
 /* Abandons all of the request's calls. */
-void request_stop_asking(struct requests *requests, struct request *request);
+void request_stop_asking(struct request *request);
 void request_stop_waiting(struct requests *requests, struct request *request);
 uint32_t request_remaining_ms(const struct requests *requests, const struct request *request);
 /* NULL: the target is this node, or is not known. */
@@ -58,6 +73,11 @@ static inline struct peer *request_peer(const struct requests *requests,
                                         const struct request *request, unsigned target)
 {
     return requests_peer(requests, &request->preflist, target);
+}
+
+static inline void request_set_half(const struct requests *requests, struct request *request)
+{
+    request->half_ms = requests->env->now_ms + MAX(1U, request_remaining_ms(requests, request) / 2);
 }
 
 static inline bool requests_disk_is_sick(const struct requests *requests)

@@ -152,7 +152,7 @@ static bool waits_for_delivery(struct requests *requests, struct request *reques
     if (read->outcome != READ_E_STALE || !read->partial || !read->finished || request->busy > 0 ||
         again_ms >= request->half_ms)
         return false;
-    request_stop_asking(requests, request);
+    request_stop_asking(request);
     request->reading = (struct request_reading){.own.op = op};
     request->writing.list_count = 0;
     request->has_context = false;
@@ -176,7 +176,7 @@ static enum request_next take_outcome(struct requests *requests, struct request 
             return REQUEST_WRITES_BACK;
         request->operation->answer_read(requests, request);
     }
-    regions_end(requests, request);
+    regions_end(request);
     return request->answered || !request->writes ? REQUEST_WAITS : REQUEST_HAS_READ;
 }
 

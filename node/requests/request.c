@@ -65,19 +65,8 @@ struct request *request_new(struct requests *requests, const struct rpc_request 
     request_charge(requests, request, charge);
     TAILQ_INSERT_TAIL(&requests->all, request, in_all);
     requests->count++;
-    overload_began(&requests->overload);
     options_apply_defaults(requests, request);
     return request;
-}
-
-void request_unqueue(struct requests *requests, struct request *request)
-{
-    if (!request->admission.queued)
-        return;
-    assert(requests->queued_count > 0);
-    request->admission.queued = false;
-    requests->queued_count--;
-    TAILQ_REMOVE(&requests->queued, request, admission.in_queue);
 }
 
 void request_wait_for_disk(struct requests *requests, struct request *request, bool synced)
@@ -111,11 +100,11 @@ void request_charge(struct requests *requests, struct request *request, uint64_t
     request->held += bytes;
 }
 
-void request_stop_asking(struct requests *requests, struct request *request)
+void request_stop_asking(struct request *request)
 {
     if (read_quorum_was_unanimous(&request->read_quorum))
         return; /* Everybody has replied. */
-    regions_end(requests, request);
+    regions_end(request);
     for (unsigned i = 0; i < request->preflist.list.count; i++) {
         if (request->read_calls[i])
             call_abandon(TAKE(request->read_calls[i]));

@@ -9,6 +9,7 @@
 
 /* Values of `retry_after_ms` in errors: soon after an overload, later after the loss of a node. */
 enum { RETRY_SOON_MS = 100, RETRY_LATER_MS = 1000 };
+enum { REQUEST_MODEST_BYTES = 64 << 10 }; /* a smaller request never waits for memory */
 
 /* Each stage has a row in the table `stages` in requests.c. */
 enum request_stage {
@@ -21,13 +22,18 @@ enum request_stage {
     REQUEST_RIDING,       /* an increment that is written as part of another one */
 };
 
+enum request_queue_kind { QUEUE_NONE, QUEUE_FOR_WINDOW, QUEUE_FOR_MEMORY };
+
 struct request_admission {
     uint64_t charged;  /* bytes that count against its client until it is answered */
     uint64_t expected; /* bytes that it will probably need, which also count against the client */
-    TAILQ_ENTRY(request) in_queue;
-    bool first; /* it is a client's first request, which skips the queue */
+    TAILQ_ENTRY(request) in_queue; /* while it waits for memory */
+    struct window *window;         /* in which it has `share`; NULL: none */
+    struct window_share share;
+    enum request_queue_kind queue;
+    bool first; /* it is a client's first request, which does not wait for memory */
     bool blind; /* a write that reads nothing first and returns no values */
-    bool queued, begun;
+    bool begun;
     bool counted; /* a get that was queued again: its first attempt was counted */
 };
 
@@ -177,4 +183,5 @@ struct request {
     struct request_write_back write_back;
     struct request_proposing proposing;
     struct request_increments increments;
+    struct fair_place place; /* while it waits for the window */
 };

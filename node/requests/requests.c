@@ -28,7 +28,7 @@ static const struct stage {
     enum request_next (*fail_late)(struct requests *requests, struct request *request);
     void (*leave)(struct requests *requests, struct request *request); /* the request is released */
 } stages[] = {
-    [REQUEST_QUEUED] = {.fail_late = admission_fail_late, .leave = request_unqueue},
+    [REQUEST_QUEUED] = {.fail_late = queueing_fail_late, .leave = queueing_leave},
     [REQUEST_FORWARDED] = {.wake_ms = forwarding_wake_ms, .wake = forwarding_wake},
     [REQUEST_READING] = {.wake_ms = reading_wake_ms, .wake = reading_wake},
     [REQUEST_WRITING] = {.wake = writing_wake, .leave = request_stop_waiting},
@@ -42,7 +42,7 @@ void request_release(struct requests *requests, struct request *request)
     assert(request->answered);
     request->done = true;
     timers_cancel(&requests->timers, &request->timer);
-    request_stop_asking(requests, request);
+    request_stop_asking(request);
     if (stages[request->stage].leave)
         stages[request->stage].leave(requests, request);
     if (request->operation->leave)
@@ -230,6 +230,15 @@ static enum request_next await_groups(struct requests *requests, struct request 
                         "the groups of this bucket are being declared, which needs all members");
 }
 
+/* Whether the request waits for other regions. It is then slow without any load, and the paths to
+ * those regions have their own flow control (node/peers/paths.h). */
+static bool goes_far(const struct request *request)
+{
+    return request->preflist.epoch->from->region_count > 1 && !request->relayed &&
+           (rpc_method_is(request->method, RPC_ON_REGISTER) ||
+            rpc_quorum_is_wide(request->writes ? request->options.w : request->options.r));
+}
+
 static enum request_next route(struct requests *requests, struct request *request)
 {
     const struct cluster_time *time = &requests->peers->time;
@@ -242,6 +251,8 @@ static enum request_next route(struct requests *requests, struct request *reques
     if (!options_resolve(requests, request) || regions_refuse(requests, request))
         return REQUEST_ENDS;
     request->paused = false;
+    if (goes_far(request) && request->admission.window)
+        window_leave(TAKE(request->admission.window), &request->admission.share);
     if (epoch_uses_groups(epoch) && grouped_lacks_preflist(requests, request))
         return await_groups(requests, request);
     if (needs_first_links(requests, request))
@@ -266,7 +277,7 @@ static enum request_next route(struct requests *requests, struct request *reques
 
 void request_begin(struct requests *requests, struct request *request)
 {
-    assert(!request->admission.begun && !request->admission.queued);
+    assert(!request->admission.begun && request->admission.queue == QUEUE_NONE);
     request->admission.begun = true;
     requests->expected_bytes += request->admission.expected;
     if (request->forwarding.hop) {
@@ -391,6 +402,8 @@ static enum request_next on_request_timer(struct requests *requests, struct requ
 
     assert(!request->done);
     assert((stage->wake == NULL) != (stage->fail_late == NULL));
+    if (request->admission.queue == QUEUE_FOR_WINDOW)
+        return queueing_wake(requests, request);
     if (request->paused)
         return route_again(requests, request, over);
     if (!over && !half && requests->env->now_ms >= relays_wake_ms(request))
@@ -419,11 +432,6 @@ uint64_t requests_wake_ms(const struct requests *requests)
     return MIN(timers_next_ms(&requests->timers), timers_next_ms(&requests->proposers.timers));
 }
 
-void requests_take_settings(struct requests *requests)
-{
-    requests->overload.least = requests->env->config.client_requests_max * 5 / 4;
-}
-
 void requests_init(struct requests *requests, struct replica *replica, struct clients *clients)
 {
     *requests = (struct requests){.env = replica->env,
@@ -438,7 +446,9 @@ void requests_init(struct requests *requests, struct replica *replica, struct cl
     TAILQ_INIT(&requests->proposers.unsynced);
     TAILQ_INIT(&requests->batches.beginning);
     TAILQ_INIT(&requests->batches.begun);
-    requests_take_settings(requests);
+    fair_queue_init(&requests->fair_queue);
+    window_init(&requests->window);
+    window_init(&requests->peers_window);
 }
 
 void requests_fini(struct requests *requests)
@@ -463,6 +473,7 @@ void requests_fini(struct requests *requests)
         request_memory_free(request);
     }
     assert(requests->count == 0);
+    fair_queue_fini(&requests->fair_queue);
     timers_fini(&requests->timers);
     buffer_fini(&requests->answer);
     buffer_fini(&requests->relay_payload);

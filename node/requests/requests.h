@@ -3,14 +3,15 @@
  * The requests for keys and registers that a loop coordinates or forwards. This module owns them,
  * their timers and their queue. Only the files at the top of node/ call it.
  *
- * admission.c lets a request in. requests.c takes it through forwarding.c, reading.c and
- * writing.c, or registers/, and answer.c answers it. operations/ has what is special to a method.
- */
+ * admission.c lets a request in, and queueing.c says when it begins. requests.c takes it through
+ * forwarding.c, reading.c and writing.c, or registers/, and answer.c answers it. operations/ has
+ * what is special to a method. */
 #pragma once
 
 #include "node/base/timers.h"
 #include "node/clients/clients.h"
 #include "node/replica/replica.h"
+#include "node/requests/fair_queue.h"
 #include "node/requests/overload.h"
 #include "proto/model/register_state.h"
 #include "proto/model/typed_edit.h"
@@ -43,12 +44,16 @@ struct requests {
     struct request_queue all; /* oldest first */
     struct request *free_request;
     unsigned count, free_count;
-    struct request_queue queued; /* requests that wait for memory to begin */
-    unsigned queued_count;
+    struct request_queue queued;    /* requests that wait for memory to begin */
+    struct fair_queue fair_queue;   /* requests that wait for room in `window` */
+    unsigned queued_count;          /* in these two */
     struct request_queue unwritten; /* requests that wait until this node's copy is written */
     struct request_queue unsynced;  /* requests that wait until it is synced */
     struct timers timers;
-    struct overload overload;
+    struct window window;       /* for the requests of this loop's clients */
+    struct window peers_window; /* for all others */
+    uint64_t overrun_until_ms;  /* a request has lately waited in vain */
+    uint64_t refused_us;        /* when a client was last refused at once with `overloaded` */
     struct proposers proposers;
     struct {
         struct key_batch_list beginning, begun; /* with keys still to begin, and without */
@@ -73,7 +78,6 @@ struct requests {
 };
 
 void requests_init(struct requests *requests, struct replica *replica, struct clients *clients);
-void requests_take_settings(struct requests *requests); /* after a reload */
 void requests_start_serving(struct requests *requests);
 void requests_fini(struct requests *requests);
 

@@ -386,6 +386,8 @@ enum request_next writing_lock(struct requests *requests, struct request *reques
     }
     request->busy++;
     replica_begin(requests->replica, &request->writing.op);
+    if (replica_op_waits(&request->writing.op))
+        queueing_weigh_record(requests, request);
     return REQUEST_WAITS;
 }
 
@@ -557,7 +559,7 @@ enum request_next writing_go_on(struct requests *requests, struct request *reque
             request->operation->answer_write(requests, request);
         else
             writing_answer(requests, request, request);
-        regions_end(requests, request);
+        regions_end(request);
     }
     return request->write_quorum.finished && request->answered ? REQUEST_ENDS : REQUEST_WAITS;
 }

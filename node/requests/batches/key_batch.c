@@ -220,9 +220,8 @@ static bool must_wait(const struct requests *requests, const struct key_batch *b
 {
     const struct env *env = requests->env;
 
-    return batch->under_way > 0 &&
-           (client->paused || overload_refuses(&requests->overload, env->busy_us, 1) ||
-            env->request_bytes - batch->held > env->config.inflight_bytes_max / 2);
+    return batch->under_way > 0 && (client->paused || env->request_bytes - batch->held >
+                                                          env->config.inflight_bytes_max / 2);
 }
 
 /* Returns whether the batch's next key may begin. A second write to the same register waits for all

@@ -80,7 +80,7 @@ void relays_fail_stale(struct requests *requests, struct request *request, const
 void relays_fail_quorum(struct requests *requests, struct request *request,
                         const struct request *leader);
 void relays_pack(const struct request *request, struct map_writer *map); /* packs "regions" */
-void relays_end(struct requests *requests, struct request *request);
+void relays_end(struct request *request);
 
 /* wide_read.c */
 void wide_read_start(struct requests *requests, struct request *request);
@@ -139,8 +139,8 @@ static inline bool regions_pending(const struct request *request)
            relays_may_agree(request);
 }
 
-static inline void regions_end(struct requests *requests, struct request *request)
+static inline void regions_end(struct request *request)
 {
     if (request->regions.relays)
-        relays_end(requests, request);
+        relays_end(request);
 }

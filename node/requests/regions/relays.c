@@ -341,7 +341,6 @@ void relays_ask(struct requests *requests, struct request *request, bool writes,
     assert(!request->regions.relays);
     relays->writes = writes;
     relays->quorum = quorum_of(request, writes, quorum);
-    requests->overload.far_away++;
     begin_asking(requests, request, relays);
 }
 
@@ -551,10 +550,9 @@ void relays_expire(struct request *request)
         stop_waiting_for(relays, (unsigned)__builtin_ctz(relays->open));
 }
 
-void relays_end(struct requests *requests, struct request *request)
+void relays_end(struct request *request)
 {
     relays_expire(request);
-    requests->overload.far_away--;
     mem_free(request->regions.relays->of_read);
     mem_free(TAKE(request->regions.relays));
 }

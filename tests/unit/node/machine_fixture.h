@@ -6,6 +6,13 @@
 #include "node/machine.h"
 #include "tests/unit/support/node_fixture.h"
 
+/* The node refuses what peers forward or relay to it, as if they had overloaded it. */
+static inline void overload_for_peers(struct node *node)
+{
+    node->requests.peers_window.size = 0;
+    node->requests.peers_window.latency_us = TIMEOUT_MS_MAX * UINT64_C(1000);
+}
+
 static inline struct node *node_of(struct fixture *f, unsigned machine)
 {
     return f->rig.machines[machine].node;

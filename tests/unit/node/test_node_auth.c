@@ -248,12 +248,6 @@ static void test_a_full_node_refuses_the_token_that_fills_it(void **state)
     node->env.request_bytes += max / 4;
     assert_string_equal(put_code(f), "overloaded");
     node->env.request_bytes -= max + max / 4;
-
-    f->rig.machines[0].busy_us = OVERLOAD_BUSY_US;
-    node->requests.overload.under_way += node->requests.overload.least;
-    assert_string_equal(put_code(f), "");
-    writer->requests += node->requests.overload.least;
-    assert_string_equal(put_code(f), "overloaded");
 }
 
 static void test_three_wrong_tokens_close_the_connection(void **state)

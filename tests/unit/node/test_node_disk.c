@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/requests/overload.h"
+#include "node/machine.h"
 #include "node/store/state_file.h"
 #include "proto/base/memory.h"
 #include "tests/unit/support/node_fixture.h"
@@ -203,56 +203,57 @@ static void test_what_finds_room_when_the_turn_ends_begins_in_it(void **state)
     assert_string_equal(code(f, NODE_RIG_ANSWERS - 1), "");
 }
 
-static void test_a_node_without_rest_begins_no_more_than_it_can_answer(void **state)
+static void test_a_node_that_waits_for_its_disk_refuses_by_the_time_that_is_left(void **state)
 {
-    enum { LEAST = 1280 };
-    struct rpc_request put = {
-        .id = NODE_RIG_ANSWERS - 1, .method = RPC_PUT, .bucket = text("b"), .key = text("modest")};
-    struct event open = {.kind = EVENT_CLIENT_OPEN, .from = NODE_RIG_CLIENT + 1};
-    struct event bytes = {.kind = EVENT_CLIENT_BYTES, .from = NODE_RIG_CLIENT + 1};
-    CLEANUP(buffer_fini) struct buffer raw = {0};
+    enum { PUTS = 2 * WINDOW_FIRST, HURRIED_MS = 100 };
     struct fixture *f = *state;
+    struct rpc_options options;
     char key[NODE_RIG_KEY_SIZE];
-    uint32_t request;
+    uint32_t patient[PUTS], hurried;
 
     form(f, 1, 1);
-    rpc_options_default(&put.options);
-    rpc_request_encode(&put, &raw);
-    bytes.bytes = buffer_bytes(&raw);
-    node_rig_feed(&f->rig, 0, &open);
     f->rig.machines[0].writes_stall = true;
-    for (unsigned i = 0; i < LEAST; i++) {
+    for (unsigned i = 0; i < PUTS; i++) {
         (void)snprintf(key, sizeof(key), "%u", i);
-        f->rig.machines[0].busy_us = OVERLOAD_BUSY_US;
-        request = node_rig_put(&f->rig, 0, key, text("v"), NULL);
-        assert_string_equal(code(f, request), "no answer");
+        patient[i] = node_rig_put(&f->rig, 0, key, text("v"), NULL);
     }
-    assert_false(node_refuses(f->rig.machines[0].node));
-    request = node_rig_put(&f->rig, 0, "more", text("v"), NULL);
-    assert_string_equal(code(f, request), "overloaded");
-    assert_true(node_refuses(f->rig.machines[0].node)); /* so that its driver reads less */
-    assert_int_equal(node_rig_number(&f->rig, request, "may_apply", NULL), 0);
-    assert_true(node_rig_number(&f->rig, request, "retry_after_ms", NULL) > 0);
-    node_rig_feed(&f->rig, 0, &bytes); /* another client, that has nothing under way */
-    assert_string_equal(code(f, put.id), "no answer");
-    f->rig.machines[0].busy_us = 0; /* it only waits, for its disk: more may wait with the others */
-    request = node_rig_put(&f->rig, 0, "more", text("v"), NULL);
-    assert_string_equal(code(f, request), "no answer");
-    f->rig.machines[0].busy_us = OVERLOAD_BUSY_US;
+    assert_int_equal(f->rig.machines[0].node->requests.queued_count, PUTS - WINDOW_FIRST);
+    rpc_options_default(&options);
+    options.set = RPC_OPTION_TIMEOUT_MS;
+    options.timeout_ms = HURRIED_MS;
+    hurried = node_rig_put(&f->rig, 0, "hurried", text("v"), &options);
+    node_rig_run(&f->rig, HURRIED_MS);
+    assert_string_equal(code(f, hurried), "overloaded");
+    assert_int_equal(node_rig_number(&f->rig, hurried, "may_apply", NULL), 0);
+    assert_true(node_rig_number(&f->rig, hurried, "retry_after_ms", NULL) > 0);
     f->rig.machines[0].writes_stall = false;
     node_rig_release(&f->rig);
     node_rig_run(&f->rig, 10);
-    assert_string_equal(code(f, request), "");
+    for (unsigned i = 0; i < PUTS; i++)
+        assert_string_equal(code(f, patient[i]), "");
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, "hurried", NULL)), 0);
+}
+
+static void test_the_queued_requests_of_a_client_that_has_left_are_not_begun(void **state)
+{
+    struct event closed = {.kind = EVENT_CLIENT_CLOSED, .from = NODE_RIG_CLIENT};
+    struct event opened = {.kind = EVENT_CLIENT_OPEN, .from = NODE_RIG_CLIENT};
+    struct fixture *f = *state;
+    char key[NODE_RIG_KEY_SIZE];
+
+    form(f, 1, 1);
     f->rig.machines[0].writes_stall = true;
-    for (unsigned i = 0; i < 80; i++) { /* what was answered is not under way any more */
+    for (unsigned i = 0; i <= WINDOW_FIRST; i++) {
         (void)snprintf(key, sizeof(key), "%u", i);
-        request = node_rig_put(&f->rig, 0, key, text("w"), NULL);
-        assert_string_equal(code(f, request), "no answer");
+        (void)node_rig_put(&f->rig, 0, key, text("v"), NULL);
     }
+    node_rig_feed(&f->rig, 0, &closed);
     f->rig.machines[0].writes_stall = false;
     node_rig_release(&f->rig);
     node_rig_run(&f->rig, 10);
-    assert_string_equal(code(f, request), "");
+    node_rig_feed(&f->rig, 0, &opened);
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, "0", NULL)), 1);
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, key, NULL)), 0);
 }
 
 static void test_a_failed_disk_leaves_no_client_waiting(void **state)
@@ -530,7 +531,8 @@ int main(void)
         TEST(test_large_gets_keep_no_new_client_waiting_and_are_given_up_first),
         TEST(test_a_get_that_was_answered_is_not_given_up),
         TEST(test_what_finds_room_when_the_turn_ends_begins_in_it),
-        TEST(test_a_node_without_rest_begins_no_more_than_it_can_answer),
+        TEST(test_a_node_that_waits_for_its_disk_refuses_by_the_time_that_is_left),
+        TEST(test_the_queued_requests_of_a_client_that_has_left_are_not_begun),
         TEST(test_a_failed_disk_leaves_no_client_waiting),
         TEST(test_a_disk_whose_syncs_failed_does_not_count_at_the_next_start),
         TEST(test_a_node_that_lost_its_log_does_not_count_at_the_next_start),

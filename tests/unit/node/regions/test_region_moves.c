@@ -117,9 +117,8 @@ static void test_a_comparison_from_before_a_move_does_not_lower_the_lag(void **s
     old = machine_at(f, 1, 0);
     f->rig.filter = drop_questions_of;
     f->rig.filter_context = &old;
-    f->rig.machines[old].busy_us = OVERLOAD_BUSY_US;
     for (unsigned i = 0; i < 2; i++) {
-        node_of(f, old)->requests.overload.under_way = UINT16_MAX;
+        overload_for_peers(node_of(f, old));
         put(f);
         node_rig_run(&f->rig, 1000);
     }
@@ -173,8 +172,7 @@ static bool drop_hints(void *context, unsigned from, unsigned to, const struct m
 
 static void refuse_next_relay(struct fixture *f, unsigned machine)
 {
-    f->rig.machines[machine].busy_us = OVERLOAD_BUSY_US;
-    node_of(f, machine)->requests.overload.under_way = UINT16_MAX;
+    overload_for_peers(node_of(f, machine));
 }
 
 /* The write is refused in the second region, and its only copy is then a hint. */

@@ -50,8 +50,7 @@ static void test_a_refused_write_is_fetched_at_once(void **state)
 {
     struct fixture *f = form_regions(state, 2, 1, set_region);
 
-    f->rig.machines[1].busy_us = OVERLOAD_BUSY_US;
-    node_of(f, 1)->requests.overload.under_way = UINT16_MAX;
+    overload_for_peers(node_of(f, 1));
     assert_string_equal(code(f, put(f, 0, "k", RPC_QUORUM_LOCAL)), "");
     assert_int_equal(node_of(f, 0)->env.counters.relay_drops, 1);
     node_rig_run(&f->rig, 1000);

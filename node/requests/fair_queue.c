@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/requests/fair_queue.h"
+
+#include "proto/base/memory.h"
+
+enum { SITS_OUT_MAX = 256 }; /* each turn that is missed takes a little work */
+
+/* What the lines of all connections for one key have in common. */
+struct fair_key {
+    uint64_t name;
+    unsigned lines;
+    unsigned sits_out; /* the turns that those lines together have yet to miss */
+};
+
+struct fair_line {
+    struct fair_place place; /* in the line above; a token's `line` is NULL */
+    struct fair_places places;
+    uint64_t name;
+    struct fair_key *key; /* only in the line of a key */
+    unsigned sits_out;    /* for a connection: the turns that it has yet to miss */
+    bool overrun;         /* for a connection: its newest keys go first */
+};
+
+static struct fair_line *line_at(struct fair_place *place)
+{
+    return CONTAINER_OF(place, struct fair_line, place);
+}
+
+void fair_queue_init(struct fair_queue *queue)
+{
+    *queue = (struct fair_queue){0};
+    TAILQ_INIT(&queue->tokens);
+}
+
+void fair_queue_fini(struct fair_queue *queue)
+{
+    assert(fair_queue_is_empty(queue) && queue->keys.count == 0);
+    map_fini(&queue->keys);
+    for (unsigned level = 0; level < FAIR_LEVELS; level++)
+        map_fini(&queue->lines[level]);
+}
+
+static struct fair_key *share_key(struct fair_queue *queue, uint64_t name)
+{
+    struct fair_key *key = map_get(&queue->keys, name);
+
+    if (!key) {
+        key = mem_alloc(sizeof(*key));
+        key->name = name;
+        map_set(&queue->keys, name, key);
+    }
+    key->lines++;
+    return key;
+}
+
+void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
+                    const uint64_t names[static FAIR_LEVELS])
+{
+    for (unsigned level = FAIR_LEVELS; level-- > 0;) {
+        /* Two connections that ask for the same key each have their own line for it. */
+        const uint64_t name =
+            map_key(names[level] + (level == FAIR_KEY ? names[FAIR_CONNECTION] : 0));
+        struct fair_line *line = map_get(&queue->lines[level], name);
+        const bool existed = line != NULL;
+
+        if (!existed) {
+            line = mem_alloc(sizeof(*line));
+            line->name = name;
+            line->key = level == FAIR_KEY ? share_key(queue, map_key(names[FAIR_KEY])) : NULL;
+            TAILQ_INIT(&line->places);
+            map_set(&queue->lines[level], name, line);
+        }
+        place->line = line;
+        TAILQ_INSERT_TAIL(&line->places, place, in_line);
+        if (existed)
+            return;
+        place = &line->place;
+    }
+    TAILQ_INSERT_TAIL(&queue->tokens, place, in_line);
+}
+
+/* Returns the first line, and sends it to the back. */
+static struct fair_line *take_turn(struct fair_places *places)
+{
+    struct fair_place *first = TAILQ_FIRST(places);
+
+    TAILQ_REMOVE(places, first, in_line);
+    TAILQ_INSERT_TAIL(places, first, in_line);
+    return line_at(first);
+}
+
+/* Returns the last line, and sends it to the front. */
+static struct fair_line *take_newest(struct fair_places *places)
+{
+    struct fair_place *last = TAILQ_LAST(places, fair_places);
+
+    TAILQ_REMOVE(places, last, in_line);
+    TAILQ_INSERT_HEAD(places, last, in_line);
+    return line_at(last);
+}
+
+static struct fair_line *take_key(struct fair_line *connection, uint64_t now_ms)
+{
+    const struct fair_line *oldest = line_at(TAILQ_FIRST(&connection->places));
+
+    connection->overrun &= now_ms >= TAILQ_FIRST(&oldest->places)->old_ms;
+    return connection->overrun ? take_newest(&connection->places) : take_turn(&connection->places);
+}
+
+static bool misses_turn(unsigned *sits_out)
+{
+    if (*sits_out == 0)
+        return false;
+    --*sits_out;
+    return true;
+}
+
+struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms)
+{
+    assert(!fair_queue_is_empty(queue));
+    for (;;) {
+        struct fair_line *connection = take_turn(&take_turn(&queue->tokens)->places), *line;
+
+        if (misses_turn(&connection->sits_out))
+            continue;
+        line = take_key(connection, now_ms);
+        if (!misses_turn(&line->key->sits_out))
+            return TAILQ_FIRST(&line->places);
+    }
+}
+
+void fair_queue_note_overrun(const struct fair_place *place)
+{
+    place->line->place.line->overrun = true;
+}
+
+/* A key pays for a request if more wait for it, which spares the other keys of its connections.
+ * Each of its lines misses the turns, so it gets one share however many connections ask for it. */
+static void charge(struct fair_line *line, uint64_t weight)
+{
+    struct fair_key *key = line->key;
+
+    if (key->lines > 1 || !TAILQ_EMPTY(&line->places))
+        key->sits_out = (unsigned)MIN(weight, (uint64_t)MAX(1U, SITS_OUT_MAX / key->lines)) *
+                        MIN(key->lines, (unsigned)SITS_OUT_MAX);
+    else
+        line->place.line->sits_out = (unsigned)MIN(weight - 1, (uint64_t)SITS_OUT_MAX);
+}
+
+void fair_queue_remove(struct fair_queue *queue, struct fair_place *place, uint32_t weight)
+{
+    struct fair_line *line = place->line;
+
+    TAILQ_REMOVE(&line->places, place, in_line);
+    if (weight > 0)
+        charge(line, weight);
+    for (unsigned level = FAIR_KEY; line && TAILQ_EMPTY(&line->places); level--) {
+        struct fair_line *above = line->place.line;
+
+        TAILQ_REMOVE(above ? &above->places : &queue->tokens, &line->place, in_line);
+        if (line->key && --line->key->lines == 0)
+            mem_free(map_remove(&queue->keys, line->key->name));
+        mem_free(map_remove(&queue->lines[level], line->name));
+        line = above;
+    }
+}
