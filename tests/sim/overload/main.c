@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Checks the promises of deploy/manual/operate/overload.md by counts, in virtual time.
+ *
+ *     sim_overload [PATTERN [SEED]]
+ */
+#include "tests/sim/overload/load.h"
+
+#include <fnmatch.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { DEADLINE_MS = 1000, PATIENT_MS = 5000, ONE_CLIENT = LOAD_NODES, THIRTY = 30 * LOAD_NODES };
+
+struct scenario {
+    const char *name;
+    void (*run)(struct load *load);
+    enum bottleneck bottleneck;
+    enum work work; /* of the first flow, like the next */
+    unsigned connections;
+};
+
+static uint64_t seconds(unsigned count)
+{
+    return count * (uint64_t)SECOND_US;
+}
+
+/* The answers a second to callers that wait for each answer. */
+static unsigned measure_capacity(struct load *load, unsigned callers)
+{
+    struct flow *flow = &load->flows[0];
+    unsigned capacity;
+
+    flow->timeout_ms = 10 * PATIENT_MS;
+    flow->depth = callers;
+    load_run(load, seconds(1));
+    capacity = load_count(load, seconds(3)).in_time / 3;
+    load_drain(load);
+    flow->timeout_ms = DEADLINE_MS;
+    printf(" capacity %u,", capacity);
+    load_expect(load, capacity > 0, "nothing succeeds");
+    return MAX(capacity, 1U);
+}
+
+static void expect_served(struct load *load, struct tally tally, unsigned lost_percent,
+                          const char *whose)
+{
+    const unsigned lost = tally.late + tally.refused + tally.failed;
+
+    load_expect(load, tally.in_time > 0 && 100 * lost <= lost_percent * (lost + tally.in_time),
+                "of the requests %s, %u are in time, %u late, %u refused and %u have failed", whose,
+                tally.in_time, tally.late, tally.refused, tally.failed);
+}
+
+static void goodput_holds(struct load *load)
+{
+    static const struct {
+        unsigned times, percent;
+    } steps[] = {{2, 80}, {5, 80}, {10, 60}};
+    const unsigned capacity = measure_capacity(load, 64);
+    struct flow *flow = &load->flows[0];
+
+    flow->per_s = capacity / 2;
+    expect_served(load, load_count(load, seconds(2)), 0, "at half of the capacity");
+    for (unsigned i = 0; i < ARRAY_SIZE(steps); i++) {
+        unsigned percent;
+
+        flow->per_s = capacity * steps[i].times;
+        load_run(load, seconds(1));
+        percent = load_count(load, seconds(3)).in_time * 100 / 3 / capacity;
+        printf(" %u %% at %u times,", percent, steps[i].times);
+        load_expect(load, percent >= steps[i].percent, "goodput is %u %% at %u times the capacity",
+                    percent, steps[i].times);
+    }
+    flow->per_s = capacity / 2;
+    load_run(load, seconds(5));
+    expect_served(load, load_count(load, seconds(2)), 0, "after the overload");
+}
+
+static void start_modest(struct load *load, unsigned per_s)
+{
+    load->flows[1] = (struct flow){
+        .work = WORK_PLAIN, .connections = ONE_CLIENT, .timeout_ms = DEADLINE_MS, .per_s = per_s};
+}
+
+static void modest_client_is_served(struct load *load)
+{
+    const unsigned capacity = measure_capacity(load, 32);
+
+    load->flows[0].per_s = 5 * capacity;
+    start_modest(load, 45);
+    load_run(load, seconds(2));
+    load_expect(load, load_count(load, seconds(5)).refused > 0, "the greedy client is not refused");
+    expect_served(load, load->flows[1].tally, 1, "of the modest client");
+}
+
+/* Each request waits for most of its timeout, behind the others of its connection. */
+static void deep_pipeline_succeeds(struct load *load)
+{
+    const unsigned capacity = measure_capacity(load, 64);
+    struct flow *flow = &load->flows[0];
+
+    flow->no_deadlines = true;
+    flow->timeout_ms = PATIENT_MS;
+    flow->depth = capacity * PATIENT_MS / 1000 * 2 / 3;
+    expect_served(load, load_count(load, seconds(12)), 0, "of a deep pipeline");
+}
+
+static void send_burst(struct load *load, unsigned count, uint32_t timeout_ms)
+{
+    struct flow *flow = &load->flows[0];
+
+    flow->timeout_ms = timeout_ms;
+    flow->depth = count;
+    (void)load_count(load, SECOND_US / 100);
+    load_drain(load);
+}
+
+static void burst_succeeds(struct load *load)
+{
+    send_burst(load, measure_capacity(load, 64) * 3 / 4, DEADLINE_MS);
+    expect_served(load, load->flows[0].tally, 0, "of a burst");
+}
+
+/* A sync takes long however few requests wait for it, so a small window would only do harm. */
+static void slow_syncs_are_no_overload(struct load *load)
+{
+    for (unsigned i = 0; i < LOAD_NODES; i++)
+        load->driver.machines[i].knobs.sync_us_max = 400000;
+    send_burst(load, 10000, PATIENT_MS);
+    expect_served(load, load->flows[0].tally, 0, "of a burst that waits for syncs");
+    load->flows[0].per_s = 2000;
+    expect_served(load, load_count(load, seconds(10)), 0, "that wait for syncs");
+}
+
+/* Writes that need the frozen node fill the window, and stay until their deadline. */
+static void stuck_requests_hold_nobody_up(struct load *load)
+{
+    load->flows[0].nodes = 2;
+    load->flows[0].timeout_ms = PATIENT_MS;
+    load->flows[0].per_s = 1000;
+    start_modest(load, 1000);
+    load->flows[1].nodes = 2;
+    load_run(load, seconds(1));
+    driver_freeze(&load->driver, 2, load->heap.now_us + seconds(4));
+    (void)load_count(load, seconds(4));
+    expect_served(load, load->flows[1].tally, 1, "that do not need the frozen node");
+}
+
+/* When the node wakes, replies make room in its window before any timer has fired. */
+static void pause_outlasts_the_queue(struct load *load)
+{
+    load->flows[0].per_s = 3 * measure_capacity(load, 64);
+    for (unsigned node = 0; node < LOAD_NODES; node++) {
+        load_run(load, seconds(2));
+        driver_freeze(&load->driver, node, load->heap.now_us + seconds(2));
+    }
+    load_expect(load, load_count(load, seconds(3)).refused > 0, "nothing is refused");
+}
+
+static const struct scenario scenarios[] = {
+    {"processor_plain_one", goodput_holds, BY_PROCESSOR, WORK_PLAIN, ONE_CLIENT},
+    {"processor_plain_thirty", goodput_holds, BY_PROCESSOR, WORK_PLAIN, THIRTY},
+    {"processor_counters", goodput_holds, BY_PROCESSOR, WORK_COUNTERS, THIRTY},
+    {"processor_registers", goodput_holds, BY_PROCESSOR, WORK_REGISTERS, THIRTY},
+    {"links_plain_one", goodput_holds, BY_LINKS, WORK_PLAIN, ONE_CLIENT},
+    {"links_plain_thirty", goodput_holds, BY_LINKS, WORK_PLAIN, THIRTY},
+    {"links_counters", goodput_holds, BY_LINKS, WORK_COUNTERS, THIRTY},
+    {"links_registers", goodput_holds, BY_LINKS, WORK_REGISTERS, THIRTY},
+    {"greedy_client", modest_client_is_served, BY_PROCESSOR, WORK_PLAIN, ONE_CLIENT},
+    {"hot_key", modest_client_is_served, BY_PROCESSOR, WORK_HOT_KEY, THIRTY},
+    {"deep_pipeline", deep_pipeline_succeeds, BY_PROCESSOR, WORK_PLAIN, ONE_CLIENT},
+    {"burst", burst_succeeds, BY_PROCESSOR, WORK_PLAIN, ONE_CLIENT},
+    {"slow_syncs", slow_syncs_are_no_overload, BY_NOTHING, WORK_SYNCED, ONE_CLIENT},
+    {"stuck_requests", stuck_requests_hold_nobody_up, BY_NOTHING, WORK_ALL, ONE_CLIENT},
+    {"pause", pause_outlasts_the_queue, BY_LINKS, WORK_PLAIN, ONE_CLIENT},
+};
+
+static bool run(const struct scenario *scenario, uint64_t seed)
+{
+    struct load *load = load_new(scenario->bottleneck, seed);
+    bool kept;
+
+    load->flows[0].work = scenario->work;
+    load->flows[0].connections = scenario->connections;
+    printf("scenario %s seed %llu:", scenario->name, (unsigned long long)seed);
+    scenario->run(load);
+    load_drain(load);
+    kept = !load->failed;
+    if (kept)
+        printf(" kept\n");
+    else
+        printf("FAILED; replay: sim_overload %s %llu\n", scenario->name, (unsigned long long)seed);
+    load_free(load);
+    return kept;
+}
+
+int main(int count, char **words)
+{
+    const char *only = count > 1 ? words[1] : "*";
+    const uint64_t seed = count > 2 ? strtoull(words[2], NULL, 0) : 1;
+    bool found = false, kept = true;
+
+    if (hash_start() < 0)
+        return 2;
+    for (unsigned i = 0; i < ARRAY_SIZE(scenarios); i++) {
+        if (fnmatch(only, scenarios[i].name, FNM_EXTMATCH) != 0)
+            continue;
+        found = true;
+        kept &= run(&scenarios[i], seed);
+    }
+    if (!found)
+        (void)fprintf(stderr, "sim_overload: there is no scenario %s\n", only);
+    return found && kept ? 0 : 1;
+}
