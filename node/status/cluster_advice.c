@@ -92,18 +92,20 @@ static void advise_on_differences(const struct node *node, const struct cluster_
 {
     static const struct {
         enum verdict level;
-        const char *has, *cure;
+        const char *before_name, *after_name;
     } texts[MEMBER_SETTINGS] = {
-        [MEMBER_PARTITIONS] = {VERDICT_ATTENTION, "another number of partitions",
-                               "Give both the same"},
-        [MEMBER_N_MAX] = {VERDICT_ATTENTION, "another n_max", "Give both the same"},
-        [MEMBER_BUCKETS] = {VERDICT_ATTENTION, "other defaults for buckets",
-                            "Results depend on the node that is asked, so give both the same "
-                            "sections, and reload"},
-        [MEMBER_AUTH_FILE] = {VERDICT_ALARM, "another client_auth_file",
-                              "One of them has none, and serves all data without a token"},
-        [MEMBER_TOKENS] = {VERDICT_ATTENTION, "other tokens",
-                           "Give both the same file, and reload"},
+        [MEMBER_PARTITIONS] = {VERDICT_ATTENTION, "",
+                               " has another setting `partitions` than this node"},
+        [MEMBER_N_MAX] = {VERDICT_ATTENTION, "", " has another setting `n_max` than this node"},
+        [MEMBER_BUCKETS] =
+            {VERDICT_ATTENTION, "",
+             " has other defaults for buckets, so results depend on the node that is "
+             "asked: give both the same sections, and reload"},
+        [MEMBER_AUTH_FILE] =
+            {VERDICT_ALARM, "either ",
+             " or this node has no client_auth_file, and serves all data without a token"},
+        [MEMBER_TOKENS] = {VERDICT_ATTENTION, "",
+                           " has other tokens than this node: give both the same file, and reload"},
     };
     const unsigned differs = member_differs(&self->meta, &member->meta);
     const struct peer_wall wall = peer_wall(peer_of(&node->peers, member->id));
@@ -117,8 +119,8 @@ static void advise_on_differences(const struct node *node, const struct cluster_
     }
     for (unsigned i = 0; i < MEMBER_SETTINGS; i++) {
         if (differs & 1U << i) {
-            advice_add(list, topic_of(texts[i].level, "differs", name),
-                       "%s has %s than this node. %s", name, texts[i].has, texts[i].cure);
+            advice_add(list, topic_of(texts[i].level, "differs", name), "%s%s%s",
+                       texts[i].before_name, name, texts[i].after_name);
         }
     }
 }
