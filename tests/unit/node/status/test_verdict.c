@@ -3,6 +3,7 @@
  * The verdict of whole nodes: what makes it other than "Healthy", that each member shows the
  * findings of the others, and that it recovers when the trouble has passed. */
 #include "node/status/advice.h"
+#include "proto/crypto/identity.h"
 #include "proto/msgpack/tree.h"
 #include "tests/unit/node/regions/region_fixture.h"
 
@@ -131,6 +132,31 @@ static void test_each_method_is_judged_by_its_share_of_the_clusters_own_failures
         assert_verdict(f, B, rows[i].title, rows[i].words);
         node_rig_run(&f->rig, FORGOTTEN_MS);
     }
+}
+
+static void test_the_refusals_for_a_tokens_rate_do_not_count(void **state)
+{
+    struct fixture *f = *state;
+    const struct rpc_options hello = {.set = RPC_OPTION_TOKEN, .token = text("secret")};
+    CLEANUP(buffer_fini) struct buffer digits = {0};
+    uint8_t digest[AUTH_DIGEST_SIZE];
+    unsigned refused = 0;
+    char file[256];
+
+    auth_digest(hello.token, digest);
+    hex_append(&digits, bytes_of(digest, sizeof(digest)));
+    (void)snprintf(file, sizeof(file), "t read requests_per_s=5 %.*s\n", (int)digits.size,
+                   (const char *)digits.data);
+    node_rig_init(&f->rig, 1, 1);
+    f->rig.auth_file = file;
+    f->rig.configure = set_key;
+    node_rig_form(&f->rig);
+    assert_string_equal(code(f, node_rig_ask(&f->rig, A, RPC_HELLO, &hello)), "");
+    for (unsigned i = 0; i < 100; i++)
+        refused += strcmp(code(f, node_rig_get(&f->rig, A, "k", NULL)), "overloaded") == 0;
+    assert_in_range(refused, 50, 100);
+    node_rig_run(&f->rig, 3000);
+    assert_healthy(f);
 }
 
 static void test_the_refusals_of_a_starting_node_do_not_count(void **state)
@@ -343,6 +369,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_failing_requests_show_at_each_node_until_they_have_passed),
         TEST(test_each_method_is_judged_by_its_share_of_the_clusters_own_failures),
+        TEST(test_the_refusals_for_a_tokens_rate_do_not_count),
         TEST(test_the_refusals_of_a_starting_node_do_not_count),
         TEST(test_a_short_stall_of_most_nodes_is_no_alarm),
         TEST(test_a_failed_backup_shows_until_one_succeeds),
