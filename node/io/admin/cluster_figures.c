@@ -73,7 +73,7 @@ static void take_day(struct cluster_figures *cluster, struct known_member *membe
                   now_ms + DAY_SHIFT_MS);
         taken_ms = 0;
     }
-    figures_decode_day(reader, member->not_ready, &reader);
+    figures_decode_day(reader, &reader);
     member->counts_levels = figures_decode_levels(reader, &member->levels);
     if (!figures_next(&reader, &member->growing))
         member->growing.ms = 0;
@@ -163,25 +163,6 @@ static void pack_links(const uint64_t *gauges, struct buffer *packed)
     }
 }
 
-enum { TROUBLE_ENTRIES = FIGURES_TROUBLES + FIGURES_GAUGES - GAUGE_TROUBLES };
-
-static void pack_troubles(const struct known_member *member, struct buffer *packed)
-{
-    static const char *const flags[] = {"alone",       "no_majority",    "tls_unusable",
-                                        "tls_overdue", "settings_stale", "needs_restart"};
-    static const char *const numbers[] = {"partitions_degraded", "partitions_below_quorum",
-                                          "registers_stopped",   "memory_left_ms",
-                                          "tls_days_left",       "disk_left_ms"};
-    const uint64_t *gauges = &member->head.gauges[GAUGE_TROUBLES];
-
-    static_assert(ARRAY_SIZE(flags) + ARRAY_SIZE(numbers) + 1 == TROUBLE_ENTRIES, "all have names");
-    pack_entry_str(packed, "not_ready", member->not_ready);
-    for (unsigned i = 0; i < ARRAY_SIZE(flags); i++)
-        pack_entry_bool(packed, flags[i], gauges[0] >> i & 1);
-    for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++)
-        pack_entry_uint(packed, numbers[i], gauges[1 + i]);
-}
-
 static void pack_member(const struct known_member *member, uint64_t now_ms, struct buffer *packed)
 {
     static const char *const names[] = {
@@ -200,7 +181,6 @@ static void pack_member(const struct known_member *member, uint64_t now_ms, stru
     pack_entry_str(packed, "admin", member->head.admin);
     for (unsigned i = 0; i < GAUGE_LINKS; i++)
         pack_entry_uint(packed, names[i], member->head.gauges[i]);
-    pack_troubles(member, packed);
     pack_links(&member->head.gauges[GAUGE_LINKS], packed);
     pack_map_end(packed, map);
 }

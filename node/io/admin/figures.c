@@ -205,12 +205,10 @@ static void skip_intervals(struct reader *reader)
         read_list(reader, &skipped, 1);
 }
 
-void figures_decode_day(struct figures_reader reader, char ret_not_ready[static FIGURES_WHY_SIZE],
-                        struct figures_reader *ret_day)
+void figures_decode_day(struct figures_reader reader, struct figures_reader *ret_day)
 {
     skip_intervals(&reader.bytes);
-    ret_not_ready[0] = '\0';
-    reader_text(&reader.bytes, ret_not_ready, FIGURES_WHY_SIZE - 1);
+    (void)reader_bytes(&reader.bytes, reader_u8(&reader.bytes)); /* why it is not ready */
     *ret_day = reader;
 }
 

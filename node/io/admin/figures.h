@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A node's figures: its timelines, how full it is, and what is wrong with it. They hold no name of
- * a key, bucket or client. Pure.
+ * a key, bucket or client. Pure. Only a dashboard before 0.9 reads what is wrong from them; a later
+ * one shows the status (node/status/advice.h).
  *
  * While its dashboard is open, and for 10 s more, a node pings one loop of each member every 2 s
  * with MESSAGE_FIGURES. The pong brings the figures (node/metrics/repair_report.h). Nodes before
@@ -127,10 +128,8 @@ MUST_CHECK bool figures_decode(struct bytes bytes, struct figures_head *ret_head
                                struct figures_reader *ret_reader);
 /* The next older interval, which is at least 1 ms long. False: there is no more. */
 bool figures_next(struct figures_reader *reader, struct timeline_interval *ret_interval);
-/* Skips the intervals of a reader from figures_decode. Nodes before 0.4 give "" and an empty day.
- */
-void figures_decode_day(struct figures_reader reader, char ret_not_ready[static FIGURES_WHY_SIZE],
-                        struct figures_reader *ret_day);
+/* Skips the intervals of a reader from figures_decode. Nodes before 0.4 give an empty day. */
+void figures_decode_day(struct figures_reader reader, struct figures_reader *ret_day);
 /* Skips the intervals of a day from figures_decode_day. False: the node is older than 0.7, or the
  * bytes are malformed, and all counts are 0. */
 bool figures_decode_levels(struct figures_reader day, struct level_counts *ret_levels);

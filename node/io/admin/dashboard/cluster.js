@@ -13,7 +13,7 @@ const membersOf = (status) => status.members
 const isAway = (member) => !member.stray && (member.state !== 'alive' || member.routed_around);
 
 /** It calls itself unfit, and misses writes. @param {Member} member */
-const isAiling = (member) => member.unfit.some((reason) => reason !== 'disk_slow');
+const isAiling = (member) => member.unfit.some((reason) => !['slow', 'disk_slow'].includes(reason));
 
 /** Undefined if the member sends none, or they are old. @param {Answer} answer @param {Member} member */
 const figuresOf = (answer, member) => answer.cluster.figures.find(({ id, present }) => present && id === member.id);

@@ -33,7 +33,7 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
     waiting_for: string | null;
     layout: null | Numbers<'partitions' | 'version'>;
     epoch: Epoch | null;
-    purge: Numbers<'waiting' | 'purged'> & { waits_for: string | null };
+    purge: Numbers<'waiting' | 'purged' | 'memory_left_ms' | 'disk_left_ms'> & { waits_for: string | null };
     verdict: Texts<'title' | 'text'>;
     advice: (Texts<'about' | 'name' | 'text' | 'command'> & Flags<'alarm'>)[];
     regions: Region[];

@@ -138,8 +138,6 @@ static void test_a_day_has_the_rates_of_all_members(void **state)
     }
     assert_true(back >= 144);
     assert_true(field(json_array_get(day, back - 1), "age_ms") >= 24 * HOUR_MS);
-    interval = json_array_get(json_object_get(sum, "figures"), 0);
-    assert_string_equal(json_string_value(json_object_get(interval, "not_ready")), "why");
 }
 
 /* Member 1 has served one get a second for ten minutes. Member 2 sends the same figures without
