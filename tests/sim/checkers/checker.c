@@ -141,7 +141,9 @@ static void lose_writes(struct checker *checker, const struct loss *loss)
             op->kind == OP_DELETE || (op->kind == OP_PUT && !(value->written & bit) &&
                                       ledger_may_be_gone(&checker->ledger, op->value));
 
-        if (!(loss->keys >> op->key & 1))
+        /* Only the key's owners keep the result of a get. */
+        if (!(loss->keys >> op->key & 1) ||
+            (op->kind == OP_GET && !(checker_ever_owners(checker, op->key) & bit)))
             continue;
         if (loss->wiped)
             op->wiped |= (uint16_t)(bit & checker_ever_owners(checker, op->key));

@@ -66,9 +66,9 @@ struct checker {
         unsigned count, capacity;
         unsigned *values;
     } unsynced[LEDGER_NODES][LEDGER_LOOPS];
-    struct object decoded; /* of the last frame or record */
-    bool any_lost;         /* some machine has lost data */
-    uint64_t no_room_us; /* when a node has last refused a write for lack of disk space or memory */
+    struct object decoded;             /* of the last frame or record */
+    bool any_lost;                     /* some machine has lost data */
+    uint64_t no_room_us[LEDGER_NODES]; /* when each last refused a write for lack of room */
     bool failed;
     unsigned promise; /* the one that was broken first */
     /* what the run was worth */

@@ -173,15 +173,37 @@ static unsigned find_revived(const struct ledger *ledger, const struct op *first
     return 0;
 }
 
+/* Whether the owners that have lost their stores may be all that had the get's result. A wiped
+ * owner refills from its own region, so each region counts by itself. */
+static bool lost_all_holders(const struct checker *checker, const struct op *get)
+{
+    const struct sites *sites = &checker->sites;
+
+    for (unsigned site = 0; site < sites->count; site++) {
+        if ((unsigned)__builtin_popcount(get->wiped & sites->machines[site]) >
+            sites_fewest(sites, site, get->begin_us) / 2)
+            return true;
+    }
+    return sites->count == 0 && (unsigned)__builtin_popcount(get->wiped) > checker->n_max / 2;
+}
+
+static bool owner_had_no_room(const struct checker *checker, const struct op *get)
+{
+    for (unsigned machine = 0; machine < LEDGER_NODES; machine++) {
+        if (checker_ever_owners(checker, get->key) >> machine & 1 &&
+            checker->no_room_us[machine] >= get->begin_us)
+            return true;
+    }
+    return false;
+}
+
 static bool may_go_backwards(const struct checker *checker, const struct op *first,
                              const struct op *later)
 {
-    const unsigned bearable = checker->sites.count > 0 ? 0 : checker->n_max / 2;
-
     return excused(EXCUSE_READ_WITHOUT_ROOM, first->met_no_room) ||
            excused(EXCUSE_OLD_DATA, (first->outsiders | later->outsiders) != 0) ||
            excused(EXCUSE_READ_COPIES_LOST,
-                   first->lost_silently || (unsigned)__builtin_popcount(first->wiped) > bearable);
+                   first->lost_silently || lost_all_holders(checker, first));
 }
 
 static void check_monotonic(struct checker *checker, const struct op *first, const struct op *later)
@@ -204,7 +226,7 @@ void levels_check_read(struct checker *checker, struct op *read)
 
     assert(read->level != CONSISTENCY_NONE && read->state == OP_DONE);
     read->checked_level = true;
-    read->met_no_room = checker->no_room_us >= read->begin_us;
+    read->met_no_room = owner_had_no_room(checker, read);
     for (unsigned i = ledger->op_count - MIN(ledger->op_count, (unsigned)OPS_CHECKED);
          i < ledger->op_count && !checker->failed; i++) {
         const struct op *write = &ledger->ops[i];

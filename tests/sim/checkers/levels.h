@@ -12,8 +12,9 @@
  * This checker goes by the names of the levels alone, and ignores whom an answer says it has
  * counted. It excuses a write only if a node has lost it unawares, as in a power loss, or if all
  * owners that took it have lost their stores. With regions, one lost store leaves the write to
- * answers.c, which knows in which regions it is still due. The same excuses hold for an earlier
- * get, which also promises nothing if a node has refused a copy for lack of room while it ran. */
+ * answers.c, which knows in which regions it is still due. An earlier get is excused only by
+ * owners of its key: one has lost data unawares, a majority of them in some region have lost their
+ * stores, or one has refused a copy for lack of room while the get ran. */
 #pragma once
 
 #include "tests/sim/checkers/checker.h"

@@ -308,7 +308,7 @@ uint32_t watched_outcome(const struct replica *replica, int outcome)
     const uint32_t told = real_outcome(replica, outcome);
 
     if (stepping.hooks && (told == MESSAGE_DISK_FULL || told == MESSAGE_MEMORY_FULL))
-        stepping.hooks->no_room(stepping.hooks->context);
+        stepping.hooks->no_room(stepping.hooks->context, stepping.part->machine->index);
     return told;
 }
 

@@ -161,7 +161,7 @@ struct driver_hooks {
     /* a loop's answer to a question of purging, before it is carried out */
     void (*purge)(void *context, const struct driver_part *part, const struct purge_answer *answer);
     /* a loop refuses a write, because its disk or its memory is full */
-    void (*no_room)(void *context);
+    void (*no_room)(void *context, unsigned machine);
     /* records that a loop is about to erase */
     void (*erasing)(void *context, const struct driver_part *part, const struct merkle_item *items,
                     unsigned count);

@@ -96,11 +96,11 @@ static void on_doubted(void *context, unsigned machine, unsigned loop)
     checker_doubted(&((struct sim_cluster *)context)->checker, machine, loop);
 }
 
-static void on_no_room(void *context)
+static void on_no_room(void *context, unsigned machine)
 {
     struct sim_cluster *cluster = context;
 
-    cluster->checker.no_room_us = cluster->heap.now_us;
+    cluster->checker.no_room_us[machine] = cluster->heap.now_us;
 }
 
 static void on_lost(void *context, unsigned node, bool wiped, uint64_t silent_since_us)
