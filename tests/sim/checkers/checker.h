@@ -73,7 +73,7 @@ struct checker {
     unsigned promise; /* the one that was broken first */
     /* what the run was worth */
     unsigned frames_checked, objects_checked, answers_checked, overlaps_checked, acks_checked;
-    unsigned drops_checked, purges_checked, levels_checked;
+    unsigned drops_checked, purges_checked, levels_checked, listings_checked, bucket_drops_checked;
 };
 
 void checker_init(struct checker *checker, struct bytes cluster_name, const uint8_t *cluster_key,

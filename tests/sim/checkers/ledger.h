@@ -54,7 +54,7 @@ struct op {
     struct request_id id;
     bool blind; /* replaces what it finds: overwrite, lww, a delete without context */
     bool lww, notfound_ok, head;
-    bool scans;     /* a get that stands for a scan of its key's bucket (scans.h) */
+    bool scans;     /* a get that stands for a scan, a listing or a drop (scans.h) */
     bool expires;   /* a put with ttl_ms */
     bool pinned;    /* its client fixes what it replaces before the first attempt */
     bool forwarded; /* perhaps: then a node may have made more attempts */
@@ -74,7 +74,7 @@ struct op {
     struct context covers;
     char code[LEDGER_CODE_SIZE]; /* when it failed */
     bool checked_level; /* a get whose answer levels.c has checked, so later ones must follow it */
-    bool met_no_room;   /* some node has refused a copy for lack of room while that get ran */
+    bool met_no_room;   /* an owner has refused a copy for lack of room while that get ran */
     struct due *due;    /* gets, while open: the key's when it began */
     struct version_vector on_disks; /* with regions, while a get with a context is open: the
                                        versions that owners had when it began */

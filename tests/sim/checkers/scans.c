@@ -6,12 +6,7 @@
 #include "proto/client/shoal_scan.h"
 #include "tests/sim/checkers/parts.h"
 
-enum { OPS_CHECKED = 600, SHOWN_MAX = 256 }; /* the latest ones; values of a key */
-
-struct seen {
-    bool listed;
-    unsigned count, values[SHOWN_MAX];
-};
+enum { OPS_CHECKED = 600 }; /* the latest ones */
 
 static bool is_in_range(const struct rpc_options *options, struct bytes key)
 {
@@ -20,6 +15,12 @@ static bool is_in_range(const struct rpc_options *options, struct bytes key)
     return bytes_equal(prefix, bytes_of(key.data, MIN(key.size, prefix.size))) &&
            bytes_compare(key, options->after) > 0 &&
            (options->before.size == 0 || bytes_compare(key, options->before) < 0);
+}
+
+bool request_names_key(const struct rpc_request *request, unsigned key)
+{
+    return (request->bucket.size == 0 || bytes_equal(ledger_bucket(key), request->bucket)) &&
+           is_in_range(&request->options, ledger_key_bytes(key));
 }
 
 static bool precedes(const struct rpc_options *options, struct bytes first, struct bytes second)
@@ -41,7 +42,7 @@ static void check_write(struct checker *checker, const struct op *read, const st
     if (write->kind == OP_PUT && !write->lww && !ledger_may_be_gone(ledger, write->value) &&
         !(read->head ? listed : ledger_shows(read, write->value))) {
         checker_broken(checker, 8, (int)read->key,
-                       "a scan of %u owners by client %u lacks value %u", read->needed,
+                       "a scan or listing of %u owners by client %u lacks value %u", read->needed,
                        read->client, write->value);
     }
     for (unsigned i = 0; write->has_context && i < read->shown_count; i++) {
@@ -49,14 +50,15 @@ static void check_write(struct checker *checker, const struct op *read, const st
 
         if (ledger->values[value].mint_count == 1 && !was_purged(ledger, read->key, value) &&
             ledger_dots_covered(ledger, &write->context.clock, value) > 0) {
-            checker_broken(checker, 2, (int)read->key,
-                           "a scan of %u owners by client %u shows value %u, which was replaced",
-                           read->needed, read->client, value);
+            checker_broken(
+                checker, 2, (int)read->key,
+                "a scan or listing of %u owners by client %u shows value %u, which was replaced",
+                read->needed, read->client, value);
         }
     }
 }
 
-static void check_key(struct checker *checker, struct op read, unsigned key, struct seen *seen)
+static void check_key(struct checker *checker, struct op read, unsigned key, struct seen_key *seen)
 {
     const struct ledger *ledger = &checker->ledger;
 
@@ -76,9 +78,35 @@ static void check_key(struct checker *checker, struct op read, unsigned key, str
     }
 }
 
+/* False: the entry has a value that nobody put. */
+static bool take_values(const struct checker *checker, struct shoal_entry *entry,
+                        struct seen_key *seen)
+{
+    seen->listed = true;
+    for (struct shoal_value value;
+         seen->count < SEEN_VALUES_MAX && shoal_entry_next(entry, &value);) {
+        const unsigned number =
+            ledger_value_find(&checker->ledger, bytes_of(value.bytes.data, value.bytes.size));
+
+        if (number == 0)
+            return false;
+        seen->values[seen->count++] = number;
+    }
+    return true;
+}
+
+/* The answers of scans and listings have no counts, so they stand for the quorum that was asked. */
+static void assume_quorum(const struct checker *checker, struct op *read)
+{
+    read->owners = (int)read->needed;
+    if (checker->sites.count > 0)
+        read->reach.at[read->reach.site].owners =
+            (uint8_t)reach_needs(&read->reach, read->reach.site).all;
+}
+
 /* False: the page has a key or a value that it must not have. */
 static bool take_page(const struct checker *checker, const struct rpc_request *request,
-                      struct shoal_scan_page page, struct seen *ret_seen)
+                      struct shoal_scan_page page, struct seen_key *ret_seen)
 {
     const struct rpc_options *options = &request->options;
     const struct bytes cursor = bytes_of(page.cursor, page.cursor_size);
@@ -93,16 +121,8 @@ static bool take_page(const struct checker *checker, const struct rpc_request *r
             (cursor.size > 0 && precedes(options, cursor, name)))
             return false;
         former = name;
-        ret_seen[key].listed = true;
-        for (struct shoal_value value;
-             ret_seen[key].count < SHOWN_MAX && shoal_entry_next(&entry, &value);) {
-            const unsigned number =
-                ledger_value_find(&checker->ledger, bytes_of(value.bytes.data, value.bytes.size));
-
-            if (number == 0)
-                return false;
-            ret_seen[key].values[ret_seen[key].count++] = number;
-        }
+        if (!take_values(checker, &entry, &ret_seen[key]))
+            return false;
     }
     return page.keys.count <= options->limit;
 }
@@ -110,7 +130,7 @@ static bool take_page(const struct checker *checker, const struct rpc_request *r
 void checker_scanned(struct checker *checker, const struct op *scan,
                      const struct rpc_request *request, const struct shoal_reply *reply)
 {
-    struct seen seen[LEDGER_KEYS] = {0};
+    struct seen_key seen[LEDGER_KEYS] = {0};
     struct shoal_scan_page page;
     struct op read = *scan;
 
@@ -121,20 +141,71 @@ void checker_scanned(struct checker *checker, const struct op *scan,
                        scan->client);
         return;
     }
-    read.owners = (int)read.needed;
-    if (checker->sites.count > 0)
-        read.reach.at[read.reach.site].owners =
-            (uint8_t)reach_needs(&read.reach, read.reach.site).all;
+    assume_quorum(checker, &read);
     read.head = !request->options.return_body;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         const struct bytes name = ledger_key_bytes(key);
 
-        if (bytes_equal(ledger_bucket(key), request->bucket) &&
-            is_in_range(&request->options, name) &&
+        if (request_names_key(request, key) &&
             (page.cursor_size == 0 ||
              !precedes(&request->options, bytes_of(page.cursor, page.cursor_size), name)))
             check_key(checker, read, key, &seen[key]);
     }
+}
+
+/* A listing of all buckets also shows the keys of other simulated clients, which are skipped. */
+bool checker_take_listed(const struct checker *checker, const struct rpc_request *request,
+                         struct shoal_page page, struct seen_key seen[static LEDGER_KEYS])
+{
+    for (struct shoal_entry entry; shoal_page_next(&page, &entry);) {
+        const int key = ledger_key_find(bytes_of(entry.bucket.data, entry.bucket.size),
+                                        bytes_of(entry.key.data, entry.key.size));
+
+        if (key < 0 && request->bucket.size == 0)
+            continue;
+        if (key < 0 || !request_names_key(request, (unsigned)key) || seen[key].listed ||
+            !take_values(checker, &entry, &seen[key]))
+            return false;
+    }
+    return true;
+}
+
+void checker_listed(struct checker *checker, struct op read, const struct rpc_request *request,
+                    struct seen_key seen[static LEDGER_KEYS])
+{
+    assume_quorum(checker, &read);
+    read.head = !request->options.return_body;
+    checker->listings_checked++;
+    for (unsigned key = 0; key < LEDGER_KEYS; key++) {
+        if (request_names_key(request, key))
+            check_key(checker, read, key, &seen[key]);
+    }
+}
+
+/* A value that was stored twice, expires, or is ordered by time may be gone without its dot being
+ * covered, so the delete's context leaves those out. */
+void checker_confirm_drop(struct checker *checker, struct op read, struct op *removal)
+{
+    struct ledger *ledger = &checker->ledger;
+
+    assume_quorum(checker, &read);
+    read.key = removal->key;
+    if (!checker_discount_outsiders(checker, &read))
+        return;
+    for (unsigned i = ledger->op_count - MIN(ledger->op_count, (unsigned)OPS_CHECKED);
+         i < ledger->op_count; i++) {
+        const struct op *put = &ledger->ops[i];
+        const struct value *value = &ledger->values[put->value];
+
+        if (put->kind == OP_PUT && value->mint_count == 1 && !put->expires && !put->lww &&
+            checker_overlaps(checker, put, &read))
+            version_vector_add(&removal->context.clock, value->mints[0].dot);
+    }
+    removal->state = OP_DONE;
+    removal->owners = (int)MIN(removal->needed, removal->needed_owners);
+    removal->needed = removal->needed_owners = (unsigned)removal->owners;
+    removal->has_context = removal->context.clock.count > 0;
+    checker->bucket_drops_checked += removal->has_context;
 }
 
 static const char *index_fault(const struct replica *replica, const struct sorted_index *index,

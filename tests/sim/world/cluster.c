@@ -226,6 +226,7 @@ static void draw_style(struct sim_cluster *cluster, struct workload_style *style
         .library_clients = (unsigned)pick(&cluster->prng, shared, ARRAY_SIZE(shared)),
         .ttl_per_million = prng_chance(&cluster->prng, 300000) ? 300000 : 0,
         .scan_per_million = cluster->options.scans ? 800000 : has_some_scans * 300000U,
+        .list_per_million = cluster->options.listings ? 400000 : 0,
         .mixed_per_million = prng_chance(&cluster->prng, 200000) ? 200000 : 0,
     };
     if (cluster->options.erasing && cluster->options.seed % 2 == 0)

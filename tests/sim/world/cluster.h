@@ -48,6 +48,7 @@ struct cluster_options {
     bool erasing;      /* `shoal compact` runs at the end; removed nodes' disks are searched */
     bool backups;      /* a client takes backups and restores keys */
     bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
+    bool listings;     /* many gets are listings or drops */
     bool groups;       /* most buckets have groups, and more are declared during the run */
     bool deltas;       /* even small records of registers are sent as deltas */
     bool levels;       /* many requests name a consistency level */

@@ -142,7 +142,8 @@ static void send_request(struct workload *workload, struct workload_client *clie
     request->id = ++client->attempt;
     client->sent_us = workload->heap->now_us;
     client->batch.keys = 0;
-    if (request == &client->request && request->method != RPC_SCAN && draws_batch(workload)) {
+    if (request == &client->request && !rpc_method_is(request->method, RPC_PAGED) &&
+        draws_batch(workload)) {
         workload_encode_batch(&workload->prng, request, &client->batch, &message);
         for (unsigned key = 0; key < LEDGER_KEYS; key++)
             op_of(workload, client)->other_gets[key] += client->batch.other_gets[key];
@@ -201,6 +202,8 @@ static void transmit(struct workload *workload, struct workload_client *client, 
     op->attempts++;
     op->node = node;
     checker_sent(workload->checker, op, client->shares ? UINT16_MAX : 1U << node);
+    if (client->listing.open)
+        listings_sent(workload, client, node);
     start_timeout(workload, client);
     if (client->shares) {
         submit(workload, client);
@@ -225,7 +228,7 @@ static void describe(const struct workload *workload, const struct workload_orde
     const struct rpc_options *options = &order->request.options;
     const unsigned copies = workload->checker->n_max - workload->checker->copies_lacking;
     const unsigned n = options->n > 0 ? MIN((unsigned)options->n, copies) : copies;
-    const bool scans = order->request.method == RPC_SCAN;
+    const bool scans = rpc_method_is(order->request.method, RPC_PAGED);
     enum rpc_method method = scans ? RPC_GET : order->request.method;
 
     *op = (struct op){.client = order->client,
@@ -259,7 +262,7 @@ unsigned workload_issue(struct workload *workload, const struct workload_order *
     assert(!client->busy);
     describe(workload, order, &op);
     *request = order->request;
-    request->bucket = ledger_bucket(order->key);
+    request->bucket = order->all_buckets ? bytes_of(NULL, 0) : ledger_bucket(order->key);
     request->key = ledger_key_bytes(order->key);
     if (order->context) {
         buffer_clear(&client->context);
@@ -284,6 +287,8 @@ unsigned workload_issue(struct workload *workload, const struct workload_order *
         ledger_value_bytes(ledger, value, &client->value);
         request->value = buffer_bytes(&client->value);
     }
+    if (request->method == RPC_LIST || request->method == RPC_DROP)
+        listings_begin(workload, client);
     transmit(workload, client, order->node);
     return client->op;
 }
@@ -295,6 +300,8 @@ static void finish(struct workload *workload, struct workload_client *client, en
     struct op *op = op_of(workload, client);
 
     assert(client->busy);
+    if (client->listing.open)
+        listings_end(workload, client, state == OP_DONE);
     client->busy = false;
     op->state = state;
     op->end_us = workload->heap->now_us;
@@ -306,12 +313,23 @@ static void finish(struct workload *workload, struct workload_client *client, en
         rest(workload, client, workload->slow ? SLOW_US_MAX : workload->style.pause_us_max);
 }
 
+/* The client's request is sent again after a pause, to any node. */
+static void send_later(struct workload *workload, struct workload_client *client, uint32_t us_max)
+{
+    client->attempt++; /* answers to the last attempt come too late */
+    rest(workload, client, us_max);
+}
+
 /* The request may or may not have happened: it is repeated, or left so. */
 static void doubt(struct workload *workload, struct workload_client *client)
 {
     struct op *op = op_of(workload, client);
     bool retry = client->retries && op->attempts <= RETRIES_MAX;
 
+    if (client->listing.open && client->listing.failures++ < RETRIES_MAX) {
+        send_later(workload, client, AGAIN_US_MAX);
+        return;
+    }
     if (!retry) {
         finish(workload, client, op->kind == OP_GET ? OP_REFUSED : OP_UNKNOWN);
         return;
@@ -319,8 +337,7 @@ static void doubt(struct workload *workload, struct workload_client *client)
     op->pinned = false; /* libshoal reads anew for each request that it is given */
     client->request.options.retry = true;
     client->request.options.set |= RPC_OPTION_RETRY;
-    client->attempt++; /* answers to the first attempt come too late */
-    rest(workload, client, AGAIN_US_MAX);
+    send_later(workload, client, AGAIN_US_MAX);
 }
 
 static void keep_context(struct workload *workload, struct workload_client *client,
@@ -376,7 +393,8 @@ static void on_failure(struct workload *workload, struct workload_client *client
     }
     if (op->kind != OP_GET && reply->may_apply < 0)
         checker_broken(workload->checker, 7, (int)op->key, "a failed write does not say may_apply");
-    if (op->kind == OP_GET || (reply->may_apply == 0 && op->attempts == 1))
+    if (!client->listing.open &&
+        (op->kind == OP_GET || (reply->may_apply == 0 && op->attempts == 1)))
         finish(workload, client, OP_REFUSED);
     else
         doubt(workload, client);
@@ -390,6 +408,13 @@ static void take_reply(struct workload *workload, struct workload_client *client
     workload->slowest_us = MAX(workload->slowest_us, workload->heap->now_us - client->sent_us);
     if (reply->failed) {
         on_failure(workload, client, reply);
+        return;
+    }
+    if (client->listing.open) {
+        if (listings_take_page(workload, client, reply))
+            finish(workload, client, OP_DONE);
+        else
+            send_later(workload, client, workload->style.pause_us_max);
         return;
     }
     if (op->scans) {

@@ -10,6 +10,7 @@
 #include "tests/sim/driver/driver.h"
 #include "tests/sim/regions/clients.h"
 #include "tests/sim/world/library.h"
+#include "tests/sim/world/listings.h"
 
 enum {
     WORKLOAD_CLIENTS = 6,
@@ -37,6 +38,7 @@ struct workload_style {
     unsigned library_clients;   /* the last ones share one handle of libshoal */
     uint32_t ttl_per_million;   /* of puts to loose keys */
     uint32_t scan_per_million;  /* of the gets of clients with their own connection */
+    uint32_t list_per_million;  /* of those gets: listings and drops */
     uint32_t mixed_per_million; /* requests with last-write-wins to loose keys */
     bool batches;               /* most requests are keys of get_many, put_many and delete_many */
 };
@@ -62,6 +64,7 @@ struct workload_client {
     struct rpc_request request; /* the one under way; views into the buffers below */
     struct buffer value, context;
     struct workload_batch batch;
+    struct sim_listing listing;
     bool asks;            /* for a status */
     struct buffer status; /* packed: the latest answer */
 };
@@ -110,6 +113,7 @@ struct workload_order {
     size_t value_size;
     const struct buffer *context; /* NULL: none */
     bool retries;
+    bool all_buckets; /* of a listing */
 };
 unsigned workload_issue(struct workload *workload, const struct workload_order *order);
 /* Sends `status`, or `repair` with `lost`. The client is not busy; the answer is its `status`. */

@@ -198,4 +198,7 @@ void workload_draw(struct workload *workload, struct workload_client *client,
         (struct level_limits){.count_max = workload->checker->n_max,
                               .local = client->shares || ret_order->request.method == RPC_SCAN},
         options);
+    if (ret_order->request.method == RPC_GET && !client->shares &&
+        workload->style.list_per_million && prng_chance(prng, workload->style.list_per_million))
+        listings_draw(prng, ret_order);
 }
