@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """An unfit node says so to its clients, its peers and its operators. The simulator's scenarios in
 tests/sim/scenarios/fitness.c check the verdicts about the network."""
+import signal
+import time
+
 import pytest
 
 from harness.admin import ask, metrics, start_with_admin
@@ -55,6 +58,24 @@ def test_everybody_hears_of_a_full_memory_until_it_is_cured(cluster):
     assert 'unfit' not in c.call('ping') and reasons(a, c) == []
     assert c.status()['keys'] == a.status()['keys']
     assert 'member-fit name=c' in b.log()
+
+
+@pytest.mark.slow
+def test_a_node_that_keeps_pausing_is_slow_in_the_log_and_the_metrics(cluster):
+    a, b, c = nodes = start_with_admin(cluster)
+
+    def pause_until_slow():
+        c.process.send_signal(signal.SIGSTOP)
+        for node in a, b:  # Their late copies make them measure it.
+            node.call('put', 'b', 'k', 'v', {'lww': True})
+        time.sleep(0.4)
+        c.resume()
+        return 'member-unfit name=c reason=slow' in a.log()
+
+    wait_until('it is slow', pause_until_slow)
+    assert [metrics(node)['shoal_node_unfit{reason="slow"}'] for node in nodes] == [0, 0, 1]
+    assert reasons(a, c) == ['slow'] and 'unfit' not in c.call('ping')
+    assert ask(c, '/readyz')[0] == 200
 
 
 @pytest.mark.slow

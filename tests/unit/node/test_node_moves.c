@@ -72,6 +72,35 @@ static void test_each_record_moves_once(void **state)
     assert_int_equal(node_of(f, OLD)->env.counters.handover_records, 0);
 }
 
+static bool misses_id(struct fixture *f, unsigned machine, const struct request_id *id)
+{
+    const struct node *node = node_of(f, machine);
+    struct key_preflist preflist;
+    struct store_key stored;
+
+    cluster_preflist(&node->cluster, node->cluster.epoch, text("b"), text(key), &preflist);
+    stored = replica_key(&preflist, text("b"), text(key));
+    return replica_missed_id(&node->replica, &stored, id);
+}
+
+static void test_only_a_new_owner_cannot_speak_for_an_id_from_before_the_move(void **state)
+{
+    struct fixture *f = formed(state);
+    struct request_id id = {0};
+
+    node_rig_run(&f->rig, 1000);
+    request_id_stamp(&id, node_rig_wall_ms(&f->rig));
+    node_rig_run(&f->rig, 1000);
+    drain(f, OLD);
+    assert_moved(f, 0);
+    assert_true(misses_id(f, NEW, &id));
+    assert_false(misses_id(f, A, &id));
+    node_rig_run(&f->rig, 1000);
+    request_id_stamp(&id, node_rig_wall_ms(&f->rig));
+    node_rig_run(&f->rig, 10000);
+    assert_false(misses_id(f, NEW, &id));
+}
+
 static bool drop_offers_to_b(void *context, unsigned from, unsigned to,
                              const struct message *message)
 {
@@ -451,6 +480,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_each_record_moves_once),
+        TEST(test_only_a_new_owner_cannot_speak_for_an_id_from_before_the_move),
         TEST(test_several_offers_are_under_way_and_lost_ones_are_repeated),
         TEST(test_a_record_that_changed_after_the_switch_is_sent_to_one_owner),
         TEST(test_a_late_retry_from_before_a_move_is_not_applied),
