@@ -3,8 +3,8 @@
 """What clients notice while one node ails, beside a node that is killed: failed, stale and slow requests.
 
 The ailments and the load are those of the test tests/cluster/faults/test_ailments.py. They need root. Each
-row takes about 15 seconds for each size of cluster. With --publish, the rows that are not zero replace those of
-deploy/manual/reference/benchmarks.md."""
+row takes about 15 seconds for each size of cluster. With --publish, the rows that are not zero replace
+those of deploy/manual/reference/benchmarks.md."""
 import argparse
 import collections
 import os
@@ -17,22 +17,21 @@ from multiprocessing import get_context
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(1, str(ROOT / 'tests/cluster'))
 os.environ.setdefault('FAULTS', f'{os.environ.get("BUILD")}/tests/cluster/faults.so')
-from harness.ailments import AILMENTS, observe  # noqa: E402
+from harness.ailments import AILMENTS, LATE_S, observe  # noqa: E402
 from harness.cluster import Skipped, temporary_cluster  # noqa: E402
 from harness.mixed_load import CROWDS, Request  # noqa: E402
 
 PAGE = ROOT / 'deploy/manual/reference/benchmarks.md'
-SLOW_S = 0.09  # just below the delay of the node that answers late
 
 
 def measure(name: str, size: int) -> list[Request]:
     with temporary_cluster() as cluster:
-        return observe(cluster, AILMENTS[name], size)
+        return observe(cluster, AILMENTS[name], size).requests
 
 
 def trouble_of(request: Request) -> str:
     if request.outcome == 'ok':
-        return 'slow' if request.seconds >= SLOW_S else ''
+        return 'slow' if request.seconds >= LATE_S else ''
     return 'stale' if request.outcome == 'stale' else 'failed'
 
 

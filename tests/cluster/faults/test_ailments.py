@@ -1,16 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node that ails causes no more failed requests and no more stale reads than one that is killed. The row
 `killed` shows that a kill causes none, so the other rows may have none either. The few ailments that
-stay worse name the outcomes that they cause, in at most 1 % of the requests."""
+stay worse name the outcomes that they cause, in at most 1 % of the requests. Where several nodes ail, or
+the nodes differ, some trouble is unavoidable, so those rows are compared with a kill and with 0.7."""
 import collections
 
 import pytest
 
-from harness.ailments import AILMENTS, COUNTED_S, observe
+from harness.ailments import AILMENTS, COUNTED_S, WIDE_AILMENTS, WIDE_SIZE, compare, observe
 from harness.mixed_load import CROWDS, RATE, WAYS
 
 # They run alone, because a machine that cannot keep up with the load lets requests time out.
 FOR_EACH_CHANGE = {('cut_off', 3), ('disk_full', 3)}
+# Two runs may differ by so much, as a share of the requests. A node that everybody waits for, or that gets
+# the others' load, makes at least twice that difference.
+NOISE = 0.1
 
 
 @pytest.mark.parametrize('name, size', [
@@ -18,10 +22,32 @@ FOR_EACH_CHANGE = {('cut_off', 3), ('disk_full', 3)}
                  marks=pytest.mark.timed if (name, size) in FOR_EACH_CHANGE else pytest.mark.ailments)
     for size in (3, 5) for name in AILMENTS])
 def test_an_ailing_node_is_no_worse_than_a_dead_one(cluster, name, size):
-    requests = observe(cluster, AILMENTS[name], size)
+    seen = observe(cluster, AILMENTS[name], size)
+    requests = seen.requests
     counts = collections.Counter((request.way, request.crowd) for request in requests)
     assert len(counts) == len(WAYS) * len(CROWDS) and min(counts.values()) > RATE * COUNTED_S / 4, counts
     bad = collections.Counter((request.way, request.crowd, request.kind, request.outcome)
                               for request in requests if request.outcome != 'ok')
     assert {outcome for *_, outcome in bad} <= {*AILMENTS[name].worse.split()}, bad
     assert bad.total() <= len(requests) / 100, bad
+    if (name, size) not in FOR_EACH_CHANGE:  # On a busy machine, answers are late even after a kill.
+        assert seen.troubled_share() <= NOISE
+
+
+@pytest.mark.ailments
+@pytest.mark.parametrize('name', WIDE_AILMENTS)
+def test_going_around_nodes_does_no_harm(name):
+    ailment = WIDE_AILMENTS[name]
+    runs = compare(ailment)
+    for label, run in runs.items():
+        print(f'{label}: {run.bad_share():.1%} bad, {run.troubled_share():.1%} bad or late,',
+              f'served {run.served}, read {run.read}, unfit {run.reasons}')
+    today, old, killed = runs.values()
+    # Each cluster has another ring, so the ailing nodes own more keys in one run than in the next.
+    assert today.bad_share() <= 1.2 * min(old.bad_share(), killed.bad_share()) + 0.01
+    assert today.troubled_share() <= min(old.troubled_share(), killed.troubled_share()) + NOISE
+    # The others may take over the load of a minority, but a few nodes must not get the load of most.
+    avoided = killed if today.reasons and 2 * ailment.count <= WIDE_SIZE else old
+    for share, *limits in zip(today.busiest_shares(), old.busiest_shares(), avoided.busiest_shares()):
+        assert share <= max(limits) + NOISE
+    assert bool(today.reasons) == (ailment.count > 1), 'a far or weak node is fit, and the others are not'

@@ -1,23 +1,29 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The ways in which one node can ail, and what the clients notice of each. faults/test_ailments.py checks
-the counts, and tests/bench/ailments.py publishes them together with the times.
+"""The ways in which nodes can ail, and what the clients notice of each. faults/test_ailments.py checks
+that, and tests/bench/ailments.py publishes it.
 
 All traffic passes the packet relay (regions.py). Each node is a site, and the clients are another."""
+import collections
 import contextlib
 import dataclasses
 import errno
 import itertools
+import os
 import pathlib
 import resource
 import signal
 import socket
+import statistics
 import subprocess
 import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from harness import mixed_load
-from harness.cluster import Cluster, Node, free_port, shoald, wait_until, wait_voting, wait_whole
+from harness import last_release, mixed_load
+from harness.admin import metrics
+from harness.cluster import (Cluster, Node, Skipped, free_port, shoald, temporary_cluster, wait_until,
+                             wait_voting, wait_whole)
+from harness.control_groups import processor_group
 from harness.faults import Faults
 from harness.full_disks import disk
 from harness.regions import Wan, delaying, ip
@@ -28,25 +34,37 @@ SETTINGS = {'partitions': 64, 'segment_bytes': '1 MiB', 'client_open': True}
 SLOW_REPAIR = {'repair_bytes_per_second': '16 KiB'}
 HANG_MS = 60000
 CONNECTIONS_MAX = 50
+LATE_S = 0.09  # just below the delay of the node that answers late
+PEER_READS = 'shoal_peer_operations_total{operation="read",outcome="done"}'
+FAR_MS = 12.5  # each way
 
 
 class Ward:
-    """A cluster whose last node is about to ail."""
+    """A cluster whose last nodes are about to ail. `victim` is the very last one."""
 
-    def __init__(self, cluster: Cluster, wan: Wan, size: int, stack: contextlib.ExitStack) -> None:
+    def __init__(self, cluster: Cluster, wan: Wan, size: int, count: int,
+                 stack: contextlib.ExitStack) -> None:
         self.cluster, self.wan, self.stack = cluster, wan, stack
         self.nodes = [self._add(name) for name in 'abcde'[:size]]
-        *self.others, self.victim = self.nodes
-        self.faults = Faults(self.victim)
+        self.others, self.victims, self.victim = self.nodes[:-count], self.nodes[-count:], self.nodes[-1]
+        self.faults = {node: Faults(node) for node in self.victims}
         for node in self.nodes:
             node.settings.update(expect=[each.name for each in self.nodes],
                                  seed=[each.settings['listen_node'] for each in self.nodes])
 
     def _add(self, name: str) -> Node:
         port, address = free_port(), f'{self.wan.host(name)}:{free_port()}'
-        return self.cluster.add(name, listen_node=address, advertise_node=address, **SETTINGS,
+        node = self.cluster.add(name, listen_node=address, advertise_node=address, **SETTINGS,
                                 listen_client=f'0.0.0.0:{port}',
                                 advertise_client=f'{self.wan.host_for("clients", name)}:{port}')
+        node.admin_port = free_port()
+        node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
+        return node
+
+    def kill(self) -> None:
+        for node in self.victims:
+            if node.running():
+                node.kill()
 
     def restart(self, **settings: Any) -> None:
         self.victim.stop()
@@ -63,11 +81,11 @@ class Ward:
             self.wan.line(source.name, target.name).cut = 1
 
     def shape(self, **fields: int) -> None:
-        """Changes all lines from and to the victim, also those of the clients."""
-        for site in {*self.wan.sites} - {self.victim.name}:
-            for line in self.wan.line(site, self.victim.name), self.wan.line(self.victim.name, site):
-                for name, value in fields.items():
-                    setattr(line, name, value)
+        """Changes all lines from and to the victims, also those of the clients."""
+        names = {node.name for node in self.victims}
+        for sites in itertools.permutations(self.wan.sites, 2):
+            for name, value in fields.items() if names & {*sites} else ():
+                setattr(self.wan.line(*sites), name, value)
 
     def drop_tcp(self, selector: str, action: str = 'add') -> None:
         """Like a firewall that sends no refusal. `selector` has words of `ip rule`."""
@@ -81,11 +99,12 @@ Step = tuple[float, Callable[[], object]]  # a pause in seconds, and what follow
 
 @dataclasses.dataclass(frozen=True)
 class Ailment:
-    text: str  # completes "The node ..."
+    text: str  # in AILMENTS, it completes "The node ..."
     begin: Callable[[Ward], list[Step] | None]  # may return steps, which are repeated until the end
     prepare: Callable[[Ward], object] = lambda ward: None  # before the nodes start
     # The outcomes by which it stays worse than a kill. deploy/manual/operate/unfit-nodes.md says why.
     worse: str = ''
+    count: int = 1  # of the nodes that ail
 
 
 def cut_off_from(ward: Ward, others: list[Node]) -> None:
@@ -113,24 +132,27 @@ def fill_memory(ward: Ward) -> None:
 
 
 def use_small_disk(ward: Ward) -> None:
-    ward.victim.settings['data_dir'] = disk(ward.stack, ward.cluster, ward.victim.name, 32)
+    for node in ward.victims:
+        node.settings['data_dir'] = disk(ward.stack, ward.cluster, node.name, 32)
 
 
 def fill_disk(ward: Ward) -> None:
-    with contextlib.suppress(OSError), open(ward.victim.settings['data_dir'].parent / 'filler', 'wb') as file:
-        while file.write(bytes(1 << 16)):
-            pass
+    for node in ward.victims:
+        with contextlib.suppress(OSError), open(node.settings['data_dir'].parent / 'filler', 'wb') as file:
+            while file.write(bytes(1 << 16)):
+                pass
 
 
 def make_read_only(ward: Ward) -> None:
     ward.victim.stop()
-    ward.faults.no_space = errno.ENOSPC
+    ward.faults[ward.victim].no_space = errno.ENOSPC
     ward.victim.start()
     wait_until('it is read-only', lambda: ward.victim.status()['read_only'])
 
 
 def delay_disk(ward: Ward, write_ms: int, sync_ms: int) -> None:
-    ward.faults.write_ms, ward.faults.sync_ms = write_ms, sync_ms
+    for faults in ward.faults.values():
+        faults.write_ms, faults.sync_ms = write_ms, sync_ms
 
 
 def stall_disk(ward: Ward) -> list[Step]:
@@ -186,8 +208,23 @@ def come_back(ward: Ward, wiped: bool) -> None:
     ward.victim.start()
 
 
+def spread_out(ward: Ward, *zones: str) -> None:
+    """Each zone is a string of its nodes' names. The clients are near all of them."""
+    for zone in zones:
+        for node in ward.nodes:
+            if node.name in zone:
+                node.settings['zone'] = zone
+            else:
+                for name in zone:
+                    ward.wan.delay_between(name, node.name, FAR_MS)
+
+
+def weaken(ward: Ward) -> None:
+    ward.victim.group = ward.stack.enter_context(processor_group(10))
+
+
 AILMENTS = {
-    'killed': Ailment('is killed', lambda ward: ward.victim.kill()),
+    'killed': Ailment('is killed', Ward.kill),
     'memory_full': Ailment('has filled its memory', fill_memory,
                            lambda ward: ward.victim.settings.update(memory_max='4 MiB')),
     'disk_full': Ailment('has a disk that another program has filled', fill_disk, use_small_disk),
@@ -226,6 +263,47 @@ AILMENTS = {
                       slow_repair_down),
 }
 
+# These have five nodes. Some trouble is unavoidable here, so they are judged by comparison.
+WIDE_SIZE = 5
+WIDE_AILMENTS = {
+    'two_full': Ailment('Two disks are full', fill_disk, use_small_disk, count=2),
+    'most_full': Ailment('Four disks are full', fill_disk, use_small_disk, count=4),
+    'all_full': Ailment('All disks are full', fill_disk, use_small_disk, count=5),
+    'two_late': Ailment('Two nodes answer 100 ms late', AILMENTS['late'].begin, count=2),
+    'most_slow_syncs': Ailment('Four disks take 600 ms to sync', lambda ward: delay_disk(ward, 0, 600),
+                               count=4),
+    'far_zones': Ailment('Three zones are 25 ms apart', lambda ward: None,
+                         lambda ward: spread_out(ward, 'ab', 'cd', 'e')),
+    'far_node': Ailment('One node is 25 ms from the others', lambda ward: None,
+                        lambda ward: spread_out(ward, 'abcd', 'e')),
+    'weak_node': Ailment('One node has a tenth of a core', lambda ward: None, weaken),
+}
+
+
+@dataclasses.dataclass
+class Observation:
+    requests: list[mixed_load.Request]
+    served: list[int]  # the clients' requests at each running node, if they were counted
+    read: list[int]  # the reads that it has done for other nodes
+    reasons: set[str]  # for which some node was unfit at the end
+
+    def bad_share(self) -> float:
+        """Of the requests that failed or were stale."""
+        return sum(request.outcome != 'ok' for request in self.requests) / len(self.requests)
+
+    def troubled_share(self) -> float:
+        """Includes the late requests. It is that of the median second, because a pause of the whole
+        machine makes all requests of one second late."""
+        seconds = collections.defaultdict(list)
+        for request in self.requests:
+            seconds[int(request.began - self.requests[0].began)].append(
+                request.outcome != 'ok' or request.seconds >= LATE_S)
+        return statistics.median_low(statistics.fmean(each) for each in seconds.values())
+
+    def busiest_shares(self) -> list[float]:
+        """The largest share that one node has of `served`, and of `read`."""
+        return [max(counts, default=0) / max(sum(counts), 1) for counts in (self.served, self.read)]
+
 
 def repeat(steps: list[Step], end: float) -> None:
     """The last round is hurried but complete, so that it leaves no node paused."""
@@ -235,18 +313,50 @@ def repeat(steps: list[Step], end: float) -> None:
             action()
 
 
-def observe(cluster: Cluster, ailment: Ailment, size: int) -> list[mixed_load.Request]:
-    """The requests that began from GRACE_S after the ailment on."""
+def total(series: dict[str, float], prefix: str) -> int:
+    return round(sum(value for name, value in series.items()
+                     if name.startswith(prefix) and 'method="ping"' not in name))
+
+
+def observe(cluster: Cluster, ailment: Ailment, size: int, program: pathlib.Path | None = None,
+            with_metrics: bool = False) -> Observation:
+    """What happens from GRACE_S after the ailment on. `program` replaces today's shoald. Only an ailment
+    without steps, whose nodes still answer, can be observed with its metrics."""
+    before, after = [], []
     with delaying(cluster, 0) as wan, contextlib.ExitStack() as stack:
-        ward = Ward(cluster, wan, size, stack)
+        ward = Ward(cluster, wan, size, ailment.count, stack)
         ailment.prepare(ward)
+        stack.callback(ward.kill)  # They could not stop in order.
         for node in ward.nodes:
+            node.program = program or node.program
             node.start()
         wait_voting(ward.nodes)
-        stack.callback(lambda: ward.victim.running() and ward.victim.kill())  # It could not stop in order.
         with mixed_load.running(cluster, ward.nodes) as load:
             steps = ailment.begin(ward)
             counts_from = time.monotonic() + GRACE_S
             load.uses_old_keys, load.ends = True, counts_from + COUNTED_S
             repeat(steps or [], load.ends)
-    return [request for request in load.requests if request.began >= counts_from]
+            for found, at in ((before, counts_from), (after, load.ends)) if with_metrics else ():
+                time.sleep(max(0, at - time.monotonic()))
+                found += [metrics(node) for node in ward.nodes if node.running()]
+    served, read = ([total(last, prefix) - total(first, prefix) for first, last in zip(before, after)]
+                    for prefix in ('shoal_requests_total', PEER_READS))
+    reasons = {name.split('"')[1] for series in after for name, value in series.items()
+               if name.startswith('shoal_node_unfit') and value}
+    return Observation([request for request in load.requests if request.began >= counts_from], served, read,
+                       reasons)
+
+
+def compare(ailment: Ailment) -> dict[str, Observation]:
+    """Observes a wide ailment with today's nodes, with those of 0.7, which did not go around unfit nodes,
+    and with the same nodes killed instead. The clients are always today's."""
+    tree = last_release.built(os.environ['BUILD'], last_release.V0_7)
+    if not tree:
+        raise Skipped("git's history with release 0.7 is missing")
+    runs = {'today': (ailment, None), '0.7': (ailment, tree / 'build' / last_release.SHOALD),
+            'killed': (dataclasses.replace(ailment, begin=Ward.kill), None)}
+    found = {}
+    for name, (each, program) in runs.items():
+        with temporary_cluster() as cluster:
+            found[name] = observe(cluster, each, WIDE_SIZE, program, with_metrics=True)
+    return found
