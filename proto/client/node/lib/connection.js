@@ -233,7 +233,7 @@ export class Connection {
   #fill() {
     const [unsent, time] = [this.#unsent, now()];
     while (unsent.oldest && (unsent.oldest.request.done || time >= unsent.oldest.deadline)) unsent.takeOldest().request.expire();
-    while (unsent.size > 0 && this.#hasRoom()) unsent.next(time).go();
+    while (unsent.oldest && this.#hasRoom()) (this.window.isLate(unsent.oldest, time) ? unsent.takeNewest() : unsent.takeOldest()).go();
   }
 
   #askClock() {

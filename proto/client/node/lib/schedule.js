@@ -52,7 +52,11 @@ export class Queue {
   /** It must not be empty. @param {number} time */
   next(time) {
     const { submitted, deadline } = this.#items[this.#first];
-    return time > (submitted + deadline) / 2 ? /** @type {T} */ (this.#items.pop()) : this.takeOldest();
+    return time > (submitted + deadline) / 2 ? this.takeNewest() : this.takeOldest();
+  }
+
+  takeNewest() {
+    return /** @type {T} */ (this.#items.pop());
   }
 
   takeOldest() {

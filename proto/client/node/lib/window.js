@@ -6,6 +6,7 @@ const CALLS_MIN = 2;
 const QUICK_SHARE = 1 / 8; // of a call's timeout
 const SLOW_GROWTH = 1 / 16;
 const FORGET_MS = 1000;
+const MARGIN = 1.25;
 
 /** A long call alone never narrows it, because that call may have to wait for another region. */
 export class Window {
@@ -15,6 +16,7 @@ export class Window {
   #cutAt = -Infinity;
   #pingedAt = Infinity; // while that ping is unanswered
   #pingMs = 0;
+  #answerMs = 0; // that the latest call has taken
 
   /** @param {number} time */
   notePing(time) {
@@ -31,6 +33,7 @@ export class Window {
    * @param {number} underWay @param {number} time
    */
   noteAnswer(sentAt, timeoutMs, roundTripMs, timedOut, underWay, time) {
+    this.#answerMs = time - sentAt;
     const quickMs = QUICK_SHARE * timeoutMs + roundTripMs;
     if (!timedOut && time - sentAt <= quickMs) {
       this.#quickAt = time;
@@ -46,6 +49,14 @@ export class Window {
   cut(calls, underWay, time) {
     this.#cutAt = time;
     this.#resize(Math.min(this.size, underWay) - calls);
+  }
+
+  /**
+   * Whether a call that is sent now would probably be answered too late.
+   * @param {{submitted: number, deadline: number}} call @param {number} time
+   */
+  isLate({ submitted, deadline }, time) {
+    return deadline - time < Math.max(MARGIN * this.#answerMs, QUICK_SHARE * (deadline - submitted));
   }
 
   /** @param {number} time */

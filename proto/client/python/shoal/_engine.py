@@ -236,7 +236,10 @@ class Engine:
             while queue and (queue[0].done or now >= queue[0].deadline):
                 late = queue.popleft()
                 self._finish(late, None if late.done else late.failure or late.timeout())
-            while (link.lost or link.has_room()) and (request := next_in_line(queue, now)):
+            while queue and (link.lost or link.has_room()):
+                is_late = link.window.is_late(queue[0].submitted, queue[0].deadline, now)
+                if (request := queue.pop() if is_late else queue.popleft()).done:
+                    continue
                 if link.lost:
                     self._dispatch(request)
                 else:
@@ -401,7 +404,8 @@ class Engine:
     def _answered(self, request: Request, link: Link, answer: Answer | ShoalError) -> None:
         if request.wait_until is not None:
             link.watches -= 1
-        elif link.window.narrow or self.router.now - request.sent_at > LOOK_S or type(answer) is not dict:
+        elif (link.window.narrow or link.crowded or self.router.now - request.sent_at > LOOK_S
+              or type(answer) is not dict):
             self._adjust_window(request, link, answer)
         if request.done:
             return

@@ -7,6 +7,7 @@ _CALLS_MIN = 2
 _QUICK_SHARE = 1 / 8  # of a call's timeout
 _SLOW_GROWTH = 1 / 16
 _FORGET_S = 1
+_MARGIN = 1.25
 
 
 class Window:
@@ -18,6 +19,7 @@ class Window:
         self._quick_at = self._cut_at = -math.inf
         self._pinged_at = math.inf  # while that ping is unanswered
         self._ping_s = 0.0
+        self._answer_s = 0.0  # that the latest call has taken
 
     def note_ping(self, now: float) -> None:
         self._pinged_at = min(self._pinged_at, now)
@@ -27,6 +29,7 @@ class Window:
 
     def note_answer(self, sent_at: float, timeout_s: float, round_trip: float, timed_out: bool,
                     under_way: int, now: float) -> None:
+        self._answer_s = now - sent_at
         quick_s = _QUICK_SHARE * timeout_s + round_trip
         if not timed_out and now - sent_at <= quick_s:
             self._quick_at = now
@@ -39,6 +42,10 @@ class Window:
     def cut(self, calls: float, under_way: int, now: float) -> None:
         self._cut_at = now
         self._resize(min(self.size, under_way) - calls)
+
+    def is_late(self, submitted: float, deadline: float, now: float) -> bool:
+        """Whether a call that is sent now would probably be answered too late."""
+        return deadline - now < max(_MARGIN * self._answer_s, _QUICK_SHARE * (deadline - submitted))
 
     def note_idle(self, now: float) -> None:
         if now > self._cut_at + _FORGET_S:
