@@ -66,7 +66,8 @@ class AsyncClient(BaseClient):
 
     async def get(self, bucket: Data, key: Data, **options: Unpack[GetOptions]) -> Read:
         """Reads all values of a key."""
-        return cast(Read, await self._run(self._request('get', options).get(bucket, key)))
+        read: Read = await self._run(self._request('get', options).get(bucket, key))  # cheaper than cast
+        return read
 
     async def put(self, bucket: Data, key: Data, value: Data,
                   **options: Unpack[PutOptions]) -> Written:

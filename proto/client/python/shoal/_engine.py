@@ -243,7 +243,7 @@ class Engine:
                 if link.lost:
                     self._dispatch(request)
                 else:
-                    self._transmit(request, link)
+                    self._send(request, link, has_turn=True)
             if not queue:
                 link.crowded = False
                 del self._unsent[link]
@@ -363,21 +363,18 @@ class Engine:
         else:
             self._send(request, link)
 
-    def _send(self, request: Request, link: Link) -> None:
-        if (link.crowded or link.window.narrow or len(link.output) >= UNSENT_BYTES_MAX) and (
-                self._has_to_wait(request, link)):
-            link.crowded = True
-            bisect.insort(self._unsent.setdefault(link, deque()), request, key=attrgetter('submitted'))
-        else:
-            self._transmit(request, link)
-
     def _has_to_wait(self, request: Request, link: Link) -> bool:
         if not link.crowded and len(link.calls) == link.watches:
             link.window.note_idle(self.router.now)
         return (link.crowded or not link.has_room()) and request.wait_until is None and (
             request.method != 'ping')
 
-    def _transmit(self, request: Request, link: Link) -> None:
+    def _send(self, request: Request, link: Link, has_turn: bool = False) -> None:
+        if (link.crowded or link.window.narrow or len(link.output) >= UNSENT_BYTES_MAX) and (
+                not has_turn and self._has_to_wait(request, link)):
+            link.crowded = True
+            bisect.insort(self._unsent.setdefault(link, deque()), request, key=attrgetter('submitted'))
+            return
         now = request.sent_at = self.router.now
         if now >= request.deadline:
             self._advance(request, request.failure or request.timeout())

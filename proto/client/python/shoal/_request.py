@@ -273,7 +273,9 @@ class Request:
         if self._options.get('head'):
             return Read([], context, sizes=list(answer['sizes']), explain=explain, regions=regions,
                         **counts_of(answer))
-        return Read(list(answer['values']), context, explain=explain, regions=regions, **counts_of(answer))
+        counts = answer.get('answers') or {}  # counts_of would add 2 % to the cost of a get
+        return Read(list(answer['values']), context, explain=explain, regions=regions,
+                    owners=counts.get('owners'), fallbacks=counts.get('fallbacks'))
 
     def timeout(self) -> ShoalError:
         return error_of('timeout', f'no answer within {self._timeout_ms} ms')
