@@ -11,6 +11,7 @@ has a program in the folder choices, which answers each of these lines with one 
 import contextlib
 import gc
 import os
+import pathlib
 import signal
 import statistics
 import subprocess
@@ -23,6 +24,8 @@ from harness.client_tables import HERE, scripts
 from harness.cluster import SLOW_S, environment
 from harness.go_client import driver
 from harness.mock_nodes import MockNodes, clock_ms
+
+VISITS_MAX = 20000
 
 
 class Case:
@@ -94,8 +97,16 @@ class Case:
         self.repeat(lambda: self.request('put') and self.nodes.greeted >= set('abc'), 0.02)
         # A blocking client goes on with its greetings only during a call.
         for _ in range(5):
-            self.repeat(lambda: not self.nodes.owe_answers(), 0.004)
+            self.repeat(self.is_quiet, 0.004)
             self.request('put')
+
+    def is_quiet(self):
+        """Whether the client and the nodes have dealt with all that the other side has sent."""
+        self.nodes.serve()
+        with contextlib.suppress(OSError):  # a thread has just ended
+            states = [path.read_text().rpartition(') ')[2][0]
+                      for path in pathlib.Path(f'/proc/{self.process.pid}/task').glob('*/stat')]
+            return set(states) == {'S'} and not self.nodes.owe_answers()
 
     def settle(self, name, node, *after):
         earliest = self.began_at + float(after[1][:-1]) if after else 0
@@ -149,7 +160,7 @@ class Case:
             self.settle(first, *words[2:])
         elif words[0] == 'visits':
             seen = set()
-            self.repeat(lambda: seen.update(self.request(first)) or seen >= set(words[1:]), 0)
+            assert any(seen.update(self.request(first)) or seen >= set(words[1:]) for _ in range(VISITS_MAX))
         elif words[0] in ('has', 'lacks'):
             self.check_deadline(first, words[0] == 'has')
         else:
@@ -160,13 +171,17 @@ class Case:
 @contextlib.contextmanager
 def beside_the_mocks(command):
     """A client that ran while the mock nodes stood still would rightly find them slow. So both share one
-    processor, on which the mocks have precedence. Whatever stops them then stops the client too."""
-    processors = os.sched_getaffinity(0)
+    processor, on which the mocks have precedence. Whatever stops them then stops the client too. Only root
+    can make that precedence strict."""
+    processors, niceness = os.sched_getaffinity(0), 3
     os.sched_setaffinity(0, [sorted(processors)[os.getpid() % len(processors)]])
+    with contextlib.suppress(PermissionError):
+        os.sched_setscheduler(0, os.SCHED_FIFO | os.SCHED_RESET_ON_FORK, os.sched_param(1))
+        niceness = -10  # the cases with a hold need a client that is not starved
     gc.disable()
     try:
-        with subprocess.Popen(['nice', '-n', '3', *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                              env=environment()) as process:
+        with subprocess.Popen(['nice', '-n', str(niceness), *command], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, env=environment()) as process:
             process.stdin = process.stdin.detach()
             try:
                 yield process
@@ -174,12 +189,16 @@ def beside_the_mocks(command):
                 process.kill()
     finally:
         gc.enable()
+        with contextlib.suppress(PermissionError):
+            os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
         os.sched_setaffinity(0, processors)
 
 
-def check(table, *command):
+def check(table, library, *command):
     with beside_the_mocks(command) as process:
         for title, steps in scripts(f'client_{table}.txt'):
+            if steps[0][0] == 'except' and library in steps.pop(0):
+                continue
             with contextlib.closing(MockNodes()) as nodes:
                 case = Case(process, nodes)
                 for step in steps:
@@ -196,20 +215,20 @@ def table(request):
 
 
 def test_libshoal(table):
-    check(table, f'{os.environ["BUILD"]}/tests/cluster/libshoal_choices')
+    check(table, 'libshoal', f'{os.environ["BUILD"]}/tests/cluster/libshoal_choices')
 
 
 def test_python(table):
-    check(table, sys.executable, '-B', HERE / 'choices/python.py')
+    check(table, 'python', sys.executable, '-B', HERE / 'choices/python.py')
 
 
 def test_asyncio(table):
-    check(table, sys.executable, '-B', HERE / 'choices/python.py', 'asyncio')
+    check(table, 'asyncio', sys.executable, '-B', HERE / 'choices/python.py', 'asyncio')
 
 
 def test_node_js(table):
-    check(table, 'node', HERE / 'choices/node.mjs')
+    check(table, 'node_js', 'node', HERE / 'choices/node.mjs')
 
 
 def test_go(table):
-    check(table, driver(race=False), 'choices')
+    check(table, 'go', driver(race=False), 'choices')
