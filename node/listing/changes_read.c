@@ -33,11 +33,12 @@ struct plan {
 
 /* --- choosing --- */
 
-static void choose_tags(const struct changes_query *query, struct store_tags *tags)
+static void choose_tags(const struct store *store, const struct changes_query *query,
+                        struct store_tags *tags)
 {
     memset(tags, query->names.size == 0 || query->prefixes ? 0xff : 0, sizeof(*tags));
     for (struct reader reader = {.rest = query->names}; reader.rest.size > 0 && !reader.failed;)
-        store_tags_add(tags, reader_bytes(&reader, reader_u8(&reader)));
+        store_tags_add(store, tags, reader_bytes(&reader, reader_u8(&reader)));
 }
 
 /* Puts the range's first `max` items behind those of the plan. It may lower the range's end. */
@@ -222,7 +223,7 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
     plan->count_max = budget_records(&env->budget);
     plan->bytes_max = budget_bytes(&env->budget);
     plan->selection.tags = &plan->tags;
-    choose_tags(&work->query, &plan->tags);
+    choose_tags(listing->replica->store, &work->query, &plan->tags);
     if (work->query.sums.size > 0)
         plan_comparison(listing, work, plan);
     else

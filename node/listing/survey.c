@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The method `buckets`. The index has no names, so a survey counts its entries by their tags, and
- * then reads a few records of each tag for the names. Buckets that share a tag divide its numbers
- * in proportion to these samples, and a small one beside a large one may be missed.
+ * then reads a few records of each tag for the names. Among more than a thousand buckets, some
+ * share a tag. They divide its numbers in proportion to these samples, and a small one may be
+ * missed.
  *
  * **buckets** [] returns estimates for this loop, of the buckets that the token may see:
  *

@@ -132,6 +132,7 @@ void replica_fini(struct replica *replica)
     repair_free(replica->votes.repair);
     mem_free(replica->votes.good_copies);
     mem_free(replica->bookmarks.partition_floors);
+    map_free_values(&replica->bookmarks.followed);
     buffer_fini(&replica->kept_deletes.moments);
     store_free(replica->store);
     recent_free(replica->recent);

@@ -24,6 +24,7 @@ static void count(struct store *store, const struct entry *entry, bool added)
         return;
     if (!(entry->flags & ENTRY_HINT))
         store->own += one;
+    store->tags.counts[entry_tag(entry)] += one;
     store_merkle_count(&store->tree, entry, added);
     if (entry->flags & ENTRY_UNREADABLE)
         store->unreadable += one;
@@ -52,7 +53,7 @@ bool store_state_recount(struct store *store)
             return false;
         count(store, entry, true);
     }
-    return true;
+    return tags_are_whole(&store->tags);
 }
 
 static uint8_t flags_of(const struct log_record *record)
@@ -95,7 +96,8 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
     store_candidates_describe(&set, record->record.object);
     if (store->full.state == FULL_SWEEPING)
         (void)store_full_note(&store->full, record->record.object);
-    entry_set_tag(&set, entry && entry_tag(entry) ? entry_tag(entry) : store_key_tag(key));
+    entry_set_tag(&set, entry && entry_tag(entry) ? entry_tag(entry)
+                                                  : tags_choose(&store->tags, key, fingerprint));
     if (store->sorted.sets->count > 0 && key->space == STORE_OWN)
         store_sorted_follow(store, &record->record, entry, &set);
     if (notices_are_used(&store->notices))

@@ -47,10 +47,11 @@ struct pending {
 struct store {
     struct store_options options;
     struct store_index index;
+    struct store_tag_table tags;
     struct store_merkle tree;
     struct store_candidates candidates;
     struct store_newest *newest; /* by partition; NULL: nobody has followed yet */
-    uint64_t *kept_from;         /* see store_keep_deletes */
+    struct kept_bucket *kept;    /* see store_keep_deletes */
     struct store_notices notices;
     struct store_segments segments;
     struct store_writer writer;
@@ -111,7 +112,7 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
                      uint64_t offset);
 
 /* Counts the entries that a checkpoint has put into the index. False: some lie in unknown
- * segments. */
+ * segments, or have unknown tags. */
 bool store_state_recount(struct store *store);
 
 /* Forgets an entry, and with it that its record is live. */

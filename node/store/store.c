@@ -89,7 +89,8 @@ void store_free(struct store *store)
     store_candidates_fini(&store->candidates);
     store_newest_fini(store);
     map_free_values(&store->notices.by_key);
-    mem_free(store->kept_from);
+    map_fini(&store->notices.buckets);
+    mem_free(store->kept);
     store_segments_fini(&store->segments);
     buffer_fini(&store->read_buffer);
     mem_free(store->damage);

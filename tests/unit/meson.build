@@ -41,7 +41,8 @@ foreach name : ['crc32c', 'store_index', 'store_log']
 endforeach
 foreach name : [
   'store', 'store_checkpoint', 'store_compression', 'store_crash', 'store_damage', 'store_expired',
-  'store_large', 'store_mend', 'store_pace', 'store_purge', 'store_size', 'store_sorted']
+  'store_large', 'store_mend', 'store_pace', 'store_purge', 'store_size', 'store_sorted',
+  'store_tags']
   unit_tests += {'node/store/' + name: store_rig_dep}
 endforeach
 unit_tests += {'node/store/store_space': [store_rig_dep, node_dep]}

@@ -49,7 +49,7 @@ static enum report_state standing(struct listing *listing, const struct reportin
         listing_vote(listing, partition->number) != MESSAGE_DONE)
         return REPORTED_NONE;
     return bookmarks_is_valid(listing->replica, partition->bookmark, partition->number,
-                              work->search.tag)
+                              work->search.bucket_id)
                ? REPORTED_WHOLE
                : REPORTED_VOID;
 }
@@ -272,7 +272,7 @@ void reporting_begin(struct listing *listing, uint64_t link, const struct messag
     }
     if (topic != 0)
         subscriptions_follow(listing->replica, link, topic);
-    search.tag = store_key_tag(&(struct store_key){.bucket = message->bucket});
-    bookmarks_note_follower(listing->replica, search.tag);
+    search.bucket_id = store_key_bucket_id(&(struct store_key){.bucket = message->bucket});
+    bookmarks_note_follower(listing->replica, search.bucket_id);
     read_records(listing, link, message, plan_reports(listing, search, records_max, &reader));
 }

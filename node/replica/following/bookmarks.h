@@ -7,6 +7,7 @@
 
 #include "node/metrics/counters.h"
 #include "node/store/index/buckets.h"
+#include "proto/base/map.h"
 
 struct replica;
 
@@ -25,22 +26,28 @@ struct bookmark {
  * `reset` both lie below the floor of its partition or bucket. */
 struct bookmarks {
     uint64_t *partition_floors;
-    uint64_t bucket_floors[STORE_TAGS]; /* By store_key_tag. Entry 0 applies to all buckets. */
+    uint64_t bucket_floors[STORE_TAGS]; /* By shared tag. Entry 0 applies to all buckets. */
+    /* A followed bucket has a floor of its own instead, which the purges of other buckets leave
+     * alone. A purged entry that had only a shared tag raises `unknown_floors`, which count too. */
+    struct map followed; /* struct followed_bucket, by its id */
+    uint64_t unknown_floors[STORE_TAGS];
     /* This node's earlier runs since its last crash, latest first, with their last sequence
      * numbers. */
     struct bookmark former[FORMER_RUNS_MAX];
-    /* The buckets that followers have asked for, in this run and in the one before it. */
+    /* The shared tags that followers have asked for, in this run and in the one before it. */
     struct store_tags asked, asked_before;
 };
 
 struct bookmark bookmarks_now(const struct replica *replica);
 bool bookmarks_is_valid(const struct replica *replica, struct bookmark bookmark, unsigned partition,
-                        unsigned tag);
+                        uint64_t bucket_id);
 enum reset_cause bookmarks_why_void(const struct replica *replica, struct bookmark bookmark,
                                     unsigned partition);
 
-/* A follower has asked for a bucket with this tag, so its expiries must be reported. */
-void bookmarks_note_follower(struct replica *replica, unsigned tag);
+/* A follower has asked for the bucket, so its expiries must be reported. */
+void bookmarks_note_follower(struct replica *replica, uint64_t bucket_id);
+/* The same for a bucket with `keep_deletes`, which gets its own floor however many are followed. */
+void bookmarks_note_kept(struct replica *replica, uint64_t bucket_id);
 /* Call it before the records are erased. */
 void bookmarks_note_erased(struct replica *replica, const struct merkle_item *items,
                            unsigned count);

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
-#include "node/store/index/expiry_notices.h"
 #include "node/store/index/newest.h"
 #include "proto/base/memory.h"
 
@@ -48,37 +47,35 @@ static uint64_t first_younger(const struct buffer *moments, uint64_t wall_ms, ui
     return sequence;
 }
 
-/* Returns the lowest sequence number to keep for each bucket tag, or NULL if no bucket has
- * `keep_deletes`. It also marks such buckets as followed, because their followers may be offline
- * for long. */
-static uint64_t *sequences_to_keep(const struct replica *replica)
+/* Returns the lowest sequence number to keep for each bucket that has `keep_deletes`, or NULL if
+ * none has. It also marks such buckets as followed, because their followers may be offline for
+ * long. */
+static struct kept_bucket *sequences_to_keep(struct replica *replica)
 {
     const struct env *env = replica->env;
-    uint64_t *kept_from = NULL;
+    struct kept_bucket *kept = NULL;
+    unsigned count = 0;
 
     for (unsigned i = 0; i < env->config.bucket_count; i++) {
         const struct node_bucket *bucket = &env->config.buckets[i];
-        const unsigned tag =
-            store_key_tag(&(struct store_key){.bucket = bytes_of_string(bucket->name)});
 
         if (bucket->keep_deletes_ms == 0)
             continue;
-        store_follow_tag(replica->store, tag);
-        if (!kept_from) {
-            kept_from = mem_resize(NULL, STORE_TAGS, sizeof(*kept_from));
-            memset(kept_from, UINT8_MAX, STORE_TAGS * sizeof(*kept_from));
-        }
-        kept_from[tag] = MIN(kept_from[tag], first_younger(&replica->kept_deletes.moments,
-                                                           env->wall_ms, bucket->keep_deletes_ms));
+        if (!kept)
+            kept = mem_alloc((env->config.bucket_count + 1) * sizeof(*kept));
+        kept[count].id = store_bucket_id(bytes_of_string(bucket->name), false);
+        kept[count].from =
+            first_younger(&replica->kept_deletes.moments, env->wall_ms, bucket->keep_deletes_ms);
+        bookmarks_note_kept(replica, kept[count++].id);
     }
-    return kept_from;
+    return kept;
 }
 
 void kept_deletes_tick(struct replica *replica, bool compacts)
 {
     struct kept_deletes *kept = &replica->kept_deletes;
     struct env *env = replica->env;
-    uint64_t *kept_from;
+    struct kept_bucket *kept_from;
     bool gives_way;
 
     if (env->now_ms < kept->next_ms)

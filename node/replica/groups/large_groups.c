@@ -171,7 +171,7 @@ static bool begin_count(struct replica *replica, struct group_size large)
     groups->count->position = range.first;
     groups->count->last = merkle_last(range);
     for (unsigned i = 0; i < buckets->count; i++)
-        store_tags_add(&groups->count->tags, grouped_bucket_name(&buckets->at[i]));
+        store_tags_add(replica->store, &groups->count->tags, grouped_bucket_name(&buckets->at[i]));
     groups->counted = false;
     groups->next_class = 0;
     return true;

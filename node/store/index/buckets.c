@@ -1,44 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/index/buckets.h"
 
-#include "node/store/log/crc32c.h"
 #include "node/store/private.h"
 
-enum {
-    PLAIN_TAGS = 1792, /* from 1 on; those of registers follow */
-    REGISTER_TAGS = 255,
-    SELECT_SLOTS = 32768, /* that one call visits, about */
-};
+enum { SELECT_SLOTS = 32768 }; /* that one call visits, about */
 
 static_assert(LOG_OBJECT_SIZE_MAX + LOG_HEADER_SIZE_MAX < INDEX_SIZE_MAX, "an entry has any size");
 
-static unsigned tag_of(struct bytes bucket, bool registers)
+void store_tags_add(const struct store *store, struct store_tags *tags, struct bytes bucket)
 {
-    const uint32_t hash = crc32c(0, bucket);
+    for (unsigned registers = 0; registers < 2; registers++) {
+        const uint64_t id = store_bucket_id(bucket, registers);
+        const unsigned own = tags_own(&store->tags, id);
 
-    return registers ? 1 + PLAIN_TAGS + hash % REGISTER_TAGS : 1 + hash % PLAIN_TAGS;
-}
-
-unsigned store_key_tag(const struct store_key *key)
-{
-    struct bytes bucket, name;
-
-    if (!is_register_bucket(key->bucket))
-        return tag_of(key->bucket, false);
-    return register_name_split(key->key, &bucket, &name) ? tag_of(bucket, true) : 0;
-}
-
-static_assert(1 + PLAIN_TAGS + REGISTER_TAGS <= 8 * sizeof(struct store_tags), "a bit for each");
-
-void store_tags_add(struct store_tags *tags, struct bytes bucket)
-{
-    for (unsigned registers = 0; registers < 2; registers++)
-        store_tags_set(tags, tag_of(bucket, registers));
+        store_tags_set(tags, bucket_id_shared_tag(id));
+        if (own)
+            store_tags_set(tags, own);
+    }
 }
 
 struct search {
+    const struct store_tag_table *table;
     const struct store_tags *tags;
-    unsigned tag_min, tag_max;
+    uint64_t bucket_id; /* 0: any */
+    bool registers;
     const struct sorted_known *known;
     uint64_t last;
     struct merkle_item *items;
@@ -52,7 +37,29 @@ static bool is_searched(const struct search *search, unsigned tag)
 {
     if (search->tags)
         return store_tags_have(search->tags, tag);
-    return tag >= search->tag_min && tag <= search->tag_max;
+    if (search->bucket_id)
+        return tags_may_be(search->table, tag, search->bucket_id);
+    return search->registers ==
+           (bucket_id_shared_tag(tags_bucket_id(search->table, tag)) >= STORE_FIRST_REGISTER_TAG);
+}
+
+static uint16_t bits_of_tag(unsigned tag)
+{
+    struct entry entry = {0};
+
+    entry_set_tag(&entry, tag);
+    return entry_tag_bits(&entry);
+}
+
+/* What a shard's filter must have for either of the bucket's tags. An entry with the tag 0 sets all
+ * bits, so that tag stands in for one that no entry has. */
+static void choose_bits(const struct store_tag_table *table, uint64_t id,
+                        uint16_t ret_bits[static 2])
+{
+    const unsigned shared = bucket_id_shared_tag(id);
+
+    ret_bits[0] = bits_of_tag(tags_own(table, id));
+    ret_bits[1] = bits_of_tag(table->counts[shared] > 0 ? shared : 0);
 }
 
 static bool is_known(const struct sorted_known *known, const struct entry *entry)
@@ -97,23 +104,20 @@ unsigned store_select(struct store *store, struct store_selection *selection,
                       struct merkle_item *ret_items, unsigned max)
 {
     const unsigned shift = 64 - INDEX_SHARD_BITS;
-    struct search search = {.tags = selection->tags,
-                            .tag_min = selection->registers ? PLAIN_TAGS + 1 : 1,
-                            .tag_max = PLAIN_TAGS + (selection->registers ? REGISTER_TAGS : 0),
+    struct search search = {.table = &store->tags,
+                            .tags = selection->tags,
+                            .registers = selection->registers,
                             .known = selection->known,
                             .last = selection->last,
                             .items = ret_items,
                             .max = max};
     struct index_cursor cursor = {.shard = (uint32_t)(selection->first >> shift)};
-    uint16_t bits = 0;
+    uint16_t bits[2] = {0};
 
     assert(!store->recovery && selection->first <= selection->last);
     if (selection->bucket.size > 0) {
-        struct entry wanted = {0};
-
-        search.tag_min = search.tag_max = tag_of(selection->bucket, selection->registers);
-        entry_set_tag(&wanted, search.tag_min);
-        bits = entry_tag_bits(&wanted);
+        search.bucket_id = store_bucket_id(selection->bucket, selection->registers);
+        choose_bits(&store->tags, search.bucket_id, bits);
     }
     if (selection->first << INDEX_SHARD_BITS != 0 && selection->first == selection->next.position)
         cursor = (struct index_cursor){selection->next.shard, selection->next.slot};
@@ -126,7 +130,7 @@ unsigned store_select(struct store *store, struct store_selection *selection,
             selection->last = ((uint64_t)cursor.shard << shift) - 1;
             break;
         }
-        if ((shard->tags & bits) == bits)
+        if ((shard->tags & bits[0]) == bits[0] || (shard->tags & bits[1]) == bits[1])
             search_shard(&search, shard, cursor.slot);
         cursor.slot = 0;
     }

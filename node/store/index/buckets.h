@@ -1,30 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the records of one bucket without reading the others. The index has no names, but each
- * entry has a *tag*: eleven bits of a hash of its bucket. Buckets may share a tag, so the caller
- * still compares the names in the records.
- *
- * An entry has no tag if damage has destroyed its name, or if it comes from the checkpoint of a
- * node before 0.3 and the scrub has not reached its record yet. Every selection includes those. */
+ * Finds the records of one bucket without reading the others, by the tags in the index (tags.h).
+ * Records of other buckets may be among them, so the caller still compares the names. */
 #pragma once
 
+#include "node/store/index/tags.h"
 #include "repair/merkle.h"
 
 struct sorted_known;
-struct store;
-struct store_key;
-
-enum { STORE_TAGS = 2048 };
-
-/* 0: the key has no name. Checkpoints hold these numbers. */
-unsigned store_key_tag(const struct store_key *key);
 
 /* A set of tags. */
 struct store_tags {
-    uint8_t bits[STORE_TAGS / 8];
+    uint8_t bits[STORE_ALL_TAGS / 8];
 };
 
-void store_tags_add(struct store_tags *tags, struct bytes bucket); /* its keys and registers */
+/* Adds the tags of the bucket's keys and registers. A later write may give it another. */
+void store_tags_add(const struct store *store, struct store_tags *tags, struct bytes bucket);
 
 static inline void store_tags_set(struct store_tags *tags, unsigned tag)
 {

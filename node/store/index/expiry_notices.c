@@ -32,8 +32,15 @@ static struct expiry_notice *notice_of(const struct store *store, const struct e
 
 static bool is_followed(const struct store *store, const struct entry *entry)
 {
-    return store_tags_have(&store->notices.followed, entry_tag(entry)) &&
-           !(entry->flags & ENTRY_HINT) && !candidates_is_register(entry);
+    const struct store_notices *notices = &store->notices;
+    const uint64_t id = tags_bucket_id(&store->tags, entry_tag(entry));
+    const unsigned shared = bucket_id_shared_tag(id);
+
+    if (!store_tags_have(&notices->followed, shared) || entry->flags & ENTRY_HINT ||
+        candidates_is_register(entry))
+        return false;
+    return !bucket_id_is_known(id) || map_get_number(&notices->buckets, id) ||
+           map_get_number(&notices->buckets, shared);
 }
 
 /* This includes the tombstones of `lww` keys. The index cannot tell them from a counter, set or map
@@ -74,12 +81,12 @@ void store_limit_notices(struct store *store, uint64_t key_bytes_max)
     store->notices.key_bytes_max = key_bytes_max;
 }
 
-void store_follow_tag(struct store *store, unsigned tag)
+void store_follow_bucket(struct store *store, uint64_t bucket_id)
 {
-    assert(tag < STORE_TAGS);
-    if (store_tags_have(&store->notices.followed, tag))
+    if (bucket_id == 0 || map_get_number(&store->notices.buckets, bucket_id))
         return;
-    store_tags_set(&store->notices.followed, tag);
+    map_set_number(&store->notices.buckets, bucket_id, 1);
+    store_tags_set(&store->notices.followed, bucket_id_shared_tag(bucket_id));
     store_tags_set(&store->notices.followed, 0);
     store_candidates_judge_expired(&store->candidates);
 }

@@ -12,13 +12,15 @@
 struct entry;
 
 struct store_notices {
-    struct map by_key; /* struct expiry_notice */
-    struct store_tags followed;
+    struct map by_key;          /* struct expiry_notice */
+    struct store_tags followed; /* the shared tags of `buckets` */
+    struct map buckets;         /* a set of what store_follow_bucket was given */
     uint64_t key_bytes_max;
 };
 
-/* From now on, the keys with this tag get notices, also those that have expired already. */
-void store_follow_tag(struct store *store, unsigned tag);
+/* From now on, the keys of this bucket get notices, also those that have expired already. A shared
+ * tag in place of the id stands for all buckets that have it. */
+void store_follow_bucket(struct store *store, uint64_t bucket_id);
 /* Notices take no more than the memory that the keys leave of this limit. */
 void store_limit_notices(struct store *store, uint64_t key_bytes_max);
 /* A follower is being told of the record, and must hear of it again at this Unix time.

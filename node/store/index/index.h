@@ -24,9 +24,9 @@ enum {
     INDEX_SHARDS = 1 << INDEX_SHARD_BITS,
 };
 
-enum { INDEX_SEQUENCE_BITS = 50, INDEX_SIZE_BITS = 27, INDEX_TAG_LOW_BITS = 6 };
+enum { INDEX_SEQUENCE_BITS = 49, INDEX_SIZE_BITS = 27, INDEX_TAG_LOW_BITS = 7 };
 
-/* A loop that writes 300,000 records a second reaches it after 118 years. */
+/* A loop that writes 300,000 records a second reaches it after 59 years. */
 #define INDEX_SEQUENCE_MAX ((UINT64_C(1) << INDEX_SEQUENCE_BITS) - 1)
 #define INDEX_SIZE_MAX     ((UINT32_C(1) << INDEX_SIZE_BITS) - 1)
 
@@ -101,7 +101,7 @@ static inline uint32_t entry_plain_size(const struct entry *entry)
     return sizes & 1 ? 8 * (sizes >> (1 + INDEX_HALF_BITS)) : sizes;
 }
 
-/* Eleven bits of a hash of the key's bucket (buckets.h). 0: it may be of any bucket. */
+/* Twelve bits that stand for the key's bucket (tags.h). 0: it may be of any bucket. */
 static inline unsigned entry_tag(const struct entry *entry)
 {
     return (unsigned)entry->tag_high << INDEX_TAG_LOW_BITS | (unsigned)entry->tag_low;

@@ -132,12 +132,14 @@ static bool ends_one_day(const struct entry *entry)
 }
 
 /* An entry without a tag may be of any bucket, or a damage marker for its whole partition. */
-static bool is_sought(const struct change_search *search, const struct entry *entry)
+static bool is_sought(const struct store *store, const struct change_search *search,
+                      const struct entry *entry)
 {
     if (search->only_ending && !ends_one_day(entry) && !(entry->flags & ENTRY_UNREADABLE))
         return false;
     return entry_tag(entry) == 0 ||
-           (entry_tag(entry) == search->tag && (entry->position & search->mask) == search->bits);
+           (tags_may_be(&store->tags, entry_tag(entry), search->bucket_id) &&
+            (entry->position & search->mask) == search->bits);
 }
 
 void store_find_changes(struct store *store, struct change_search *search, unsigned partition,
@@ -160,7 +162,7 @@ void store_find_changes(struct store *store, struct change_search *search, unsig
 
         for (const struct entry *entry;
              (entry = store_merkle_next(store, &cursor, merkle_last(range))); search->visited++) {
-            if (!is_sought(search, entry))
+            if (!is_sought(store, search, entry))
                 continue;
             const struct store_change change = {notices_sequence(store, entry),
                                                 store_merkle_item(entry)};
@@ -175,7 +177,7 @@ void store_find_changes(struct store *store, struct change_search *search, unsig
 }
 
 bool store_item_ends(const struct store *store, const struct merkle_item *item,
-                     uint64_t *ret_sequence, unsigned *ret_tag)
+                     uint64_t *ret_sequence, uint64_t *ret_bucket_id)
 {
     const struct entry *entry =
         store_index_find(&store->index, item->position, false, item->fingerprint);
@@ -183,6 +185,6 @@ bool store_item_ends(const struct store *store, const struct merkle_item *item,
     if (!entry || entry->flags & (ENTRY_UNREADABLE | ENTRY_UNCONFIRMED))
         return false;
     *ret_sequence = notices_owe(store, entry) ? UINT64_MAX : notices_sequence(store, entry);
-    *ret_tag = entry_tag(entry);
+    *ret_bucket_id = tags_bucket_id(&store->tags, entry_tag(entry));
     return ends_one_day(entry);
 }

@@ -23,7 +23,7 @@ struct store_change {
 };
 
 struct change_search {
-    unsigned tag;        /* of the bucket */
+    uint64_t bucket_id;  /* as in tags.h */
     uint64_t mask, bits; /* Only the positions that have these bits under this mask are wanted. */
     bool only_ending;    /* Only the records that a purge may take one day are wanted. */
     uint64_t visited;    /* Each call adds the entries that it has looked at. */
@@ -40,17 +40,22 @@ void store_begin_summary(struct store *store, unsigned partition);
 /* False means that a search would find nothing. */
 bool store_may_have_changes(const struct store *store, unsigned partition, uint64_t since);
 /* Replaces `ret_changes` with the `max` oldest own records whose sequence number is at least
- * `since`, as struct store_change, oldest first. Other buckets with the same tag are among them. */
+ * `since`, as struct store_change, oldest first. Records of other buckets may be among them. */
 void store_find_changes(struct store *store, struct change_search *search, unsigned partition,
                         uint64_t since, unsigned max, struct buffer *ret_changes);
 /* Whether the item is a readable record that is deleted or expires, so that a purge may take it.
  * A follower knows of its end once it has passed `ret_sequence`. That is UINT64_MAX if the expiry
  * has had no notice (expiry_notices.h). */
 bool store_item_ends(const struct store *store, const struct merkle_item *item,
-                     uint64_t *ret_sequence, unsigned *ret_tag);
-/* Takes over an array that has a sequence number for each tag, or NULL. The search for keys to
- * purge then leaves out the records from that number on. */
-void store_keep_deletes(struct store *store, uint64_t *kept_from);
+                     uint64_t *ret_sequence, uint64_t *ret_bucket_id);
+
+struct kept_bucket {
+    uint64_t id, from;
+};
+
+/* Takes over an array that ends with the id 0, or NULL. The search for keys to purge then leaves
+ * out the records of each bucket from that sequence number on. */
+void store_keep_deletes(struct store *store, struct kept_bucket *kept);
 
 /* For node/store. */
 void store_newest_note(struct store *store, const struct entry *entry);

@@ -291,19 +291,22 @@ static bool is_ripe(const struct entry *entry, const struct purge_search *search
             (search->kind == PURGE_STRIP && (entry->flags & ENTRY_SURPLUS)));
 }
 
-void store_keep_deletes(struct store *store, uint64_t *kept_from)
+void store_keep_deletes(struct store *store, struct kept_bucket *kept)
 {
-    mem_free(store->kept_from);
-    store->kept_from = kept_from;
+    mem_free(store->kept);
+    store->kept = kept;
 }
 
 static bool is_kept(const struct store *store, const struct entry *entry, struct purge_cut cut)
 {
     if (kind_of(entry) != PURGE_ERASE)
         return false;
-    return notices_hold(store, entry, (uint32_t)(cut.wall_ms / 1000)) ||
-           (store->kept_from &&
-            notices_sequence(store, entry) >= store->kept_from[entry_tag(entry)]);
+    for (const struct kept_bucket *kept = store->kept; kept && kept->id; kept++) {
+        if (tags_may_be(&store->tags, entry_tag(entry), kept->id) &&
+            notices_sequence(store, entry) >= kept->from)
+            return true;
+    }
+    return notices_hold(store, entry, (uint32_t)(cut.wall_ms / 1000));
 }
 
 /* Searches the rest of one range. */

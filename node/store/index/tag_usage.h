@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Counts the live own records by their tags (buckets.h), from the index alone. */
+ * Counts the live own records by their tags (tags.h), from the index alone. */
 #pragma once
 
-#include "proto/base/base.h"
+#include "node/store/index/tags.h"
 
-struct store;
-
-enum { USAGE_TAGS = 2048, USAGE_SAMPLES = 8 };
+enum { USAGE_TAGS = STORE_ALL_TAGS, USAGE_SAMPLES = 8 };
 
 struct tag_usage {
     uint64_t keys, bytes;

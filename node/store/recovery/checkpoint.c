@@ -96,14 +96,17 @@ static uint8_t *put64(uint8_t *at, uint64_t value)
 
 static void encode_entry(uint8_t *at, const struct entry *entry)
 {
+    const unsigned tag = entry_tag(entry);
+
     assert(entry->sizes != 0);
     at = put64(at, entry->position);
-    at = put64(at, entry->sequence | (uint64_t)entry->tag_low << INDEX_SEQUENCE_BITS |
+    at = put64(at, entry->sequence | (uint64_t)(tag / STORE_TAGS) << CHECKPOINT_OWN_TAG_BIT |
+                       (uint64_t)(tag % CHECKPOINT_TAG_LOW) << CHECKPOINT_TAG_SHIFT |
                        (uint64_t)entry->flags << 56);
     at = put32(at, entry->fingerprint);
     at = put32(at, entry->segment);
     at = put32(at, entry->offset);
-    at = put32(at, entry->sizes | (uint32_t)entry->tag_high << INDEX_SIZE_BITS);
+    at = put32(at, entry->sizes | tag % STORE_TAGS / CHECKPOINT_TAG_LOW << INDEX_SIZE_BITS);
     at = put32(at, entry->due_s);
     (void)put64(at, entry->hash);
 }
@@ -186,6 +189,7 @@ static void begin_round(struct store *store)
     checkpoint->begun = store->writer.appended;
     store_writer_end(&store->writer, &checkpoint->replay_segment, &checkpoint->replay_offset);
     store_sorted_begin_round(store);
+    tags_free_unused(&store->tags);
 }
 
 static void cut_slice(struct store *store, struct effects *effects)
@@ -264,7 +268,10 @@ static void close_round(struct store *store)
     buffer_append_u64(object, store->writer.next_chunk);
     buffer_append_u64(object, store->writer.next_segment);
     buffer_append_u64(object, store->corrupt_bytes);
-    buffer_append_u8(object, store->lost_keys ? CHECKPOINT_LOST_KEYS : 0);
+    buffer_append_u8(object, (store->lost_keys ? CHECKPOINT_LOST_KEYS : 0) |
+                                 (store->tags.taken > 0 ? CHECKPOINT_OWN_TAGS : 0));
+    if (store->tags.taken > 0)
+        tags_encode(&store->tags, object);
     encode_segments(store, object);
     append_record(store, LOG_CLOSE);
     buffer_clear(object);

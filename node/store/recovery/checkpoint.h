@@ -26,14 +26,20 @@ enum {
     CHECKPOINT_SEGMENT_SIZE = 29,
 };
 
-/* Begins the root. A version ignores the checkpoints whose number it does not know. The one before
- * differs only in that its entries have zeroes in place of their tags. */
-#define CHECKPOINT_FORMAT          (UINT64_MAX - 2)
-#define CHECKPOINT_FORMAT_UNTAGGED (UINT64_MAX - 1)
+/* Begins the root. A version ignores the checkpoints whose number it does not know. The earlier
+ * ones differ only in that their entries have no own tags, or zeroes in place of all tags. */
+#define CHECKPOINT_FORMAT             (UINT64_MAX - 3)
+#define CHECKPOINT_FORMAT_SHARED_TAGS (UINT64_MAX - 2)
+#define CHECKPOINT_FORMAT_UNTAGGED    (UINT64_MAX - 1)
+
+/* Where an entry has its tag: whether it is an own one and six low bits lie above the sequence
+ * number, and five more above the sizes. */
+enum { CHECKPOINT_OWN_TAG_BIT = 49, CHECKPOINT_TAG_SHIFT = 50, CHECKPOINT_TAG_LOW = 64 };
 
 /* In a LOG_CLOSE record. */
 enum checkpoint_flag {
     CHECKPOINT_LOST_KEYS = 1 << 0,
+    CHECKPOINT_OWN_TAGS = 1 << 1, /* their table follows the flags */
 };
 enum checkpoint_segment_flag {
     CHECKPOINT_SEGMENT_LOST_KEYS = 1 << 0,

@@ -30,6 +30,7 @@ void store_load_reject(struct store *store, struct store_load *load)
 {
     assert(store->recovery);
     store_index_fini(&store->index);
+    memset(&store->tags, 0, sizeof(store->tags));
     store_merkle_reset(&store->tree, store->options.partitions);
     store_candidates_reset(&store->candidates);
     store_hints_fini(&store->hints);
@@ -77,8 +78,7 @@ static struct entry decode_entry(const uint8_t *at)
     uint64_t word = get64(at + 8);
     /* Nodes before 0.3 did not note when a hint expires. Due at once, it is read and judged. */
     const bool undated = (word >> 56 & (ENTRY_HINT | ENTRY_ENDS)) == ENTRY_HINT;
-
-    return (struct entry){
+    struct entry entry = {
         .position = get64(at),
         .sequence = word & INDEX_SEQUENCE_MAX,
         .flags = (uint8_t)(word >> 56) & (uint8_t)~ENTRY_DUE,
@@ -86,11 +86,14 @@ static struct entry decode_entry(const uint8_t *at)
         .segment = get32(at + 20),
         .offset = get32(at + 24),
         .sizes = get32(at + 28) & INDEX_SIZE_MAX,
-        .tag_low = word >> INDEX_SEQUENCE_BITS & ((1U << INDEX_TAG_LOW_BITS) - 1),
-        .tag_high = get32(at + 28) >> INDEX_SIZE_BITS & (UINT32_MAX >> INDEX_SIZE_BITS),
         .due_s = undated ? 0 : get32(at + 32),
         .hash = get64(at + 36),
     };
+
+    entry_set_tag(&entry, (unsigned)(word >> CHECKPOINT_OWN_TAG_BIT & 1) * STORE_TAGS +
+                              (get32(at + 28) >> INDEX_SIZE_BITS) * CHECKPOINT_TAG_LOW +
+                              (unsigned)(word >> CHECKPOINT_TAG_SHIFT) % CHECKPOINT_TAG_LOW);
+    return entry;
 }
 
 static void take_hint(struct store *store, const struct entry *entry, struct reader *reader)
@@ -212,7 +215,7 @@ static void take_segments(struct store_load *load, struct reader *reader)
     }
 }
 
-static void take_close(struct store_load *load, struct bytes object)
+static void take_close(struct store *store, struct store_load *load, struct bytes object)
 {
     struct reader reader = {.rest = object};
     uint64_t entries;
@@ -228,6 +231,8 @@ static void take_close(struct store_load *load, struct bytes object)
     load->next_segment = reader_u64(&reader);
     load->corrupt_bytes = reader_u64(&reader);
     load->flags = reader_u8(&reader);
+    if (load->flags & CHECKPOINT_OWN_TAGS)
+        tags_decode(&store->tags, &reader);
     take_segments(load, &reader);
     load->closed = true;
     load->failed |= reader.failed || reader.rest.size > 0 || entries != load->entries ||
@@ -265,7 +270,8 @@ static void load_root(struct store *store, struct store_load *load)
         return;
     reader = (struct reader){.rest = record.record.object};
     format = reader_u64(&reader);
-    if (format != CHECKPOINT_FORMAT && format != CHECKPOINT_FORMAT_UNTAGGED)
+    if (format != CHECKPOINT_FORMAT && format != CHECKPOINT_FORMAT_SHARED_TAGS &&
+        format != CHECKPOINT_FORMAT_UNTAGGED)
         return;
     load->file = current_checkpoint(load)->id;
     load->end = reader_u64(&reader);
@@ -293,7 +299,7 @@ static bool scan(struct store *store, struct store_load *load)
         if (item.kind == SCAN_RECORD && item.record.kind == LOG_SLICE)
             take_slice(store, load, item.record.record.object);
         else if (item.kind == SCAN_RECORD && item.record.kind == LOG_CLOSE)
-            take_close(load, item.record.record.object);
+            take_close(store, load, item.record.record.object);
         else if (item.kind == SCAN_RECORD && item.record.kind == LOG_NAMES)
             take_names(store, load, item.record.record.object);
         else

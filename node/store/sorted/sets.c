@@ -4,7 +4,7 @@
 
 static unsigned bucket_tag(struct bytes bucket)
 {
-    return store_key_tag(&(struct store_key){.bucket = bucket});
+    return bucket_id_shared_tag(store_bucket_id(bucket, false));
 }
 
 static struct sorted_set *find_set(const struct sorted_sets *sets, unsigned tag,
@@ -111,6 +111,7 @@ static bool is_newer_than_sets(const struct store *store, const struct entry *en
 void store_sorted_follow(struct store *store, const struct store_record *record,
                          const struct entry *before, const struct entry *after)
 {
+    const unsigned tag = bucket_id_shared_tag(tags_bucket_id(&store->tags, entry_tag(after)));
     struct sorted_sets *sets = store->sorted.sets;
     struct sorted_set *set;
 
@@ -119,7 +120,7 @@ void store_sorted_follow(struct store *store, const struct store_record *record,
             sets->at[i]->whole = sets->at[i]->to_save = false;
         return;
     }
-    set = entry_tag(after) ? find_set(sets, entry_tag(after), record->key.bucket) : NULL;
+    set = tag ? find_set(sets, tag, record->key.bucket) : NULL;
     if (!set || set->off || (store->recovery && !set->whole))
         return;
     if (!before || !set->whole || before->flags & (ENTRY_ERASED | ENTRY_UNREADABLE) ||

@@ -119,10 +119,7 @@ static void check_record(struct store *store, struct segment *segment, struct sc
         store_mend_found(store, segment, item->offset, effects);
     if (!entry || item->record.kind != LOG_PUT)
         return;
-    if (entry_tag(entry) == 0) {
-        entry_set_tag(entry, store_key_tag(&record->key));
-        store->scrub.tagged |= entry_tag(entry) != 0;
-    }
+    store->scrub.tagged |= tags_improve(store, entry, &record->key);
     if (item->object_damaged) {
         store_state_unreadable(store, entry);
     } else if (entry->hash != merkle_hash(entry->position, record->object) ||

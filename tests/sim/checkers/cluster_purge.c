@@ -131,10 +131,10 @@ static bool has_waiting(const struct machine *machine, enum purge_kind kind, uin
         struct purge_search search = {
             .kind = kind, .cut = {UINT64_MAX, wall_ms}, .last = UINT64_MAX, .work = UINT32_MAX};
         struct merkle_item item;
-        uint64_t *kept_from = TAKE(store->kept_from); /* Kept tombstones must go in the end, too. */
+        struct kept_bucket *kept = TAKE(store->kept); /* Kept tombstones must go in the end, too. */
         const unsigned found = store_purge_source(store).find(store, &search, &item, 1);
 
-        store->kept_from = kept_from;
+        store->kept = kept;
         if (found > 0)
             return true;
     }

@@ -3,9 +3,10 @@
  * `follow` among whole nodes. Each key is a letter, and the first byte stands for its value. */
 #include "node/listing/follow/cursor.h"
 #include "node/machine.h"
-#include "node/store/index/newest.h"
+#include "node/store/private.h"
 #include "proto/msgpack/tree.h"
 #include "tests/unit/support/node_fixture.h"
+#include "tests/unit/support/twin_bucket.h"
 
 #include <stdio.h>
 
@@ -509,6 +510,70 @@ static void test_deletes_are_kept_as_long_as_the_bucket_says(void **state)
     assert_int_equal(records_at(f, 0), 2);
 }
 
+static void keep_the_twin(struct node_config *config)
+{
+    static struct node_bucket bucket = {.keep_deletes_ms = 60000};
+
+    (void)snprintf(bucket.name, sizeof(bucket.name), "%s", twin_bucket("b", false, 0).text);
+    purge_soon(config);
+    config->buckets = &bucket;
+    config->bucket_count = 1;
+}
+
+static void test_a_bucket_with_the_same_shared_tag_keeps_no_deletes_of_this_one(void **state)
+{
+    struct fixture *f = followed(state, keep_the_twin);
+    const uint64_t twin = store_bucket_id(text(twin_bucket("b", false, 0).text), false);
+    const uint64_t unknown = store_bucket_id(text(twin_bucket("b", false, 1).text), false);
+    const unsigned partition = (unsigned)follower.partitions['b'];
+    const struct bookmark before = bookmarks_now(replica_of(f, 0));
+
+    write_keys(f, 0, "b", NULL);
+    node_rig_run(&f->rig, 10000);
+    assert_int_equal(records_at(f, 0), 2);
+    for (unsigned starts = 0; starts < 2; starts++) { /* Nor does the purge reset its followers. */
+        assert_true(bookmarks_is_valid(replica_of(f, 0), before, partition, twin));
+        assert_false(bookmarks_is_valid(replica_of(f, 0), before, partition, unknown));
+        restart(f, 0, true);
+    }
+    bookmarks_note_follower(replica_of(f, 0), unknown);
+    assert_false(bookmarks_is_valid(replica_of(f, 0), before, partition, unknown));
+}
+
+/* As after an upgrade from a node before 0.9. */
+static void share_the_tags(struct fixture *f)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        struct store *store = replica_of(f, i)->store;
+        const unsigned shared = bucket_id_shared_tag(store_bucket_id(text("b"), false));
+        struct index_cursor cursor = {0};
+
+        memset(&store->tags, 0, sizeof(store->tags));
+        for (struct entry *entry; (entry = store_index_next(&store->index, &cursor));) {
+            entry_set_tag(entry, shared);
+            store->tags.counts[shared]++;
+        }
+    }
+}
+
+static void test_entries_with_a_shared_tag_are_reported_and_their_purge_resets(void **state)
+{
+    struct fixture *f = followed(state, purge_soon);
+    const struct follower away = follower;
+
+    write_keys(f, 0, "b", NULL);
+    share_the_tags(f);
+    assert_string_equal(catch_up(f, 0), "a1c1");
+    for (unsigned ms = 0; records_at(f, 0) + records_at(f, 1) + records_at(f, 2) > 6; ms++) {
+        assert_in_range(ms, 0, 10000);
+        share_the_tags(f); /* The scrub would give them own tags. */
+        node_rig_run(&f->rig, 1);
+    }
+    follower = away;
+    assert_string_equal(catch_up(f, 0), "a1c1");
+    assert_string_equal(follower.cause, "purge");
+}
+
 static void test_one_node_can_purge_kept_deletes_to_make_room(void **state)
 {
     struct fixture *f = followed(state, keep_for_a_minute);
@@ -705,7 +770,7 @@ static void test_a_search_visits_few_entries_beside_the_changes(void **state)
     struct store *store = replica_of(followed(state, NULL), 0)->store;
     struct store_record record = {.key = {.bucket = text("other"), .key = text("k")},
                                   .object = text("x")};
-    struct change_search search = {.tag = store_key_tag(&record.key)};
+    struct change_search search = {.bucket_id = store_key_bucket_id(&record.key)};
     CLEANUP(buffer_fini) struct buffer found = {0};
     const uint64_t first = store_next_sequence(store);
     const unsigned partitions = replica_of(*state, 0)->env->config.partitions;
@@ -731,7 +796,7 @@ static void test_a_search_from_now_on_visits_no_old_entries(void **state)
     struct fixture *f = *state;
     struct store_record record = {.key = {.bucket = text("b"), .key = text("k")},
                                   .object = text("x")};
-    struct change_search search = {.tag = store_key_tag(&record.key)};
+    struct change_search search = {.bucket_id = store_key_bucket_id(&record.key)};
     CLEANUP(buffer_fini) struct buffer found = {0};
     struct store *store;
     uint64_t write, now;
@@ -792,6 +857,10 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_one_node_can_purge_kept_deletes_to_make_room, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(
+            test_a_bucket_with_the_same_shared_tag_keeps_no_deletes_of_this_one, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_entries_with_a_shared_tag_are_reported_and_their_purge_resets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_expiry_comes_without_a_write_while_an_owner_is_away,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_each_expired_part_brings_the_key_again, setup,

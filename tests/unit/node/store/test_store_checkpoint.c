@@ -5,6 +5,7 @@
 #include "node/store/private.h"
 #include "node/store/recovery/checkpoint.h"
 #include "tests/unit/support/store_rig.h"
+#include "tests/unit/support/twin_bucket.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -296,8 +297,8 @@ static unsigned selected(struct rig *rig, const char *bucket)
     return store_select(rig->store, &selection, items, KEYS);
 }
 
-/* Stops the store as the version without tags did. */
-static void stop_untagged(struct rig *rig)
+/* Stops the store as an earlier release did, whose entries all have this tag. */
+static void stop_as_before(struct rig *rig, uint64_t format, unsigned tag)
 {
     CLEANUP(buffer_fini) struct buffer root = {0};
     struct log_location location = {.store_id = rig->options.store_id, .offset = LOG_CHUNK_SIZE};
@@ -307,7 +308,8 @@ static void stop_untagged(struct rig *rig)
     struct bytes bytes;
 
     for (struct entry *entry; (entry = store_index_next(&rig->store->index, &cursor));)
-        entry_set_tag(entry, 0);
+        entry_set_tag(entry, tag);
+    memset(&rig->store->tags, 0, sizeof(rig->store->tags));
     rig->store->checkpoint.outdated = true;
     rig_stop(rig);
     rig_end(rig, RIG_KILL);
@@ -316,36 +318,45 @@ static void stop_untagged(struct rig *rig)
                           LOG_RECORD_SIZE + sizeof(object), &bytes));
     assert_int_equal(log_decode_record(location, bytes, &record), 0);
     memcpy(object, record.record.object.data, sizeof(object));
-    bytes_store64(object, UINT64_MAX - 1);
+    bytes_store64(object, format);
     record.record.object = bytes_of(object, sizeof(object));
     log_append_record(&root, location, &record);
     disk_write(&rig->disk, location.segment, location.offset, buffer_bytes(&root));
 }
 
-static void test_an_older_checkpoint_loads_and_the_scrub_adds_its_tags(void **state)
+static void check_older_tags(uint64_t format, unsigned tag, const char *other)
 {
     struct rig rig;
     unsigned keys;
 
-    (void)state;
     init(&rig);
     reopen(&rig);
     keys = (unsigned)rig_status(&rig).keys;
     assert_in_range(keys, 1, KEYS);
     assert_int_equal(selected(&rig, "b"), keys);
-    assert_int_equal(selected(&rig, "other"), 0);
-    stop_untagged(&rig);
+    assert_int_equal(selected(&rig, other), 0);
+    stop_as_before(&rig, format, tag);
     rig_open(&rig);
     assert_true(rig_status(&rig).from_checkpoint);
     assert_fine(rig_check(&rig), 0);
     assert_int_equal(selected(&rig, "b"), keys);
-    assert_int_equal(selected(&rig, "other"), keys);
+    assert_int_equal(selected(&rig, other), keys);
     rig_scrub(&rig, SEGMENT);
+    assert_int_equal(selected(&rig, "b"), keys);
     rig_stop(&rig);
     reopen(&rig);
     assert_int_equal(selected(&rig, "b"), keys);
-    assert_int_equal(selected(&rig, "other"), 0);
+    assert_int_equal(selected(&rig, other), 0);
     rig_fini(&rig);
+}
+
+static void test_an_older_checkpoint_loads_and_the_scrub_adds_its_tags(void **state)
+{
+    const unsigned shared = bucket_id_shared_tag(store_bucket_id(bytes_of_string("b"), false));
+
+    (void)state;
+    check_older_tags(UINT64_MAX - 1, 0, "other");
+    check_older_tags(UINT64_MAX - 2, shared, twin_bucket("b", false, 0).text);
 }
 
 /* A round that was under way counts for nothing, and the next one for all. */

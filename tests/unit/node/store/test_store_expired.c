@@ -162,7 +162,7 @@ static unsigned noticed_by(uint64_t wall_ms, uint64_t since)
     unsigned count = 0;
 
     for (unsigned tag = 0; tag < STORE_TAGS; tag++)
-        store_follow_tag(rig.store, tag);
+        store_follow_bucket(rig.store, tag);
     rig_pass(&rig, 1000);
     store_expire(rig.store, wall_ms);
     cursor = store_index_from(&rig.store->index, 0);
