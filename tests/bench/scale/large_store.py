@@ -91,7 +91,7 @@ class Run:
     def join(self) -> Figures:
         """The new node takes half of the partitions, so the old one must skip the others."""
         with self.on_copy() as disk:
-            command(self.node, 'replicas 1 --force --wait')
+            command(self.node, 'replicas 1 --wait')
             other = self.newcomer()
             figures = self.measure(disk, lambda: command(self.node, 'add b'), self.has_moved)
             other.kill()
@@ -110,19 +110,19 @@ class Run:
         other.wipe()
         self.node.stop()
         with confined(self.node, self.memory) as disk:
-            figures = self.measure(disk, other.start,
-                                   lambda: other.serves() and other.status()['keys'] == keys)
+            figures = self.measure(disk, lambda: wait_until('b serves', other.start().serves),
+                                   lambda: other.status()['keys'] == keys)
             other.kill()
         other.wipe()
         shutil.rmtree(self.node.data)
         kept.rename(self.node.data)
         return figures
 
-    def all(self) -> dict[str, Figures]:
+    def rows(self, names: list[str]) -> dict[str, Figures]:
         found = {}
-        for work in (self.backup, self.join, self.refill):
-            found[work.__name__] = each = work()
-            print(f'  {work.__name__:7} {each.keys_per_s:8,.0f} keys/s {each.reads_per_key:7.3f} reads and '
+        for name in names:
+            found[name] = each = getattr(self, name)()
+            print(f'  {name:7} {each.keys_per_s:8,.0f} keys/s {each.reads_per_key:7.3f} reads and '
                   f'{each.bytes_per_key / 1000:.1f} kB a key', flush=True)
         return found
 
@@ -139,6 +139,7 @@ def reorder(node: Node, memory: int) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument('rows', nargs='*', default=['backup', 'join', 'refill'], help='backup, join, refill')
     parser.add_argument('--memory-mib', type=int, default=128, help='of the node (128)')
     parser.add_argument('--times', type=float, default=10, help='the size of the store over that (10)')
     parser.add_argument('--seconds', type=float, default=15, help='for each measurement of 0.8 (15)')
@@ -156,10 +157,10 @@ def main() -> int:
         insert(node, keys, seconds=PATIENCE_S)
         node.stop()
         print(f'0.8, with {keys:,} keys in {keys * RECORD_SIZE / 1e6:,.0f} MB', flush=True)
-        before = Run(cluster, node, memory, arguments.seconds).all()
+        before = Run(cluster, node, memory, arguments.seconds).rows(arguments.rows)
         node.program = SHOALD
         reorder(node, memory)
-        after = Run(cluster, node, memory, PATIENCE_S).all()
+        after = Run(cluster, node, memory, PATIENCE_S).rows(arguments.rows)
     ratios = {name: after[name].keys_per_s / before[name].keys_per_s for name in before}
     print('times as fast as 0.8:', ', '.join(f'{name} {ratio:.1f}' for name, ratio in ratios.items()))
     return int(min(ratios.values()) < GOAL)
