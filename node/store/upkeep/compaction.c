@@ -302,9 +302,10 @@ static void hold_if_live(struct store *store, const struct scan_item *item)
     if (item->object_damaged)
         compaction->damaged_at = MIN(compaction->damaged_at, item->offset);
     if (log_is_removal(item->record.kind)
-            ? !item->object_damaged
-            : store_index_find_at(&store->index, position, compaction->scan.segment,
-                                  item->offset) != NULL)
+            ? !item->object_damaged && store_reorder_is_last_round(&store->reorder)
+            : store_reorder_holds(&store->reorder, position) &&
+                  store_index_find_at(&store->index, position, compaction->scan.segment,
+                                      item->offset) != NULL)
         store_held_add(compaction, item);
 }
 
@@ -319,7 +320,7 @@ static void take_void(struct store *store, const struct scan_item *item)
     assert(copy.kind == LOG_VOID);
     while (reader.rest.size >= 8)
         needed |= store_writer_voided(&store->writer, reader_u64(&reader));
-    if (!item->object_damaged && needed)
+    if (!item->object_damaged && needed && store_reorder_is_last_round(&store->reorder))
         append_copy(store, &copy, &segment, &offset);
 }
 
@@ -410,6 +411,12 @@ static void scan_victims(struct store *store, struct effects *effects)
                 break;
             begin_victim(store);
         }
+    }
+    if (compaction->victim == compaction->victims.count &&
+        !store_reorder_is_last_round(&store->reorder)) {
+        store->reorder.round++;
+        compaction->victim = 0;
+        begin_victim(store);
     }
     compaction->more_to_read = compaction->victim < compaction->victims.count;
     compaction->bucket = 0;

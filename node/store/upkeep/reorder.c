@@ -11,6 +11,7 @@ enum {
     LEAD_MIN = 32,      /* with less, it was too slow */
     RATE_MAX = 8 << 20, /* no loop copies LEAD_MIN times as fast beside its requests */
     RATE_MS = 1000,
+    ROUNDS_MAX = 4,
     REST_FACTOR = 64, /* after a pass that was too slow, its limit holds so many times as long */
 };
 
@@ -103,15 +104,20 @@ static void part_from(struct store *store, bool copies)
 static void begin_pass(struct store *store, const struct store_victims *victims)
 {
     struct store_reorder *reorder = &store->reorder;
+    uint64_t rounds;
 
     assert(!reorder->runs && victims->live > 0);
+    rounds = 1 + (victims->live - 1) / store_held_reorder_max(store, victims->live);
+    reorder->rounds =
+        store->options.reorder_eagerly ? 2 : (unsigned)MIN(rounds, (uint64_t)ROUNDS_MAX);
+    reorder->round = 0;
     part_from(store, false);
     reorder->runs = true;
     reorder->begun_ms = store->now_ms;
     reorder->fresh_bytes = fresh_bytes(store);
     reorder->spent_bytes = store->compaction.spent;
     reorder->live_bytes = victims->live;
-    reorder->lead = LEAD * (victims->room + victims->live) / victims->live;
+    reorder->lead = LEAD * (reorder->rounds * victims->room + victims->live) / victims->live;
     reorder->total_bytes += victims->live;
 }
 
@@ -146,6 +152,16 @@ void store_reorder_choose(struct store *store, struct store_victims *victims)
         begin_pass(store, victims);
     else if (store_space_allows_growth(store, store->writer.segment_bytes))
         part_from(store, true);
+}
+
+bool store_reorder_holds(const struct store_reorder *reorder, uint64_t position)
+{
+    return !reorder->runs || (position >> 32) * reorder->rounds >> 32 == reorder->round;
+}
+
+bool store_reorder_is_last_round(const struct store_reorder *reorder)
+{
+    return !reorder->runs || reorder->round + 1 == reorder->rounds;
 }
 
 bool store_reorder_is_behind(const struct store *store)

@@ -19,12 +19,18 @@ struct store_reorder {
     /* The pass that is under way, and the figures at its beginning. */
     bool runs;
     uint64_t begun_ms, fresh_bytes, spent_bytes, live_bytes;
-    uint64_t lead; /* bytes that it must read or copy for each fresh byte */
+    unsigned round, rounds; /* see store_reorder_holds */
+    uint64_t lead;          /* bytes that it must read or copy for each fresh byte */
 };
 
 void store_reorder_tick(struct store *store);
 /* Chooses victims if compaction has found no others, and a pass should begin. */
 void store_reorder_choose(struct store *store, struct store_victims *victims);
+/* A pass that cannot hold its victims in memory reads them in several rounds, and copies one part
+ * of the ring in each. Its runs are no longer for that, but a reader meets fewer of them at a time,
+ * and needs less cache. Any other pass has one round, which holds all positions. */
+bool store_reorder_holds(const struct store_reorder *reorder, uint64_t position);
+bool store_reorder_is_last_round(const struct store_reorder *reorder);
 /* Whether the pass must hurry, because too many puts would otherwise land between its copies. */
 bool store_reorder_is_behind(const struct store *store);
 void store_reorder_end_pass(struct store *store); /* any pass of compaction */

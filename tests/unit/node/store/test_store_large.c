@@ -186,6 +186,38 @@ static void test_an_old_store_is_reordered_once(void **state)
     assert_reads(1, KEYS / 20);
 }
 
+static void test_a_small_buffer_does_not_make_more_runs_than_the_cache_can_follow(void **state)
+{
+    (void)state;
+    rig.options.memory.buffer = MIB / 8;
+    rig_open(&rig);
+    load();
+    rest();
+    assert_reads(1, KEYS / 20);
+}
+
+/* The oldest segment stays, so the removals must be copied. */
+static void test_removed_keys_stay_removed(void **state)
+{
+    enum { LARGE = 40000, OLD_KEYS = SEGMENT / LARGE };
+    struct merkle_item item;
+    uint64_t write;
+
+    (void)state;
+    rig.options.checkpoint_bytes = UINT64_MAX;
+    rig_open(&rig);
+    run(OLD_KEYS + 2, 1, LARGE);
+    assert_int_equal(store_merkle_source(rig.store).items(
+                         rig.store, (struct merkle_range){prng_mix(1), 64}, &item, 1),
+                     1);
+    assert_int_equal(store_erase_items(rig.store, &item, 1, &write), 0);
+    load();
+    rest();
+    assert_true(rig_has_file(&rig, 1) && !rig_has_file(&rig, 2));
+    restart();
+    assert_int_equal(rig_status(&rig).keys, world.keys - 1);
+}
+
 static void test_a_store_that_fits_is_not_rewritten(void **state)
 {
     (void)state;
@@ -337,6 +369,8 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_an_old_store_is_reordered_once),
+        TEST(test_a_small_buffer_does_not_make_more_runs_than_the_cache_can_follow),
+        TEST(test_removed_keys_stay_removed),
         TEST(test_a_store_that_fits_is_not_rewritten),
         TEST(test_large_records_and_those_of_a_refill_are_not_rewritten),
         TEST(test_it_keeps_ahead_of_a_steady_load_in_small_steps),
