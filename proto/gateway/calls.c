@@ -9,6 +9,7 @@
 
 enum { REFUSED_UNGUARDED = -1, REFUSED_NO_TOKEN = -2 }; /* beside libshoal's outcomes */
 enum { PAUSE_US = 50 * 1000, HALF_CLOSE_US = 250 * 1000 };
+enum { GIVING_UP_WEIGHT = 9, IMPATIENT = 4 * GIVING_UP_WEIGHT };
 
 static void end_call(struct gateway_call *call, struct shoal_reply *reply)
 {
@@ -16,6 +17,7 @@ static void end_call(struct gateway_call *call, struct shoal_reply *reply)
 
     connection->calls--;
     connection->wait_id = 0;
+    connection->awaited = NULL;
     gateway_touch(connection);
     call->done(call, reply);
     shoal_reply_fini(reply);
@@ -27,15 +29,34 @@ static struct gateway_call *call_of(uint64_t tag)
     return (struct gateway_call *)(uintptr_t)tag;
 }
 
-bool gateway_caller_has_left(const struct gateway_call *call)
+/* A client that half-closes right behind its request still wants the answer. */
+static bool caller_has_given_up(const struct gateway_call *call)
 {
-    return call->connection->gone ||
-           call->connection->input_ended_us > call->began_us + HALF_CLOSE_US;
+    return call->is_awaited && call->connection->closed_us > call->began_us + HALF_CLOSE_US;
 }
 
 bool gateway_call_is_unwanted(uint64_t tag)
 {
-    return call_of(tag)->is_optional && gateway_caller_has_left(call_of(tag));
+    return call_of(tag)->is_optional && caller_has_given_up(call_of(tag));
+}
+
+/* If more than a tenth of the callers give up, their patience counts instead of the timeout. */
+void calls_note_close(struct gateway_connection *connection)
+{
+    const struct gateway *gateway = connection->gateway;
+    struct gateway_tenant *tenant = connection->tenant;
+
+    if (connection->closed_us)
+        return;
+    connection->closed_us = gateway->now_us;
+    if (!connection->awaited || !caller_has_given_up(connection->awaited) || connection->wait_id ||
+        !tenant)
+        return;
+    tenant->impatience = MIN(tenant->impatience + GIVING_UP_WEIGHT, 2U * IMPATIENT);
+    if (tenant->impatience >= IMPATIENT && gateway->driver->hurry) {
+        gateway->driver->hurry(tenant, gateway->now_us - connection->awaited->began_us,
+                               gateway->now_us + gateway_timeout_us(gateway));
+    }
 }
 
 /* It has timed out in libshoal's queue. Callers know a refusal better than a timeout. */
@@ -52,6 +73,8 @@ void gateway_take_replies(struct gateway_tenant *tenant)
     while (shoal_next(tenant->shoal, &reply)) {
         struct gateway_call *call = call_of(reply.tag);
 
+        if (tenant->impatience > 0 && !caller_has_given_up(call))
+            tenant->impatience--;
         if (was_never_sent(&reply))
             (void)snprintf(reply.code, sizeof(reply.code), "overloaded");
         if (!reply.failed || strcmp(reply.code, "conflict") == 0) {
@@ -77,6 +100,7 @@ void gateway_submitted(struct gateway_call *call, int outcome)
 
     connection->calls++;
     call->began_us = connection->gateway->now_us;
+    connection->awaited = call->is_awaited ? call : NULL;
     if (outcome == 0)
         return;
     if (connection->gateway->needs_guard && !connection->gateway->guarded)

@@ -88,6 +88,7 @@ void gateway_hang_up(struct gateway_connection *connection)
     if (connection->gone)
         return;
     connection->gone = true;
+    calls_note_close(connection);
     connection->gateway->driver->hang_up(connection);
     connection->counters->connections--;
     connection->unsent = 0;
@@ -170,8 +171,8 @@ struct gateway_connection *gateway_accept(struct gateway *gateway, enum gateway_
 
 void gateway_received(struct gateway_connection *connection, size_t size)
 {
-    if (connection->input_ended && !connection->input_ended_us)
-        connection->input_ended_us = connection->gateway->now_us;
+    if (connection->input_ended)
+        calls_note_close(connection);
     if (connection->progress & GATEWAY_CLOSE)
         buffer_clear(&connection->input);
     else if (connection->read_by_us)

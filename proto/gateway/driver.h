@@ -16,6 +16,7 @@ struct gateway_tenant {
     struct shoal *shoal;
     void *watcher; /* the driver's */
     unsigned connections;
+    unsigned impatience; /* it grows when its callers give up (calls.c) */
     bool has_token;
     bool proven; /* a node has served it, or it has no token */
     uint64_t opened_us, used_us;
@@ -34,6 +35,8 @@ struct gateway_driver {
     /* As shoal_register_submit, but ahead of all other requests; it may be NULL. */
     int (*submit_urgent)(struct shoal *shoal, const struct shoal_register_request *request,
                          uint64_t *ret_id);
+    /* As libshoal's queue_hurry; it may be NULL. */
+    void (*hurry)(struct gateway_tenant *tenant, uint64_t patience_us, uint64_t until_us);
     void (*measure)(struct gateway *gateway); /* sets `handle_memory`; it may be NULL */
     void (*log)(const char *line);
     /* Calls `work`, but abandons it after `limit_us` of processor time. Returns the time that it
@@ -84,6 +87,7 @@ bool redis_turns_wait(const struct gateway *gateway); /* for the next round of t
 void redis_turns_resume(struct gateway *gateway);
 void redis_scripts_free(struct gateway *gateway);
 void calls_end_due(struct gateway *gateway);
+void calls_note_close(struct gateway_connection *connection);
 bool tenants_lack_token(const struct gateway_connection *connection); /* and the nodes want one */
 void tenants_leave(struct gateway_connection *connection);
 void tenants_sweep(struct gateway *gateway, bool all);

@@ -122,7 +122,8 @@ struct gateway_connection {
     size_t unsent, counted; /* bytes that the driver holds; its share of gateway->memory */
     uint64_t read_by_us, write_by_us; /* deadlines of a slow client; 0: none */
     uint64_t opened_us, active_us;
-    uint64_t input_ended_us;
+    struct gateway_call *awaited; /* the call under way that has `is_awaited`; NULL: none */
+    uint64_t closed_us;           /* when its input ended, or its socket was closed */
 };
 
 /* The protocol embeds it in its request, and fills the first group. It may be used again as soon
@@ -132,8 +133,8 @@ struct gateway_call {
     /* `reply` is NULL after a pause. The core ends the reply afterwards; to keep it, copy the
      * struct and zero the original. */
     void (*done)(struct gateway_call *call, struct shoal_reply *reply);
-    bool
-        is_optional; /* it fails unsent if its client gives up while it waits in libshoal's queue */
+    bool is_awaited;  /* its client waits for nothing else, so a close says that it has given up */
+    bool is_optional; /* it then fails, unless libshoal has sent it */
 
     uint64_t began_us;
     STAILQ_ENTRY(gateway_call) link;
@@ -171,10 +172,6 @@ void gateway_submitted(struct gateway_call *call, int outcome);
     ((request)->tag = (uintptr_t)(call),                                                           \
      gateway_submitted((call), submit(gateway_handle((call)->connection), (request),               \
                                       &(call)->connection->wait_id)))
-
-/* Whether its client has waited for the answer, and has then closed the connection. A client that
- * half-closes right behind its request still wants the answer. */
-bool gateway_caller_has_left(const struct gateway_call *call);
 
 /* Of a request that names none. */
 static inline uint64_t gateway_timeout_us(const struct gateway *gateway)

@@ -114,15 +114,15 @@ struct client {
     uint64_t refresh_us;         /* from then on a request makes the layout wanted */
     uint64_t layout_us;          /* not to be asked for before */
     bool layout_wanted;
-    bool layout_is_from_unfit;        /* so it holds only until a fit node is connected */
-    char zone[CLIENT_ZONE_SIZE];      /* "": none */
-    enum consistency level;           /* for requests that name none; CONSISTENCY_NONE: none */
-    uint64_t round_trip_us;           /* the shortest time in which the region has answered */
-    uint64_t look_us, ping_us;        /* health.h; UINT64_MAX: nothing is due */
-    bool ignores_unfit, ignores_slow; /* too many nodes ail to avoid them (health.h) */
-    bool has_room;                    /* a link's output is no longer full (queue.h) */
-    uint32_t answers;                 /* counts them, and wraps around */
-    uint64_t newest_first_us;         /* until then, because callers leave before their timeouts */
+    bool layout_is_from_unfit;            /* so it holds only until a fit node is connected */
+    char zone[CLIENT_ZONE_SIZE];          /* "": none */
+    enum consistency level;               /* for requests that name none; CONSISTENCY_NONE: none */
+    uint64_t round_trip_us;               /* the shortest time in which the region has answered */
+    uint64_t look_us, ping_us;            /* health.h; UINT64_MAX: nothing is due */
+    bool ignores_unfit, ignores_slow;     /* too many nodes ail to avoid them (health.h) */
+    bool has_room;                        /* a link's output is no longer full (queue.h) */
+    uint32_t answers;                     /* counts them, and wraps around */
+    uint64_t patience_us, hurry_until_us; /* see queue_hurry; 0: callers wait for their timeouts */
     /* Optional. True: the caller of this unsent request has left, so it fails at once. */
     bool (*is_unwanted)(uint64_t tag);
     uint64_t wake_us; /* not later than anything else is due */

@@ -153,6 +153,7 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     pending->request.id = pending_msgid(&turn->client->pending, pending);
     pending->attempts++;
     pending->link = link->id;
+    pending->sent_us = turn->now_us;
     pending_move(&turn->client->pending, pending, PENDING_SENT);
 
     if (pending_reads_first(pending)) {
@@ -169,6 +170,7 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     health_look_soon(turn);
     link->under_way++;
     link->waits += pending->waits;
+    pending->load = link->under_way - link->waits;
     link->under_way_bytes += pending->waits ? 0 : pending->size;
     dispatch_wake(turn->client, pending->deadline_us + CLIENT_GRACE_US);
     if (pending->overwrite.in_line)
@@ -343,6 +345,8 @@ void dispatch_waiting(struct client_turn *turn)
 
     if (turn->client->ping_us != UINT64_MAX) /* some node ails, or did so lately */
         health_limit_avoiding(turn->client);
+    if (turn->client->patience_us)
+        queue_review_hurry(turn);
     turn->client->has_room = false;
     while ((pending = pending_at(table, table->waiting.first))) {
         struct link *link;
@@ -576,6 +580,8 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
     struct client *client = turn->client;
     struct reply_notes notes;
 
+    if (client->patience_us && !pending->waits)
+        queue_note_haste(turn, pending, link);
     if (response->failed && end_late(turn, pending, index, link, response))
         return;
     if (client->regions.count > 1)

@@ -158,7 +158,8 @@ struct link *endpoint_urgent(const struct endpoints *endpoints, unsigned index)
 
 bool link_is_ready(const struct link *link)
 {
-    return link_answers(link) && link->under_way - link->waits < link->under_way_max &&
+    return link_answers(link) &&
+           link->under_way - link->waits < MIN(link->under_way_max, link->quarters_max / 4) &&
            link->under_way_bytes < ENDPOINT_PIPELINE_BYTES_MAX;
 }
 
@@ -284,6 +285,7 @@ void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, u
                           .state = LINK_DIALLING,
                           .since_us = now_us,
                           .under_way_max = ENDPOINT_PIPELINE_MAX,
+                          .quarters_max = 4 * ENDPOINT_PIPELINE_MAX,
                           .out_size_max = ENDPOINT_OUTPUT_SIZE};
 }
 

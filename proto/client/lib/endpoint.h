@@ -65,6 +65,7 @@ struct link {
     uint64_t probe_us;  /* when it was asked whether it lives; 0: no question is open */
     uint64_t secure_us; /* TLS: until then the node may take for the handshake and the greeting */
     unsigned under_way, under_way_max;
+    unsigned quarters_max; /* another limit of `under_way`, times four (queue_hurry) */
     struct link_answers answers;
     uint64_t under_way_bytes;
     unsigned waits; /* of those under way: they wait for a change, and their bytes do not count */

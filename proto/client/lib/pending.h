@@ -43,7 +43,8 @@ struct pending {
     uint8_t *memory;
     uint64_t submitted_us;
     uint64_t deadline_us; /* the request's own; the answer may take a little longer */
-    uint64_t resume_us;
+    uint64_t resume_us, sent_us;
+    unsigned load;           /* of its link when it was sent, with itself */
     uint32_t answers_before; /* the client's count of answers at its submission */
     uint64_t link;           /* that it was last given to; 0: none yet */
     uint64_t size;           /* what it adds to its link's bytes under way */

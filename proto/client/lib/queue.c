@@ -20,7 +20,7 @@ bool queue_is_overdue(const struct client_turn *turn, const struct pending *olde
     const uint64_t waited_us = turn->now_us - oldest->submitted_us;
     const uint32_t answers = turn->client->answers - oldest->answers_before;
 
-    if (turn->now_us < turn->client->newest_first_us)
+    if (turn->client->patience_us)
         return true;
     return waited_us > timeout_us / 2 &&
            (waited_us > timeout_us / 8 * 7 || count * waited_us > answers * (timeout_us / 4 * 3));
@@ -40,8 +40,6 @@ struct pending *queue_next(struct client_turn *turn, struct pending *first)
     if (first->urgent || first->link || turn->now_us >= first->deadline_us)
         return first;
     if (is_unwanted(turn, first)) {
-        /* So callers have less time than their timeouts say, and the next oldest will leave too. */
-        client->newest_first_us = turn->now_us + (turn->now_us - first->submitted_us);
         first->deadline_us = turn->now_us;
         return first;
     }
@@ -112,4 +110,51 @@ void queue_forget_answers(struct link *link)
 {
     link->answers.size = 0;
     link->under_way_max = ENDPOINT_PIPELINE_MAX;
+}
+
+/* --- callers that leave early --- */
+
+void queue_hurry(struct client *client, uint64_t patience_us, uint64_t until_us)
+{
+    const struct endpoints *endpoints = &client->endpoints;
+
+    /* What is under way now takes at least that long, so half of it is enough. */
+    for (unsigned i = 0; !client->patience_us && i < endpoints->count; i++) {
+        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
+            struct link *link = &endpoints->at[i].links[lane];
+
+            if (link->state == LINK_UP)
+                link->quarters_max = MAX(2 * (link->under_way - link->waits), 4U);
+        }
+    }
+    client->patience_us = patience_us;
+    client->hurry_until_us = until_us;
+}
+
+/* In each round trip the window doubles while answers are quick, and grows by a quarter while they
+ * are in good time. A late answer shrinks it to the load that would have taken half of the time. */
+void queue_note_haste(struct client_turn *turn, const struct pending *pending, struct link *link)
+{
+    const uint64_t took_us = turn->now_us - pending->sent_us,
+                   patience_us = turn->client->patience_us;
+    const unsigned used = 4 * (link->under_way - link->waits + 1);
+    const uint64_t fitting = (pending->load * patience_us * 2) / MAX(took_us, UINT64_C(1));
+
+    if (took_us > patience_us / 3 * 2)
+        link->quarters_max = MIN(link->quarters_max, (unsigned)MAX(fitting, UINT64_C(4)));
+    else if (link->quarters_max < MIN(2 * used, 4U * ENDPOINT_PIPELINE_MAX))
+        link->quarters_max += took_us < patience_us / 8 ? 4 : 1;
+}
+
+void queue_review_hurry(struct client_turn *turn)
+{
+    const struct endpoints *endpoints = &turn->client->endpoints;
+
+    if (turn->now_us < turn->client->hurry_until_us)
+        return;
+    turn->client->patience_us = 0;
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++)
+            endpoints->at[i].links[lane].quarters_max = 4 * ENDPOINT_PIPELINE_MAX;
+    }
 }

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * libshoal under overload (manual/operate/overload.md). Requests wait in the list `waiting`, where
- * they can still be reordered and dropped, until a link has room in both of its windows:
+ * they can still be reordered and dropped, until a link has room in its windows:
  *
  * - Its output holds about as many bytes as its socket takes at once.
- * - If its answers are large, it is owed only as many as it delivers in a quarter of a timeout. */
+ * - If its answers are large, it is owed only as many as it delivers in a quarter of a timeout.
+ *
+ * The gateway's callers may leave long before their timeouts, which the nodes cannot know. While
+ * they do, the newest requests go first, and a third window keeps the queue out of the nodes. */
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
@@ -27,5 +30,11 @@ bool queue_expects_room(struct client_turn *turn, unsigned index);
 
 void queue_note_answer(struct client_turn *turn, const struct pending *pending, struct link *link,
                        size_t size);
+/* Callers give up after `patience_us`. That holds until `until_us`, unless it is told again. */
+void queue_hurry(struct client *client, uint64_t patience_us, uint64_t until_us);
+/* These two are for a client in such a hurry: after each answer, and before it sends. */
+void queue_note_haste(struct client_turn *turn, const struct pending *pending, struct link *link);
+void queue_review_hurry(struct client_turn *turn);
+
 /* A silent link is not busy with answers, so their size does not limit it. */
 void queue_forget_answers(struct link *link);

@@ -146,7 +146,7 @@ static struct http_request *request_new(struct gateway_connection *connection, s
     struct http_request *request = mem_alloc(sizeof(*request) + head.size);
 
     request->call.connection = connection;
-    request->call.is_optional = true;
+    request->call.is_awaited = request->call.is_optional = true;
     request->gateway = connection->gateway;
     request->began_us = connection->gateway->now_us;
     request->head_size = head.size;

@@ -5,6 +5,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/io/handle.h"
 #include "proto/client/lib/footprint.h"
+#include "proto/client/lib/queue.h"
 #include "proto/client/lib/watch/waits.h"
 #include "proto/gateway/io/server.h"
 
@@ -65,6 +66,11 @@ int handles_submit_urgent(struct shoal *shoal, const struct shoal_register_reque
                           uint64_t *ret_id)
 {
     return handle_submit_register(shoal, request, CLIENT_URGENT, ret_id);
+}
+
+void handles_hurry(struct gateway_tenant *tenant, uint64_t patience_us, uint64_t until_us)
+{
+    queue_hurry(&tenant->shoal->client, patience_us, until_us);
 }
 
 void handles_measure(struct gateway *gateway)

@@ -17,7 +17,9 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { CONNECTIONS_DEFAULT = 16384, ACCEPTS_MAX = 64, SPARE_DESCRIPTORS = 4096 };
+enum { CONNECTIONS_DEFAULT = 16384, SPARE_DESCRIPTORS = 4096 };
+/* In one round of the loop. The kernel's queue cannot skip the clients that have given up. */
+enum { ACCEPTS_MAX = 1024 };
 enum { MAPPED_SIZE = 4 << 20, HEAP_SLACK = 16 << 20 }; /* for mem_keep_little */
 static const double sweep_s = 0.5, stop_sweep_s = 0.05;
 
@@ -32,6 +34,7 @@ static const struct gateway_driver driver = {.open = handles_open,
                                              .hang_up = sockets_hang_up,
                                              .abandon = handles_abandon,
                                              .submit_urgent = handles_submit_urgent,
+                                             .hurry = handles_hurry,
                                              .measure = handles_measure,
                                              .log = log_line,
                                              .run_limited = watchdog_run,

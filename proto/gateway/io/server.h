@@ -73,6 +73,7 @@ void handles_close(struct gateway *gateway, struct gateway_tenant *tenant);
 bool handles_abandon(struct gateway_tenant *tenant, uint64_t id);
 int handles_submit_urgent(struct shoal *shoal, const struct shoal_register_request *request,
                           uint64_t *ret_id);
+void handles_hurry(struct gateway_tenant *tenant, uint64_t patience_us, uint64_t until_us);
 void handles_measure(struct gateway *gateway);
 void handles_trim(struct server *server); /* frees the buffers that they do not use now */
 /* Steps those that have work. Returns the milliseconds until one has more; -1: never. */

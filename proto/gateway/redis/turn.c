@@ -165,10 +165,10 @@ static void take_steps(struct redis_turn *turn)
     if (redis_plan_of(&leader->action) == PLAN_PUT && !needs_clock)
         turn->plan = PLAN_PUT;
     turn->call.connection = leader->root->session->connection;
+    turn->call.is_awaited =
+        leader->root->in_lockstep && leader->root->step_count == leader->root->session->load - 1;
     /* Redis would have carried out a write before its client left, so only a read is dropped. */
-    turn->call.is_optional = turn->plan == PLAN_READ && !turn->several_commands &&
-                             leader->root->in_lockstep &&
-                             leader->root->step_count == leader->root->session->load - 1;
+    turn->call.is_optional = turn->plan == PLAN_READ && !turn->several_commands;
 }
 
 /* The turn's next step after `step`, or its first. `left` begins as turn->taken. */

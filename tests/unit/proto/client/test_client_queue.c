@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The client machine under overload: the order of its queue, and the windows of its links. */
+#include "proto/client/lib/queue.h"
 #include "tests/unit/proto/client/client_rig.h"
 
 enum { MS = 1000, WINDOW = ENDPOINT_PIPELINE_MAX, OWED_MAX = 1024 };
@@ -112,6 +113,26 @@ static void test_goodput_holds_with_large_answers(void **state)
         work_ms(&node, 10, 1000);
     }
     assert_in_range(node.in_time, 480, 500);
+    finish(&node.f);
+}
+
+/* The timeout is 5 s, but only answers within a second count. The node gives 100 in that time. */
+static void test_goodput_holds_for_callers_that_leave_early(void **state)
+{
+    struct busy_node node;
+
+    (void)state;
+    start_busy(&node, 1);
+    queue_hurry(&node.f.client, SECOND, node.f.now_us + 15 * (uint64_t)SECOND);
+    for (unsigned ms = 0; ms < 15000; ms += 10) {
+        for (unsigned j = 0; j < 3; j++)
+            (void)submit_within(&node.f, get, 5000);
+        node.in_time = ms == 5000 ? 0 : node.in_time;
+        work_ms(&node, 10, 1000);
+    }
+    assert_in_range(node.in_time, 950, 1000);
+    work_ms(&node, 10, 1000);
+    assert_true(node.heard - node.answered >= WINDOW - 1); /* the hurry is over */
     finish(&node.f);
 }
 
@@ -327,6 +348,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_goodput_holds_at_any_load),
         cmocka_unit_test(test_goodput_holds_with_large_answers),
+        cmocka_unit_test(test_goodput_holds_for_callers_that_leave_early),
         cmocka_unit_test(test_a_deep_pipeline_that_fits_its_timeout_loses_nothing),
         cmocka_unit_test(test_a_burst_that_fits_its_timeout_loses_nothing),
         cmocka_unit_test(test_newest_first_does_not_reverse_the_writes_of_a_key),
