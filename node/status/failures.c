@@ -48,21 +48,28 @@ void failures_tick(struct node *node)
     }
 }
 
+static void observe_method(const struct node *node, unsigned method, struct loop_status *status)
+{
+    const uint64_t *before = node->findings.answers.at[0].requests[method];
+
+    for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
+        const uint64_t count = node->env.counters.requests[method][code] - before[code];
+
+        status->recent_answers[method] += count;
+        if (count > 0 && blamed_codes >> code & 1) {
+            status->recent_failures[method] += count;
+            status->failure_codes[method] |= UINT64_C(1) << code;
+        }
+    }
+}
+
 void failures_observe(const struct node *node, struct loop_status *status)
 {
-    const struct past_answers *past = &node->findings.answers;
-
-    for (unsigned method = RPC_HELLO; past->counting && method < METRICS_METHODS; method++) {
-        for (unsigned code = 0; metrics_is_data(method) && code < RPC_ERROR_COUNT; code++) {
-            const uint64_t count =
-                node->env.counters.requests[method][code] - past->at[0].requests[method][code];
-
-            status->recent_answers[method] += count;
-            if (count > 0 && blamed_codes >> code & 1) {
-                status->recent_failures[method] += count;
-                status->failure_codes[method] |= UINT64_C(1) << code;
-            }
-        }
+    if (!node->findings.answers.counting)
+        return;
+    for (unsigned method = RPC_HELLO; method < METRICS_METHODS; method++) {
+        if (metrics_is_data(method))
+            observe_method(node, method, status);
     }
 }
 
