@@ -516,7 +516,13 @@ static bool advise_on_lasting_cause(struct adviser *adviser, struct subject subj
     const struct peer *peer = peer_of(&adviser->node->peers, member->id);
     const bool alive = member->state == GOSSIP_ALIVE;
 
-    if (alive && member->meta.unfit & UNFIT_MISSES_WRITES) {
+    if (alive && member->meta.unfit & UNFIT_READ_ONLY) {
+        advise(
+            adviser, subject, "",
+            "%s was given up %s ago. It runs, but has no room to save its files. Make room on its "
+            "disk, and it rejoins by itself",
+            subject.name, ago);
+    } else if (alive && member->meta.unfit & UNFIT_MISSES_WRITES) {
         const struct unfit_text *text = unfit_text_of(member->meta.unfit & UNFIT_MISSES_WRITES);
 
         advise(adviser, subject, "", "%s was given up %s ago. It runs, but %s%s%s. %s",

@@ -319,7 +319,7 @@ static void test_a_member_that_was_given_up_while_it_runs_is_shown_with_the_caus
     node_rig_start(&f->rig, D);
     node_rig_run(&f->rig, 15000);
     assert_int_equal(node_of(f, A)->cluster.epoch->given_up.count, 1);
-    assert_verdict(f, A, "Needs attention", "It runs, but delta has no room to save its files");
+    assert_verdict(f, A, "Needs attention", "It runs, but has no room to save its files");
     node_rig_kill(&f->rig, D);
     node_rig_run(&f->rig, 15000);
     assert_verdict(f, A, "Needs attention", "rejoins by itself when it is started");
