@@ -33,11 +33,12 @@ static void leave_window(const struct requests *requests, struct request *reques
     const struct window_share *share = &request->admission.share;
 
     window_leave(window, share);
-    if (done)
+    if (done) {
         window_measure(window, share, request->options.timeout_ms, syncs_us_of(requests, request),
                        requests->env->now_us);
-    else if (requests->env->now_ms >= request->half_ms)
+    } else if (requests->env->now_ms >= request->half_ms) {
         window_note_timeout(window, share->begun_us, requests->env->now_us);
+    }
 }
 
 static void discharge(struct requests *requests, struct request *request, size_t answer_size,

@@ -53,30 +53,39 @@ static struct fair_key *share_key(struct fair_queue *queue, uint64_t name)
     return key;
 }
 
+static struct fair_line *line_new(struct map *lines, uint64_t name)
+{
+    struct fair_line *line = mem_alloc(sizeof(*line));
+
+    line->name = name;
+    TAILQ_INIT(&line->places);
+    map_set(lines, name, line);
+    return line;
+}
+
+static void join(struct fair_places *places, struct fair_place *place)
+{
+    TAILQ_INSERT_TAIL(places, place, in_line);
+}
+
+/* Goes up from the key, until it finds a line that is in the queue already. */
 void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
                     const uint64_t names[static FAIR_LEVELS])
 {
-    for (unsigned level = FAIR_LEVELS; level-- > 0;) {
+    for (unsigned level = FAIR_LEVELS; level-- > 0; place = &place->line->place) {
         /* Two connections that ask for the same key each have their own line for it. */
         const uint64_t name =
             map_key(names[level] + (level == FAIR_KEY ? names[FAIR_CONNECTION] : 0));
-        struct fair_line *line = map_get(&queue->lines[level], name);
-        const bool existed = line != NULL;
+        struct fair_line *known = map_get(&queue->lines[level], name);
 
-        if (!existed) {
-            line = mem_alloc(sizeof(*line));
-            line->name = name;
-            line->key = level == FAIR_KEY ? share_key(queue, map_key(names[FAIR_KEY])) : NULL;
-            TAILQ_INIT(&line->places);
-            map_set(&queue->lines[level], name, line);
-        }
-        place->line = line;
-        TAILQ_INSERT_TAIL(&line->places, place, in_line);
-        if (existed)
+        place->line = known ? known : line_new(&queue->lines[level], name);
+        join(&place->line->places, place);
+        if (known)
             return;
-        place = &line->place;
+        if (level == FAIR_KEY)
+            place->line->key = share_key(queue, map_key(names[FAIR_KEY]));
     }
-    TAILQ_INSERT_TAIL(&queue->tokens, place, in_line);
+    join(&queue->tokens, place);
 }
 
 /* Returns the first line, and sends it to the back. */
@@ -140,11 +149,12 @@ static void charge(struct fair_line *line, uint64_t weight)
 {
     struct fair_key *key = line->key;
 
-    if (key->lines > 1 || !TAILQ_EMPTY(&line->places))
+    if (key->lines > 1 || !TAILQ_EMPTY(&line->places)) {
         key->sits_out = (unsigned)MIN(weight, (uint64_t)MAX(1U, SITS_OUT_MAX / key->lines)) *
                         MIN(key->lines, (unsigned)SITS_OUT_MAX);
-    else
+    } else {
         line->place.line->sits_out = (unsigned)MIN(weight - 1, (uint64_t)SITS_OUT_MAX);
+    }
 }
 
 void fair_queue_remove(struct fair_queue *queue, struct fair_place *place, uint32_t weight)
