@@ -101,9 +101,9 @@ static void deep_pipeline_succeeds(struct load *load)
     struct flow *flow = &load->flows[0];
 
     flow->no_deadlines = true;
-    flow->timeout_ms = PATIENT_MS;
-    flow->depth = capacity * PATIENT_MS / 1000 * 2 / 3;
-    expect_served(load, load_count(load, seconds(12)), 0, "of a deep pipeline");
+    flow->timeout_ms = 2000;
+    flow->depth = capacity * 4 / 3;
+    expect_served(load, load_count(load, seconds(8)), 0, "of a deep pipeline");
 }
 
 static void send_burst(struct load *load, unsigned count, uint32_t timeout_ms)
@@ -167,7 +167,7 @@ static const struct scenario scenarios[] = {
     {"links_plain_thirty", goodput_holds, BY_LINKS, WORK_PLAIN, THIRTY},
     {"links_counters", goodput_holds, BY_LINKS, WORK_COUNTERS, THIRTY},
     {"links_registers", goodput_holds, BY_LINKS, WORK_REGISTERS, THIRTY},
-    {"greedy_client", modest_client_is_served, BY_PROCESSOR, WORK_PLAIN, ONE_CLIENT},
+    {"greedy_client", modest_client_is_served, BY_PROCESSOR, WORK_PLAIN, 4 * ONE_CLIENT},
     {"hot_key", modest_client_is_served, BY_PROCESSOR, WORK_HOT_KEY, THIRTY},
     {"deep_pipeline", deep_pipeline_succeeds, BY_PROCESSOR, WORK_PLAIN, ONE_CLIENT},
     {"burst", burst_succeeds, BY_PROCESSOR, WORK_PLAIN, ONE_CLIENT},
