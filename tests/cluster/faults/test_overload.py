@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Ten times the load that a cluster can take: an open loop sends at its own pace, whatever comes
-back. The nodes say `overloaded` early and cheaply, go on doing about as much as they can, answer
-what they accept soon, and do not grow.
+back. The nodes go on doing about as much as they can, fail requests only with `overloaded`, and do
+not grow. They refuse nothing that can wait in its timeout, so fast nodes only stop reading.
 
 Goodput is the requests answered in time for each second of processor time that the nodes spent, while
 ten times the peak is offered, over the same at the peak: the machine is shared, also with whoever
@@ -37,7 +37,9 @@ UNSENT_MAX = 8 << 10   # what one connection's client is ready to queue: more is
 MIB = 1 << 20
 GOODPUT_MIN = 0.5      # of the peak, for each second of processor
 SOME_ID = 0xffffffff   # in the block; what is sent has the moment in its place
+SOME_DEADLINE = 0x000f_1234_5678_9abc  # likewise
 FIRST_ID = 1 << 31     # an id takes as many bytes as any other
+TIMES_GIVEN = {'timeout_ms': TIMEOUT_MS, 'deadline_ms': SOME_DEADLINE}
 # An answer begins with this, its id, and no error, or one with its code.
 HEAD, HEAD_MAX = b'\x94\x01\xce', 40
 ANSWER = re.compile(HEAD + rb'([\x80-\xff]...)(?:\xc0|\x93.(\w+)\W)', re.DOTALL)
@@ -53,7 +55,7 @@ def cpu_seconds(nodes):
 
 
 def put_of(key):
-    return 'put', BUCKET, f'k{key:05}', b'v' * 100, {'lww': True, 'timeout_ms': TIMEOUT_MS}
+    return 'put', BUCKET, f'k{key:05}', b'v' * 100, {'lww': True, **TIMES_GIVEN}
 
 
 def encode_pairs():
@@ -61,7 +63,7 @@ def encode_pairs():
     keys = random.Random(8).sample(range(KEYS), KEYS)
     return b''.join(msgpack.packb([0, SOME_ID, method, params]) for key, other in enumerate(keys)
                     for method, *params in (put_of(key), (
-                        'get', BUCKET, f'k{other:05}', {'timeout_ms': TIMEOUT_MS})))
+                        'get', BUCKET, f'k{other:05}', TIMES_GIVEN)))
 
 
 class Tally:
@@ -131,6 +133,7 @@ class Load:
         self.connections = []
         for number in range(CONNECTIONS):
             client = nodes[number % len(nodes)].connect()
+            client.clock_ahead_ms = client.call('hello')['clock_ms'] - self.now_ms()
             client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, UNSENT_MAX)
             client.socket.setblocking(False)
             client.unsent, client.tail, client.under_way = b'', b'', 0
@@ -144,8 +147,10 @@ class Load:
 
     def send(self, client, pairs):
         at = self.noise.randrange(KEYS - pairs) * self.size
-        client.unsent += self.block[at:at + pairs * self.size].replace(
+        deadline_ms = self.now_ms() + client.clock_ahead_ms + TIMEOUT_MS
+        requests = self.block[at:at + pairs * self.size].replace(
             struct.pack('>I', SOME_ID), struct.pack('>I', self.now_ms()))
+        client.unsent += requests.replace(struct.pack('>Q', SOME_DEADLINE), struct.pack('>Q', deadline_ms))
         client.under_way += 2 * pairs
 
     def flush(self):
@@ -206,7 +211,7 @@ class Load:
             client.close()
 
 
-def test_ten_times_too_much_is_refused_early_and_the_rest_served(cluster):
+def test_ten_times_too_much_costs_neither_goodput_nor_memory(cluster):
     nodes = cluster.start('abc')
     with nodes[0].connect() as client:
         for first in range(0, KEYS, 512):
@@ -230,7 +235,7 @@ def test_ten_times_too_much_is_refused_early_and_the_rest_served(cluster):
     print(f'# done {overs}; grew by {grown / MIB:.0f} MiB')
     print(f'# goodput {goodput:.2f} of the peak for each second of the nodes\' processor time')
     assert peaks.tally.done > 0 and not peaks.tally.late and not peaks.tally.codes, peaks
-    assert set(overs.tally.codes) == {'overloaded'}, overs.tally.codes
+    assert set(overs.tally.codes) <= {'overloaded'}, overs.tally.codes
     assert goodput > GOODPUT_MIN, goodput
     assert overs.tally.late < overs.tally.done / 10, (overs.tally.late, overs.tally.done)
     assert grown < 128 * MIB, grown >> 20
