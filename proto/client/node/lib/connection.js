@@ -233,7 +233,10 @@ export class Connection {
   #fill() {
     const [unsent, time] = [this.#unsent, now()];
     while (unsent.oldest && (unsent.oldest.request.done || time >= unsent.oldest.deadline)) unsent.takeOldest().request.expire();
-    while (unsent.oldest && this.#hasRoom()) (this.window.isLate(unsent.oldest, time) ? unsent.takeNewest() : unsent.takeOldest()).go();
+    while (unsent.oldest && this.#hasRoom()) {
+      if ([unsent.oldest, unsent.newest].every((call) => this.window.isHopeless(call, this.#underWay, time))) break;
+      (this.window.isLate(unsent.oldest, time) ? unsent.takeNewest() : unsent.takeOldest()).go();
+    }
   }
 
   #askClock() {

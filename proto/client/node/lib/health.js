@@ -13,6 +13,7 @@ const LATE_LOOKS = 2; // a node is slow if a ping stays unanswered for so many
 const ROUND_TRIPS = 3; // each limit grows by so many of the shortest round trip to the node's zone
 const ROUND_TRIP_MAX_MS = 500;
 const ALERT_MS = 10_000; // after a late answer, each call is looked at; otherwise a timer for each would cost too much
+const BUSY_MS = 2000; // after a healthy node could not keep up
 const PING_MS = 250; // between two pings that check a node, or that ask whether a slow one has recovered
 const UNFIT_PING_MS = 1000;
 const QUICK_PINGS = 5; // in a row, before a slow node is used again
@@ -77,6 +78,7 @@ export class Monitor {
   dueAt = Infinity;
   #pingAt = Infinity; // no ailing node is due for a ping before
   #alertUntil = 0;
+  #busyUntil = 0; // 0: the cluster is not busy
   #looking = false;
   #nodes;
   #dial;
@@ -105,8 +107,17 @@ export class Monitor {
     const fewAiling = 2 * serving.filter(({ unfit, slow }) => slow || (fewUnfit && unfit)).length <= serving.length;
     for (const { health } of new Set([...this.#nodes(), ...this.#members().flat()])) {
       health.avoidedAsUnfit = health.unfit === 'cut_off' || (fewUnfit && Boolean(health.unfit));
-      health.avoided = health.avoidedAsUnfit || (fewAiling && health.slow);
+      health.avoided = health.avoidedAsUnfit || (fewAiling && !this.#busyUntil && health.slow);
     }
+  }
+
+  /** A healthy node has more calls than it can take, so it must not get those of the slow ones too. @param {number} time */
+  noteBusy(time) {
+    const wasBusy = this.#busyUntil > 0;
+    this.#busyUntil = time + BUSY_MS;
+    this.#pingAt = Math.min(this.#pingAt, this.#busyUntil);
+    this.dueAt = Math.min(this.dueAt, this.#pingAt);
+    if (!wasBusy) this.reassess();
   }
 
   /** If most nodes are late, the cluster is busy. Avoiding them would only overload the rest. */
@@ -193,7 +204,11 @@ export class Monitor {
 
   /** Pings, and not the users' requests, find out whether a node has recovered. @param {number} time */
   #pingAiling(time) {
-    this.#pingAt = Infinity;
+    if (this.#busyUntil > 0 && time >= this.#busyUntil) {
+      this.#busyUntil = 0;
+      this.reassess();
+    }
+    this.#pingAt = this.#busyUntil || Infinity;
     for (const node of this.#nodes()) {
       const { connection, health } = node;
       if (!health.ailing) continue;

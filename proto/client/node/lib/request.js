@@ -340,9 +340,10 @@ export class Request {
   #answered(connection, error) {
     const { window, heardAt, owed } = connection;
     if (!error) this.#cluster.monitor.took(connection, this.submitted);
-    if (error?.code === 'overloaded' && error.details.reason !== 'rate_limit') return window.cut(1, owed, heardAt);
     const timedOut = heardAt >= this.deadline || error?.code === 'timeout';
-    window.noteAnswer(this.#sentAt, this.#timeoutMs, connection.roundTripMs, timedOut, owed, heardAt);
+    if (error?.code === 'overloaded' && error.details.reason !== 'rate_limit') window.cut(1, owed, heardAt);
+    else window.noteAnswer(this.#sentAt, this.#timeoutMs, connection.roundTripMs, timedOut, owed, heardAt);
+    if (window.cutAt === heardAt && !connection.node.health.ailing) this.#cluster.monitor.noteBusy(heardAt);
   }
 
   /** Whether it may still wait for a better node than those that are connected. @param {number} time */

@@ -37,6 +37,10 @@ export class Queue {
     return this.#items[this.#first];
   }
 
+  get newest() {
+    return this.#items[this.#items.length - 1];
+  }
+
   /** @param {T} item */
   push(item) {
     this.#items.push(item);

@@ -13,7 +13,7 @@ export class Window {
   size = CALLS_MAX;
   narrow = false;
   #quickAt = -Infinity;
-  #cutAt = -Infinity;
+  cutAt = -Infinity;
   #pingedAt = Infinity; // while that ping is unanswered
   #pingMs = 0;
   #answerMs = 0; // that the latest call has taken
@@ -38,7 +38,8 @@ export class Window {
     if (!timedOut && time - sentAt <= quickMs) {
       this.#quickAt = time;
       if (this.narrow) this.#resize(this.size + 1);
-    } else if ((timedOut && this.#quickAt < sentAt) || Math.max(this.#pingMs, time - this.#pingedAt) > quickMs) {
+    } else if (this.#answerMs > quickMs &&
+        ((timedOut && this.#quickAt < sentAt) || Math.max(this.#pingMs, time - this.#pingedAt) > 2 * quickMs)) {
       this.cut(0.5, underWay, time);
     } else if (!timedOut) {
       this.#resize(this.size + SLOW_GROWTH);
@@ -47,7 +48,7 @@ export class Window {
 
   /** @param {number} calls @param {number} underWay @param {number} time */
   cut(calls, underWay, time) {
-    this.#cutAt = time;
+    this.cutAt = time;
     this.#resize(Math.min(this.size, underWay) - calls);
   }
 
@@ -59,9 +60,17 @@ export class Window {
     return deadline - time < Math.max(MARGIN * this.#answerMs, QUICK_SHARE * (deadline - submitted));
   }
 
+  /**
+   * A few calls are sent all the same, because only their answers can show that the node is quicker.
+   * @param {{deadline: number}} call @param {number} underWay @param {number} time
+   */
+  isHopeless({ deadline }, underWay, time) {
+    return deadline - time < this.#answerMs && underWay >= CALLS_MIN;
+  }
+
   /** @param {number} time */
   noteIdle(time) {
-    if (time <= this.#cutAt + FORGET_MS) return;
+    if (time <= this.cutAt + FORGET_MS) return;
     this.#pingMs = 0;
     this.#resize(CALLS_MAX);
   }

@@ -25,6 +25,7 @@ log.addHandler(logging.NullHandler())
 
 _BACKOFF_S = (0.1, 0.2, 0.4, 0.8, 1.6)
 _SHUN_S = 5
+_BUSY_S = 2  # after a healthy node could not keep up
 _REFRESH_S, _REFRESH_SOON_S = 30, 0.25
 _LEAVE_S = 2  # without a node of the region, before the next is used
 _RETURN_S = 30  # of answers from the home region, before it is used again
@@ -166,6 +167,7 @@ class Cluster:
         self.layout_region = ''  # all regions have the same digest, but other nodes
         self.layout_is_from_unfit = False  # so it holds only until a fit node is connected
         self._zones: dict[tuple[str, str], Zone] = {}  # by region and name
+        self.busy_until = 0.0  # 0: the cluster is not busy
         self.ping_at = math.inf  # no ailing node is due for a ping before
         self._entered = self.regions.active  # the region that `hosts` are for
         self.seeds, self.token, self.tls = seeds, token, tls
@@ -310,9 +312,16 @@ class Cluster:
         self.ping_at = min(self.ping_at, node.health.ping_at)
         self.reassess()
 
+    def note_busy(self, now: float) -> None:
+        """A healthy node has more calls than it can take, so it must not get those of the slow ones too."""
+        was_busy, self.busy_until = self.busy_until, now + _BUSY_S
+        self.ping_at = min(self.ping_at, self.busy_until)
+        if not was_busy:
+            self.reassess()
+
     def reassess(self) -> None:
         """Decides anew which nodes are avoided. Call it when a node or its health has changed."""
-        limit_avoidance([node.health for node in self.nodes()], self._serving())
+        limit_avoidance([node.health for node in self.nodes()], self._serving(), bool(self.busy_until))
 
     def allows_one_more_slow(self) -> bool:
         """If most nodes are late, the cluster is busy. Avoiding them would only overload the rest."""

@@ -237,6 +237,10 @@ class Engine:
                 late = queue.popleft()
                 self._finish(late, None if late.done else late.failure or late.timeout())
             while queue and (link.lost or link.has_room()):
+                under_way = len(link.calls) - link.watches
+                if not link.lost and all(link.window.is_hopeless(queue[end].deadline, under_way, now)
+                                         for end in (0, -1)):
+                    break
                 is_late = link.window.is_late(queue[0].submitted, queue[0].deadline, now)
                 if (request := queue.pop() if is_late else queue.popleft()).done:
                     continue
@@ -397,6 +401,8 @@ class Engine:
         else:
             link.window.note_answer(request.sent_at, request.deadline - request.submitted,
                                     link.node.zone.round_trip, timed_out, link.owed, now)
+        if link.window.cut_at == now and not link.node.health.ailing:
+            self._cluster.note_busy(now)
 
     def _answered(self, request: Request, link: Link, answer: Answer | ShoalError) -> None:
         if request.wait_until is not None:

@@ -57,11 +57,11 @@ class Health:
         return True
 
 
-def limit_avoidance(everybody: list[Health], serving: list[Health]) -> None:
+def limit_avoidance(everybody: list[Health], serving: list[Health], busy: bool) -> None:
     """Avoids at most half of the `serving` nodes, because the rest could not carry the load. A node that
-    is cut off is not among them, and is always avoided."""
+    is cut off is not among them, and is always avoided. A `busy` cluster needs its slow nodes too."""
     few_unfit = 2 * sum(bool(each.unfit) for each in serving) <= len(serving)
     few_ailing = 2 * sum(each.slow or few_unfit and bool(each.unfit) for each in serving) <= len(serving)
     for each in everybody:
         each.avoided_as_unfit = each.unfit == 'cut_off' or few_unfit and bool(each.unfit)
-        each.avoided = each.avoided_as_unfit or few_ailing and each.slow
+        each.avoided = each.avoided_as_unfit or few_ailing and not busy and each.slow

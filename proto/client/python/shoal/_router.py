@@ -149,7 +149,10 @@ class Router:
     def _ping_ailing(self) -> None:
         """Pings, and not the users' requests, find out whether a node has recovered."""
         cluster, now = self._cluster, self.now
-        cluster.ping_at = math.inf
+        if 0 < cluster.busy_until <= now:
+            cluster.busy_until = 0
+            cluster.reassess()
+        cluster.ping_at = cluster.busy_until or math.inf
         for node in cluster.nodes():
             if not node.health.ailing or not self._is_local(node):
                 continue

@@ -16,7 +16,7 @@ class Window:
     def __init__(self) -> None:
         self.size: float = CALLS_MAX
         self.narrow = False
-        self._quick_at = self._cut_at = -math.inf
+        self._quick_at = self.cut_at = -math.inf
         self._pinged_at = math.inf  # while that ping is unanswered
         self._ping_s = 0.0
         self._answer_s = 0.0  # that the latest call has taken
@@ -34,21 +34,26 @@ class Window:
         if not timed_out and now - sent_at <= quick_s:
             self._quick_at = now
             self._resize(self.size + 1)
-        elif timed_out and self._quick_at < sent_at or max(self._ping_s, now - self._pinged_at) > quick_s:
+        elif self._answer_s > quick_s and (timed_out and self._quick_at < sent_at
+                                           or max(self._ping_s, now - self._pinged_at) > 2 * quick_s):
             self.cut(0.5, under_way, now)
         elif not timed_out:
             self._resize(self.size + _SLOW_GROWTH)
 
     def cut(self, calls: float, under_way: int, now: float) -> None:
-        self._cut_at = now
+        self.cut_at = now
         self._resize(min(self.size, under_way) - calls)
 
     def is_late(self, submitted: float, deadline: float, now: float) -> bool:
         """Whether a call that is sent now would probably be answered too late."""
         return deadline - now < max(_MARGIN * self._answer_s, _QUICK_SHARE * (deadline - submitted))
 
+    def is_hopeless(self, deadline: float, under_way: int, now: float) -> bool:
+        """A few calls are sent all the same, because only their answers can show that the node is quicker."""
+        return deadline - now < self._answer_s and under_way >= _CALLS_MIN
+
     def note_idle(self, now: float) -> None:
-        if now > self._cut_at + _FORGET_S:
+        if now > self.cut_at + _FORGET_S:
             self._ping_s = 0
             self._resize(CALLS_MAX)
 
