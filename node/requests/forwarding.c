@@ -12,17 +12,19 @@
 enum { FORWARD_MARGIN_MS = 100, HOP_MARGIN_MS = 20, WATCH_MS = 100 };
 
 int requests_best_owner(const struct requests *requests, const struct key_preflist *preflist,
-                        uint32_t owners)
+                        uint32_t owners, bool reads)
 {
+    const uint32_t counted = reads ? UINT32_MAX : RANK_BEHIND - 1;
     uint32_t least = UINT32_MAX;
     int best = -1;
 
     for (; owners; owners &= owners - 1) {
         const int owner = __builtin_ctz(owners);
         const struct peer *peer = requests_peer(requests, preflist, (unsigned)owner);
-        const uint32_t rank = peer_usable(peer) ? peer_rank(requests->peers, peer,
-                                                            peer_queue_us(requests->peers, peer))
-                                                : UINT32_MAX;
+        const uint32_t rank =
+            peer_usable(peer)
+                ? peer_rank(requests->peers, peer, peer_queue_us(requests->peers, peer)) & counted
+                : UINT32_MAX;
 
         if (rank < least) {
             least = rank;
@@ -36,7 +38,8 @@ int forwarding_cheapest_owner(const struct requests *requests, const struct requ
 {
     const uint32_t owners = (UINT32_C(1) << request->preflist.list.owner_count) - 1;
 
-    return requests_best_owner(requests, &request->preflist, owners & ~request->forwarding.tried);
+    return requests_best_owner(requests, &request->preflist, owners & ~request->forwarding.tried,
+                               false);
 }
 
 static int first_fallback(const struct requests *requests, const struct request *request)

@@ -120,9 +120,10 @@ enum request_next forwarding_hop(struct requests *requests, struct request *requ
 enum request_next forwarding_reply(struct requests *requests, struct request *request,
                                    const struct message *message);
 enum request_next forwarding_lost(struct requests *requests, struct request *request);
-/* Of these owners, by bit, the usable peer with the lowest rank (node/peers/rank.h), or -1. */
+/* Of these owners, by bit, the usable peer with the lowest rank (node/peers/rank.h), or -1. Being
+ * behind counts only for a read, because any copy can take a write. */
 int requests_best_owner(const struct requests *requests, const struct key_preflist *preflist,
-                        uint32_t owners);
+                        uint32_t owners, bool reads);
 /* What most writes use as `choose_owner` and `fail_unreachable`. */
 int forwarding_cheapest_owner(const struct requests *requests, const struct request *request);
 enum request_next forwarding_fail(struct requests *requests, struct request *request);

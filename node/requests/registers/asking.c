@@ -102,7 +102,7 @@ static owner_bits enough_owners(const struct requests *requests, const struct pr
 
     while (chosen != others && !round_is_quorum(&proposer->round, chosen | self)) {
         const int best =
-            requests_best_owner(requests, &proposer->preflist, (uint32_t)(others & ~chosen));
+            requests_best_owner(requests, &proposer->preflist, (uint32_t)(others & ~chosen), true);
 
         assert(best >= 0); /* they are all reachable */
         chosen |= owner_bit((unsigned)best);
