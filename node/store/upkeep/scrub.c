@@ -9,8 +9,9 @@ enum {
     READ_SIZE = 256 << 10, /* at most, unless the log is too large for that */
     READ_SIZE_MAX = 8 << 20,
     PASS_S_MAX = 3 * 24 * 3600,
-    FIRST_MS = 2000,  /* after a start */
-    REST_FACTOR = 50, /* the rest after a pass is so many times as long as the pass */
+    EARLY_MS = 24 * 3600 * 1000, /* since the last pass ended */
+    FIRST_MS = 2000,             /* after a start */
+    REST_FACTOR = 50,            /* the rest after a pass is so many times as long as the pass */
     REST_MS_MIN = 60 * 1000,
     REST_MS_MAX = 3 * 24 * 3600 * 1000,
 };
@@ -40,14 +41,18 @@ static bool next_segment(struct store *store)
     return scrub->end > 0;
 }
 
-/* A pass that had not left the oldest segment has nothing to skip. */
-static void begin_pass(struct store *store)
+/* A pass that had not left the oldest segment has nothing to skip. One that is resumed early also
+ * takes in the segments that are newer than itself. Later it does not, or restarts could keep it
+ * from ever ending. */
+static void begin_pass(struct store *store, uint64_t wall_ms)
 {
     struct store_scrub *scrub = &store->scrub;
     const uint64_t newest = store->writer.next_segment - 1;
 
     scrub->resumed = store->segments.count > 0 && scrub->place.next > store->segments.at[0].id;
-    scrub->place.last = scrub->resumed ? MIN(scrub->place.last, newest) : newest;
+    if (!scrub->resumed || wall_ms < scrub->place.ended_wall_ms + EARLY_MS ||
+        scrub->place.last > newest)
+        scrub->place.last = newest;
     scrub->runs = true;
     scrub->rate = store->segments.size / PASS_S_MAX;
     scrub->begin_ms = scrub->read_ms = store->now_ms;
@@ -87,7 +92,7 @@ void store_scrub(struct store *store, uint64_t bytes, uint64_t wall_ms, struct e
     if (scrub->tag || store->now_ms < scrub->begin_ms)
         return;
     if (!scrub->runs)
-        begin_pass(store);
+        begin_pass(store, wall_ms);
     if (scrub->end == 0 && !next_segment(store)) {
         store->checkpoint.outdated |= scrub->tagged;
         scrub->tagged = false;
