@@ -241,9 +241,9 @@ func (k *conn) look(now moment) bool {
 	switch silent := owes && now >= most(k.heardAt, k.owingSince)+lookEvery+far; {
 	case now < k.busyUntil:
 		k.late = false
-	case k.checking:
+	case k.checking: // Under overload any node is late at times, and the others cannot take its load.
 		if k.checkLooks++; k.checkLooks >= lateLooks+int(far/lookEvery) &&
-			(c.roomToAvoid || c.avoids(k.node)) {
+			(c.roomToAvoid || c.avoids(k.node)) && !c.window.isOverloaded() {
 			c.avoid(k.node, "", now)
 		}
 	case (silent || k.late) && now >= k.checkAt:

@@ -3,7 +3,7 @@
 package shoal
 
 // This file limits how many calls a client has under way. A call that waits in a socket or on a link
-// can be neither dropped nor overtaken, so the window shrinks until the cluster clears it in a quarter
+// can be neither dropped nor overtaken, so the window shrinks until the cluster clears it in a third
 // of the calls' time. The rest wait in the window's line.
 
 import "time"
@@ -13,7 +13,7 @@ const (
 	// leaves room for pings, and for the renewals of locks.
 	windowMax, windowMin = 512, 2
 
-	cautiousFor = time.Second     // after a cut, the window grows by only one call for each round trip
+	lateMin     = 3               // so many late answers are needed for a cut, however small the window is
 	forgetAfter = 5 * time.Second // a cut that is so old says nothing about the next burst
 	routesMax   = 1024
 )
@@ -30,6 +30,7 @@ type window struct {
 	line
 	cutAt    moment
 	answers  int // since it last grew
+	late     int // by how many the late answers lead the others
 	quickest map[route]time.Duration
 }
 
@@ -64,13 +65,20 @@ func (r *request) enterWindow() *Error {
 func (r *request) leaveWindow() {
 	w := &r.client.window
 	w.mu.Lock()
-	if p := &r.passage; (p.took > lookEvery || p.failure != nil || w.width < windowMax) && p.sentAt != 0 &&
-		!r.method.paged { // A page takes as much time as it is given.
+	if p := &r.passage; (p.took > lookEvery || p.failure != nil || w.width < windowMax || w.late > 0) &&
+		p.sentAt != 0 && !r.method.paged { // A page takes as much time as it is given.
 		w.adapt(p, r.route(), r.span())
 	}
 	w.used--
 	w.advance()
 	w.mu.Unlock()
+}
+
+// isOverloaded reports whether calls wait because most answers were late.
+func (w *window) isOverloaded() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.width < windowMax && w.waiting.Len() > 0
 }
 
 func (r *request) route() route {
@@ -86,20 +94,30 @@ func (r *request) route() route {
 // adapt takes the passage of a call that had the time span.
 func (w *window) adapt(p *passage, way route, span time.Duration) {
 	idle := w.idleTime(p, way, span)
-	delay, allowed := p.took-idle, most(span-idle, 0)/4
+	delay, allowed := p.took-idle, most(span-idle, 0)/3
 	refused := p.failure != nil && p.failure.Code == "overloaded" && p.failure.detail("reason") != "rate_limit"
-	switch ended := p.sentAt + p.took; {
-	case refused || delay > allowed:
-		if p.sentAt > w.cutAt && p.underWay > windowMin { // Earlier calls do not show the last cut's effect.
-			percent := least(most(100*(idle+allowed)/most(p.took, 1), 25), 75)
-			w.width = most(least(w.width, p.underWay)*int(percent)/100, windowMin)
-			w.cutAt, w.answers = ended, 0
-		}
-	case w.width < windowMax:
-		if w.answers++; w.answers >= w.width || delay < allowed/2 && ended > w.cutAt+cautiousFor {
-			w.width, w.answers = w.width+1, 0
-		}
+	if !refused && delay <= allowed {
+		w.grow(delay < allowed/2)
+		return
 	}
+	if p.sentAt <= w.cutAt || p.underWay <= windowMin { // Earlier calls do not show the last cut's effect.
+		return
+	}
+	// A few answers are late in any busy cluster. Only a majority shows that the window is too large.
+	size := least(w.width, p.underWay)
+	if w.late++; w.late >= most(size/4, lateMin) {
+		percent := least(most(100*(idle+allowed)/most(p.took, 1), 50), 75)
+		w.width = most(size*int(percent)/100, windowMin)
+		w.cutAt, w.answers, w.late = p.sentAt+p.took, 0, 0
+	}
+}
+
+// grow doubles the window with each round trip while the answers are quick. Otherwise it adds one call.
+func (w *window) grow(quick bool) {
+	if w.answers++; w.width < windowMax && (w.answers >= w.width || quick && w.late == 0) {
+		w.width, w.answers = w.width+1, 0
+	}
+	w.late = most(w.late-1, 0)
 }
 
 // idleTime returns how long a call on this route takes without queues, or 0 if that is unknown.
@@ -111,7 +129,7 @@ func (w *window) idleTime(p *passage, way route, span time.Duration) time.Durati
 	case !known || p.took < idle:
 		idle = p.took
 	case p.underWay <= windowMin: // The route has become slower, or other clients fill the queues.
-		idle = most(idle, least(p.took, span/3))
+		idle = most(idle, least(p.took, span/4))
 	default:
 		return idle
 	}

@@ -33,8 +33,8 @@ func TestTheWindowFollowsQueuesButNotDistance(t *testing.T) {
 	w := &window{line: line{width: windowMax}}
 	equal(t, serveRounds(w, near, time.Microsecond, time.Millisecond, 5), windowMax)
 	equal(t, serveRounds(w, far, time.Microsecond, 700*time.Millisecond, 5), windowMax)
-	for _, rounds := range []int{3, 100} { // A quarter of the time is enough for 50 calls.
-		if width := serveRounds(w, near, 5*time.Millisecond, 0, rounds); width < 25 || width > 55 {
+	for _, rounds := range []int{5, 100} { // A third of the time is enough for 66 calls.
+		if width := serveRounds(w, near, 5*time.Millisecond, 0, rounds); width < 33 || width > 70 {
 			t.Errorf("the window has %d calls after %d rounds", width, rounds)
 		}
 	}
@@ -47,10 +47,31 @@ func TestOnlyARefusalForOverloadShrinksTheWindow(t *testing.T) {
 	for reason, want := range map[string]int{"rate_limit": windowMax, "": 75} {
 		w := &window{line: line{width: windowMax}}
 		refusal := &Error{Code: "overloaded", Details: map[string]any{"reason": reason}}
-		for i := 0; i < 10; i++ { // They were sent together, so they count once.
+		for i := 0; i < 100; i++ { // They were sent together, so they count once.
 			w.adapt(&passage{underWay: 100, sentAt: 1, took: time.Millisecond, failure: refusal}, route{}, time.Second)
 		}
 		equal(t, w.width, want)
+	}
+}
+
+func TestAFewLateAnswersDoNotShrinkTheWindow(t *testing.T) {
+	w := &window{line: line{width: windowMax}}
+	for i := 0; i < 1000; i++ {
+		took := time.Duration(i%3) * 200 * time.Millisecond
+		w.adapt(&passage{underWay: 100, sentAt: 1, took: took}, route{}, time.Second)
+	}
+	equal(t, w.width, windowMax)
+}
+
+func TestNoNodeIsCalledSlowUnderOverload(t *testing.T) {
+	for width, slow := range map[int]bool{windowMin: false, windowMax: true} {
+		c := &Client{window: window{line: line{width: width, used: width}}, roomToAvoid: true}
+		c.window.join(1, never)
+		k := &conn{client: c, node: &node{}, verified: true, checking: true}
+		for i := 0; i < lateLooks; i++ {
+			k.look(now())
+		}
+		equal(t, k.node.slow, slow)
 	}
 }
 
