@@ -152,7 +152,7 @@ static enum exit_code run(const struct tool *tool, struct survey *survey,
     if ((survey->dir->count > 0 || removes || arguments->verify || arguments->copy) &&
         !upkeep_check_directory(survey->dir))
         return backup_complain(tool, survey->dir->error);
-    if (arguments->verify && !upkeep_verify(survey->dir, arguments->json, survey->problems))
+    if (arguments->verify && !upkeep_verify(survey->dir, PARTS, arguments->json, survey->problems))
         return backup_complain(tool, survey->dir->error);
     intact = json_array_size(survey->problems) == 0;
     if (removes && !intact)

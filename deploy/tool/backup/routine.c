@@ -16,10 +16,17 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-/* It has the time of the last check, and behind it a word if that has failed. */
+/* It holds a struct check_record, for example "1900000000000 failed next 5 found". */
 #define VERIFIED "verified"
 
-enum { VERIFY_AGAIN_MS = 3600 * 1000, RECORD_SIZE = 40 };
+enum { VERIFY_AGAIN_MS = 3600 * 1000, RECORD_SIZE = 64 };
+
+struct check_record {
+    uint64_t checked_ms; /* when the last check ended or paused; 0: there was none */
+    unsigned next_part;  /* where that check goes on; 0: it has ended */
+    bool found;          /* That unfinished check has found a problem. */
+    bool failed;         /* So has that one, or the last one that ended. */
+};
 
 struct routine {
     struct tool *tool;
@@ -83,22 +90,27 @@ static bool thin(const struct routine *routine, struct backup_dir *dir)
            upkeep_remove(dir, routine->arguments->json, kept);
 }
 
-/* 0: there was none. */
-static uint64_t last_check_ms(const struct path *path, bool *ret_failed)
+static struct check_record last_check(const struct path *path)
 {
     FILE *file = file_open(path->text);
     char text[RECORD_SIZE] = "";
+    const char *next;
 
     if (file) {
         (void)!fgets(text, sizeof(text), file);
         (void)fclose(file);
     }
-    *ret_failed = strstr(text, "failed") != NULL;
-    return strtoull(text, NULL, 10);
+    next = strstr(text, "next");
+    return (struct check_record){
+        .checked_ms = strtoull(text, NULL, 10),
+        .next_part = next ? (unsigned)(strtoull(next + strlen("next"), NULL, 10) % PARTS) : 0,
+        .found = strstr(text, "found") != NULL,
+        .failed = strstr(text, "failed") != NULL};
 }
 
 /* If this fails, the next run only checks again. */
-static void record_check(const struct backup_dir *dir, const struct path *path, bool failed)
+static void record_check(const struct backup_dir *dir, const struct path *path,
+                         struct check_record record)
 {
     FILE *file;
 
@@ -106,33 +118,62 @@ static void record_check(const struct backup_dir *dir, const struct path *path, 
     file = file_create(path->text);
     if (!file)
         return;
-    (void)fprintf(file, "%" PRIu64 "%s\n", unix_now_ms(), failed ? " failed" : "");
+    (void)fprintf(file, "%" PRIu64 "%s", record.checked_ms, record.failed ? " failed" : "");
+    if (record.next_part > 0)
+        (void)fprintf(file, " next %u%s", record.next_part, record.found ? " found" : "");
+    (void)fputc('\n', file);
     (void)fclose(file);
     file_give_to_owner_of(path->text, dir->path);
+}
+
+static bool backup_is_due(const struct routine *routine)
+{
+    const uint64_t interval_us = routine->arguments->repeat_seconds * 1000000;
+
+    return interval_us > 0 && shoal_now_us() >= routine->taken_us + interval_us;
+}
+
+/* A check of terabytes takes hours, in which a schedule would take no backup, and it may outlast
+ * the schedule's limit for a run. So it goes part by part, and leaves the rest to the next run. */
+static bool continue_check(const struct routine *routine, struct backup_dir *dir,
+                           const struct path *path, struct check_record *record)
+{
+    const bool in_parts = routine->arguments->repeat_seconds > 0 || record->next_part > 0;
+
+    do {
+        json_auto_t *problems = json_array();
+
+        if (!upkeep_verify(dir, in_parts ? record->next_part : PARTS, routine->arguments->json,
+                           problems))
+            return false;
+        record->next_part = in_parts ? (record->next_part + 1) % PARTS : 0;
+        record->found |= json_array_size(problems) > 0;
+        record->failed = record->found || (record->failed && record->next_part > 0);
+        record->checked_ms = unix_now_ms();
+        record_check(dir, path, *record);
+    } while (record->next_part > 0 && !backup_is_due(routine));
+    return true;
 }
 
 /* A failed check counts until one succeeds, but is not repeated in every run: it may take long. */
 static bool verify_if_due(const struct routine *routine, struct backup_dir *dir)
 {
-    json_auto_t *problems = json_array();
     const uint64_t now_ms = unix_now_ms();
+    struct check_record record;
     struct path path;
-    uint64_t last_ms;
-    bool failed;
+    bool is_due;
 
     (void)dir_path(dir, VERIFIED, NULL, &path);
-    last_ms = last_check_ms(&path, &failed);
-    if (last_ms > now_ms || now_ms - last_ms >= routine->verify_every_ms ||
-        (failed && now_ms - last_ms >= VERIFY_AGAIN_MS)) {
-        if (!upkeep_verify(dir, routine->arguments->json, problems))
-            return false;
-        failed = json_array_size(problems) > 0;
-        record_check(dir, &path, failed);
-    }
-    return !failed || dir_fail(dir,
-                               "the last check of %.800s has failed, and is repeated within an "
-                               "hour; 'shoal backups --verify' names the files",
-                               dir->path);
+    record = last_check(&path);
+    is_due = record.checked_ms > now_ms || now_ms - record.checked_ms >= routine->verify_every_ms ||
+             (record.failed && now_ms - record.checked_ms >= VERIFY_AGAIN_MS);
+    if ((is_due || record.next_part > 0) && !continue_check(routine, dir, &path, &record))
+        return false;
+    return !record.failed ||
+           dir_fail(dir,
+                    "the last check of %.800s has failed, and is repeated within an "
+                    "hour; 'shoal backups --verify' names the files",
+                    dir->path);
 }
 
 /* A failed run leaves requests under way, whose replies the next one would take for its own. */
@@ -175,9 +216,8 @@ static void take_and_thin(struct routine *routine)
 static void repeat_if_due(void *context)
 {
     struct routine *routine = context;
-    const uint64_t interval_us = routine->arguments->repeat_seconds * 1000000;
 
-    if (interval_us == 0 || shoal_now_us() < routine->taken_us + interval_us)
+    if (!backup_is_due(routine))
         return;
     routine->taken_us = shoal_now_us();
     if (discard_replies(routine->tool->shoal))

@@ -52,12 +52,12 @@ static void print_problem(const json_t *problem)
     (void)fputc('\n', stderr);
 }
 
-bool upkeep_verify(struct backup_dir *dir, bool quiet, json_t *problems)
+bool upkeep_verify(struct backup_dir *dir, unsigned part, bool quiet, json_t *problems)
 {
     struct progress progress = progress_for("checking", quiet);
     size_t unreadable = 0;
 
-    if (!verify_all(dir, &progress, problems))
+    if (!verify_all(dir, part, &progress, problems))
         return false;
     JSON_EACH (problem, problems) {
         print_problem(problem);

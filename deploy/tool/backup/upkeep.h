@@ -12,8 +12,8 @@
 MUST_CHECK bool upkeep_parse_keep(const char *text, struct keep_rules *ret_rules);
 /* Fails if the directory has no backup, or if its key is wrong or missing. */
 MUST_CHECK bool upkeep_check_directory(struct backup_dir *dir);
-/* Appends the bad files to `problems` (verify.h), and prints them. */
-MUST_CHECK bool upkeep_verify(struct backup_dir *dir, bool quiet, json_t *problems);
+/* Does what verify_all does, and prints the problems. The array must be empty. */
+MUST_CHECK bool upkeep_verify(struct backup_dir *dir, unsigned part, bool quiet, json_t *problems);
 /* Sets `kept`, which has an element for each backup. */
 MUST_CHECK bool upkeep_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *kept);
 MUST_CHECK bool upkeep_remove(struct backup_dir *dir, bool quiet, const bool *kept);

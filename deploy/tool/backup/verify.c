@@ -15,6 +15,7 @@ struct check {
     struct backup_dir *dir;
     struct progress *progress;
     json_t *problems;
+    unsigned first_part, end_part;
     struct manifest manifest;
     struct map verdicts;   /* by layer_key: UNREAD, GOOD, or 1 + the index of its problem */
     uint64_t weight, keys; /* that were read */
@@ -141,13 +142,16 @@ static bool check_layer(struct check *check, size_t index, unsigned part, const 
 static bool check_backup(struct check *check, size_t index)
 {
     if (!dir_load(check->dir, index, &check->manifest)) {
-        const uint32_t problem = add_problem(check);
+        uint32_t problem;
 
+        if (check->first_part > 0)
+            return true;
+        problem = add_problem(check);
         if (problem)
             add_affected(check, problem, index);
         return problem > 0;
     }
-    for (unsigned number = 0; number < PARTS; number++) {
+    for (unsigned number = check->first_part; number < check->end_part; number++) {
         const struct part *part = &check->manifest.parts[number];
 
         for (unsigned i = 0; i < part->layer_count; i++)
@@ -177,13 +181,13 @@ static uint64_t total_weight(struct check *check)
     for (size_t i = 0; i < check->dir->count; i++) {
         if (!dir_load(check->dir, i, &check->manifest))
             continue;
-        for (unsigned part = 0; part < PARTS; part++)
+        for (unsigned part = check->first_part; part < check->end_part; part++)
             weight += note_layers(check, &check->manifest.parts[part]);
     }
     return weight;
 }
 
-bool verify_all(struct backup_dir *dir, struct progress *progress, json_t *problems)
+bool verify_all(struct backup_dir *dir, unsigned part, struct progress *progress, json_t *problems)
 {
     CLEANUP(mem_freep) struct check *check = mem_alloc(sizeof(*check));
     bool good = true;
@@ -191,6 +195,8 @@ bool verify_all(struct backup_dir *dir, struct progress *progress, json_t *probl
     check->dir = dir;
     check->progress = progress;
     check->problems = problems;
+    check->first_part = part < PARTS ? part : 0;
+    check->end_part = part < PARTS ? part + 1 : PARTS;
     progress->total = total_weight(check);
     for (size_t i = 0; i < dir->count && good; i++)
         good = check_backup(check, i);

@@ -205,7 +205,7 @@ const struct flag help_flags[] = {
     {"copy-seconds", FLAG_NUMBER, ARGUMENT(copy_seconds), 0, 1, 2592000, "NUMBER",
      "end a copy that takes longer than this (18000)"},
     {"repeat-seconds", FLAG_NUMBER, ARGUMENT(repeat_seconds), 0, 1, 86400, "NUMBER",
-     "while the copy lasts, take further backups at this interval"},
+     "take further backups at this interval during the copy, and pause the check for them"},
     {"verify-every", FLAG_TEXT, ARGUMENT(verify_every), 0, 0, 0, "AGE",
      "check all files if the last check is older than this, such as 1d"},
     {"retry-seconds", FLAG_NUMBER, ARGUMENT(retry_seconds), 0, 0, 86400, "NUMBER",

@@ -261,6 +261,31 @@ def test_a_run_as_root_leaves_its_files_to_the_owner_of_the_directory(cluster):
     assert {path.stat().st_uid for path in backups.path.rglob('*')} == {65534}
 
 
+def test_a_long_check_pauses_for_the_next_backup_and_forgets_no_damage(cluster):
+    node, backups = start_for_backups(cluster, 300)
+    backups.take()
+    for path in backups.path.glob('data/*.data'):
+        path.write_bytes(path.read_bytes()[:-3] + b'bad')
+    with open(backups.path / 'readers.lock') as lock:  # The check waits for it until a backup is due.
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        process = subprocess.Popen(
+            [*TOOL, 'backup', backups.path, '--verify-every=1d', '--repeat-seconds=1', '--node',
+             node.address], text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment())
+        assert 'waiting for the lock' in process.stderr.readline()
+        due = time.monotonic() + 1
+        wait_until('the next backup is due', lambda: time.monotonic() > due)
+    first = process.communicate(timeout=SLOW_S)[1]
+    assert process.returncode == 2 and first.count('is damaged') == 1, first
+    second = backups.run('backup', '--verify-every=1d', '--repeat-seconds=600')
+    assert second.returncode == 2 and second.stderr.count('is damaged') == 15, second
+
+    # The parts that are left show no damage, but the check as a whole has found some.
+    backups.take('--keep', 1)
+    for record, code in ('failed next 15 found', 2), ('failed next 15', 0):
+        (backups.path / 'verified').write_text(f'{time.time_ns() // 10**6} {record}\n')
+        backups.take('--verify-every=1d', code=code)
+
+
 def test_a_restore_says_that_it_waits_for_a_thinning(cluster):
     node, backups = start_for_backups(cluster, 5)
     backups.take()
