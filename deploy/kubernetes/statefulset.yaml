@@ -62,13 +62,14 @@ spec:
             - {name: node, containerPort: 7501}
             - {name: gossip, containerPort: 7501, protocol: UDP}
             - {name: admin, containerPort: 7601}
-          # A pod is not ready before it has its data, so an update or a drain waits for it. That may
-          # take a day. It also holds for a member that returns without a restart of its container.
-          # A node that merely falls behind later stays in the Service.
+          # A pod is not ready before it has its data, so an update or a drain waits for it. With
+          # terabytes that can take days, and the probe allows a week. It also holds for a member
+          # that returns without a restart of its container. A node that merely falls behind later
+          # stays in the Service.
           startupProbe:
             httpGet: {path: /warmed-up, port: admin}
             periodSeconds: 2
-            failureThreshold: 43200
+            failureThreshold: 302400
           readinessProbe:
             httpGet: {path: /warmed-up, port: admin}
             periodSeconds: 2
