@@ -9,8 +9,8 @@
 
 enum {
     TICK_MS = 50,
-    DRAIN_MS = 9000, /* how long loops may drain and write their last checkpoints */
-    END_MS = 2000,   /* and end */
+    DRAIN_MS = 9000, /* how long loops may drain and write their last checkpoints, at least */
+    END_MS = 2000,   /* how long loops may take to end */
 };
 
 /* --- loops ----------------------------------------------------------------------------------- */
@@ -247,6 +247,14 @@ static void take_hello(struct control *control, struct loop_facts *loop, const s
 
 /* --- the end --------------------------------------------------------------------------------- */
 
+/* The checkpoint of a large index takes longer than DRAIN_MS, and stop_timeout can allow for it. */
+static uint64_t drain_ms(const struct control *control)
+{
+    const uint64_t timeout_ms = control->config.stop_timeout_ms;
+
+    return MAX(timeout_ms - MIN(timeout_ms, UINT64_C(2) * END_MS), (uint64_t)DRAIN_MS);
+}
+
 /* An operator's stop overrules a restart that is under way, but never the other way round. */
 void control_stop(struct control *control, enum control_sequel sequel)
 {
@@ -255,7 +263,7 @@ void control_stop(struct control *control, enum control_sequel sequel)
     if (control->phase >= STOPPING)
         return;
     control->phase = STOPPING;
-    control->stopping_until_ms = control->now_ms + DRAIN_MS;
+    control->stopping_until_ms = control->now_ms + drain_ms(control);
     control_tell_all(control, &(struct note){.kind = NOTE_DRAIN}, bytes_of(NULL, 0));
     control_publish(control);
 }

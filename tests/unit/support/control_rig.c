@@ -138,6 +138,7 @@ void control_rig_start(struct control_rig *rig, unsigned index, uint64_t seeds)
                                  .n_max = rig->n_max ? rig->n_max : 3,
                                  .give_up_after_ms = rig->give_up_after_ms,
                                  .purge_delay_ms = rig->purge_delay_ms,
+                                 .stop_timeout_ms = rig->stop_timeout_ms,
                                  .expect.count = rig->members,
                                  .has_seeds = seeds != 0,
                                  .seed = rig->now_ms * CONTROL_RIG_MACHINES_MAX + index,

@@ -50,7 +50,8 @@ struct control_rig {
     uint64_t undated_id; /* likewise, of a version whose contexts have no epoch */
     uint64_t plain_id;   /* likewise, of a version without features */
     unsigned n_max;      /* 0: 3 */
-    uint32_t give_up_after_ms, purge_delay_ms; /* of the machines that start from now on */
+    uint32_t give_up_after_ms, purge_delay_ms,
+        stop_timeout_ms;                 /* of the machines that start from now on */
     unsigned lost_percent, late_percent; /* of datagrams; the second applies each millisecond */
     struct prng prng;
     uint64_t messages;    /* datagrams about epochs so far */

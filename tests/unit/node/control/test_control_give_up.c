@@ -430,6 +430,28 @@ static void test_nobody_is_given_up_while_another_member_opens_its_store(void **
     assert_non_null(strstr(rig->machines[A].progress.give_up.obstacle, "n4 is away too"));
 }
 
+/* The loop never says that it has drained, as if it were writing a large checkpoint. */
+static void test_a_stop_waits_for_the_loops_as_long_as_stop_timeout_allows(void **state)
+{
+    struct control_rig *rig = *state;
+    CLEANUP(effects_fini) struct effects effects = {0};
+    struct control *control;
+    uint64_t waited_ms = 0;
+
+    rig->stop_timeout_ms = 60000;
+    control = form(state, 3)->machines[A].control;
+    control_step(control, &(struct event){.kind = EVENT_STOP, .now_ms = rig->now_ms}, &effects);
+    while (effects.count == 0 || effects.at[effects.count - 1].kind != EFFECT_STOPPED) {
+        waited_ms += 100;
+        assert_in_range(waited_ms, 0, rig->stop_timeout_ms - 1);
+        effects_clear(&effects);
+        control_step(control,
+                     &(struct event){.kind = EVENT_TICK, .now_ms = rig->now_ms + waited_ms},
+                     &effects);
+    }
+    assert_true(waited_ms > 55000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -457,6 +479,7 @@ int main(void)
         TEST(test_a_member_that_keeps_crashing_while_it_reads_is_given_up),
         TEST(test_a_member_that_keeps_crashing_while_it_copies_is_given_up),
         TEST(test_nobody_is_given_up_while_another_member_opens_its_store),
+        TEST(test_a_stop_waits_for_the_loops_as_long_as_stop_timeout_allows),
     };
 
     if (hash_start() < 0)
