@@ -360,6 +360,7 @@ static void advance_slowly(struct control_rig *rig, unsigned index, unsigned ste
 static void test_a_member_that_advances_with_its_store_is_not_away(void **state)
 {
     struct control_rig *rig = form_watchful(state, 4);
+    const uint64_t changed = rig->machines[A].epoch->changed;
     CLEANUP(buffer_fini) struct buffer file = {0};
 
     restart_opening(rig, D, OPENING_READS); /* One earlier start makes no crash loop. */
@@ -372,7 +373,7 @@ static void test_a_member_that_advances_with_its_store_is_not_away(void **state)
     restart_opening(rig, D, OPENING_READS);
     advance_slowly(rig, D, LONG_MS / DELAY_MS);
     assert_int_equal(rig->machines[A].progress.give_up.state, GIVE_UP_NOBODY);
-    assert_true(is_member(rig, D));
+    assert_int_equal(rig->machines[A].epoch->changed, changed);
     control_rig_advance(rig, D, 1000);
     control_rig_run(rig, SOON_MS);
     assert_true(is_settled(rig, ABCD));
