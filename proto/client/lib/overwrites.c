@@ -68,13 +68,14 @@ void overwrites_leave_line(struct client_turn *turn, struct pending *pending)
     pending->overwrite.in_line = false;
     if (before)
         before->overwrite.behind = pending->overwrite.behind;
-    if (behind)
+    if (behind) {
         behind->overwrite.before = pending->overwrite.before;
-    else if (before)
+    } else if (before) {
         map_set_number(&client->overwriters, pending->overwrite.line,
                        1U + pending->overwrite.before);
-    else
+    } else {
         (void)map_remove(&client->overwriters, pending->overwrite.line);
+    }
     if (before || !behind)
         return;
     assert(behind->state == PENDING_PAUSED);

@@ -288,7 +288,7 @@ def shoald(*arguments, variables=None, timeout=SLOW_S, prepare=None):
 
 def shoal(*arguments, variables=None, stdin='', timeout=TOOL_S):
     """Runs the tool to its end."""
-    program = TOOL if arguments and 'gateway' not in arguments else [SHOAL]  # it refuses --timeout-ms
+    program = TOOL if arguments and 'gateway' not in arguments else [SHOAL]  # with its usual timeout
     return subprocess.run([*program, *map(str, arguments)], input=stdin, text=True,
                           capture_output=True, timeout=timeout,
                           env={**environment(), **(variables or {})})
