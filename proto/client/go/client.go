@@ -65,6 +65,7 @@ type Client struct {
 
 	refreshAt, refreshedAt moment // of the layout
 	pingAt                 moment // no avoided node is due for a ping before
+	strainedUntil          moment // a node that is not slow has lately been overloaded
 	silentSince            moment // when a connection last fell silent
 }
 

@@ -37,7 +37,12 @@ type health struct {
 
 func (h *health) ails() bool { return h.unfit != "" || h.slow }
 
-func (c *Client) avoids(n *node) bool { return n.slow && !c.ignoresSlow || c.avoidsAsUnfit(n) }
+func (c *Client) avoids(n *node) bool { return c.avoidsAsSlow(n) || c.avoidsAsUnfit(n) }
+
+// avoidsAsSlow is false while a quick node cannot keep up, because the cluster needs the slow ones too.
+func (c *Client) avoidsAsSlow(n *node) bool {
+	return n.slow && !c.ignoresSlow && now() >= c.strainedUntil
+}
 
 func (c *Client) avoidsAsUnfit(n *node) bool {
 	return n.unfit != "" && (!c.ignoresUnfit || n.unfit == "cut_off")
@@ -241,9 +246,9 @@ func (k *conn) look(now moment) bool {
 	switch silent := owes && now >= most(k.heardAt, k.owingSince)+lookEvery+far; {
 	case now < k.busyUntil:
 		k.late = false
-	case k.checking: // Under overload any node is late at times, and the others cannot take its load.
+	case k.checking:
 		if k.checkLooks++; k.checkLooks >= lateLooks+int(far/lookEvery) &&
-			(c.roomToAvoid || c.avoids(k.node)) && !c.window.isOverloaded() {
+			(c.roomToAvoid || c.avoids(k.node)) {
 			c.avoid(k.node, "", now)
 		}
 	case (silent || k.late) && now >= k.checkAt:

@@ -48,7 +48,7 @@ func (c *Client) rank(n *node, writes bool, now moment) rank {
 	if until <= now {
 		until = 0
 	}
-	return rank{unfit: c.avoidsAsUnfit(n), shunnedUntil: until, slow: n.slow && !c.ignoresSlow}
+	return rank{unfit: c.avoidsAsUnfit(n), shunnedUntil: until, slow: c.avoidsAsSlow(n)}
 }
 
 // needsFitNode is true once a node has failed the request. A fit one is then its best hope, however

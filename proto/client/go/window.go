@@ -15,6 +15,7 @@ const (
 
 	lateMin     = 3               // so many late answers are needed for a cut, however small the window is
 	forgetAfter = 5 * time.Second // a cut that is so old says nothing about the next burst
+	strainLasts = 2 * time.Second
 	routesMax   = 1024
 )
 
@@ -63,22 +64,22 @@ func (r *request) enterWindow() *Error {
 }
 
 func (r *request) leaveWindow() {
-	w := &r.client.window
+	c, w, strained := r.client, &r.client.window, false
 	w.mu.Lock()
 	if p := &r.passage; (p.took > lookEvery || p.failure != nil || w.width < windowMax || w.late > 0) &&
 		p.sentAt != 0 && !r.method.paged { // A page takes as much time as it is given.
-		w.adapt(p, r.route(), r.span())
+		strained = w.adapt(p, r.route(), r.span())
 	}
 	w.used--
 	w.advance()
 	w.mu.Unlock()
-}
-
-// isOverloaded reports whether calls wait because most answers were late.
-func (w *window) isOverloaded() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.width < windowMax && w.waiting.Len() > 0
+	if strained {
+		c.mu.Lock()
+		if !r.node.slow {
+			c.strainedUntil = now() + strainLasts
+		}
+		c.mu.Unlock()
+	}
 }
 
 func (r *request) route() route {
@@ -91,17 +92,19 @@ func (r *request) route() route {
 	return route{r.method.name, r.bucket, number(optConsistency), number(optR), number(optW)}
 }
 
-// adapt takes the passage of a call that had the time span.
-func (w *window) adapt(p *passage, way route, span time.Duration) {
+// adapt takes the passage of a call that had the time span. It reports whether the call was refused, or
+// was late while others wait.
+func (w *window) adapt(p *passage, way route, span time.Duration) (strained bool) {
 	idle := w.idleTime(p, way, span)
 	delay, allowed := p.took-idle, most(span-idle, 0)/3
 	refused := p.failure != nil && p.failure.Code == "overloaded" && p.failure.detail("reason") != "rate_limit"
 	if !refused && delay <= allowed {
 		w.grow(delay < allowed/2)
-		return
+		return false
 	}
+	strained = refused || w.waiting.Len() > 0
 	if p.sentAt <= w.cutAt || p.underWay <= windowMin { // Earlier calls do not show the last cut's effect.
-		return
+		return strained
 	}
 	// A few answers are late in any busy cluster. Only a majority shows that the window is too large.
 	size := least(w.width, p.underWay)
@@ -110,6 +113,7 @@ func (w *window) adapt(p *passage, way route, span time.Duration) {
 		w.width = most(size*int(percent)/100, windowMin)
 		w.cutAt, w.answers, w.late = p.sentAt+p.took, 0, 0
 	}
+	return strained
 }
 
 // grow doubles the window with each round trip while the answers are quick. Otherwise it adds one call.

@@ -63,18 +63,6 @@ func TestAFewLateAnswersDoNotShrinkTheWindow(t *testing.T) {
 	equal(t, w.width, windowMax)
 }
 
-func TestNoNodeIsCalledSlowUnderOverload(t *testing.T) {
-	for width, slow := range map[int]bool{windowMin: false, windowMax: true} {
-		c := &Client{window: window{line: line{width: width, used: width}}, roomToAvoid: true}
-		c.window.join(1, never)
-		k := &conn{client: c, node: &node{}, verified: true, checking: true}
-		for i := 0; i < lateLooks; i++ {
-			k.look(now())
-		}
-		equal(t, k.node.slow, slow)
-	}
-}
-
 func waitingIn(l *line) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
