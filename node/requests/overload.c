@@ -3,6 +3,7 @@
 
 enum {
     ROUND_TARGETS_MAX = 3, /* a round with few successes ends after so many times the target */
+    FEW = 2 * WINDOW_MIN,  /* so little work in progress does not explain a long latency */
     PROBES = 16,
     TIMEOUT_CUT = 4, /* divides the window when nothing succeeds */
 };
@@ -15,6 +16,7 @@ void window_init(struct window *window)
 static void begin_round(struct window *window, uint64_t size, bool is_cut, uint64_t now_us)
 {
     window->size = MIN(MAX(size, (uint64_t)WINDOW_MIN), (uint64_t)WINDOW_MAX);
+    window->was_cut = is_cut;
     window->least_rounds = window->size == WINDOW_MIN ? window->least_rounds + 1 : 0;
     if (is_cut)
         window->cut_us = now_us;
@@ -43,7 +45,9 @@ static void take_latency(struct window *window)
     const uint64_t timeout_us = round->timeouts_ms * 1000 / round->successes;
     uint64_t base_us;
 
-    if (latency_us < window->base_us || was_idle(round) || window->least_rounds > 1)
+    if (latency_us < window->base_us)
+        window->base_us = (3 * window->base_us + latency_us) / 4;
+    else if (round->peak <= FEW || window->least_rounds > 1)
         window->base_us = (window->base_us + latency_us) / 2;
     base_us = MAX(window->base_us, round->syncs_us / round->successes);
     window->latency_us = latency_us;
@@ -65,8 +69,7 @@ static bool is_measured(const struct window *window, uint64_t now_us)
 static uint64_t next_size(const struct window *window, bool cuts)
 {
     const struct window_round *round = &window->round;
-    const uint64_t aim_us = cuts ? MAX((uint64_t)WINDOW_TARGET_US / 2, window->target_us * 2 / 5)
-                                 : window->target_us * 5 / 4;
+    const uint64_t aim_us = cuts ? window->target_us / 2 : window->target_us * 5 / 4;
     const uint64_t size = MIN(window->size, round->peak) * aim_us / (window->latency_us + 1);
 
     return was_idle(round) ? window->size : MIN(size, window->size * (round->full ? 2 : 1));
@@ -75,6 +78,7 @@ static uint64_t next_size(const struct window *window, bool cuts)
 void window_end_round(struct window *window, uint64_t now_us)
 {
     const struct window_round *round = &window->round;
+    const uint64_t before_us = window->latency_us;
     bool cuts;
 
     assert(round->successes > 0);
@@ -82,7 +86,10 @@ void window_end_round(struct window *window, uint64_t now_us)
         return;
     take_latency(window);
     cuts = window->latency_us > window->target_us && !was_idle(round);
-    begin_round(window, next_size(window, cuts), cuts, now_us);
+    if (cuts && window->was_cut && window->latency_us < before_us) /* The last cut is at work. */
+        begin_round(window, window->size, false, now_us);
+    else
+        begin_round(window, next_size(window, cuts), cuts, now_us);
 }
 
 /* Without a success, no latency would tell that the window is far too large. */

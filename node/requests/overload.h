@@ -38,6 +38,7 @@ struct window {
     uint64_t base_us, target_us;
     uint64_t cut_us; /* when it was last cut; earlier requests say nothing about the new size */
     unsigned least_rounds; /* rounds in a row that have begun with WINDOW_MIN */
+    bool was_cut;          /* by the last round */
 
     /* `used` has two generations of requests. When a third begins, the oldest is forgotten. */
     uint32_t generation;
