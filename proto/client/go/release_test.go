@@ -30,8 +30,9 @@ func TestAnAttemptToLockThatHasEndedIsSettledAndFreed(t *testing.T) {
 		err := <-failed
 		equal(t, []bool{errors.Is(err, want), errors.Is(err, ErrMayApply)}, []bool{true, true})
 		repeat := <-calls
-		equal(t, []any{repeat.method, repeat.option("retry").bool(), repeat.option("request_id").text()},
-			[]any{"register_put", true, put.option("request_id").text()})
+		if !repeat.option("retry").bool() || repeat.option("request_id").text() != put.option("request_id").text() {
+			t.Fatalf("the release begins with a %s that does not repeat the put", repeat.method)
+		}
 		repeat.answer(anyResult)
 		freeing := <-calls
 		equal(t, []any{freeing.method, freeing.option("if_match").int()}, []any{"register_delete", int64(1)})

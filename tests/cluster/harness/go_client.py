@@ -36,4 +36,4 @@ def driver(race=True):
 
 def run_own_tests(*flags, folder='', **variables):
     program = build(PACKAGE / folder, f'go_tests{folder and "_of_cluster"}', 'test', '-race', '-c')
-    return execute(PACKAGE / folder, program, *flags, **VARIABLES, **variables)
+    return execute(PACKAGE / folder, program, '-test.timeout=5m', *flags, **VARIABLES, **variables)
