@@ -51,7 +51,8 @@ bool run_restart_part(struct run *run, unsigned number)
     return true;
 }
 
-/* It only saves time, so its failure is none of the run. */
+/* The saved progress only spares the next run some work, so a failure here does not fail the
+ * run. */
 void run_save_progress(struct run *run)
 {
     const bool was_full = run->dir->error_is_full;
@@ -66,7 +67,8 @@ void run_save_progress(struct run *run)
 
 /* --- records that need more than to be stored --- */
 
-/* `refusal`: the answer to the get of a register; NULL: the key is damaged. */
+/* Reports a key that the backup leaves out. `refusal` is the failed get of a register, or NULL if
+ * the key is damaged. */
 static void name_unsaved(struct run *run, const struct backup_entry *entry,
                          const struct shoal_reply *refusal)
 {
@@ -239,7 +241,8 @@ static bool ask(struct run *run, struct worker *worker, unsigned tag)
     return r == 0 || dir_fail(run->dir, "%s", shoal_outcome_text(r));
 }
 
-/* Otherwise the backup would claim buckets that the node has left out. */
+/* Whether the node reports the token's prefixes as they were at the start. If they differ, the
+ * backup would claim buckets that the node has left out. */
 static bool has_same_prefixes(const struct backup_scope *scope, struct bytes told)
 {
     struct reader reader = {.rest = told};

@@ -14,9 +14,10 @@
 #include <stdlib.h>
 
 enum {
-    SEARCHED_MAX = 4096, /* manifests, for one of the same buckets */
-    SHRUNK_DAYS = 7,     /* after which a smaller number of keys counts as normal */
-    MERGED_MIN = 8,      /* layers that are merged when a part has too many */
+    /* The search for an earlier backup of the same buckets reads at most this many manifests. */
+    SEARCHED_MAX = 4096,
+    SHRUNK_DAYS = 7, /* After this many days, a smaller number of keys counts as normal. */
+    MERGED_MIN = 8,  /* layers that are merged when a part has too many */
 };
 
 static_assert((int)BACKUP_BUCKETS_MAX == (int)CHANGES_BUCKETS_MAX, "a request has all buckets");
@@ -28,7 +29,7 @@ static int compare_names(const void *left, const void *right)
     return bytes_compare(backup_name_bytes(left), backup_name_bytes(right));
 }
 
-/* bucket_count: it is not named. */
+/* Returns the bucket's index, or `bucket_count` if the scope does not name it. */
 static unsigned find_bucket(const struct backup_scope *scope, struct bytes name)
 {
     unsigned at = 0;
@@ -67,7 +68,7 @@ static bool take_buckets(const struct arguments *arguments, struct backup_scope 
     return true;
 }
 
-/* NULL: it has failed. */
+/* Returns false if the request has failed. */
 static bool ask_node(struct run *run, enum shoal_method method, struct shoal_reply *ret_reply)
 {
     const struct shoal_options *given = &run->tool->arguments.options;
@@ -150,7 +151,8 @@ static bool adopt(struct run *run, const struct manifest *earlier)
     return true;
 }
 
-/* Takes the earlier backups of the same buckets, the newest first. True: no further is needed. */
+/* Is called for each earlier backup of the same buckets, the newest first. Returns true when no
+ * older one is needed. */
 static bool consider(struct run *run, const struct manifest *earlier)
 {
     const struct backup_info *info = &earlier->info;
@@ -218,8 +220,8 @@ static void avoid_noted_damage(struct run *run)
 
 /* --- merging: it bounds the files and bytes that a backup or a restore must read --- */
 
-/* The first layer to merge with those above it; layer_count: none. The limits differ among the
- * parts, so that few of them are merged in one run. */
+/* Returns the first layer to merge with those above it, or `layer_count` if no merge is due. The
+ * limits differ among the parts, so that few of them are merged in one run. */
 static unsigned first_to_merge(const struct part *part, unsigned number, uint64_t live_weight)
 {
     const unsigned count = part->layer_count;
@@ -270,7 +272,7 @@ static bool save_parts(struct run *run)
     return true;
 }
 
-/* No backup has a layer that this run has added and then merged. */
+/* Removes the layers that this run has added and then merged, because no backup names them. */
 static void remove_merged(struct run *run)
 {
     for (unsigned i = 0; i < PARTS; i++) {

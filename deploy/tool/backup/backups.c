@@ -81,7 +81,7 @@ static void print_row(const struct manifest *manifest, uint64_t date_ms, bool sh
     printf("%s\n", removed ? "  (would be removed)" : "");
 }
 
-/* The rows are printed one by one, so that they cost little memory. False: one is missing. */
+/* Prints the rows one by one, to save memory. Returns false if a manifest cannot be read. */
 static bool list(struct survey *survey)
 {
     const bool json = survey->arguments->json;

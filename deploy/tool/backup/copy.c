@@ -25,7 +25,8 @@ struct copy {
     struct copy_meanwhile meanwhile;
     uint64_t seconds, end_us;
     struct backup_dir *dir;
-    struct path source;  /* neither program takes it for a flag or a remote */
+    /* The directory, spelled so that neither program takes it for a flag or a remote. */
+    struct path source;
     struct path removed; /* this destination's list (DIR_REMOVED), which is also its lock */
     struct path listed;  /* the files of the present step */
     int lock;

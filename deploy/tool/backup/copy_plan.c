@@ -26,7 +26,7 @@ static bool is_gone(const struct backup_dir *dir, const char *name)
     return file_size(dir_path(dir, name, NULL, &path), &size) == -ENOENT;
 }
 
-/* False: one of them is missing, has a wrong size, or has failed a check. */
+/* Returns false if a layer is missing, has a wrong size, or has failed a check. */
 static bool add_layers(struct copy_plan *plan, struct backup_dir *dir,
                        const struct manifest *manifest, struct map *added)
 {

@@ -24,7 +24,8 @@ static unsigned count_from(const uint64_t *dates_ms, unsigned count, uint64_t da
     return LOWER_BOUND(at, count, dates_ms[at] >= date_ms);
 }
 
-/* Leaves the longest ascending subsequence, and of several the one with the earliest backups. */
+/* Keeps the longest ascending subsequence of the dates, and sets the others to 0. If several are
+ * equally long, it keeps the one with the earliest backups. */
 static void forget_disordered(uint64_t *dates_ms, size_t count)
 {
     /* By length - 1: the latest date with which a subsequence of that length begins. */

@@ -14,7 +14,7 @@ static bool names_program(const char *text)
     return begins_with(text, "rsync:") || begins_with(text, "rclone:");
 }
 
-/* NULL: there is none. */
+/* Returns what is wrong with the destination, or NULL. */
 static const char *find_mistake(const struct destination *destination)
 {
     const char *target = destination->target;

@@ -28,20 +28,20 @@ struct diff {
 
     struct part part; /* the earlier one; when it has ended, the new one */
     uint64_t weight;  /* of the part's present items */
-    uint64_t changed; /* keys */
-    uint64_t kept;    /* items of the earlier layers */
+    uint64_t changed; /* how many keys have changed */
+    uint64_t kept;    /* how many items of the earlier layers are still valid */
     uint64_t done;    /* the last position of the windows that are finished */
     bool ended;
 
     struct stack earlier;
     const struct layer_item *ahead; /* the first item behind the window */
     struct layer_writer writer;
-    uint64_t last;            /* of the window */
+    uint64_t last;            /* the window's last position */
     struct layer_item *known; /* the window's earlier items */
     unsigned known_count, passed;
     unsigned level;
     struct buffer ranges, sums, differing;
-    size_t answered; /* ranges */
+    size_t answered; /* how many of `ranges` the nodes have answered */
 };
 
 /* After false, see backup_dir_error. */

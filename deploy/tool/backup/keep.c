@@ -9,7 +9,7 @@
 enum { MINUTE_MS = 60 * 1000, HOUR_MS = 60 * MINUTE_MS, DAY_MS = 24 * HOUR_MS, DIGITS_MAX = 6 };
 enum { OLD_DAYS = 14, LIKELY_MONTHS_MAX = 24 };
 
-/* Takes one rule. NULL: it is none. */
+/* Parses one rule, and returns the text behind it, or NULL if the rule is invalid. */
 static const char *parse_rule(const char *at, struct keep_rules *rules)
 {
     static const char *const names[KEEP_PERIODS] = {"hourly=", "daily=", "weekly=", "monthly="};

@@ -11,7 +11,8 @@ enum keep_period { KEEP_HOURLY, KEEP_DAILY, KEEP_WEEKLY, KEEP_MONTHLY, KEEP_PERI
 struct keep_rules {
     uint64_t count, age_ms;
     uint64_t bare_m; /* the number of a rule such as 6m, which is six months in restic; 0: none */
-    uint64_t periods[KEEP_PERIODS]; /* how many keep their newest backup */
+    /* For each kind of period, how many periods keep their newest backup. */
+    uint64_t periods[KEEP_PERIODS];
 };
 
 /* For the backups of one set of buckets; all zeroes at first. */

@@ -11,7 +11,7 @@ struct backup_reader {
     struct salvage salvage; /* takes the place of the stack for the rest of a damaged part */
     struct backup_doubts doubts;
     uint64_t position, count;
-    bool has_position;       /* of this part */
+    bool has_position;       /* `position` belongs to the present part */
     enum backup_fault fault; /* of that position */
     struct buffer entries;   /* likewise */
     struct shoal_bytes rest;

@@ -52,7 +52,7 @@ struct backup_info {
     unsigned partitions; /* of that cluster; a manifest has it only together with groups */
     unsigned grouped_count;
     struct grouped_bucket grouped[GROUPED_BUCKETS_MAX]; /* those within the scope, sorted */
-    uint64_t keys;                                      /* that backup_read gives whole */
+    uint64_t keys;                                      /* intact keys that backup_read returns */
     uint64_t damaged;                                   /* keys that the cluster could not read */
 };
 
@@ -65,7 +65,7 @@ enum backup_fault {
 /* What damaged files hide, beyond the keys that are known to be lost. */
 struct backup_doubts {
     uint64_t deletions;      /* at most so many keys that were given out had been deleted */
-    unsigned unknown_layers; /* that have lost both their index and their data */
+    unsigned unknown_layers; /* layers that have lost both their index and their data */
 };
 
 struct backup_record {
@@ -108,7 +108,8 @@ struct backup_reader *backup_reader_new(struct backup_dir *dir, const struct bac
 /* False: the end, or backup_dir_error. Every key has passed its checksum before it is given out.
  * The position, as a share of 2^64, says how much is done. */
 MUST_CHECK bool backup_read(struct backup_reader *reader, struct backup_record *ret_record);
-/* Ends the last record's `entry`. If that was large, this makes room for storing the key. */
+/* Invalidates the last record's `entry`. If that was large, this frees memory for storing the
+ * key. */
 void backup_release_entry(struct backup_reader *reader);
 /* After an error: the next reads go on with all that is intact (files/salvage.h). False: the error
  * is not damage, such as a missing permission, and reading cannot go on. */

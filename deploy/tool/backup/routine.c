@@ -25,7 +25,7 @@ struct check_record {
     uint64_t checked_ms; /* when the last check ended or paused; 0: there was none */
     unsigned next_part;  /* where that check goes on; 0: it has ended */
     bool found;          /* That unfinished check has found a problem. */
-    bool failed;         /* So has that one, or the last one that ended. */
+    bool failed;         /* The unfinished check or the last finished one has found a problem. */
 };
 
 struct routine {

@@ -19,7 +19,7 @@ struct run {
     bool rechecks; /* see struct diff */
     struct {
         uint64_t number, keys, ended_ms; /* of the last backup that had not shrunk; 0: none */
-        bool is_followed;                /* by one that had */
+        bool is_followed;                /* a shrunk backup has followed it */
     } good;
 
     struct manifest manifest; /* it begins with the parts of an earlier backup */
@@ -30,20 +30,22 @@ struct run {
     } parts[PARTS];
     uint64_t unsaved_bytes; /* of layers that no manifest names yet */
 
-    json_t *damaged;      /* the first keys that could not be read */
-    bool lacks_registers; /* some of these are registers that the cluster could not settle */
-    json_t *failure;      /* the answer that has ended the run; NULL: see backup_dir_error */
+    json_t *damaged; /* the first keys that could not be read */
+    /* Some of the unreadable keys are registers that the cluster could not settle. */
+    bool lacks_registers;
+    json_t *failure; /* the answer that has ended the run; NULL: see backup_dir_error */
 };
 
 enum backup_outcome {
     BACKUP_GOOD,
     BACKUP_SUSPECT,    /* it has shrunk, or the named buckets are empty */
     BACKUP_INCOMPLETE, /* it lacks damaged keys */
-    BACKUP_DISK_FULL,  /* with this and the next, there is no new backup */
+    BACKUP_DISK_FULL,  /* This and BACKUP_FAILED mean that there is no new backup. */
     BACKUP_FAILED,
 };
 
-/* Takes one backup, and prints the result. BACKUP_DISK_FULL is only for `may_repeat`. */
+/* Takes one backup, and prints the result. It returns BACKUP_DISK_FULL only if `may_repeat` is
+ * set. */
 enum backup_outcome backup_take(struct tool *tool, bool may_repeat);
 
 /* Brings all waiting parts up to date. */

@@ -76,7 +76,8 @@ static bool can_replace(struct choice *choice, size_t index)
     return true;
 }
 
-/* The next backup that stays has the fewest layers to read. */
+/* Whether a backup that stays can replace this one. It first tries the next one that stays, which
+ * needs the fewest layers read, and then the newest. */
 static bool has_heir(struct choice *choice, struct line *line)
 {
     if (can_replace(choice, line->next_kept))
@@ -204,7 +205,7 @@ static bool remove_unused(struct thinning *thinning, const bool *kept)
 
 /* --- merging --- */
 
-/* From `first` on, the layers that the same backups use. */
+/* Returns the run of layers from `first` on that are all used by the same backups. */
 static struct layer_span span_at(const struct thinning *thinning, unsigned number, unsigned first)
 {
     const struct part *part = &thinning->manifest.parts[number];

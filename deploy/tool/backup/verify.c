@@ -18,7 +18,7 @@ struct check {
     unsigned first_part, end_part;
     struct manifest manifest;
     struct map verdicts;   /* by layer_key: UNREAD, GOOD, or 1 + the index of its problem */
-    uint64_t weight, keys; /* that were read */
+    uint64_t weight, keys; /* how much has been read so far */
     struct buffer entries;
 };
 
@@ -96,7 +96,8 @@ bool verify_part_fits(struct backup_dir *dir, const struct manifest *manifest, u
     return fits;
 }
 
-/* Makes a problem of the directory's error. 0: there are too many. */
+/* Adds the directory's error to the problems, and returns 1 + its index, or 0 if there are too
+ * many. */
 static uint32_t add_problem(struct check *check)
 {
     if (json_array_size(check->problems) == PROBLEMS_MAX)
@@ -109,7 +110,8 @@ static uint32_t add_problem(struct check *check)
     return (uint32_t)json_array_size(check->problems);
 }
 
-/* Neighbours in the directory share a pair, even if thinning has left a gap between them. */
+/* Adds a backup to the ranges of numbers that the problem affects. Neighbours in the directory
+ * share a range, even if thinning has left a gap between their numbers. */
 static void add_affected(struct check *check, uint32_t problem, size_t index)
 {
     json_t *pairs = json_object_get(json_array_get(check->problems, problem - 1), "backups");

@@ -20,7 +20,8 @@
 #define PORT_DEFAULT ":7401"
 
 enum { COMPLAINT_SIZE = 1024 };
-enum { OPTIONAL_MAX = 4 }; /* arguments that a command reads without asking for their number */
+/* A command may read this many arguments without checking that they were given. */
+enum { OPTIONAL_MAX = 4 };
 
 /* The command that has been read so far, whose help a complaint points to. */
 static enum command complaints_about;
@@ -315,8 +316,8 @@ bool arguments_have_one_value(const struct arguments *arguments, unsigned at)
     return (arguments->positional_count > at) + !!arguments->value + !!arguments->file == 1;
 }
 
-/* Elsewhere the last value counts. Here that would remove backups, leave keys unrestored, or let
- * the rows of a file replace each other. */
+/* Refuses some repeated flags. For other flags the last value counts, but for these that would
+ * remove backups, leave keys unrestored, or let the rows of a file replace each other. */
 static bool check_repeated(enum command command, const struct flag *flag)
 {
     if (strcmp(flag->name, "keep") == 0)
@@ -332,7 +333,7 @@ static bool check_repeated(enum command command, const struct flag *flag)
     return true;
 }
 
-/* What only makes sense once everything was read. */
+/* Makes the checks that need the whole command line. */
 static bool check(struct arguments *arguments, struct seen seen)
 {
     const struct command_text *command = &help_commands[arguments->command];
@@ -378,7 +379,7 @@ static bool check(struct arguments *arguments, struct seen seen)
     return true;
 }
 
-/* host:port,host:port: cuts a copy up in place. */
+/* Adds the nodes of a list such as host:port,host:port. */
 static bool add_nodes(struct arguments *arguments, const char *text)
 {
     CLEANUP(mem_freep) char *copy = mem_string(text);

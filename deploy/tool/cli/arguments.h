@@ -40,7 +40,7 @@ struct integer_flag {
 
 struct arguments {
     enum command command;
-    const char **positional; /* those that a command may take and lacks are NULL */
+    const char **positional; /* optional arguments that were not given are NULL */
     unsigned positional_count;
 
     const char *nodes[SHOAL_NODES_MAX];
@@ -66,7 +66,7 @@ struct arguments {
 
     struct integer_flag wait_ms; /* lock, watch */
     const char *holder;
-    char *const *program; /* and its arguments, with NULL at the end */
+    char *const *program; /* lock: the program and its arguments, with NULL at the end */
 
     const char *format, *delimiter, *key; /* load; NULL: not given */
     bool header;
@@ -89,8 +89,9 @@ struct arguments {
     bool reverse, from_now, print_cursor;
     uint64_t limit; /* 0: none */
 
-    uint64_t seconds, requests; /* bench: bounds; others: how long to wait */
-    uint64_t depth;             /* 0: not given */
+    /* They limit a run of bench. Other commands wait for at most `seconds`. */
+    uint64_t seconds, requests;
+    uint64_t depth; /* 0: not given */
     uint64_t connections, rate, keys, value_size, get_percent;
     uint64_t batch; /* bench: requests that are submitted together; 0: no batches */
     const char *bucket, *mode, *pace;
@@ -112,5 +113,5 @@ bool arguments_have_one_value(const struct arguments *arguments, unsigned at);
 /* False: the text is no decimal integer of 64 bits. */
 MUST_CHECK bool arguments_integer(const char *text, int64_t *ret_number);
 
-/* Prints what there is, or one command in detail. */
+/* Prints the help of one command, or with COMMAND_NONE the overview. */
 void arguments_help(enum command command);

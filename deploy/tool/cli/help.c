@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 enum {
-    NAMES = 120, /* of members, as many as one request takes */
+    NAMES = 120, /* the most names of members that one request takes */
     MANY = INT32_MAX,
 };
 

@@ -18,5 +18,6 @@ struct histogram {
 
 void histogram_add(struct histogram *histogram, uint64_t us);
 void histogram_join(struct histogram *histogram, const struct histogram *other);
-/* The value that `per_mille` of a thousand are at or below, up to 3 % too high; 0 when empty. */
+/* Returns the quantile, for example the median for 500. It may be up to 3 % too high, and is 0 for
+ * an empty histogram. */
 uint64_t histogram_quantile(const struct histogram *histogram, unsigned per_mille);

@@ -84,7 +84,7 @@ bool json_has_string(const json_t *map, const char *key, const char *text)
     return strcmp(json_get_string(map, key), text) == 0;
 }
 
-/* Insertion, from the back: these lists are short. */
+/* An insertion sort is enough, because these lists are short. */
 json_t *json_sorted(const json_t *array, const char *key)
 {
     json_t *sorted = json_array();

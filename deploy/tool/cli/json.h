@@ -19,7 +19,7 @@ json_t *json_of_packed(struct shoal_bytes packed);
 /* A whole reply: the result's keys, or `error`; and `node`, `attempts`, `latency_us`. */
 json_t *json_of_reply(const struct shoal_reply *reply);
 
-/* One line on standard output; drops the reference. */
+/* Prints the JSON as one line on standard output, and drops the reference. */
 void json_print(json_t *json);
 
 /* The elements of an array of maps, sorted by what they have under `key`; a new array. */

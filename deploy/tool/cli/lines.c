@@ -95,7 +95,7 @@ static uint32_t read_unit(const struct lines *lines, struct reader *reader)
     return lines->encoding == LINES_UTF16_BE ? __builtin_bswap16(unit) : unit;
 }
 
-/* Not iconv: it loads UTF-16 from a module that the container image does not have. */
+/* This does not use iconv, which loads UTF-16 from a module that the container image lacks. */
 static void convert_utf16(struct lines *lines)
 {
     struct reader reader = {.rest = buffer_bytes(&lines->raw)};

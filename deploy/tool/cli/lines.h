@@ -13,7 +13,7 @@ enum { LINE_SIZE_MAX = 9 << 20, LONG_LINE_SIZE_MAX = 100 << 20 };
 
 enum lines_encoding { LINES_UNREAD, LINES_BYTES, LINES_UTF16_LE, LINES_UTF16_BE };
 
-/* All zeroes but the first two members. */
+/* To begin, set `file` and `long_lines`, and zero the rest. */
 struct lines {
     FILE *file;
     bool long_lines; /* up to LONG_LINE_SIZE_MAX */
@@ -34,18 +34,18 @@ MUST_CHECK bool lines_next(struct lines *lines, struct bytes *ret_line);
 /* The text from the next line on: at least `size` bytes, if there are so many. A view, likewise. */
 struct bytes lines_peek(struct lines *lines, size_t size);
 
-/* Passes so many bytes of what lines_peek has returned, and counts their line ends. */
+/* Skips `size` bytes of the text that lines_peek has returned, and counts their line ends. */
 void lines_skip(struct lines *lines, size_t size);
 
 /* Whether lines_next can return a line without reading from the file. */
 bool lines_ready(const struct lines *lines);
 
-/* For a file that was just opened; 0: it has no size, like a pipe. */
+/* Returns the size of a file that was just opened, or 0 if it has none, like a pipe. */
 uint64_t lines_file_size(FILE *file);
 
 void lines_fini(struct lines *lines); /* leaves the file open */
 
-/* Without blanks at either end, including the invisible ones that copying from a page adds. */
+/* Removes the blanks at both ends, including the invisible ones that copying from a page adds. */
 struct bytes line_trim(struct bytes line);
 void line_drop_marks(struct bytes *line); /* leading byte order marks, which lines_peek keeps */
 /* Markdown's code fence. Text that was copied from a page or a chat may stand between two. */

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Past the last place, the codes are counted together in it. */
+/* When the table is full, further codes are counted in its last row. */
 static void count(struct request_stats *stats, const char *code, uint64_t times)
 {
     unsigned i = 0;

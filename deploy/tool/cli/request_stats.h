@@ -21,5 +21,5 @@ struct request_stats {
 
 void request_stats_add(struct request_stats *stats, const struct shoal_reply *reply);
 void request_stats_join(struct request_stats *stats, const struct request_stats *other);
-/* "timeout 3, unavailable 1"; "none". Borrowed until the next call with the same `text`. */
+/* Returns a text such as "timeout 3, unavailable 1", or "none". It may point into `text`. */
 const char *request_stats_errors(const struct request_stats *stats, char *text, size_t size);

@@ -11,7 +11,7 @@
 
 enum { RETRY_PAUSE_US = 200 * 1000 }; /* before each repetition */
 
-struct patience {          /* of a job; all zeroes at first */
+struct patience {          /* There is one for each job. It begins as zeroes. */
     bool reached;          /* some node has answered */
     bool may_have_applied; /* a request of retry_call failed, and may have changed keys */
     uint64_t told_us;

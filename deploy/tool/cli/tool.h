@@ -39,7 +39,8 @@ enum exit_code tool_declare_groups(struct tool *tool, struct shoal_bytes bucket,
                                    struct shoal_bytes separator, bool *ret_is_new);
 
 void tool_print_waiting(FILE *file, json_t *waiting); /* a map from names to reasons */
-void tool_print_time_left(const json_t *member); /* goes on with a line, if the time is known */
+/* Appends the time left to the present line, if it is known. */
+void tool_print_time_left(const json_t *member);
 void tool_print_replicas(const json_t *members); /* of a status */
 bool tool_owns_data(const json_t *member);       /* it is neither a stray nor removed */
 struct loop_poll {
@@ -76,18 +77,21 @@ bool tool_lacks_types(const struct shoal_reply *reply);
 json_t *tool_reload_members(struct tool *tool, unsigned refused_tries);
 /* Prints nothing if the array is empty. */
 void tool_print_settings(const char *before, const json_t *names, const char *after);
-void tool_wait_a_moment(struct tool *tool); /* between two looks at what members say */
+void tool_wait_a_moment(struct tool *tool); /* pauses between two polls of the members */
 
 enum { NODE_NAME_SIZE = 64 };
-/* What one node says of itself; the caller owns it. `*ret_serving`: it takes requests. */
+/* Returns the health that one node reports, which the caller owns. `*ret_serving` says whether the
+ * node takes requests. */
 json_t *tool_ask_health(const struct tool *tool, const char *node, bool *ret_serving);
 
 /* Prints "shoal: ", the text and a newline on standard error. Returns TOOL_ERROR. */
 enum exit_code tool_complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Says what went wrong: a sentence for people on standard error, or JSON on standard output. */
 enum exit_code tool_failed(const struct tool *tool, const struct shoal_reply *reply);
-void tool_print_failure(const struct shoal_reply *reply); /* always the sentence */
-enum exit_code tool_refused(int outcome); /* of shoal_open, shoal_submit, shoal_call */
+/* Prints the sentence on standard error, also with --json. */
+void tool_print_failure(const struct shoal_reply *reply);
+/* Prints an outcome of libshoal, and returns TOOL_ERROR. */
+enum exit_code tool_refused(int outcome);
 
 /* Opens a file for reading; "-" is standard input. NULL: the cause was printed. */
 FILE *tool_open_input(const char *name);

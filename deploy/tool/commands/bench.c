@@ -19,7 +19,7 @@ enum {
     ERRORS_TEXT_SIZE = 512,
     LINE_SIZE = 512,
     WORDS_MAX = 32,
-    CONTEXT_SIZE_MAX = 127, /* of those that are remembered */
+    CONTEXT_SIZE_MAX = 127, /* larger contexts are not remembered */
 };
 
 enum bench_mode {
@@ -105,7 +105,8 @@ static void make_put(const struct bench *bench, struct shoal_request *request)
     }
 }
 
-/* With the context of the key's previous put; where that is not known, a get fetches it. */
+/* Makes a put with the context of the key's previous put. If that is not known, it makes a get to
+ * fetch one. */
 static void make_update(const struct bench *bench, struct shoal_request *request)
 {
     const struct context *context = context_of(bench, request->tag);
@@ -288,7 +289,7 @@ static int run(struct bench *bench)
         }
         early = r == 0 && has_slot(bench);
         if (r == SHOAL_E_FULL && shoal_under_way(shoal) > 0)
-            r = 0; /* of large values: the next reply makes room */
+            r = 0; /* large values have filled the queue, and the next reply makes room */
         if (r || (!early && shoal_under_way(shoal) == 0))
             break;
         r = shoal_step(shoal, early ? 0 : -1);
@@ -375,7 +376,8 @@ static bool mode_of(const char *name, enum bench_mode *ret_mode)
     return false;
 }
 
-/* For those who update, and who insert what a later run may update. False: there is no memory. */
+/* Allocates the contexts for a run that updates keys, or that inserts keys which a later run may
+ * update. Returns false if there is no memory. */
 static bool make_room(struct bench *bench, uint64_t keys)
 {
     const bool inserts = bench->mode == MODE_INSERT && bench->tool->arguments.runs;
@@ -385,7 +387,7 @@ static bool make_room(struct bench *bench, uint64_t keys)
         return true;
     if (!mem_available(keys * sizeof(*contexts)))
         return false;
-    contexts = mem_alloc(keys * sizeof(*contexts)); /* what is not touched takes none */
+    contexts = mem_alloc(keys * sizeof(*contexts)); /* untouched pages take no memory */
     if (bench->context_count > 0)
         memcpy(contexts, bench->contexts, bench->context_count * sizeof(*contexts));
     mem_free(bench->contexts);
@@ -400,7 +402,7 @@ static bool make_room_for_versions(struct bench *bench, uint64_t keys)
         return true;
     if (!mem_available(keys * sizeof(*bench->versions)))
         return false;
-    mem_free(bench->versions); /* conflicts tell them again */
+    mem_free(bench->versions); /* the answers to conflicts will bring the versions back */
     bench->versions = mem_alloc(keys * sizeof(*bench->versions));
     bench->version_count = keys;
     return true;

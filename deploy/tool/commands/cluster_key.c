@@ -8,9 +8,10 @@
 #include "proto/crypto/key_ring.h"
 
 enum {
-    PATIENCE = 10, /* looks: gossip takes a moment to tell everybody */
+    /* How often the members are polled, because gossip takes a moment to reach them all. */
+    PATIENCE = 10,
     PATIENCE_REPORT = 5,
-    NAMES_SIZE = 1024, /* of members, for a sentence */
+    NAMES_SIZE = 1024, /* for the names of members in a message */
 };
 
 struct key_work {
@@ -78,7 +79,7 @@ static enum exit_code add(struct key_work *work)
     if (arguments->positional_count == 3) {
         code = load(arguments->positional[2], &more);
     } else if (work->ring.count > 1) {
-        /* Said before, to nodes that did not hear it, perhaps. */
+        /* The command is being repeated, perhaps because some nodes missed it. */
         work->id = work->ring.at[work->ring.count - 1].id;
     } else if (secret_draw(secret, sizeof(secret)) < 0 || key_ring_add(&more, secret) != 0) {
         code = tool_complain("no key can be drawn");
@@ -114,7 +115,8 @@ static enum exit_code name_key(struct key_work *work)
 
 /* --- the members --- */
 
-/* What a node says of the cluster; NULL: it was printed why not. The caller owns it. */
+/* Returns the members in a node's status, which the caller owns, or NULL after printing the
+ * cause. */
 static json_t *ask_members(struct tool *tool)
 {
     json_auto_t *status = tool_ask(tool, SHOAL_STATUS);
@@ -132,7 +134,8 @@ static bool has_key(const json_t *member, uint32_t id, bool used)
     return false;
 }
 
-/* The names of members that own data and that do not have (use) the key. */
+/* Counts and names the members that own data and lack the key, or with `used`, that do not encrypt
+ * with it. */
 static unsigned without_key(const json_t *members, uint32_t id, bool used,
                             char ret_names[static NAMES_SIZE])
 {
@@ -153,8 +156,8 @@ static unsigned without_key(const json_t *members, uint32_t id, bool used,
     return count;
 }
 
-/* Until every member has (uses) the key: 0. Otherwise how many do not; -1: nobody could be asked.
- */
+/* Polls up to `looks` times until every member has the key, or with `used`, encrypts with it.
+ * Returns how many members still do not, or -1 if no node could be asked. */
 static int await_members(struct tool *tool, uint32_t id, bool used, unsigned looks,
                          char ret_names[static NAMES_SIZE])
 {
@@ -209,7 +212,7 @@ static enum exit_code check_remove(struct key_work *work)
     return without == 0 ? TOOL_OK : TOOL_ERROR;
 }
 
-/* --- having them read it --- */
+/* --- making the nodes read the file --- */
 
 static enum exit_code reload_all(struct key_work *work)
 {

@@ -93,7 +93,7 @@ void tool_print_details(const struct tool *tool, const struct shoal_reply *reply
     }
 }
 
-/* So that a shell reads it as one word. */
+/* Quotes the word where necessary, so that a shell reads it as one word. */
 static void print_word(FILE *file, const char *word)
 {
     /* A terminal shows control characters as \xNN, which a shell reads only inside $'...'. */

@@ -65,8 +65,8 @@ struct fullest {
     unsigned answers, old_answers;
 };
 
-/* Each owner reports a group, so the largest count stands for all. Without names, only equal
- * counts can be told to be of one group. */
+/* All owners report the same group, and the fullest report is kept. If the token may not see the
+ * names, only identical reports count as one group. */
 static void add_group(json_t *rows, json_t *group)
 {
     json_t *name = json_object_get(group, "group");

@@ -22,8 +22,8 @@ struct key_limits key_limits_of_json(const json_t *map);
 json_t *key_limits_json(const struct key_limits *limits); /* NULL: all are the defaults */
 
 void key_limits_add_value(struct key_limits *used, size_t size);
-/* The first limit that the key passes; LIMIT_COUNT: none. With `source`, only those limits count
- * that are lower than the source's. */
+/* Returns the first limit that the key exceeds, or LIMIT_COUNT. With `source`, only those limits
+ * count that are lower than the source's. */
 enum key_limit key_limits_passed(const struct key_limits *limits, const struct key_limits *used,
                                  const struct key_limits *source);
 const char *key_limits_explain(const struct key_limits *limits, const struct key_limits *used,

@@ -8,7 +8,7 @@
 
 enum { KEY_SET_BYTES_MAX = 1 << 30 }; /* 100 million keys */
 
-/* All zeroes but `bytes_max` is empty. */
+/* An empty set is all zeroes, except for `bytes_max`. */
 struct key_set {
     size_t bytes_max;
     size_t count, capacity;

@@ -82,7 +82,7 @@ static enum exit_code fetch(struct walk *walk, const struct shoal_request *reque
     return TOOL_ERROR;
 }
 
-/* Replaces `page` with the one behind it. */
+/* Replaces `page` with the next page. */
 static enum exit_code next_page(struct walk *walk, struct shoal_page *page)
 {
     const struct shoal_request request = page_request(&walk->tool->arguments, walk->method, page);
@@ -202,7 +202,8 @@ enum exit_code tool_list(struct tool *tool)
     return TOOL_OK;
 }
 
-/* Whoever erases a customer's data must learn what is left. `report` is NULL without --json. */
+/* An operator who erases a customer's data must learn that registers are left. `report` is NULL
+ * without --json. */
 static void report_registers_left(const struct tool *tool, json_t *report)
 {
     enum registers_found found;

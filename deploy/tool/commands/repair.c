@@ -97,7 +97,8 @@ static bool has_report(const struct run *run, const char *name)
     return false;
 }
 
-/* NULL: nothing, or only another member that is named itself. */
+/* Returns why this member holds up the repair. Returns NULL if it does not, or if it only waits for
+ * another member that is reported anyway. */
 static const char *obstacle(const struct run *run, const json_t *member,
                             char text[static REASON_SIZE])
 {

@@ -117,7 +117,7 @@ static bool find_field(struct shoal_typed typed, const char *name, struct shoal_
     return false;
 }
 
-/* Reports it like the same error of a node. */
+/* Reports the wrong type in the same form as a node would. */
 static enum exit_code fail_wrong_type(const struct tool *tool, struct shoal_reply reply,
                                       enum shoal_type found, enum shoal_type wanted)
 {
@@ -167,7 +167,7 @@ static enum exit_code read_key(struct tool *tool, enum shoal_type type)
     return found ? TOOL_OK : TOOL_NOT_FOUND;
 }
 
-/* Returns how many there are. */
+/* Returns the number of edits. */
 static unsigned make_edits(const struct arguments *arguments, const struct verb *verb,
                            int64_t amount, struct shoal_edit *ret_edits)
 {

@@ -5,7 +5,7 @@
 #include "deploy/tool/io/interrupt.h"
 
 enum {
-    /* A pair without a promise gets so many times the probes, because rare misses need many. */
+    /* A pair without a promise gets this many times as many probes, because its misses are rare. */
     UNPROMISED_WEIGHT = 7,
     PAUSE_US_MIN = 200, /* between two reads of a probe */
     BURST_US = 10000,   /* After a pause, the probes make up for no more than this. */

@@ -40,7 +40,7 @@ void demo_check_reply(struct demo *demo, const struct shoal_reply *reply)
         demo_broken(demo, DEMO_LATE, "an answer took %.1f s", (double)reply->latency_us / 1e6);
 }
 
-/* Key: the first field. The values are views into the file, which stays in memory. */
+/* A record's key is its first field. The values are views into the file, which stays in memory. */
 static bool read_records(struct demo *demo, const char *name)
 {
     FILE *file = fopen(name, "rb");

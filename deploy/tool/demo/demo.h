@@ -20,7 +20,7 @@ enum {
     DEMO_NODES = 6,
     DEMO_ZONES = 3, /* node i, counted from 0, is in zone i modulo this */
     DEMO_WIPED = 3,
-    DEMO_KEYS = 2000,   /* that the writers write again and again */
+    DEMO_KEYS = 2000,   /* keys that the writers overwrite again and again */
     DEMO_CLAIMS = 1500, /* writes to registers during the storm */
     DEMO_TIMEOUT_MS = 5000,
     DEMO_SLOW_US = 500 * 1000,
@@ -84,19 +84,19 @@ struct demo {
         verify_restored;
     uint64_t refilled_us, refilled_keys; /* of the wiped node, from its start */
     uint64_t killed_us, slow_us;         /* the kill; the last slow or failed request after it */
-    uint64_t down_us;                    /* how long the two were down */
+    uint64_t down_us;                    /* how long the two killed nodes were down */
     uint64_t pending;                    /* copies kept for others when the verifying began */
     uint64_t drained_us;                 /* from the end of the storm until there were none */
 };
 
-/* Notes a breach; the first few are told at once. */
+/* Counts a breach of a rule, and prints the first few at once. */
 void demo_broken(struct demo *demo, enum demo_rule rule, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Checks what holds of every reply. */
+/* Checks that the reply came in time. */
 void demo_check_reply(struct demo *demo, const struct shoal_reply *reply);
 
-/* demo/records.c: one pass over the records, and over the writers' keys too if `keys`. */
+/* records.c. Each makes one pass over the records. The last two also check the writers' keys. */
 bool demo_load(struct demo *demo);
 bool demo_read(struct demo *demo); /* at quorum, from each node in turn */
 bool demo_verify(struct demo *demo, int32_t r, struct request_stats *stats); /* records and keys */
@@ -125,7 +125,7 @@ bool demo_storm(struct demo *demo);
 void demo_key_text(unsigned index, char text[static 16]);
 
 /* demo/status.c */
-/* Each waits a minute at most. `*ret_pending`: copies that nodes keep for others then. */
+/* Each waits a minute at most. `*ret_pending` gets the number of hints that the nodes then hold. */
 bool demo_wait_serving(struct demo *demo, uint64_t *ret_pending);
 bool demo_wait_drained(struct demo *demo);
 bool demo_wait_zone(struct demo *demo, unsigned zone); /* until its nodes reach each other */

@@ -17,7 +17,7 @@ struct pass {
     enum shoal_method method;
     struct shoal_options options;
     bool again;          /* what failed is asked again, until `end_us` */
-    enum demo_rule rule; /* that a missing value breaks */
+    enum demo_rule rule; /* the rule that a missing value breaks */
     uint64_t digest;     /* of all values that were read; each begins with its key */
     struct request_stats *stats;
     struct progress progress;
@@ -62,7 +62,7 @@ static void check_record(struct pass *pass, const struct demo_record *record,
         (int)record->key.size, (const char *)record->key.data, reply->value_count, reply->node);
 }
 
-/* "w17 3 ...": the number of the write. */
+/* Returns the number of the write that stored the value, which is 3 for "w17 3 ...". */
 static uint32_t number_of(struct shoal_bytes value)
 {
     char text[32] = "";
@@ -128,7 +128,7 @@ static void take(struct pass *pass, const struct shoal_reply *reply)
         check_key(pass, item - pass->demo->record_count, reply);
 }
 
-/* Once over the items from `sent` to `count`. */
+/* Makes one pass over the items from `sent` to `count`. */
 static bool run_round(struct pass *pass, unsigned count)
 {
     struct shoal_reply reply;

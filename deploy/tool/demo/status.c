@@ -37,7 +37,7 @@ static bool all_alive(const json_t *status)
     return true;
 }
 
-/* How many nodes serve and see all others alive; `*ret_pending` are the copies that wait. */
+/* Counts the nodes that serve and see all others alive. `*ret_pending` gets the number of hints. */
 static unsigned count_good(struct demo *demo, uint64_t *ret_pending)
 {
     unsigned good = 0;
@@ -175,7 +175,7 @@ static void count_partitions(const struct shoal_reply *reply, unsigned *counts, 
     }
 }
 
-/* Node `number`, where the layout knows it. */
+/* Prints the row of node `number`, if the layout has it. */
 static void print_node(struct demo *demo, unsigned number, const json_t *members,
                        const unsigned *partitions)
 {

@@ -10,7 +10,7 @@
 enum {
     GETS_PER_SECOND = 2000,
     PUTS_PER_SECOND = 1000,
-    GETS_UNDER_WAY_MAX = 256, /* a closed loop besides: a slow cluster is not buried */
+    GETS_UNDER_WAY_MAX = 256, /* limits the load on a slow cluster */
     PUTS_UNDER_WAY_MAX = 64,
     KILL_AT_MS = 2000,
     START_AT_MS = 8000,
@@ -50,7 +50,8 @@ static void send_get(struct storm *storm)
     storm->gets_under_way++;
 }
 
-/* A key without a write under way: one writer at a time, so the numbers have an order. */
+/* Returns a key that has no write in progress. With one writer at a time, a key's writes are stored
+ * in the order of their numbers. */
 static unsigned idle_key(struct demo *demo)
 {
     unsigned index = (unsigned)prng_below(&demo->prng, DEMO_KEYS);
@@ -211,7 +212,7 @@ static void send_some(struct storm *storm, uint64_t now_us)
         send_put(storm);
 }
 
-/* What a second was like, in a line. */
+/* Prints one line of statistics for each second. */
 static void print_second(struct storm *storm, uint64_t now_us)
 {
     const struct histogram *latencies = &storm->second.latencies;
@@ -249,7 +250,7 @@ bool demo_storm(struct demo *demo)
         }
         reap(&storm);
         print_second(&storm, shoal_now_us());
-        /* The orders end: starting and killing are bounded in the script. */
+        /* This loop ends, because the script limits how long a start or a kill takes. */
     } while (!over || shoal_under_way(demo->all) > 0 || storm.child_count > 0 ||
              demo->claims_settled < demo->claims_sent);
     return true;

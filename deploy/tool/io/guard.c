@@ -34,7 +34,7 @@ struct watch {
     pid_t command; /* 0: it has ended */
     struct guard_order order;
     bool interrupted; /* a signal asked the command to end, or ended it */
-    uint64_t kill_us; /* once SIGTERM was sent; else 0 */
+    uint64_t kill_us; /* when SIGKILL is due; 0 until SIGTERM has been sent */
     struct guard_report report;
 };
 

@@ -22,7 +22,7 @@ struct guard_order {
 struct guard_report {
     int code;       /* the command's exit code; 128 and the number if a signal ended it */
     int signal;     /* SIGINT if that ended it; else 0 */
-    bool cut_short; /* by the deadline */
+    bool cut_short; /* the deadline has ended the command */
     bool survivors; /* some of its processes may still run */
 };
 

@@ -5,8 +5,8 @@
 
 #include "proto/base/base.h"
 
-/* Starts a program with these arguments (NULL at the end); its output goes nowhere. Its id, or a
- * negative value. */
+/* Starts a program with these arguments, which end with NULL, and discards its standard output.
+ * Returns its process id, or a negative errno. */
 MUST_CHECK int process_start(const char *const *arguments);
 
 /* Runs a program that is found in PATH, with its output on standard error, and waits for it.

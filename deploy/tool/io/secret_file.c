@@ -118,7 +118,7 @@ int secret_file_store(const char *path, struct bytes content,
         r = -ENAMETOOLONG;
     else if (lstat(path, &status) < 0)
         r = -errno;
-    else if (!S_ISREG(status.st_mode)) /* what a link leads to would stay as it was */
+    else if (!S_ISREG(status.st_mode)) /* replacing a link would leave its target unchanged */
         r = -EINVAL;
     if (r == 0)
         r = write_new(fresh, &status, content);

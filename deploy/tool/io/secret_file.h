@@ -14,7 +14,8 @@ enum secret_file_outcome { SECRET_FILE_E_UNUSABLE = 1 };
 MUST_CHECK int secret_file_load(const char *path, struct buffer *content,
                                 char ret_error[static SECRET_FILE_ERROR_SIZE]);
 
-/* Puts a new content in place of the old: whole or not at all, mode 0400, owned as before. */
+/* Replaces the file atomically. The new one has the same owner and group, and the mode 0400, or
+ * 0440 if the group could read the old one. */
 MUST_CHECK int secret_file_store(const char *path, struct bytes content,
                                  char ret_error[static SECRET_FILE_ERROR_SIZE]);
 

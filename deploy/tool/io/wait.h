@@ -13,7 +13,8 @@ void wait_readable(int fd, uint64_t us);
 /* The same for several descriptors, of which it ignores the negative ones. */
 void wait_any_readable(const int *fds, unsigned count, uint64_t us, bool *ret_readable);
 
-/* The cluster's time, as the handle that was named last knows it. NULL: this machine's. */
+/* Returns the cluster's time, as known to the handle that was last given to unix_time_from. Without
+ * a handle, it returns this machine's time. */
 uint64_t unix_now_ms(void);
 uint64_t host_now_ms(void); /* always this machine's */
 void unix_time_from(const struct shoal *shoal);

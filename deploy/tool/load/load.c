@@ -51,10 +51,10 @@ struct load {
     struct progress progress;
     struct request_stats stats;
     struct patience patience;
-    struct key_set keys;                        /* that were stored */
+    struct key_set keys;                        /* the keys that were stored */
     uint64_t stored, replaced, failed, skipped; /* each row is one of these */
     struct warning repeated, uncertain, undivided, unreadable, totals, siblings;
-    uint64_t failing_us; /* since then no put has succeeded; 0: the last one did */
+    uint64_t failing_us; /* since when all puts have failed; 0: the last one succeeded */
     bool impatient;      /* a put was repeated in vain, so no more are repeated */
     bool repeats, stopped;
 };

@@ -24,11 +24,12 @@ struct rows {
     struct json_values values;
     bool in_header;
     struct titles titles;
-    uint64_t table_line;            /* of the first row below the titles */
-    struct buffer header;           /* its text */
-    uint64_t header_repeats;        /* as in files that were joined; they are left out */
+    uint64_t table_line;  /* of the first row below the titles */
+    struct buffer header; /* its text */
+    /* Counts the rows that repeat the header, as in joined files. They are left out. */
+    uint64_t header_repeats;
     char *member;                   /* JSON Lines without --key: `dialect.key_name` points here */
-    uint64_t objects;               /* of JSON, so far */
+    uint64_t objects;               /* JSON objects read so far */
     size_t inner_count;             /* objects in an array of the first one */
     char inner_path[128];           /* of that array, for jq */
     char error[DIALECT_ERROR_SIZE]; /* see rows_error */

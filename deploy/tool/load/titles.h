@@ -5,7 +5,7 @@
 
 #include "proto/base/bytes.h"
 
-enum { TITLES_ROWS = 24 }; /* at the top of a file, that decide */
+enum { TITLES_ROWS = 24 }; /* only so many rows at the top of a file are examined */
 
 /* What kinds of cells one row has. All zeroes at first. */
 struct row_shape {
@@ -23,7 +23,8 @@ struct titles {
     bool certain;   /* the next row is clearly a header */
 };
 
-bool titles_names_total(struct bytes cell); /* as the last row of a report does */
+/* Whether the cell is a word such as "total", as in the last row of a report. */
+bool titles_names_total(struct bytes cell);
 
 /* `named`: --key gives the name of a column. */
 struct titles titles_find(const struct row_shape *rows, unsigned count, bool named);

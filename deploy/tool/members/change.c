@@ -189,8 +189,9 @@ static const char *result_of(const struct arguments *arguments, const json_t *pl
     return "the change was accepted; shoal status --wait follows it";
 }
 
-/* Says what fewer copies cost, before the nodes hear of the change. NULL: they are not fewer, or no
- * node answers, which the change itself will report. */
+/* Warns of what fewer copies cost, before the nodes hear of the change, and returns the warning.
+ * Returns NULL if the number does not fall, or if no node answers, which the change itself will
+ * report. */
 static json_t *warn_of_fewer_copies(const struct tool *tool, const json_t *target)
 {
     const struct shoal_options *given = &tool->arguments.options;

@@ -31,7 +31,8 @@ static void print_cost(const json_t *plan)
     }
 }
 
-/* The member's partitions over its share of its region's, by weight. */
+/* Returns the ratio of the member's partitions to the share that its weight gives it in its
+ * region. */
 static double fullness_of(const json_t *members, const json_t *member)
 {
     long long weights = 0, copies = 0;

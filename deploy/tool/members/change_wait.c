@@ -15,7 +15,7 @@ struct wait {
     struct tool *tool;
     enum change_goal goal;
     json_int_t first_epoch; /* an earlier one does not have the change yet */
-    json_t *status;         /* the last one of a member */
+    json_t *status;         /* the last status that a member has sent */
     json_t *obstacles;      /* as last printed */
     json_t *table;          /* the members of the layout, once the change has ended */
     json_t *goals;          /* status --wait: what was first seen to be asked for each member */
@@ -27,7 +27,7 @@ struct wait {
     bool keeps_files; /* a node that has left has failed to erase them */
 };
 
-/* Of the members that are refilling a store, as a replacement does. */
+/* Sums `key` over the members that are refilling a store, as a replacement does. */
 static json_int_t sum_recovering(const json_t *status, const char *key)
 {
     json_int_t sum = 0;
@@ -225,7 +225,8 @@ static void follow(struct wait *wait)
         terminal_erase_line();
 }
 
-/* Returns the reasons by name, for the nodes that have not confirmed it. */
+/* Waits until the nodes that left have erased their files. For those that have not confirmed it, it
+ * returns the reasons by name. */
 static json_t *wait_for_erasures(struct wait *wait)
 {
     const uint64_t limit_us = wait->tool->arguments.seconds * 1000000;
@@ -281,7 +282,8 @@ static json_t *describe_copies(const json_t *status, const json_t *target)
     return NULL;
 }
 
-/* A change also ends when another command takes it back. Returns the differences by name. */
+/* Reports each target that did not reach the requested state, because another command cancelled or
+ * overrode the change. Returns the differences by name. */
 static json_t *report_overridden(const struct wait *wait, const json_t *asked)
 {
     json_t *overridden = json_object();
@@ -303,7 +305,7 @@ static json_t *report_overridden(const struct wait *wait, const json_t *asked)
     return overridden;
 }
 
-/* The cancel came before the tool began to wait. */
+/* Whether the change was cancelled before the tool began to wait. */
 static bool was_cancelled(const struct wait *wait)
 {
     return wait->saw_cancel && json_array_size(wait->goals) == 0;

@@ -8,9 +8,10 @@
 /* Whether one of these members, of a status or a plan, is in another region than the default one.
  */
 bool region_is_shown(const json_t *members);
-/* The members by name; if regions are shown, by region first. A new array. */
+/* Returns a new array of the members, sorted by region and then by name. */
 json_t *region_sorted(const json_t *members);
-/* Prints the column of a table, if regions are shown. NULL: its heading. */
+/* Prints the member's cell in the column of regions, if that is shown. With NULL for the member, it
+ * prints the heading. */
 void region_print_cell(bool shown, const json_t *member);
 /* The region of the member with this name, if no member there answers; else NULL. */
 const char *region_away_with(const json_t *status, const char *name);

@@ -10,9 +10,9 @@
 #include <inttypes.h>
 
 enum {
-    KEYS_MAX = 1000,          /* asked for at once */
-    KEYS_FIRST = 16,          /* until the size of the values is known */
-    REPLIES_BYTES = 16 << 20, /* that the keys of one round should bring */
+    KEYS_MAX = 1000,          /* the most keys in one round */
+    KEYS_FIRST = 16,          /* keys in the first round, while the size of the values is unknown */
+    REPLIES_BYTES = 16 << 20, /* the replies of one round should have about this size */
     FAILURES_SHOWN = 10,
 };
 

@@ -20,7 +20,7 @@ static void print_keys(const struct arguments *arguments, struct shoal_page keys
     }
 }
 
-/* Replaces `page` with the one behind it, and prints that. */
+/* Replaces `page` with the next page, and prints that. */
 static enum exit_code next_page(const struct tool *tool, struct patience *patience,
                                 const struct shoal_scan_request *request,
                                 struct shoal_scan_page *page)

@@ -13,7 +13,7 @@
 
 enum { FORMAT_PLAIN = 1, FORMAT_REGISTERS = 2, CHECK_TEXT_SIZE = 17 };
 
-/* Bytes stand under the first name if they are text, and otherwise under the second. */
+/* A field is written under `name` if its bytes are text, and otherwise under `base64_name`. */
 struct field {
     const char *name, *base64_name;
     size_t size_min, size_max;
@@ -98,7 +98,7 @@ static void set_field(json_t *map, const struct field *field, struct shoal_bytes
                               text ? text : json_bytes(bytes));
 }
 
-/* Only ASCII, which survives shells and editors that assume another encoding. */
+/* Writes only ASCII, which survives shells and editors that assume another encoding. */
 static void write_line(FILE *file, json_t *line)
 {
     (void)json_dumpf(line, file, JSON_COMPACT | JSON_ENSURE_ASCII);

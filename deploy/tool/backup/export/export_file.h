@@ -15,8 +15,9 @@ struct export_totals {
     uint64_t check; /* the sum of the keys' checksums */
 };
 
-/* `registers`: some follow. Tools that do not know them then refuse the file at its first line.
- * The header names the groups of `bucket`, or those of all buckets if that is empty. */
+/* `registers` says that the file will hold registers. Tools that do not know those then refuse the
+ * file at its first line. The header names the groups of `bucket`, or those of all buckets if that
+ * is empty. */
 void export_write_header(FILE *file, const struct key_limits *limits, bool registers,
                          const struct groups *groups, struct shoal_bytes bucket);
 void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry,
@@ -33,11 +34,12 @@ struct export_item {
 /* One key of the file, in one piece of memory. */
 struct export_key {
     uint64_t line;
-    size_t size; /* of that memory */
+    size_t size; /* bytes of the whole allocation */
     struct shoal_bytes bucket, key;
-    uint64_t version;         /* of a register, which has one value or none; 0: a plain key */
-    uint64_t key_ttl_ms;      /* of a counter, set or map; 0: none */
-    uint64_t key_expires_ms;  /* when that time is over; 0: it begins anew */
+    uint64_t version;    /* of a register, which has one value or none; 0: a plain key */
+    uint64_t key_ttl_ms; /* of a counter, set or map; 0: none */
+    /* When the key expires. With 0, `key_ttl_ms` counts from the import. */
+    uint64_t key_expires_ms;
     bool unedited;            /* it has its checksum */
     struct key_limits source; /* of the cluster that exported it */
     enum shoal_type type;     /* set by import_items_arrange */
@@ -50,8 +52,9 @@ struct export_key {
 struct export_reader {
     struct lines lines;
     struct export_totals totals;
-    bool begun, inside; /* a header was read; and its end line was not */
-    bool may_repeat;    /* exports were joined or edited, so a key may come twice */
+    /* `begun`: a header has been read. `inside`: its end line has not been read yet. */
+    bool begun, inside;
+    bool may_repeat; /* exports were joined or edited, so a key may come twice */
     struct key_limits source;
     struct groups groups; /* of the headers so far; the caller may empty the list */
     char error[384];      /* "": none */

@@ -3,7 +3,8 @@
 
 #include <ctype.h>
 
-enum { INTEGER_DIGITS_MAX = 18, EXPONENT_DIGITS_MAX = 2 }; /* that always fit */
+/* A number with no more digits than these always fits into an integer or a double. */
+enum { INTEGER_DIGITS_MAX = 18, EXPONENT_DIGITS_MAX = 2 };
 enum { FENCE_SIZE_MAX = 64 };
 
 static bool is_one_of(uint8_t character, const char *set)

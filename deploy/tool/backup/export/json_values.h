@@ -10,7 +10,7 @@
 
 /* Whether a file that begins so holds JSON objects, whatever its name says. */
 bool json_values_recognise(struct bytes sample);
-/* Whether they are in an array, or spread over lines. Otherwise each line is one. */
+/* Whether the objects are in an array, or spread over lines. Otherwise each line is one object. */
 bool json_values_span_lines(struct bytes sample);
 
 struct json_values { /* all zeroes at first */
@@ -18,8 +18,8 @@ struct json_values { /* all zeroes at first */
     const char *error; /* why reading stopped early */
 };
 
-/* Appends the next object or array element to `text`; one of several lines loses its layout.
- * False: the file has ended, or `error`. */
+/* Appends the next object or array element to `text`. One that spans several lines loses the white
+ * space outside its strings. Returns false at the end of the file, or with `error` set. */
 MUST_CHECK bool json_values_next(struct json_values *values, struct lines *lines,
                                  struct buffer *text, uint64_t *ret_line);
 

@@ -42,9 +42,10 @@ static int by_date(const void *left, const void *right)
     return a->ended_ms != b->ended_ms ? compare_numbers(a->ended_ms, b->ended_ms) : by_name(a, b);
 }
 
-/* Of the files from `first` to before `end`, which have one number, keeps one for each backup: the
- * newest generation that has all its layers, or else the newest that can be read. They are of
- * several backups if the directory was set back to an earlier state, and used the number again. */
+/* The files from `first` to before `end` have the same number. This keeps one file for each backup:
+ * the newest generation that has all its layers, or else the newest that can be read. The files
+ * belong to several backups if the directory was set back to an earlier state, and used the number
+ * again. */
 static void choose_generations(struct catalog *catalog, size_t first, size_t end)
 {
     struct backup_dir *dir = catalog->dir;

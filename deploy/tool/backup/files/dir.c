@@ -592,7 +592,7 @@ static bool check_unused(struct backup_dir *dir)
                     dir->path, stranger);
 }
 
-/* A reader of a copy without the lock file has nobody to wait for. */
+/* A copy may lack the lock file. No thinning runs there, so the reader goes on without a lock. */
 static void lock_for_reading(struct backup_dir *dir)
 {
     struct path path;
@@ -641,7 +641,8 @@ void dir_admit_thinning(struct backup_dir *dir)
     dir->reader_lock = -1;
 }
 
-/* A new backup there would look like one at another site, and lie on this machine. */
+/* Whether the path looks like a remote destination. A new backup there would seem to be at another
+ * site, but would lie on this machine. */
 static bool is_meant_as_remote(const struct backup_dir *dir)
 {
     const char *name = dir->path, *mark = name + strcspn(name, ":/");

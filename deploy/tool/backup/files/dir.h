@@ -34,8 +34,8 @@ struct backup_dir {
     size_t of_other_keys; /* manifests that are left out, because they are encrypted otherwise */
     uint64_t bytes_added, bytes_removed;
     char error[BACKUP_ERROR_SIZE];
-    bool error_is_damage;  /* of a file that was read: it is damaged, missing, or the disk fails */
-    bool error_is_content; /* of these, it was read, and its content is wrong */
+    bool error_is_damage;     /* A file is damaged or missing, or the disk has failed to read it. */
+    bool error_is_content;    /* The damaged file could be read, but its content is wrong. */
     bool error_is_unreadable; /* the system does not let it be read, so it may be intact */
     bool error_is_key;        /* the file needs another encryption key, or none */
     bool error_is_full;       /* a write has failed for lack of space */
@@ -46,7 +46,7 @@ struct path {
     char text[DIR_PATH_SIZE];
 };
 
-/* These return false. */
+/* dir_fail and dir_fail_reading set the error, and return false. */
 bool dir_fail(struct backup_dir *dir, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 bool dir_fail_reading(struct backup_dir *dir, const struct path *path, int outcome);

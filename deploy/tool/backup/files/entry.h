@@ -18,7 +18,8 @@ struct backup_entry {
 
 /* Takes one entry. False: it is malformed. */
 MUST_CHECK bool backup_entry_next(struct shoal_bytes *rest, struct backup_entry *ret_entry);
-/* The caller frees it with mem_free. NULL: an export could not have it. */
+/* Returns the entry as a key, which the caller frees with mem_free. Returns NULL if the entry would
+ * not be valid in an export. */
 struct export_key *backup_entry_key(const struct backup_entry *entry);
 /* Packs the entry that stands for this key if the cluster could not read it. */
 void backup_entry_pack_damaged(const struct backup_entry *entry, struct buffer *buffer);

@@ -62,7 +62,8 @@ void layer_writer_fini(struct layer_writer *writer)
 
 /* --- reading --- */
 
-/* A layer with another key or format is not the one that its manifest names. */
+/* Reports the stream's failure, if it has one. Another encryption key or format counts as damage,
+ * because the file is then not the one that its manifest names. */
 static bool check_stream(struct stack *stack, const struct stream *stream)
 {
     struct path path;

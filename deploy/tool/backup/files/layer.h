@@ -14,12 +14,12 @@ struct layer_item {
     uint64_t position;
     uint64_t hash; /* the sum of the hashes that the nodes gave */
     uint32_t size; /* of the entries */
-    uint8_t keys;  /* whole ones */
-    bool damaged;  /* some key is */
+    uint8_t keys;  /* how many intact keys it has */
+    bool damaged;  /* at least one of its keys is damaged */
     bool gone;     /* it only hides the items of earlier layers */
 };
 
-/* About its bytes before compression. */
+/* Returns roughly how many bytes the item takes before compression. */
 static inline uint64_t item_weight(const struct layer_item *item)
 {
     return 16 + (uint64_t)item->size;
@@ -54,10 +54,11 @@ struct stack {
     struct backup_dir *dir;
     unsigned part, count;
     struct layer_cursor cursors[LAYERS_MAX];
-    struct layer_cursor *order[LAYERS_MAX]; /* those with an item: by position, the newest first */
+    /* The cursors that have an item, sorted by position, and then with the newest layer first. */
+    struct layer_cursor *order[LAYERS_MAX];
     unsigned active;
-    bool given;    /* the item of order[0] */
-    uint32_t left; /* of its entries */
+    bool given;    /* stack_next has returned the item of order[0] */
+    uint32_t left; /* bytes of that item's entries that have not been read */
     bool failed;   /* see backup_dir_error */
 };
 
@@ -83,13 +84,13 @@ const struct layer_item *stack_next(struct stack *stack);
 struct bytes stack_entries(struct stack *stack);
 /* After the last item: checks that the data ends there, too. */
 MUST_CHECK bool stack_check_end(struct stack *stack);
-bool stack_fail(struct stack *stack); /* the present item's entries are malformed */
+bool stack_fail(struct stack *stack); /* reports the present item's entries as malformed */
 void stack_close(struct stack *stack);
 
 /* Makes one layer of several. `bottom`: no layer lies below them. */
 MUST_CHECK bool layers_merge(struct backup_dir *dir, struct layer_span span, bool bottom,
                              struct layer *ret_layer);
-/* The weight that this layer would have. */
+/* Computes the weight of the layer that layers_merge would make. */
 MUST_CHECK bool layers_weigh(struct backup_dir *dir, struct layer_span span, bool bottom,
                              uint64_t *ret_weight);
-uint64_t layers_weight(struct layer_span span); /* as they are */
+uint64_t layers_weight(struct layer_span span); /* the sum of the weights, without merging */

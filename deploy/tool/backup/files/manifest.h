@@ -16,7 +16,7 @@ struct layer {
     uint64_t weight;                /* the sum of item_weight */
 };
 
-/* A sixteenth of the ring. A key is as the last layer that has its position says. */
+/* A sixteenth of the ring. The newest layer that has a key's position decides the key's state. */
 struct part {
     uint64_t keys, damaged;
     unsigned layer_count;
@@ -44,8 +44,8 @@ static inline struct bytes backup_name_bytes(const struct backup_name *name)
 }
 
 void backup_name_set(struct backup_name *name, struct bytes bytes);
-void backup_set_groups(struct backup_info *info,
-                       const struct groups *groups); /* within its scope */
+/* Copies the groups of those buckets that the backup covers. */
+void backup_set_groups(struct backup_info *info, const struct groups *groups);
 bool scope_equal(const struct backup_scope *a, const struct backup_scope *b);
 bool backup_is_of_cluster(const struct backup_info *info, const char *cluster_id,
                           const uint8_t ring_seed[static HASH_KEY_SIZE]);

@@ -30,7 +30,7 @@ struct salvage {
     const struct backup_info *info;
     unsigned part, count;
     struct salvage_cursor cursors[LAYERS_MAX];
-    struct backup_doubts *doubts; /* is added to */
+    struct backup_doubts *doubts; /* the salvage adds its doubts to these */
 };
 
 struct salvaged {

@@ -23,8 +23,10 @@ enum {
     STORED_SIZE_MAX = ZSTD_COMPRESSBOUND(STREAM_FRAME_SIZE) + TAG_SIZE,
     INDEX_FRAME_SIZE = 32 << 10, /* a backup reads many indexes at once */
     KEY_TEXT_MIN = 32,
-    SEARCHED_BYTES = 2 << 20, /* behind a damaged frame, for the next intact one */
-    SEARCHED_FRAMES = 64,     /* that the damage may have destroyed */
+    /* How far behind a damaged frame stream_resume looks for an intact one. */
+    SEARCHED_BYTES = 2 << 20,
+    /* It tries this many frame numbers, because the damage may span several frames. */
+    SEARCHED_FRAMES = 64,
     BLOCK_SIZE = 4096,
 };
 
@@ -104,7 +106,7 @@ static void make_checksum(const uint8_t nonce[NONCE_SIZE], struct bytes bytes,
     bytes_store64(ret_tag + 8, hash.high);
 }
 
-/* Both work in place, on `size` bytes and the tag behind them. */
+/* seal and unseal work in place, on `size` bytes and the tag behind them. */
 static void seal(const struct stream *stream, bool last, uint8_t *data, size_t size)
 {
     uint8_t nonce[NONCE_SIZE];

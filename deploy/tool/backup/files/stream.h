@@ -44,7 +44,7 @@ struct stream {
     uint64_t resumed_at;        /* where stream_resume last went on; 0: it has not */
     bool ended;                 /* the last frame was read */
     struct buffer frame;
-    size_t taken; /* of the frame, by the reader */
+    size_t taken; /* bytes of `frame` that the reader has taken */
 };
 
 /* Derives the key from the content of a key file. NULL, or a phrase that says what is wrong. */
@@ -67,7 +67,8 @@ static inline struct bytes stream_peek(struct stream *stream, size_t size)
     return left >= size ? bytes_of(stream->frame.data + stream->taken, left)
                         : stream_peek_more(stream, size);
 }
-/* Takes 1 to `max` bytes. Empty: it has failed; an end counts as damage. */
+/* Takes 1 to `max` bytes. Returns none if the stream has failed. Reading past its end counts as
+ * damage. */
 struct bytes stream_take(struct stream *stream, uint64_t max);
 /* After a failure: goes on at the next intact frame, whose number is then in `frames`. The caller
  * has set `id`, because the header may be the damaged part. False: there is no such frame. */
@@ -75,4 +76,5 @@ MUST_CHECK bool stream_resume(struct stream *stream);
 void stream_fail(struct stream *stream, int outcome);
 void stream_fini(struct stream *stream);
 
-const char *stream_outcome_text(int outcome); /* follows the file's name */
+/* Returns a phrase to print after the file's name, such as "is damaged". */
+const char *stream_outcome_text(int outcome);

@@ -42,8 +42,9 @@ static bool read_file(struct import *import, FILE *file, uint64_t size, bool sto
             import_key(import, key);
         else
             mem_free(key);
+        /* Requests in progress would time out while the pipe is silent. */
         if (size == 0 && !lines_ready(&reader.lines))
-            import_finish(import); /* they would time out while a pipe is silent */
+            import_finish(import);
         progress_show(&progress, MIN(reader.lines.consumed, size), ++count, shoal_now_us());
     }
     if (stores) /* An export without keys can have groups too. */

@@ -22,7 +22,7 @@ static uint64_t end_of(const struct shoal_item *item)
     return item->expires_ms ? item->expires_ms : UINT64_MAX;
 }
 
-/* Of one name, the counter's windows come first. */
+/* Sorts by name, kind and expiry. Among the items of one name, a counter's windows come first. */
 static int compare_items(const void *left, const void *right)
 {
     const struct shoal_item *a = &((const struct export_item *)left)->item;
@@ -34,7 +34,7 @@ static int compare_items(const void *left, const void *right)
     return (end_of(a) > end_of(b)) - (end_of(a) < end_of(b));
 }
 
-/* A name stays once, except for the windows of a counter. */
+/* Joins the items that have the same name. A counter keeps one item for each expiry. */
 static void join_repeated(struct export_key *key)
 {
     unsigned count = 1;
@@ -94,7 +94,8 @@ static bool match_counter(struct export_item *windows, unsigned count,
     return present < count || sum == (uint64_t)found->count;
 }
 
-/* False: the file has another value for it. */
+/* Marks the items that `found` makes unnecessary. Returns false if the file has another value for
+ * that name. */
 static bool match(struct export_key *key, const struct shoal_item *found, uint64_t now_ms)
 {
     const struct bytes name = bytes_in(found->name);

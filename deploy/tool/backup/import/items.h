@@ -19,5 +19,5 @@ bool import_items_take(struct export_key *key, uint64_t now_ms, struct buffer *e
                        struct shoal_change_request *request);
 /* Whether there is a counter among the items that were taken last. */
 bool import_items_increment(const struct export_key *key);
-/* These items are stored. */
+/* Marks the items that were taken last as stored. */
 void import_items_stored(struct export_key *key);

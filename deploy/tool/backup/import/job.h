@@ -25,24 +25,24 @@ enum job_step {
 enum job_fact {
     JOB_WAS_EMPTY = 1 << 0,  /* the key had no values */
     JOB_HAS_OTHERS = 1 << 1, /* it keeps values that the file lacks */
-    JOB_HAS_ITEMS = 1 << 2,  /* it was there, with the line's data type */
+    JOB_HAS_ITEMS = 1 << 2,  /* the key existed, and had the line's data type */
     JOB_REPLACED = 1 << 3,   /* it had other content, which is gone now */
     JOB_FORCED = 1 << 4,     /* it exceeds the cluster's limits */
     JOB_COLLIDED = 1 << 5,   /* the line had several types */
-    JOB_HAD_VALUE = 1 << 6,  /* a register had one in the file, which may have expired */
+    JOB_HAD_VALUE = 1 << 6,  /* the register has a value in the file, perhaps an expired one */
     JOB_IN_DOUBT = 1 << 7,   /* a failed write of a register may have been applied */
 };
 
 /* One key that is under way. Its values are put from the last to the first. */
 struct job {
     struct export_key *key;       /* NULL: the job is free */
-    struct shoal_request request; /* of a register's request, only the method */
+    struct shoal_request request; /* for a register, only the method is used */
     struct buffer context;        /* what the first put replaces */
     struct buffer whole;          /* the value of a put with `whole` */
     enum fate fate;
     uint16_t slot; /* of its key's hash */
     uint64_t failing_us;
-    unsigned written; /* values, or other writes of a data type */
+    unsigned written; /* counts the values that were put, or the writes of a data type */
     enum job_step step;
     unsigned facts; /* enum job_fact */
 };

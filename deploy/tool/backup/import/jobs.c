@@ -16,7 +16,7 @@ enum {
     REFUSALS_SHOWN = 10,
 };
 
-/* False: an earlier line has stored it. */
+/* Notes the key as stored. Returns false if an earlier line has stored it too. */
 static bool remember(struct import *import, const struct export_key *key)
 {
     uint8_t room[REGISTER_NAME_SIZE_MAX];

@@ -30,12 +30,12 @@ enum { JOBS_MAX = 768, JOB_SLOTS = 1 << 16 };
 struct import {
     struct tool *tool;
     enum import_mode mode;
-    bool plans;        /* it only counts; not for the first two modes */
+    bool plans;        /* Counts without writing. Not for IMPORT_MERGE and IMPORT_OVERWRITE. */
     bool same_cluster; /* the keys come from this cluster, where versions cannot fall */
     /* If set, it hears of each key that is added, replaced or deleted. */
     void (*on_change)(const struct import *import, const struct export_key *key,
                       enum import_change change);
-    struct key_set stored; /* counts keys that come twice, if it may have memory */
+    struct key_set stored; /* Finds the keys that come twice, unless its `bytes_max` is 0. */
     struct import_counts counts;
     bool stopped; /* no more keys are begun; the cause was printed */
 

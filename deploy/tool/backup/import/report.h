@@ -21,7 +21,7 @@ struct import_counts {
     uint64_t fates[FATE_COUNT];
     uint64_t conflicts;      /* keys that had other values, and have siblings now */
     uint64_t replaced;       /* keys among FATE_STORED that had other content */
-    uint64_t deleted;        /* keys among FATE_EXPIRED that had some */
+    uint64_t deleted;        /* keys among FATE_EXPIRED that had content, and were deleted */
     uint64_t kept_registers; /* they are among FATE_KEPT */
     uint64_t kept_typed;     /* counters and maps, likewise */
     uint64_t lower_versions; /* kept registers whose version is below the file's */

@@ -80,7 +80,7 @@ void import_read_again(const struct import *import, struct job *job)
 {
     struct shoal_options *options = &job->request.options;
 
-    job->written++; /* perhaps */
+    job->written++; /* the failed change may have been applied */
     import_prepare(import, job, SHOAL_GET);
     if (!import_items_increment(job->key))
         return;

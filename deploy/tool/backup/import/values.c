@@ -26,7 +26,7 @@ static void put_next(struct import *import, struct job *job)
     import_submit(import, job);
 }
 
-/* Keeps the order of the others. */
+/* The other values keep their order. */
 static void remove_value(struct export_key *key, unsigned index)
 {
     assert(index < key->value_count);
@@ -35,7 +35,8 @@ static void remove_value(struct export_key *key, unsigned index)
             (key->value_count - index) * sizeof(*key->values));
 }
 
-/* Equal siblings count one by one. False: the file does not have this value. */
+/* Removes one value that equals `stored`, even if several do. Returns false if the file has no such
+ * value. */
 static bool remove_equal(struct export_key *key, struct shoal_bytes stored)
 {
     for (unsigned i = key->value_count; i-- > 0;) {
@@ -136,8 +137,8 @@ void import_take_result(struct import *import, struct job *job, const struct sho
     }
 }
 
-/* Deletes the values that the job has put, if they are all that the key has. They lie behind those
- * that are left. */
+/* Deletes the values that the job has put, if the key has no others. In `values`, they follow the
+ * ones that are still to be put. */
 bool import_take_back(const struct import *import, struct job *job)
 {
     CLEANUP(shoal_reply_fini) struct shoal_reply found = {0};

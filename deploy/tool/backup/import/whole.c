@@ -125,7 +125,9 @@ static void take_conflict(struct import *import, struct job *job, const struct s
     import_end_job(import, job);
 }
 
-/* The key passes a limit. It may, if it did so in its own cluster too. False: it may not. */
+/* Handles a key that exceeds a limit. It is sent again with `force` if the user asks for that, or
+ * if it exceeded the limit in its own cluster too. Returns false if the caller must still report
+ * the failure. */
 static bool force(struct import *import, struct job *job)
 {
     if (job->key->item_count > 0) {

@@ -23,9 +23,9 @@ struct search {
     bool takes_some;    /* a backup of some buckets will do, as there is none of all */
     struct map found;   /* for manifest_has_files */
     struct manifest manifest;
-    size_t index; /* of the choice; the number of backups: none */
+    size_t index; /* of the chosen backup; `dir->count` if there is none */
     uint64_t passed_over;
-    char why[BACKUP_ERROR_SIZE]; /* that one was */
+    char why[BACKUP_ERROR_SIZE]; /* why the backup `passed_over` cannot be used */
 };
 
 static bool is_of_everything(const struct backup_info *info)

@@ -7,7 +7,7 @@
 
 #include <inttypes.h>
 
-enum { NAMED_MAX = 1000 }; /* in JSON; standard error has all */
+enum { NAMED_MAX = 1000 }; /* The JSON names this many missing keys. Standard error names all. */
 
 static bool has_prefix(struct shoal_bytes name, struct shoal_bytes prefix)
 {

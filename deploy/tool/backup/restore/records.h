@@ -28,7 +28,7 @@ struct records {
     bool stopped; /* a file cannot be read; that was printed */
     /* Keys in damaged files. Those whose names are lost may lie outside the selection. */
     uint64_t missing, nameless;
-    json_t *named; /* the first of the others, for --json; NULL: there are none */
+    json_t *named; /* the first missing keys that have names, for --json; NULL: none */
 };
 
 /* The caller frees the key. False: the end, or `stopped`. */

@@ -23,9 +23,9 @@ struct restore {
     struct selection selection;
     struct import import;
     struct sweep sweep;
-    uint64_t in_buckets; /* keys of the chosen buckets, also beside the prefix */
+    uint64_t in_buckets; /* keys of the chosen buckets, with or without the prefix */
     uint64_t existed;    /* of these, the keys that have the prefix */
-    uint64_t selected;   /* the same with deleted registers */
+    uint64_t selected;   /* as `existed`, but it also counts deleted registers */
     uint64_t damaged;
 };
 

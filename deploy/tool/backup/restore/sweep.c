@@ -11,7 +11,7 @@
 
 enum {
     POSITIONS_IN_MEMORY = 1 << 21, /* 16 MiB, and as much to sort them */
-    BUCKETS_BYTES = 8 << 20,       /* further buckets are spared */
+    BUCKETS_BYTES = 8 << 20,       /* Nothing is deleted in buckets that do not fit into this. */
     DAMAGED_BYTES = 8 << 20,
     ALL_PPM = 1000000,
 };

@@ -14,10 +14,10 @@ struct sweep {
     struct selection selection;
     struct route layout;    /* of the cluster */
     struct positions saved; /* of the selected keys, in that ring */
-    struct key_set buckets; /* of which the backup has a key */
+    struct key_set buckets; /* the buckets in which the backup has a key */
     struct buffer damaged;  /* positions in the backup's ring, ascending */
-    bool too_damaged;       /* they are too many to keep */
-    uint64_t foreign;       /* keys that were spared for their bucket */
+    bool too_damaged;       /* `damaged` has overflowed */
+    uint64_t foreign;       /* keys that stay because the backup has no key of their bucket */
 };
 
 /* It asks for the cluster's layout. False: the cause was printed. It needs sweep_fini in
