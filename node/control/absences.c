@@ -48,8 +48,9 @@ static bool lacks_link(const struct control *control, uint64_t id)
     return false;
 }
 
-/* An epoch ends only with the word of every member, so a new one shows that all follow. When epochs
- * come in quick succession, the slowest member ends each one before the others hear its word. */
+/* Whether the member keeps up with the epochs. An epoch ends only when every member has announced
+ * it, so a new epoch proves that all keep up. That matters when epochs come in quick succession,
+ * because the slowest member then ends each one before the others hear its announcement. */
 static bool follows_epochs(const struct control *control, uint64_t id)
 {
     const struct announcement *said = agreement_heard(&control->agreement, id);
@@ -61,7 +62,8 @@ static bool follows_epochs(const struct control *control, uint64_t id)
     return said && said->digest == control->epoch->digest && said->flags & ANNOUNCES_EPOCH;
 }
 
-/* NULL: the node works. Of a node that waits to return, it is enough that it runs. */
+/* Returns what is wrong with the node, or NULL if it works. A node that waits to return needs only
+ * to run, with a working disk. */
 static const char *ailment_of(const struct control *control, uint64_t id)
 {
     const struct member_meta *meta = control_running(control, id);

@@ -7,7 +7,9 @@
 #include "node/control/machine.h"
 
 enum {
-    CALL_MS = 50, /* times the running members: together they call an address about so often */
+    /* A node waits this long for each running member between its calls. So all members together
+     * call an address about once in this time. */
+    CALL_MS = 50,
     CALLS_AT_ONCE = 4,
     REFUSED_MS = 3000, /* by then gossip suspects a member whose process has ended */
 };
@@ -69,7 +71,8 @@ static bool is_absent(const struct control *control, const struct member_address
     return !gossip_find(control->gossip, known->id, &member) || member.state != GOSSIP_ALIVE;
 }
 
-/* A node that runs there is known already: it has replaced the member, or has moved there. */
+/* Whether another running node has this address. It has replaced the member or has moved there, and
+ * gossip knows it already, so no call is needed. */
 static bool is_taken(const struct control *control, const struct member_address *known)
 {
     for (unsigned i = 0; i < gossip_count(control->gossip); i++) {

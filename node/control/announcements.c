@@ -20,10 +20,10 @@ struct contact {
     uint64_t id;
     bool reachable;
     uint64_t run, challenge;
-    uint64_t echo;         /* its challenge */
-    uint64_t sequence;     /* of its announcement that the agreement has */
-    uint64_t acknowledged; /* the sequence of ours that it has */
-    bool owed;             /* it waits for an answer */
+    uint64_t echo;         /* the peer's challenge, which this node echoes */
+    uint64_t sequence;     /* of the peer's last announcement that the agreement has heard */
+    uint64_t acknowledged; /* the last sequence of this node that the peer has confirmed */
+    bool owed;             /* the peer waits for an answer */
     unsigned tries;
     uint64_t retry_ms, asked_ms;
 };
@@ -76,7 +76,7 @@ void announcements_ask(struct announcements *announcements, uint64_t peer, uint6
 
 /* --- announcements --------------------------------------------------------------------------- */
 
-/* What the epoch says of the receiver: enum announcement_flag. */
+/* Returns the flags of enum announcement_flag that tell the receiver its place in this epoch. */
 static unsigned flags_for(const struct announcements *announcements, uint64_t peer)
 {
     const struct epoch *epoch = announcements->epoch;
@@ -355,7 +355,7 @@ uint64_t announcements_flush(struct announcements *announcements, const struct a
 
     assert(announcements->run != 0);
     announcements->own = *own;
-    if (!news) /* small steps must add up */
+    if (!news) /* Keep the announced capacity, so that small changes add up to news. */
         announcements->own.capacity = told;
     announcements->sequence += news;
     epoch_free(announcements->epoch);

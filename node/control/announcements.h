@@ -55,7 +55,7 @@ void announcements_fini(struct announcements *announcements);
 /* Only peers that are `reachable` get announcements unasked. */
 void announcements_meet(struct announcements *announcements, uint64_t peer, bool reachable);
 void announcements_forget(struct announcements *announcements, uint64_t peer);
-/* The peer has news that has not arrived: asks for it. */
+/* Asks the peer for its announcement. Call it when the peer has news that has not arrived. */
 void announcements_ask(struct announcements *announcements, uint64_t peer, uint64_t now_ms);
 
 void announcements_receive(struct announcements *announcements, uint64_t peer, struct bytes message,

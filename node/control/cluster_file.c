@@ -115,7 +115,8 @@ void control_persist(struct control *control)
 struct cluster_file {
     uint64_t incarnation;
     bool formed, cut;
-    struct bytes layout, epoch, wanted; /* encoded; `wanted` with all that follows it */
+    /* These are encoded. `wanted` reaches to the end of the file. */
+    struct bytes layout, epoch, wanted;
     uint64_t removed_in, store_accepted_in, first_store_id;
     struct address served_at;
     struct gate_addresses banned;
@@ -261,7 +262,9 @@ static int load_cluster(struct control *control, struct bytes bytes, char *ret_e
     return 0;
 }
 
-/* The layout by which the store was filled: under another one nothing in it would be found. */
+/* Takes a loop's epoch from its file `state` if the file `cluster` has none or an older one. It
+ * refuses an epoch of another cluster, because under that layout no record of the store would be
+ * found. */
 static int load_served(struct control *control, struct bytes state_file, char *ret_error)
 {
     CLEANUP(epoch_freep) struct epoch *served = NULL;
@@ -271,7 +274,7 @@ static int load_served(struct control *control, struct bytes state_file, char *r
     if (state_file.data && state_file_decode(state_file, &state) == 0)
         served = read_epoch(state.epoch, state.layout, known);
     if (!served)
-        return 0; /* a loop says what is wrong with its state */
+        return 0; /* the loop itself reports an unusable `state` */
     if (!known || (known->cluster == served->cluster && known->number < served->number)) {
         epoch_free(control->epoch);
         control->epoch = TAKE(served);

@@ -66,8 +66,8 @@ static bool read_targets(struct reader *reader, enum packed_type type, struct pl
     return true;
 }
 
-/* As for the settings. A stray character would make a new zone, and so let two copies share a rack.
- */
+/* Checks a name by the same rules as in the settings. A stray character would make a new zone, and
+ * so let two copies share a rack. */
 static int check_name(const char *kind, const char *name, struct rpc_refusal *ret_refusal)
 {
     const struct lookalike odd = lookalike_find(name);

@@ -55,7 +55,7 @@ MUST_CHECK int command_decode(const struct rpc_request *request, struct plan_com
 struct command_sample {
     unsigned partitions;
     uint64_t bytes;
-    uint64_t copy_ms; /* that copying them would take at the present load */
+    uint64_t copy_ms; /* how long copying them would take at the present load */
 };
 
 void command_pack_plan(const struct plan *plan, const struct command_sample *sample, uint64_t epoch,

@@ -211,7 +211,8 @@ void control_command(struct control *control, unsigned machine, const struct not
         details.reason = refusal.reason;
         rpc_error_encode(&answer, request.id, refusal.error, refusal.message, &details);
     }
-    control_run_epochs(control); /* first: a `status` after the answer must show the change */
+    /* This comes first, because a `status` after the answer must show the change. */
+    control_run_epochs(control);
     note_tell(control->effects, machine,
               &(struct note){.kind = NOTE_ANSWER, .id = note->id, .method = request.method},
               buffer_bytes(&answer));
@@ -302,8 +303,8 @@ static void list_joiners(struct control *control, struct plan_command *command)
     }
 }
 
-/* A change needs every member, so it is enough that the first one asks. While a member is away,
- * nobody does: the operator may want the new node to replace it. */
+/* A change needs every member, so it is enough that the first member asks for it. While a member is
+ * away, none asks, because the operator may want the new node to replace it. */
 bool control_adds_joiners(const struct control *control)
 {
     uint64_t first = 0;

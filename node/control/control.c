@@ -136,8 +136,8 @@ const struct layout_member *control_unseen(const struct control *control, unsign
 
 /* --- beginning ------------------------------------------------------------------------------- */
 
-/* The id for stores that are new. Where a layout is known, they are stores that were wiped, and
- * keep the ids that they drew. */
+/* Returns the id that new stores get, or 0 if the node has a layout. A new store is then one that
+ * was wiped, and keeps the id that it drew. */
 static uint64_t common_store_id(const struct control *control)
 {
     if (control->layout)
@@ -186,7 +186,7 @@ static uint64_t draw_incarnation(struct control *control)
                                prng_below(&control->prng, INCARNATION_STEP / 4);
         return MAX(last, UINT64_C(1));
     }
-    /* The rest tells processes apart that began with the same file. */
+    /* The random part tells apart processes that began with the same file. */
     control->incarnation = (last / INCARNATION_STEP + 1) * INCARNATION_STEP +
                            prng_below(&control->prng, INCARNATION_STEP / 2);
     return control->incarnation;
@@ -200,7 +200,8 @@ static void start_loops(struct control *control)
         return;
     note.incarnation = draw_incarnation(control);
     note.store_id = common_store_id(control);
-    if (control->epoch) /* first: it says whether a store's answers count */
+    /* The epoch comes first, because it says whether a store's answers count. */
+    if (control->epoch)
         control_tell_first_epoch(control);
     control_tell_all(control, &note, bytes_of(NULL, 0));
     effects_log(control->effects, LOG_INFO,
@@ -210,7 +211,8 @@ static void start_loops(struct control *control)
         log_ignored_settings(control);
 }
 
-/* All stores have the incarnation: theirs must never be lower than the file's. */
+/* Runs when all stores have saved the incarnation, because theirs must never be lower than that in
+ * the file `cluster`. */
 static void begin_gossiping(struct control *control)
 {
     assert(control->incarnation != 0);
@@ -221,7 +223,8 @@ static void begin_gossiping(struct control *control)
     control_commit(control); /* a removed node must not begin to serve */
 }
 
-/* No loop runs, so a stop need not wait for any. Only a member has a place to lose. */
+/* Begins a run that only gossips. No loop runs, so a stop need not wait for any. Only a member
+ * gossips, because only a member could be given up meanwhile. */
 static void begin_without_loops(struct control *control)
 {
     for (unsigned i = 0; i < control->config.loops; i++)
@@ -477,7 +480,7 @@ void control_step(struct control *control, const struct event *event, struct eff
         control_stop(control, SEQUEL_EXIT);
         break;
     default:
-        assert(false); /* the loops' */
+        assert(false); /* the other events are for the loops */
         break;
     }
     control->effects = NULL;

@@ -22,7 +22,7 @@ MUST_CHECK int control_new(const struct node_config *config, const struct bytes 
                            struct control **ret_control, char ret_error[static NODE_ERROR_SIZE]);
 void control_free(struct control *control);
 void control_step(struct control *control, const struct event *event, struct effects *effects);
-bool control_has_formed(const struct control *control);  /* the cluster, at some time */
+bool control_has_formed(const struct control *control);  /* whether its cluster has ever formed */
 uint64_t control_wake_ms(const struct control *control); /* monotonic; UINT64_MAX: never */
 
 /* Whether this node may switch to these keys without losing contact with a member. `ids` has the
@@ -38,5 +38,5 @@ void control_note_hung_loop(struct control *control, bool hangs);
  * it. A first call before EVENT_START makes this a run without loops, which only gossips. That run
  * must be read-only. */
 void control_note_preparing(struct control *control, bool copies, unsigned thousandths);
-/* Its part of the node's numbers: gossip and members. */
+/* Fills in the control's part of the node's metrics: gossip and members. */
 void control_metrics(const struct control *control, struct metrics *metrics);

@@ -8,8 +8,11 @@
 #include <inttypes.h>
 
 enum {
-    EPOCH_MS_MIN = 1000,  /* of a stable epoch, however many keys wait */
-    LINKING_MS = 5000,    /* a new node may have died: it must not block its own removal */
+    /* A stable epoch lasts at least this long, however many keys wait to be purged. */
+    EPOCH_MS_MIN = 1000,
+    /* The longest wait for links to a new node. It may have died, and must not block its own
+     * removal. */
+    LINKING_MS = 5000,
     HOLD_CHECK_MS = 1000, /* the wall clock may jump */
 };
 
@@ -93,8 +96,9 @@ void control_take_agreed(struct control *control)
     changes_join(&control->wanted, &control->agreement.wanted);
 }
 
-/* A member before 0.3 adds every node to the default region. Or this node has lost its
- * file `cluster`, and its setting has changed. */
+/* Logs an error if this node's setting `region` differs from its entry in the layout. That happens
+ * if a member before 0.3 has added it, which puts every node into the default region. It also
+ * happens if this node has lost its file `cluster`, and its setting has changed. */
 static void log_other_region(struct control *control)
 {
     char why[NODE_ERROR_SIZE];
@@ -133,7 +137,7 @@ void control_commit(struct control *control)
     assert(!control->config.read_only);
     control_epochs_due(control, control->now_ms);
     if (!control->epoch) {
-        control->formed = true; /* by the members that confirmed it */
+        control->formed = true; /* the members that confirmed the epoch have formed the cluster */
         control_begin_epochs(control);
         control_form(control);
         return;
@@ -148,7 +152,7 @@ void control_commit(struct control *control)
     if (entered) {
         log_epoch(control);
         tell_epoch(control);
-        control_check_features(control); /* the last member without one may be gone */
+        control_check_features(control); /* the last member that lacked a feature may be gone */
     }
     tell_ignored(control);
 }

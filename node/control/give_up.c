@@ -25,8 +25,8 @@ struct survey {
     int other;     /* a second one; -1: none */
     int dissenter; /* a member that does not confirm the absence; -1: all do */
     bool leads;    /* this node is the first member that stays */
-    bool overdue;  /* at all members */
-    bool urgent;   /* at some member */
+    bool overdue;  /* all members that stay find the absence overdue */
+    bool urgent;   /* at least one member finds it urgent */
 };
 
 static uint64_t floor_ms(const struct control *control)
@@ -117,8 +117,8 @@ static struct absence absence_at(const struct control *control, uint64_t id)
 
     if (id == control->config.node_id)
         return control->give_up.absence;
-    /* A word from another epoch confirms nothing. Its urgency still counts, or the outlook would
-     * change twice whenever an epoch ends. */
+    /* An announcement from another epoch confirms nothing. Its urgency still counts, or the outlook
+     * would change twice whenever an epoch ends. */
     if (said && said->digest != control->epoch->digest)
         absence.flags &= ABSENCE_URGENT;
     return absence;
@@ -172,8 +172,9 @@ static bool is_incidental(const struct control *control, const struct change *ch
            change_names_bucket(change);
 }
 
-/* A return does not count. It cannot end without the absent member, whether that is the returning
- * one or another, so purging would stop for good. */
+/* Whether a change of members is under way or wanted. A member's return does not count. It cannot
+ * end without the absent member, whether that is the returning one or another, so purging would
+ * stop for good. */
 static bool members_change(const struct control *control)
 {
     const struct epoch *epoch = control->epoch;

@@ -36,7 +36,8 @@ void control_note_declaration(struct control *control, const struct epoch *befor
                 (const char *)name.data);
 }
 
-/* A refusal is told once. The next request tries again, because the bucket may be empty by then. */
+/* Whether the members have refused this bucket. A refusal is reported only once. The next request
+ * tries again, because the bucket may be empty by then. */
 static bool take_refusal(struct control *control, struct bytes bucket)
 {
     struct changes *refused = &control->refused_declarations;

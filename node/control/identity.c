@@ -31,7 +31,8 @@ bool control_has_moved(const struct control *control)
            !address_equal(&control->served_at, &control->config.node_address);
 }
 
-/* Not sooner: a newcomer may still prove to be a copy, and the sync would delay its joining. */
+/* Saves the node's new address once it is no newcomer. Before that it may still prove to be a copy,
+ * and the sync would delay its joining. */
 void control_settle(struct control *control)
 {
     if (!control_has_moved(control) || is_newcomer(control))
@@ -146,7 +147,8 @@ void control_gate_refused(void *context, const struct gate_refusal *refusal)
     }
     if (!refusal->certain)
         return;
-    /* At home and alone, it is probably the original, and a copy has taken its place for now. */
+    /* A node that is alone and at its old address is probably the original, whose place a copy has
+     * taken for now. */
     if (refusal->is_seed && !(at_home && alone))
         ban(control, &refusal->stranger);
     if (refusal->id == control->config.node_id)

@@ -21,8 +21,8 @@ static bool has_key_id(const uint32_t *ids, unsigned count, uint32_t id)
     return found;
 }
 
-/* Why a member stands in the way: it lacks the new first key; nobody knows what it has; it uses a
- * key that is left out. */
+/* Why a member prevents a change of keys: it LACKS the new primary key, it is UNSEEN so that its
+ * keys are unknown, or it USES a key that would be dropped. */
 enum { LACKS, UNSEEN, USES, REASONS };
 
 struct objectors {
@@ -162,7 +162,7 @@ bool control_allows_keys(const struct control *control, const uint32_t *ids, uns
 void control_keys(struct control *control, struct bytes secrets)
 {
     assert(secrets.size % CLUSTER_KEY_SIZE == 0);
-    /* The first layout is made with the key that is the first then, on all nodes. */
+    /* All nodes derive the first layout from the key that is the primary when the cluster forms. */
     if (!control->layout) {
         cluster_keys_derive(&control->keys, bytes_of_string(control->config.cluster_name),
                             secrets.data);

@@ -59,11 +59,13 @@ struct member_watch {
     uint64_t troubled_ms;          /* it has not worked steadily since then; 0: it does */
     uint64_t unwell_ms;            /* it has not worked at all since then; 0: it works now */
     uint64_t well_ms;              /* when it last started, or began to work */
-    const char *ailment;           /* with `unwell_ms` */
+    const char *ailment;           /* what is wrong with it; NULL: it works */
     struct member_opening opening; /* as it has last reported */
     uint64_t payload_version;      /* of the record that said so */
-    uint64_t advanced_ms; /* when `opening` last grew; 0: it has worked since, or that never did */
-    bool opens;           /* it does not work yet, but `opening` has grown lately */
+    /* When `opening` last grew. It is 0 if that never happened, or if the member has worked
+     * since. */
+    uint64_t advanced_ms;
+    bool opens; /* it does not work yet, but `opening` has grown lately */
     bool is_member;
 };
 
@@ -101,19 +103,20 @@ struct control {
     enum control_sequel sequel;
     struct effects *effects;
     uint64_t now_ms, wall_ms, started_ms, stopping_until_ms, tick_ms;
-    int64_t time_offset_ms; /* as a loop told it last: with it, `wall_ms` is the cluster's time */
+    /* The last offset that a loop has reported. It makes `wall_ms` the cluster's time. */
+    int64_t time_offset_ms;
     struct prng prng;
     struct loop_facts loops[LOOPS_MAX];
     uint64_t incarnation, kept_incarnation;
-    struct gossip *gossip;         /* NULL: some loop has not begun */
-    struct gate *gate;             /* stands before gossip */
-    struct map metas;              /* node id: struct member_meta */
-    bool formed;                   /* the layout was acked by all its members once */
-    uint64_t form_ms;              /* news and ticks cause no look at the formation before */
-    bool form_due;                 /* gossip brought news: look at the formation after the step */
-    bool publish_due;              /* likewise: this node's record has changed */
-    bool has_aside;                /* the data directory has a store that was set aside */
-    bool loop_hangs;               /* some loop has been stuck in a system call for DISK_HUNG_MS */
+    struct gossip *gossip; /* NULL: some loop has not begun */
+    struct gate *gate;     /* filters the datagrams before gossip gets them */
+    struct map metas;      /* node id: struct member_meta */
+    bool formed;           /* all members have once confirmed the layout */
+    uint64_t form_ms;      /* Until then, news and ticks do not cause a look at the formation. */
+    bool form_due;         /* gossip brought news: look at the formation after the step */
+    bool publish_due;      /* this node's record has changed: publish it after the step */
+    bool has_aside;        /* the data directory has a store that was set aside */
+    bool loop_hangs;       /* some loop has been stuck in a system call for DISK_HUNG_MS */
     struct member_opening opening; /* opening.c */
     unsigned logged_rank;
     struct member_pace pace;
@@ -121,21 +124,23 @@ struct control {
     char forming[FORMATION_WHY_SIZE]; /* what formation waits for or objects to */
     uint64_t forming_log_ms;
     uint64_t unseen_log_ms; /* when to log the unseen members; 0: that is done */
-    uint64_t refused_ms;    /* the loops are told of no refusal before */
+    uint64_t refused_ms;    /* the loops hear of no further refusal until then */
     unsigned seed_count;
     struct address seeds[GOSSIP_SEEDS_MAX];
     bool seeds_resolved; /* each name under `seed` has an address */
 
     /* founding.c; the first is kept in the cluster file */
     bool on_probation; /* it has formed a cluster, and has not served in it for a minute yet */
-    char claimant[NODE_NAME_SIZE_MAX + 1]; /* a member of that cluster; "": none was met */
+    /* The member of another cluster that has claimed this node, or "". */
+    char claimant[NODE_NAME_SIZE_MAX + 1];
     uint64_t ask_seeds_ms, serving_since_ms;
 
     /* addresses.c; the first two are kept in the cluster file */
     unsigned address_count;
-    struct member_address addresses[LAYOUT_MEMBERS_MAX]; /* the last known of the other members */
-    bool calls;                                          /* some of them are absent */
-    unsigned call_next;                                  /* index in `addresses` */
+    /* the other members' last known addresses */
+    struct member_address addresses[LAYOUT_MEMBERS_MAX];
+    bool calls;         /* some of them are absent */
+    unsigned call_next; /* index in `addresses` */
     uint64_t call_ms;
     struct address refused_at; /* where a link was last refused: it counts as absent for a while */
     uint64_t refused_until_ms;
@@ -155,22 +160,22 @@ struct control {
     uint64_t epochs_ms; /* when control_run_epochs is due */
     uint64_t entered_ms, ignore_serial;
     uint64_t linking_until_ms; /* it waits for links to new nodes until then; 0: it does not */
-    uint64_t first_epoch;      /* of this run; its age is not known */
+    uint64_t first_epoch;      /* the epoch in which this run began; its age is unknown */
     bool told_all_announced;
-    struct epoch_progress progress;      /* as last told */
-    uint64_t progress_ms;                /* it is not told again before */
+    struct epoch_progress progress;      /* as last sent to the loops */
+    uint64_t progress_ms;                /* it is not sent again until then */
     uint64_t cancel_ms, cancel_until_ms; /* the next and the last check after a cancel */
-    uint64_t join_log_ms;                /* a refused join is not logged again before */
-    uint64_t first_room_bytes;           /* when gossip began; the member record has it */
-    uint64_t first_memory_bytes;         /* the limit of the index at that time */
-    uint64_t joiners_ms;                 /* when to add the nodes that ask to join; 0: none does */
+    uint64_t join_log_ms;                /* no further refused join is logged until then */
+    uint64_t first_room_bytes;   /* the free disk space when gossip began, for the member record */
+    uint64_t first_memory_bytes; /* the limit of the index at that time */
+    uint64_t joiners_ms;         /* when to add the nodes that ask to join; 0: none does */
 
     struct give_up give_up;  /* absences.c, give_up.c */
     uint64_t stuck_check_ms; /* stuck_move.c: the time of the next check */
-    uint64_t admit_ms;       /* returning.c: no returned member is admitted before */
+    uint64_t admit_ms;       /* returning.c: the earliest time of the next admission */
 
     /* grouping.c */
-    struct changes refused_declarations; /* that no client has been told of yet */
+    struct changes refused_declarations; /* refusals that no client has been told of yet */
     uint64_t declaring_until_ms;         /* until then, a client may ask for the result */
 
     /* identity.c; the first two are kept in the cluster file */
@@ -185,7 +190,8 @@ struct control {
 /* control.c */
 void control_tell_all(struct control *control, const struct note *note, struct bytes bytes);
 bool control_some_say(const struct control *control, uint32_t flag); /* enum note_flag */
-/* Of this node or a peer. A new node's first announcement may come after its record. */
+/* Returns the capacity of this node or a peer. A new node's first announcement may come after its
+ * record. */
 struct capacity control_capacity(const struct control *control, uint64_t id);
 void control_tell_state(struct control *control);
 void control_set_standing(struct control *control, enum control_standing standing);
@@ -221,7 +227,7 @@ void control_ask_seeds(struct control *control);
 const char *control_founding_objection(const struct control *control,
                                        char text[static FORMATION_WHY_SIZE]);
 void control_check_claims(struct control *control);
-void control_end_probation(struct control *control); /* when that is due */
+void control_end_probation(struct control *control); /* does nothing until that is due */
 
 /* cluster_file.c */
 int control_load(struct control *control, const struct bytes *states, char *ret_error);
@@ -233,8 +239,9 @@ void control_persist(struct control *control);
 void control_epochs_due(struct control *control, uint64_t at_ms);
 void control_run_epochs(struct control *control);
 void control_commit(struct control *control); /* after each call that may change the agreement */
-void control_take_agreed(struct control *control);  /* into `epoch` and `wanted` */
-void control_begin_epochs(struct control *control); /* the agreement has got its first */
+void control_take_agreed(struct control *control); /* into `epoch` and `wanted` */
+/* Call it when the agreement has got its first epoch. */
+void control_begin_epochs(struct control *control);
 void control_tell_first_epoch(struct control *control);
 
 /* Whether all loops have their links to this node, which is no member. */
@@ -263,8 +270,9 @@ void control_plan_with_returned(const struct control *control, unsigned absent,
                                 struct plan_command *command, struct plan *plan);
 
 /* features.c */
-bool control_gain_features(struct control *control);  /* true: persist and publish them */
-void control_check_features(struct control *control); /* does all of that */
+/* Returns true if it has gained some, which the caller must persist and publish. */
+bool control_gain_features(struct control *control);
+void control_check_features(struct control *control); /* gains, persists and publishes them */
 /* Whether the node's version is recent enough to become a member. */
 bool control_may_join(const struct control *control, const struct member_meta *meta);
 
@@ -304,16 +312,18 @@ void control_form(struct control *control);
 /* For news and ticks. A look at the formation compares all members' names with each other. In a
  * large cluster, one look for each piece of news would delay gossip, whose suspicions are news. */
 void control_form_now_and_then(struct control *control);
-void control_tell_unseen(struct control *control);                   /* to the log, once */
-void control_learned(struct control *control, struct bytes encoded); /* that a peer sent */
+void control_tell_unseen(struct control *control); /* logs the unseen members, once */
+/* Takes a first layout that a peer has sent. */
+void control_learned(struct control *control, struct bytes encoded);
 /* Tells the loops of a refused link or datagram, for `status`. */
 void control_refused(struct control *control, const struct address *address, struct bytes why);
 /* The name that a member announces, or else the one in the layout; NULL: neither is known. */
 const char *control_name_of(const struct control *control, uint64_t id);
 
 /* identity.c */
-bool control_has_moved(const struct control *control); /* and has not settled yet */
-void control_settle(struct control *control);          /* notes a new address, when that is due */
+/* It has a new address, and has not saved that yet. */
+bool control_has_moved(const struct control *control);
+void control_settle(struct control *control); /* notes a new address, when that is due */
 /* Why this process must not serve yet, as it could be a copy; NULL: it may serve. */
 const char *control_identity_objection(const struct control *control);
 void control_meet_duplicate(struct control *control, const struct address *duplicate,
@@ -344,5 +354,5 @@ void control_end_stuck_move(struct control *control); /* while a loop reports NO
 
 /* verdict.c. Fills in `unfit`, `unreached` and `disk` of this node's record. */
 void control_judge_fitness(const struct control *control, struct member_meta *meta);
-/* `before`: the member's reasons until now. */
+/* `before` has the reasons for which the member was unfit until now. */
 void control_log_fitness(struct control *control, const struct member_meta *meta, unsigned before);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The control's members: what gossip says, what this node says of itself, the first formation. */
+ * Keeps what gossip says of the members, publishes this node's own record, and drives the first
+ * formation of the cluster. */
 #include "gossip/datagram.h"
 #include "node/control/machine.h"
 #include "node/metrics/metrics.h"
@@ -13,9 +14,9 @@
 enum {
     SETTLE_MS = 500, /* a shorter wait is not logged */
     FORMING_LOG_MS = 5000,
-    REFUSED_MS = 500, /* strangers may send many, and one is shown */
+    REFUSED_MS = 500, /* Strangers may cause many refusals, and the status shows only one. */
     ALONE_MS = 3000,  /* running seeds answer much sooner */
-    UNSEEN_MS = 5000, /* by then they have named all running members */
+    UNSEEN_MS = 5000, /* by then the seeds have named all running members */
 };
 
 /* --- this node's payload --------------------------------------------------------------------- */
@@ -189,7 +190,8 @@ static void set_serving(struct control *control)
     control_publish(control);
 }
 
-/* For a node that knows nobody: what is wrong with its seeds. */
+/* If the node knows no other, returns what may be wrong with its seeds, as the end of a sentence.
+ * Otherwise it returns "". */
 static const char *why_alone(const struct control *control)
 {
     bool others = false, elsewhere = false;
@@ -212,8 +214,8 @@ static const char *why_alone(const struct control *control)
                   : "; `seed` names this node alone";
 }
 
-/* Gossip cannot tell this: it still shows removed nodes for a while, and forgets members that were
- * given up. */
+/* Whether a member announces that its cluster has a node of this name. Gossip cannot tell that: it
+ * still shows removed nodes for a while, and forgets members that were given up. */
 static bool name_is_taken(const struct control *control)
 {
     for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
@@ -304,7 +306,8 @@ void control_tell_unseen(struct control *control)
     }
 }
 
-/* While such a member runs, the cluster is in its first epoch. */
+/* Whether a running member is too old for epochs. While it runs, the cluster is in its first
+ * epoch. */
 static bool has_old_version(const struct control *control, const struct layout *layout)
 {
     for (unsigned i = 0; i < layout->member_count; i++) {
@@ -328,7 +331,7 @@ void control_learned(struct control *control, struct bytes encoded)
         layout->parameters.n_max != control->config.n_max ||
         layout_find(layout, control->config.node_id) < 0)
         return;             /* ring/formation.h says what is wrong */
-    control->formed = true; /* by those who made it */
+    control->formed = true; /* the nodes that made the layout have formed the cluster */
     adopt(control, layout);
     control_form(control);
 }
@@ -398,7 +401,8 @@ static void follow_for_epochs(struct control *control, const struct gossip_membe
         control->joiners_ms = control->now_ms + JOINERS_MS;
 }
 
-/* Called from inside gossip_step: only notes what changed. A member is news once it has a name. */
+/* gossip_step calls this, so it only notes what has changed. A member is logged once its name is
+ * known. */
 static void gossip_tells(void *context, const struct gossip_member *member)
 {
     struct control *control = context;

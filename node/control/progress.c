@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whom the epoch waits for. The loops show it in `status` and in the metrics. */
+ * Finds the members for which the epoch waits. The loops show them in `status` and the metrics. */
 #include "node/control/machine.h"
 #include "proto/base/memory.h"
 #include "ring/table.h"
@@ -47,7 +47,8 @@ static bool describe_goal(const struct control *control, const struct table_row 
 {
     const struct epoch *epoch = control->epoch;
     const bool switched = epoch->stage == EPOCH_SWITCHING;
-    const uint32_t weight = switched ? row->to_weight : row->member.weight; /* that reads go by */
+    /* in the layout that reads use */
+    const uint32_t weight = switched ? row->to_weight : row->member.weight;
     const char *zone = switched ? row->to_zone : row->member.zone;
     const int index = layout_find(epoch->from, row->member.id);
     const bool is_new = weight == 0 && (index < 0 || epoch->goals[index].joining);
@@ -132,7 +133,8 @@ static bool lacks_room(const struct control *control, unsigned index)
     return false;
 }
 
-/* A member that is waited for as before keeps its time. True: the list has changed. */
+/* Lists the members for which the epoch waits, and returns whether the list has changed. A member
+ * keeps its `since_ms` while the reason stays the same. */
 static bool list_waiting(const struct control *control, const struct announcement *own,
                          struct epoch_progress *progress)
 {

@@ -39,7 +39,7 @@ struct store_facts {
     enum state_condition state;
     bool single_replica; /* No other node could refill the store. */
     bool outdated;       /* `state` is at least OUTDATED_EPOCHS behind `cluster`. */
-    bool has_records;    /* The log holds some, or nothing shows that it does not. */
+    bool has_records;    /* The log holds records, or may hold some. */
     bool log_is_known;   /* The log has the store id that `cluster` names. */
 };
 
