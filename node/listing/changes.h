@@ -21,7 +21,7 @@ enum {
 
 struct changes_query {
     int32_t r;
-    bool prefixes; /* the names are beginnings of buckets */
+    bool prefixes; /* `names` has prefixes of buckets */
     bool limited;  /* the client may not learn of other buckets' keys, even by a sum that differs */
     bool names_damage;   /* an owner tells of a damaged record, instead of refusing */
     struct bytes names;  /* of buckets, each behind its size in a byte; empty: all */
@@ -29,11 +29,12 @@ struct changes_query {
     struct bytes sums;   /* one for each range; empty: the ranges are read */
 };
 
-/* After its head, an answer has a byte for each range that was compared, or else these. */
+/* After its head, an answer has a byte for each range that was compared, or else a sequence of
+ * these copies. */
 struct changes_copy {
     uint64_t position;
     unsigned flags;                   /* enum changes_flag */
-    struct bytes bucket, key, object; /* the names are the client's */
+    struct bytes bucket, key, object; /* with the names that clients use */
 };
 
 static inline size_t changes_range_count(const struct changes_query *query)
@@ -41,7 +42,8 @@ static inline size_t changes_range_count(const struct changes_query *query)
     return query->ranges.size / CHANGES_RANGE_SIZE;
 }
 
-void changes_query_encode(const struct changes_query *query, struct buffer *bytes); /* replaces */
+/* Replaces the content of `bytes`. */
+void changes_query_encode(const struct changes_query *query, struct buffer *bytes);
 MUST_CHECK bool changes_query_decode(struct bytes bytes, struct changes_query *ret_query);
 /* Whether the ranges and sums are well-formed, and lie in one partition. */
 bool changes_query_fits(const struct changes_query *query, unsigned partitions);
@@ -57,7 +59,8 @@ void changes_page_begin(struct listing *listing, struct page *page,
                         const struct rpc_request *request);
 void changes_page_take(struct listing *listing, struct page *page, const struct message *reply);
 
-struct changes_query changes_query_of(struct bytes question); /* which this node has made */
+/* Decodes a question that this node has encoded. */
+struct changes_query changes_query_of(struct bytes question);
 bool changes_open(struct bytes question, struct bytes partitions, struct bytes answer,
                   struct scan_part *ret_part);
 bool changes_merge(struct bytes question, struct merge_parts parts, struct buffer *ret_answer,

@@ -70,7 +70,8 @@ static int compare_copies(const void *left, const void *right)
     return order ? order : bytes_compare(a->key, b->key);
 }
 
-/* Empty: a copy is malformed, or the result is more than an object may hold. */
+/* Joins the copies into `scratch`. The result is empty if a copy is malformed, or if the join
+ * exceeds the limits of an object. */
 static struct bytes join_objects(const struct changes_copy *copies, size_t count,
                                  struct buffer *scratch)
 {

@@ -8,7 +8,8 @@
 #include "proto/model/typed.h"
 #include "proto/wire/rpc_options.h"
 
-enum { RECORDS_PER_MOVE = 2 }; /* merging and packing so many costs as much as moving one */
+/* Merging and packing this many records costs as much as moving one. */
+enum { RECORDS_PER_MOVE = 2 };
 
 struct changes_page {
     struct changes_query query; /* looks into `question` */
@@ -225,7 +226,7 @@ static struct changes_record record_of(const struct env *env, const struct chang
     return record;
 }
 
-/* Returns their number. */
+/* Returns the number of records. */
 static unsigned make_records(const struct env *env, struct bytes copies, struct buffer *records)
 {
     CLEANUP(entry_fini) struct page_entry entry = {0};

@@ -7,9 +7,10 @@
 #include "proto/base/memory.h"
 
 enum {
-    COMPARED_MAX = 256,    /* records in one range; a range with more counts as different */
-    VISITED_MAX = 1 << 15, /* slots of the index, after which no further range is begun */
-    VISITED_PER_RANGE = 8, /* what it costs to find the beginning of one */
+    COMPARED_MAX = 256, /* records in one range; a range with more counts as different */
+    /* No further range is begun once this many slots of the index have been visited. */
+    VISITED_MAX = 1 << 15,
+    VISITED_PER_RANGE = 8, /* finding a range's beginning counts as so many slots */
 };
 
 struct changes_work {
@@ -202,7 +203,7 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
         end_read(owner, read);
 }
 
-/* Returns the pause. */
+/* Charges the work to the budget, and returns how many milliseconds the client should pause. */
 static unsigned spend(struct env *env, const struct plan *plan)
 {
     const uint64_t searched = plan->selection.visited / BUDGET_VISITED_PER_RECORD;

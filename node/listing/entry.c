@@ -6,7 +6,8 @@
 #include "proto/model/context_token.h"
 #include "proto/wire/typed_answer.h"
 
-/* One page covers keys of many writers, so the key and its bucket decide, not an option. */
+/* Whether only the latest write is shown. One page covers the keys of many writers, so the key and
+ * its bucket decide that, and no option of the request. */
 static bool last_write_wins(const struct page_entry *entry, const struct node_config *config)
 {
     for (unsigned i = 0; i < config->bucket_count; i++) {
@@ -216,7 +217,8 @@ unsigned entry_pack_change(const struct page_entry *entry, const struct env *env
     return count;
 }
 
-/* A tombstone that some owners lack may be of a delete that missed its quorum: it is repeated. */
+/* A tombstone that some owners lack may come from a delete that missed its quorum, so that delete
+ * is repeated. */
 bool entry_needs_delete(const struct page_entry *entry, bool confirms_tombstones)
 {
     if (confirms_tombstones)
@@ -264,7 +266,8 @@ void entry_encode_delete(const struct page_entry *entry, const struct env *env,
         request.options.context = buffer_bytes(&encoded);
         request.options.set |= RPC_OPTION_CONTEXT;
     }
-    request.options.set |= RPC_OPTION_LWW; /* false: a bucket's `lww` would remove unseen writes */
+    /* `lww` is named as false, because a bucket's default for it would remove unseen writes. */
+    request.options.set |= RPC_OPTION_LWW;
     rpc_request_encode(&request, buffer);
 }
 

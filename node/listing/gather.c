@@ -18,8 +18,9 @@ enum { POLL_MS_MIN = 2, TROUBLE_SIZE = 96 };
 enum ask_state {
     ASK_UNSENT,
     ASK_SENT,
-    ASK_LATE,     /* it is still awaited, but other owners are asked too */
-    ASK_BUILDING, /* likewise; it is sent again after a pause */
+    ASK_LATE, /* it is still awaited, but other owners are asked too */
+    /* The owner builds its index. Others are asked too, and it is asked again after a pause. */
+    ASK_BUILDING,
     ASK_ENDED,
 };
 
@@ -31,8 +32,9 @@ struct ask {
     uint64_t far_until_ms; /* an owner in another region is not late before this time */
     struct buffer partitions;
     struct buffer answer;
-    struct scan_part part;        /* looks into these two; without partitions, none counts */
-    char trouble[TROUBLE_SIZE];   /* why some of its partitions have no vote from it */
+    /* Points into the two buffers above. It counts only for the partitions that it names. */
+    struct scan_part part;
+    char trouble[TROUBLE_SIZE];   /* why the owner gave no vote for some partitions */
     enum message_outcome outcome; /* the same, if the owner has said it */
 };
 
@@ -55,9 +57,9 @@ struct gather {
     struct ask *asks;
     unsigned ask_count;
     size_t size; /* of a set of partitions */
-    /* Such sets: the partitions to leave out; those that lack an answer; a scratch set; and for
-     * each number below `needed`, those that have more answers. All but the first describe the
-     * region that was counted last. */
+    /* Sets of partitions, in this order: those to leave out; those that lack an answer; a scratch
+     * set; and for each number below `needed`, those that have more answers than that. All but the
+     * first describe the region that was counted last. */
     uint8_t sets[];
 };
 
@@ -131,7 +133,8 @@ static bool are_enough(const struct gather *gather, unsigned regions)
     return regions >> gather->home & 1 && regions_suffice(gather->word, gather->regions, regions);
 }
 
-/* By id: the members' indexes may have changed since the gather began. NULL: it is not known. */
+/* Looks the member up by its id, because the members' indexes may have changed since the gather
+ * began. Returns NULL if it is not known. */
 static struct peer *peer_of_member(const struct listing *listing, const struct gather *gather,
                                    unsigned member, unsigned partition)
 {
@@ -247,7 +250,7 @@ static void refuse_ask(struct ask *ask, const char *trouble)
     ask->state = ASK_ENDED;
 }
 
-/* False: it has ended at once. */
+/* Returns false if the question could not be sent, which ends the ask. */
 static bool send_ask(struct listing *listing, struct gather *gather, unsigned number)
 {
     struct ask *ask = &gather->asks[number];
@@ -333,8 +336,8 @@ static void fail_gather(struct listing *listing, struct gather *gather,
     finish_gather(listing, gather, MESSAGE_NOT_READY, bytes_of(failure, sizeof(*failure)));
 }
 
-/* `late`: the time is over. Otherwise too many owners have refused. The error names one of the
- * regions that have `failed`, and prefers this one. */
+/* Fails the gather: with `late` because the time is over, and otherwise because too many owners
+ * have refused. The error names one of the regions in `failed`, preferably this node's. */
 static void fail_quorum(struct listing *listing, struct gather *gather, unsigned failed, bool late)
 {
     const unsigned region =

@@ -23,7 +23,8 @@ static struct slice_query slice_query_of(struct bytes question)
     return query;
 }
 
-/* Whether the owner has owed an answer for long. A local one has reads in place of calls. */
+/* Whether the owner has owed an answer for HEDGE_MS or more. For this node itself, the oldest read
+ * takes the place of the oldest call. */
 static bool owes_late_answer(const struct listing *listing, const struct peer *peer,
                              const struct lane *lane, const struct owner_read *oldest_read)
 {

@@ -36,13 +36,13 @@ struct listing {
     struct clients *clients;
 
     struct timers pages, gathers, rounds; /* each one has a timer as long as it exists */
-    unsigned scan_pages;                  /* of `pages` */
+    unsigned scan_pages;                  /* how many of `pages` are scans */
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
     struct ownership ownership;
     struct survey *survey; /* for `buckets`; NULL: none is under way or fresh */
     uint64_t survey_ms;
     uint64_t reset_log_ms[RESET_CAUSES]; /* Until then, no further such reset is logged. */
-    struct object object;                /* memory that each step uses anew */
+    struct object object;                /* scratch space for any step */
 };
 
 void listing_init(struct listing *listing, struct replica *replica, struct clients *clients);

@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-enum { RECORDS_USUAL = 64 }; /* in all parts of a small page */
+enum { RECORDS_USUAL = 64 }; /* records in all parts of a small page together */
 
 static bool is_register_with_state(struct bytes bytes)
 {
@@ -61,7 +61,7 @@ static uint64_t collect_records(struct merge_parts parts, struct buffer *ret_rec
     return last;
 }
 
-/* A view into `scratch`; empty: more than an object may hold. */
+/* Joins the copies into `scratch`. The result is empty if it exceeds the limits of an object. */
 static struct bytes join_copies(const struct slice_record *copies, size_t count,
                                 struct buffer *scratch)
 {

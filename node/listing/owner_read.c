@@ -5,8 +5,9 @@
 #include "proto/base/memory.h"
 #include "proto/model/typed.h"
 
-/* Replaces `bytes` with a view into the scratch buffer. False: they are no object. Items keep their
- * names and counters, which decide whether the key exists and what a drop removes. */
+/* Removes the values from the encoded object, and points `bytes` at the result in the scratch
+ * buffer. Returns false if the object is malformed. Items keep their names and counters, which
+ * decide whether the key exists and what a drop removes. */
 static bool strip_values(struct listing *listing, struct bytes *bytes)
 {
     struct object *object = &listing->object;

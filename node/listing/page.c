@@ -15,8 +15,8 @@
 #include <inttypes.h>
 
 enum {
-    PAGES_MAX = 32,       /* under way in one loop */
-    SCAN_PAGES_MAX = 256, /* beside those */
+    PAGES_MAX = 32,       /* pages other than scans in progress in one loop */
+    SCAN_PAGES_MAX = 256, /* scans, in addition to those */
     DELETES_MAX = SLICE_RECORDS_MAX * LAYOUT_OWNERS_MAX,
     PAGE_SLICES_MAX = 64, /* a listing may have more if they have fewer records */
     PAGE_VALUES = 4096,   /* clients refuse answers with too many parts */
@@ -147,7 +147,8 @@ static void release_client(struct listing *listing, const struct page *page, str
     client_answered(listing->clients, client);
 }
 
-/* A drop that has missed its quorum answers with its progress only to save a count of keys. */
+/* Whether a page that has failed should still answer with its progress. A drop that has missed its
+ * quorum does so only if it has deleted keys, whose count would otherwise be lost. */
 static bool has_progress(const struct page *page)
 {
     return page->keys > 0 || (page->slices > 0 && !page->missed_quorum);
@@ -280,7 +281,8 @@ static void ask_slice(struct listing *listing, struct page *page)
 
 static void take_entries(struct listing *listing, struct page *page, struct bytes slice);
 
-/* True: the next slice was at hand, and is done. Otherwise the page waits, or has been freed. */
+/* Returns true if read-ahead had the next slice, and that is now done. Otherwise the page waits, or
+ * has been freed. */
 static bool take_next_slice(struct listing *listing, struct page *page)
 {
     CLEANUP(buffer_fini) struct buffer slice = {0};
@@ -537,7 +539,7 @@ int listing_check_serving(const struct listing *listing, struct rpc_refusal *why
     return 0;
 }
 
-/* Not 0: page->failure says why it cannot begin. */
+/* Unless it returns 0, page->failure says why the page cannot begin. */
 static int admit(const struct listing *listing, const struct client *client, struct page *page,
                  const struct rpc_options *options)
 {

@@ -13,13 +13,13 @@ struct page {
     uint64_t client, begun_us, half_ms, deadline_ms;
     struct rpc_request request; /* without its views */
     struct auth_token token;
-    bool has_share;           /* it counts in what its client holds */
-    struct slice_query query; /* all before `first` is done */
+    bool has_share;           /* it counts toward its client's share of the pages */
+    struct slice_query query; /* the ring is done up to `query.first` */
     struct call *call;        /* for the next slice */
-    uint64_t last;            /* of the present slice, as far as it is taken */
-    bool full, ended;         /* the page; the ring */
+    uint64_t last;            /* the last position taken from the present slice */
+    bool full, ended;         /* the page is full; the ring has ended */
     uint64_t resume_ms;       /* the owners have asked for a pause until then */
-    bool pauses;              /* it is complete, and waits for that time */
+    bool pauses;              /* the page is complete, and waits for `resume_ms` */
     unsigned slices, keys, values;
     unsigned records_left; /* list and drop: how many more an owner may be asked to read */
     struct buffer entries; /* counted in env->request_bytes */
@@ -65,15 +65,15 @@ void page_finish_late(struct listing *listing, struct page *page);
 
 /* page_quorums.c. Sets `query.r` and `confirms_tombstones`. Not 0: page->failure says why not. */
 MUST_CHECK int page_resolve_quorums(const struct listing *listing, struct page *page);
-/* Makes the reply of a gather that has failed the page's failure. */
+/* Sets the page's failure from the reply of a gather that has failed. */
 void page_take_refusal(struct page *page, const struct message *reply);
 
-/* scan_page.c. `options` has its views. */
+/* scan_page.c. Unlike page->request.options, `options` still has its prefix, bounds and cursor. */
 void scan_page_begin(struct listing *listing, struct page *page, const struct rpc_options *options);
 struct bytes scan_page_cursor(const struct page *page);
 void scan_page_free(struct listing *listing, struct page *page);
 
-/* probe.c. False: no probe is under way. */
+/* probe.c. Returns whether it has sent a probe, for which the page must then wait. */
 MUST_CHECK bool probe_begin(struct listing *listing, struct page *page);
 /* True: that was the last reply. */
 MUST_CHECK bool probe_take(struct page *page, unsigned loop, const struct message *reply);

@@ -68,7 +68,7 @@ static bool must_confirm_tombstones(const struct cluster *cluster, const struct 
            shown_by < MAX(count_here(cluster, writes->w), count_here(cluster, writes->pw));
 }
 
-/* Sets the quorum in this region. */
+/* Turns the level into the `r` that is needed in this region. */
 static void take_level(const struct cluster *cluster, struct rpc_options *options,
                        const struct rpc_options *resolved)
 {

@@ -5,7 +5,7 @@
 #include "node/listing/slice.h"
 #include "proto/model/register_state.h"
 
-enum { HEDGE_MS = 100 }; /* then a further owner is asked */
+enum { HEDGE_MS = 100 }; /* If an owner has not answered after this time, a further one is asked. */
 
 /* The `r` of a query at the level `all` in a cluster with several regions. No word of enum
  * rpc_quorum means that, and owners ignore a query's `r`. */
@@ -15,7 +15,8 @@ enum { QUORUM_EVERY_OWNER = RPC_QUORUM_EACH - 1 };
 struct gather_failure {
     struct rpc_refusal why;
     unsigned needed; /* Not 0: a partition lacked this `r`, and the message says only which. */
-    char region[REGION_NAME_SIZE_MAX + 1]; /* the other region that lacked them, or "" */
+    /* The region that lacked the quorum, or "" if it is this one. */
+    char region[REGION_NAME_SIZE_MAX + 1];
 };
 
 struct page;
@@ -40,7 +41,8 @@ void refuse_oversized(struct rpc_refusal *why, struct bytes key);
 /* ownership.c. The sets are valid until the next call. */
 struct bytes ownership_of_member(struct listing *listing, const struct layout *layout,
                                  unsigned member);
-struct bytes ownership_held(struct listing *listing); /* by this node, before or after a change */
+/* Returns the partitions that this node owns before or after the present change. */
+struct bytes ownership_held(struct listing *listing);
 /* MESSAGE_DONE: this loop has the partition, and its answer counts. */
 enum message_outcome listing_vote(struct listing *listing, unsigned partition);
 /* The same for many partitions. False: ask for each one. */
@@ -59,7 +61,7 @@ struct owner_read {
     uint8_t trouble;                /* an enum message_outcome */
     struct changes_work *changes;   /* of `changes`; one block of memory */
     struct reporting *reporting;    /* of `follow`; likewise */
-    uint32_t pause_ms;              /* that the asker of a `list` should make */
+    uint32_t pause_ms;              /* how long the asker of a `list` should pause */
     unsigned waiting;
     struct owner_op {
         struct replica_op op;

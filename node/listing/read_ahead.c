@@ -18,7 +18,8 @@ enum {
     WIDTH_FIRST = 4, /* slices in a batch */
     WIDTH_MAX = 64,
     WIDTH_GROWTH = 4,
-    BATCH_RECORDS = WIDTH_MAX * SLICE_RECORDS_MIN, /* that an owner reads for all of them */
+    /* The most records that an owner reads for a whole batch. */
+    BATCH_RECORDS = WIDTH_MAX * SLICE_RECORDS_MIN,
 };
 
 struct early_slice {
@@ -29,9 +30,9 @@ struct early_slice {
 
 struct read_ahead {
     /* What the page has taken so far. */
-    unsigned partitions; /* that had slices, and are done */
+    unsigned partitions; /* finished partitions that had slices */
     unsigned uncut;      /* slices in a row that have ended with their partitions */
-    uint64_t largest;    /* bytes of a slice */
+    uint64_t largest;    /* bytes of the largest slice */
     unsigned width;      /* the most that the next batch may have */
     bool width_is_final; /* a wider batch was not useful */
 
@@ -112,7 +113,7 @@ void read_ahead_note(const struct listing *listing, struct page *page, struct by
     ahead->largest = MAX(ahead->largest, (uint64_t)slice.size);
 }
 
-/* No more slices than the page will probably use, beside the one that it has just asked for. */
+/* Returns how many slices the page will probably use, beside the one that it has just asked for. */
 static unsigned useful_width(const struct page *page, uint64_t bytes)
 {
     const struct read_ahead *ahead = page->ahead;

@@ -14,7 +14,7 @@ struct scan_query {
     unsigned records_max; /* in all partitions of the ring; an owner sends about its share */
     int32_t r;            /* a number or an enum rpc_quorum; owners ignore it */
     bool values, reverse;
-    bool skips_deleted; /* owners may leave out tombstones; nodes before 0.4 do not */
+    bool skips_deleted; /* owners may leave out tombstones; before 0.4 they send them */
     bool in_group;      /* All keys of the range lie in the one partition that `partitions` has. */
     bool probes, registers;  /* `low` of a probe is the first partition to look at, as a u16 */
     struct bytes bucket;     /* empty, in a probe: any */
@@ -24,9 +24,10 @@ struct scan_query {
 
 struct scan_part {
     struct bytes partitions; /* those that vote, and whose records count; empty: all */
-    uint8_t trouble;         /* an enum message_outcome: why some that were asked for do not */
-    struct bytes last;       /* the key with which the part ends; empty: it ends with the range */
-    struct bytes slice;      /* the records, in any order unless the part is merged */
+    /* An enum message_outcome: why some of the requested partitions do not vote. */
+    uint8_t trouble;
+    struct bytes last;  /* the key with which the part ends; empty: it ends with the range */
+    struct bytes slice; /* the records, in any order unless the part is merged */
 };
 
 static inline bool partitions_have(struct bytes partitions, unsigned partition)

@@ -8,9 +8,11 @@
 #include "node/store/index/buckets.h"
 
 enum {
-    KEYS_VISITED_MAX = 4096, /* for one part, with those of other partitions */
+    /* One part visits at most this many keys, including those of other partitions. */
+    KEYS_VISITED_MAX = 4096,
     PREFETCHED_MAX = 32,
-    PROBE_SLOTS = 1 << 18, /* of the index; then a probe leaves out the other partitions */
+    /* After this many slots of the index, a probe calls no further partition empty. */
+    PROBE_SLOTS = 1 << 18,
 };
 
 static void leave_out(struct owner_read *read, unsigned partition, enum message_outcome why)
@@ -19,7 +21,8 @@ static void leave_out(struct owner_read *read, unsigned partition, enum message_
     read->trouble = (uint8_t)why;
 }
 
-/* `index` NULL: it was looked at before. */
+/* Leaves out the partitions that do not vote, or are incomplete in the sorted index. `index` is
+ * NULL if it has been checked before. */
 static void check_partitions(struct listing *listing, struct owner_read *read,
                              const struct sorted_index *index)
 {
@@ -95,8 +98,8 @@ static bool next_key(const struct names *names, struct names_cursor *cursor,
     return names_step(names, cursor, query->reverse, ret_key) && scan_covers(query, *ret_key);
 }
 
-/* The entries of the store's index are rarely in the processor's cache. They come faster together.
- */
+/* The entries of the store's index are rarely in the processor's cache. Prefetching them lets the
+ * cache misses overlap. */
 static void prefetch(const struct replica *replica, const struct sorted_index *index,
                      struct names_cursor cursor, const struct scan_query *query, unsigned count)
 {
@@ -240,7 +243,7 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
     buffer_append(&read->partitions, query.partitions.data, query.partitions.size);
     check_partitions(listing, read, index);
     begin_ops(listing, read, index, &query);
-    if (query.values) /* it is charged for the records */
+    if (query.values) /* `charged` includes the size of the records */
         buffer_reserve(&read->slice, read->charged);
     if (read->waiting == 0)
         read_end(listing, read);

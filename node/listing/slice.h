@@ -9,8 +9,8 @@
 #include "proto/wire/message.h"
 
 enum {
-    SLICE_RECORDS_MAX = 256,                      /* that an owner reads for one slice */
-    SLICE_BYTES = 1 << 20,                        /* only the first position may have more */
+    SLICE_RECORDS_MAX = 256, /* the most that an owner reads for a slice */
+    SLICE_BYTES = 1 << 20,   /* A slice is larger only if its first position needs that. */
     SLICE_SIZE_MAX = FRAME_SIZE_MAX - (32 << 10), /* the largest object fits */
 };
 

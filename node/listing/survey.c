@@ -28,8 +28,8 @@ enum {
 };
 
 struct bucket_row {
-    double keys[2], bytes; /* [1]: registers */
-    uint64_t requests[2];  /* [1]: writes */
+    double keys[2], bytes; /* `keys` counts plain keys, and then registers */
+    uint64_t requests[2];  /* gets, and then writes */
     struct bytes name;
     uint8_t room[];
 };

@@ -10,12 +10,15 @@
 #include "proto/model/expiry.h"
 
 enum {
-    ASKED_SIZE = 26,       /* a partition's number and its bookmark */
-    VISITED_MAX = 1 << 17, /* entries of the index, after which no further partition is searched */
-    /* A waiting follower repeats its search, until that passes over this much in vain. */
+    ASKED_SIZE = 26, /* a partition's number and its bookmark */
+    /* No further partition is searched once this many entries of the index have been visited. */
+    VISITED_MAX = 1 << 17,
+    /* A waiting follower keeps its cursor, and so repeats its search. It gets a new cursor once the
+     * search visits more entries than this, or reads more records than this in vain. */
     IN_VAIN_ENTRIES = 4096,
     IN_VAIN_RECORDS = 8,
-    OLD_COORDINATOR_LAG_MS = 1000, /* One before 0.8 does not tell its time. */
+    /* A coordinator before 0.8 does not send its time, so it is assumed to lag by this much. */
+    OLD_COORDINATOR_LAG_MS = 1000,
 };
 
 struct reported_partition {
@@ -31,7 +34,8 @@ struct chosen_record {
     size_t offset, size; /* in the read's slice; the size is 0 if the record is not wanted */
 };
 
-/* One block of memory. */
+/* An owner's work on one question. It is allocated in one block, with its partitions and
+ * records. */
 struct reporting {
     struct bookmark now;
     struct change_search search;

@@ -4,7 +4,8 @@
  * or a reset. The cause of each reset goes to the metrics, to the log and to the client. */
 #include "node/listing/follow/follow.h"
 
-enum { LOG_EVERY_MS = 10000 }; /* for each cause, because thousands of followers may share it */
+/* Each cause is logged at most this often, because thousands of followers may share it. */
+enum { LOG_EVERY_MS = 10000 };
 
 /* A purge is named only if `keep_deletes` would have prevented the reset. */
 static enum reset_cause cause_of(const struct follow_round *round, unsigned row,

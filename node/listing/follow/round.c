@@ -10,7 +10,7 @@ enum {
     FOLLOW_VALUES_MAX = 4096, /* in a page, because clients refuse answers with too many parts */
     FOLLOW_RETRY_MS = 200,
     BOOKMARK_AGAIN_MS = 1000,
-    RANDOM_ORDER_EVERY = 4, /* pages */
+    RANDOM_ORDER_EVERY = 4, /* one page in so many begins at a random partition */
 };
 
 static void drop_answers(struct follow_round *round)
@@ -285,8 +285,8 @@ static void end_row(struct listing *listing, struct follow_round *round, unsigne
 }
 
 /* The older keys get only the room that the news leave. Otherwise a slow follower would not get a
- * delete before its purge, and would have to start over. A failure may last, so that does not hold
- * the copy up. */
+ * delete before its purge, and would have to start over. A failure in the first pass may be
+ * lasting, so it does not hold up the copy. */
 static bool begin_second_pass(struct follow_page *page)
 {
     if (page->is_behind && page->failure.error == RPC_OK)
