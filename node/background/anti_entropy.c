@@ -6,24 +6,27 @@
 #include "proto/base/memory.h"
 
 enum {
-    SILENCE_MS = 5000, /* without a byte of the answer */
+    SILENCE_MS = 5000, /* A question is given up after this long without a byte of its answer. */
     AWAY_MS = 1000,    /* after such a stall peers have routed around this node */
     HURRY_MS = 1000,   /* between comparisons while this node may be left out of writes */
     LINKING_MS = 3000, /* after a restart, the others have dialled this node by then */
     ANSWER_SIZE_MAX = FRAME_SIZE_MAX - (32 << 10), /* the largest object fits */
-    PASSED_ON = REPAIR_QUESTIONS_MAX, /* as a number: no question has asked for these records */
+    /* In place of a question's number: these records were passed on, and not asked for. */
+    PASSED_ON = REPAIR_QUESTIONS_MAX,
 };
 
 /* Records that are read for one answer, or merged from one. */
 struct repair_portion {
     LIST_ENTRY(repair_portion) in_list;
-    struct epoch *epoch;         /* merging: in which the records were asked for */
-    struct buffer bytes;         /* the answer */
-    bool synced;                 /* the answer lets a former owner erase records */
-    bool old_damage, new_damage; /* it has markers of keys that may have been purged; of others */
-    uint64_t charged;            /* in env->peer_bytes */
-    uint64_t link, call;         /* reading: of the question */
-    unsigned number;             /* merging: of the question */
+    struct epoch *epoch; /* merging: the epoch of the question */
+    struct buffer bytes; /* the answer */
+    bool synced;         /* the answer lets a former owner erase records */
+    /* The answer has markers of damaged keys: `old_damage` of keys that may have been purged, and
+     * `new_damage` of others. */
+    bool old_damage, new_damage;
+    uint64_t charged;    /* in env->peer_bytes */
+    uint64_t link, call; /* reading: of the question */
+    unsigned number;     /* merging: of the question */
     unsigned pause_ms, count, waiting, changed;
     struct repair_op {
         struct replica_op op;
@@ -49,7 +52,7 @@ static struct repair_portion *repair_portion_new(struct background *background, 
     return portion;
 }
 
-/* Its `run` is called later, never from here. */
+/* The operation's `run` is called in a later step, never from here. */
 static void repair_portion_add(struct background *background, struct repair_portion *portion,
                                struct replica_op op, struct bytes object)
 {
@@ -231,9 +234,9 @@ static bool all_owners_answer(const struct background *background, const struct 
     return true;
 }
 
-/* One owner's copy may lack writes that the damaged record had, so the partition gives up its vote
- * until it was compared with all. While an owner is away it is better that only this key has none.
- */
+/* Replaces a damaged record with another owner's copy. That copy may lack writes that the damaged
+ * record had, so the partition gives up its vote until it has been compared with all owners. While
+ * an owner is away, the record stays damaged, so that only this key lacks a vote. */
 static int replace_damaged(struct background *background, struct replica_merge *merge)
 {
     const struct cluster *cluster = background->cluster;
@@ -253,7 +256,8 @@ static int replace_damaged(struct background *background, struct replica_merge *
     return replica_merge(background->replica, merge, NULL);
 }
 
-/* The owners have changed, and the machine that asked for these records is gone. */
+/* Whether the owners have changed since the question, so that the state machine which asked for
+ * these records is gone. */
 static bool merge_is_outdated(const struct background *background,
                               const struct repair_portion *portion)
 {

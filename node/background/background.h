@@ -15,7 +15,8 @@
 struct handoff_item;
 
 struct fetch_rate {
-    uint64_t bytes, at_ms; /* of the store; all zeroes: it fetches nothing */
+    /* The store's size, and when it was measured. Both are 0 while the loop fetches nothing. */
+    uint64_t bytes, at_ms;
     double grown, took_ms; /* sums in which each earlier step counts less */
 };
 
@@ -25,10 +26,10 @@ struct reporting {
     bool lacks_votes;     /* some of them do not vote on registers, or some record is damaged */
     struct map told;      /* link: what the peer said in its last pong */
     uint64_t taken_ms;
-    bool was_behind;                        /* at that time */
+    bool was_behind;                        /* some partition was behind at `taken_ms` */
     bool outdated;                          /* a peer has reported a change since */
     uint64_t demanded_ms;                   /* the last `repair` that came to this loop */
-    uint64_t give_up_ms;                    /* the last one with `lost` */
+    uint64_t give_up_ms;                    /* when the last `repair` with `lost` came */
     uint64_t fetched_before, failed_before; /* the counters when it began */
     uint64_t fetched_settled;               /* the counter before the present catch-up */
     uint64_t settles_ms;
@@ -53,12 +54,12 @@ enum copy { COPY_AWAY, COPY_BEHIND, COPY_GOOD };
 struct repair_status_demand {
     enum { REPORT_DONE, REPORT_WANTED, REPORT_SENT, REPORT_RUNNING } stage;
     uint64_t link; /* on which it was sent */
-    bool gives_up; /* damaged keys; this is sent once */
+    bool gives_up; /* it also gives up damaged keys; that is sent only once */
 };
 
 /* Another member of the layout. */
 struct partner {
-    uint64_t links[LOOPS_MAX]; /* to those of its loops that repair/ knows to be up */
+    uint64_t links[LOOPS_MAX]; /* the links to its loops that repair/ knows to be up */
     uint64_t hints_since_ms;   /* 0: no hints wait for it */
     struct repair_status_demand demand;
 };
@@ -98,7 +99,9 @@ struct background {
     struct replica *replica;
     const struct loop_status *loops; /* what the node's other loops said last */
     struct partner *partners;        /* by index in the layout */
-    uint64_t synced, synced_ms; /* the last write that was synced; when that was new, or the last */
+    /* The last write that was synced, and when the syncs last advanced or had nothing left to
+     * do. */
+    uint64_t synced, synced_ms;
     struct question questions[REPAIR_QUESTIONS_MAX];
     LIST_HEAD(, repair_portion) portions;
     struct map handoffs;    /* peer_key: struct handoff */
@@ -111,7 +114,7 @@ struct background {
     struct reporting reporting;
     struct purge *purge; /* NULL until the node serves */
     LIST_HEAD(, strip_portion) strips;
-    uint64_t purged_ms; /* its last tick */
+    uint64_t purged_ms; /* when `purge` had its last tick */
     struct reclaiming reclaiming;
     struct rescue rescue;
     struct compact_steps compact_steps;

@@ -137,7 +137,8 @@ static void begin_rewriting(struct background *background)
     sorted_begin_erasing(background->replica);
 }
 
-/* False: the store has not begun, because its next checkpoint would still have such names. */
+/* Begins the store's rewrite once the sorted indexes have dropped the purged names. Before that it
+ * returns false, because the next checkpoint would still hold those names. */
 static bool store_rewrites(struct background *background)
 {
     struct compact_steps *steps = &background->compact_steps;
@@ -170,7 +171,8 @@ static void report_step(struct background *background, uint64_t oldest_request_u
     switch ((enum compact_step)report->step) {
     case COMPACT_CHECK:
         report_store(background, report);
-        /* Whatever has a timestamp that counts as older than the run is written by then. */
+        /* After this wait, all writes whose timestamps count as older than the run have been
+         * made. */
         report->left +=
             background->env->now_us < steps->begun_us + 2 * COMPACT_SKEW_MS * UINT64_C(1000);
         break;

@@ -22,7 +22,7 @@ enum { COMPACT_SKEW_MS = 500 };
 
 /* The search for values that have lost by their timestamps (overridden.c). */
 struct compact_overridden {
-    uint64_t run;                       /* for which it has begun */
+    uint64_t run;                       /* the run for which the search has begun */
     struct overridden_portion *portion; /* NULL: none is under way */
     uint64_t position, next_ms;         /* of the next portion */
     uint64_t kept;                      /* keys whose hidden values must stay */
@@ -34,12 +34,12 @@ struct compact_overridden {
 struct compact_steps {
     struct compact_order order;
     struct compact_report report;
-    uint64_t begun_us;            /* the present step */
+    uint64_t begun_us;            /* when the present step began */
     uint64_t position;            /* of the search for expired values */
     bool searched;                /* that search has reached the end of the ring */
     uint64_t owed_bytes, next_ms; /* the rewriting that is not booked in the budget yet */
     struct compact_overridden overridden;
-    uint64_t dead_keys; /* when the step COMPACT_REWRITE began */
+    uint64_t dead_keys; /* tombstones when the step COMPACT_REWRITE began */
     bool rewrites;      /* in that step: the sorted indexes are clean, and the store has begun */
     enum { REMAINS_THERE, REMAINS_ERASING, REMAINS_GONE } remains; /* after the node's removal */
 };
@@ -67,7 +67,7 @@ struct compact_lead {
  * that this loop has led: `state` (none, running, done or failed), `run` (its id), `step`,
  * `begun_ms` (Unix time), `took_ms`, `error`, and `members`. Each member has `name`, `left`,
  * `dead_keys`, `kept_counters`, `kept_values` and `obstacle`, as in struct compact_report. If
- * `keeps_overridden` is true for any member, no values that lost by their timestamps are erased. */
+ * `keeps_losers` is true for any member, no values that lost by their timestamps are erased. */
 void compact_lead_begin(struct background *background);
 void compact_lead_pack(const struct background *background, struct buffer *buffer);
 void compact_lead_answered(struct background *background, const struct arrival *end);
@@ -83,7 +83,7 @@ void compact_steps_serve(struct background *background, uint64_t link,
 /* The entry `erasure` of `status`: how far a removed node has come with erasing its own files. */
 void compact_steps_pack_remains(const struct background *background, struct buffer *buffer);
 
-/* Expired values should go without the delays that merely save work. */
+/* Whether expired values should be removed without the delays that merely save work. */
 static inline bool compact_steps_hurry(const struct compact_steps *steps)
 {
     return steps->report.step == COMPACT_EXPIRED && !steps->searched;

@@ -18,8 +18,10 @@
 
 enum {
     RETRY_MS = 500,
-    COMPARED_PER_RECORD = 32, /* comparing and erasing so many costs as much as moving a record */
-    FAR_BYTES = 256 << 10,    /* under way, up to which more portions go to another region */
+    /* Comparing and erasing this many records costs as much as moving one. */
+    COMPARED_PER_RECORD = 32,
+    /* More portions may go to another region while fewer bytes than this are in progress. */
+    FAR_BYTES = 256 << 10,
 };
 
 /* One range that is offered or sent. */
@@ -147,7 +149,8 @@ static void move_back(struct handover *handover, uint64_t first)
     handover->pass_ends = false;
 }
 
-/* Once nothing of the portion is outstanding. */
+/* Takes the portion to its next step, or ends it. It does nothing while a read or a call is
+ * outstanding. */
 static void continue_handover(struct background *background, struct handover_portion *portion)
 {
     struct handover *handover = &background->handover;
@@ -193,7 +196,8 @@ void handover_reply(struct background *background, const struct call_for *call,
     continue_handover(background, portion);
 }
 
-/* A damaged record has nothing to show. One that the disk refuses to read may be whole. */
+/* Sends one record to the owners. A damaged record has nothing to send, and may be erased. One that
+ * the disk refuses to read may be intact, so it stays. */
 static void hand_record_over(void *owner, struct replica_op *op, int outcome,
                              const struct store_record *found)
 {
@@ -230,7 +234,7 @@ static void hand_record_over(void *owner, struct replica_op *op, int outcome,
     continue_handover(background, portion);
 }
 
-/* Returns their size. */
+/* Begins to read and send the portion's records, and returns their size. */
 static uint64_t send_records(struct background *background, struct handover_portion *portion,
                              unsigned partition)
 {
@@ -255,7 +259,8 @@ static uint64_t send_records(struct background *background, struct handover_port
     return bytes;
 }
 
-/* HANDOVER_PORTIONS: no portion may begin. The next pass waits for all portions of this one. */
+/* Returns a free number for a portion, or HANDOVER_PORTIONS if none may begin now. The next pass
+ * waits for all portions of this one. */
 static unsigned free_number(const struct background *background)
 {
     const struct cluster *cluster = background->cluster;

@@ -103,7 +103,7 @@ static void remove_delivered(void *owner, struct replica_op *op, int outcome,
     if (same) {
         record = *found;
         record.key = op->key;
-        /* It takes the place of a larger one. */
+        /* The record is essential, because it replaces a larger one. */
         record.essential = store_may_rewrite(background->replica->store);
         drop_target(&record, item->handoff->target.id);
         /* `found` points into the store, which the write changes. */

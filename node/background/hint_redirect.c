@@ -67,7 +67,7 @@ static void redirect_run(void *owner, struct replica_op *op, int outcome,
         buffer_append(object, found->object.data, found->object.size);
         hint.object = buffer_bytes(object);
         hint.retargeted = true;
-        /* It can be removed only after this. */
+        /* The write is essential, because the hint can be delivered and removed only after it. */
         hint.essential = store_may_rewrite(background->replica->store);
         background->env->counters.hints_redirected +=
             replica_write(background->replica, &hint) == 0;

@@ -20,7 +20,7 @@ enum { PORTION_RECORDS = 128, RETRY_MS = 500, LOGGED_KEYS_MAX = 10 };
 
 struct overridden_portion {
     uint64_t run;
-    uint64_t last; /* position */
+    uint64_t last; /* the last position that it covers */
     unsigned waiting, kept;
     bool failed;
     struct replica_op ops[];

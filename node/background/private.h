@@ -28,7 +28,8 @@ uint64_t handover_wake_ms(const struct background *background);
 void handover_wake(struct background *background);
 void handover_fini(struct background *background);
 
-void hint_redirect(struct background *background, const struct store_key *key); /* to all owners */
+/* Makes the hint one for all owners of its key. */
+void hint_redirect(struct background *background, const struct store_key *key);
 void hint_redirect_tick(struct background *background);
 void hint_direct_to_owners(const struct background *background, struct store_record *hint);
 
@@ -69,8 +70,9 @@ void overridden_fini(struct background *background);
 void time_left_report(struct background *background); /* completes the loop's new report */
 
 void repair_status_tick(struct background *background);
-void repair_status_demand_here(struct background *background);  /* a `repair` of this node alone */
-void repair_status_resume_peers(struct background *background); /* with their next pings */
+void repair_status_demand_here(struct background *background); /* a `repair` of this node alone */
+/* The next pings tell the peers to end their pauses. */
+void repair_status_resume_peers(struct background *background);
 void repair_status_fini(struct background *background);
 /* The bits of repair_report.h from this loop's survey or the member's last pong; NULL: unknown. */
 const struct buffer *repair_status_bits(const struct background *background, unsigned member,

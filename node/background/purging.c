@@ -12,7 +12,8 @@ struct asker {
     uint64_t id;   /* of the message, or the question's number */
 };
 
-/* With a whole portion under way, its locks and reads would not fit the processor's cache. */
+/* Only this many records are stripped at once. The locks and reads of a whole portion would not fit
+ * into the processor's cache. */
 enum { STRIPS_TOGETHER = 32 };
 
 /* Records that lose their old metadata for one question. */
@@ -137,7 +138,7 @@ static void strip_run(void *owner, struct replica_op *op, int outcome,
     strip_portion_free(portion);
 }
 
-/* Takes the answer's bytes. */
+/* Takes ownership of the answer's bytes. */
 static void begin_strips(struct background *background, struct asker asker,
                          const struct purge_answer *answer)
 {

@@ -7,7 +7,8 @@
 #include "proto/base/memory.h"
 
 enum {
-    PURGE_EPOCHS_MAX = 5, /* that a purge takes beside its delay, if nothing hinders it */
+    /* An unhindered purge takes at most this many epochs, in addition to its delay. */
+    PURGE_EPOCHS_MAX = 5,
 };
 
 struct reclaim_portion {
@@ -21,8 +22,8 @@ static bool disk_is_short(const struct background *background)
     return store_space_limit(background->replica->store) != SPACE_LIMIT_NONE;
 }
 
-/* A purge erases a key without reading or writing it. So it gets its time, unless the room is
- * needed now. */
+/* A purge erases a key without reading or writing it. So reclaiming leaves it time for that, unless
+ * a member is away, the disk is short of room, or `shoal compact` waits. */
 static struct purge_cut reclaim_cut(const struct background *background)
 {
     const struct node_config *config = &background->env->config;

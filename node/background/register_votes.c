@@ -25,7 +25,8 @@ static bool lacks_vote(const struct background *background, unsigned member, uns
     return bits && has_bit(bits, background->env->config.partitions + partition);
 }
 
-/* An owner that is away comes first, because the others may need it to get their votes back. */
+/* Without a majority, it names a missing owner in `lack`. It prefers one that is away, because the
+ * others may need that one to get their votes back. */
 static bool has_majority(const struct background *background, const struct layout *layout,
                          unsigned region, unsigned partition, struct lack *lack)
 {
@@ -49,7 +50,7 @@ static bool has_majority(const struct background *background, const struct layou
     return false;
 }
 
-/* 0: most regions have a majority. */
+/* Returns the id of an owner that the partition lacks, or 0 if most regions have a majority. */
 static uint64_t lacking_owner(const struct background *background, const struct layout *layout,
                               unsigned partition)
 {

@@ -16,7 +16,7 @@ enum {
     SETTLE_MS = 2000,
     FINDINGS_MS = 2000, /* between two pings to a peer that has findings */
     FIGURES_MS = 2000,  /* between two pings for a member's figures */
-    WATCHED_MS = 10000, /* those go on for so long after the dashboard's last request */
+    WATCHED_MS = 10000, /* Those pings go on for this long after the dashboard's last request. */
 };
 
 /* What one loop of another node said in its last pong. */
@@ -26,7 +26,7 @@ struct report_peer {
     struct buffer findings;      /* of its whole node */
     uint64_t at_ms;
     struct member_figures figures;
-    uint64_t figures_due_ms; /* they are not asked for earlier */
+    uint64_t figures_due_ms; /* the figures are not asked for again until then */
     bool must_resume;        /* it has yet to hear that this loop's rate limit has risen */
 };
 

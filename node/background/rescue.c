@@ -12,7 +12,7 @@ struct rescued_record {
     struct replica_op op;
     LIST_ENTRY(rescued_record) in_rescue;
     bool begun;
-    struct bytes object; /* reduced */
+    struct bytes object; /* reduced to its solo writes */
     uint8_t bytes[];
 };
 
@@ -53,7 +53,8 @@ static const struct layout_member *self_in_epoch(const struct background *backgr
     return &background->cluster->epoch->from->members[background->cluster->self_member];
 }
 
-/* Otherwise the return is long over, and the old store has come back with a backup. */
+/* Whether this node is returning now. If not, its return is long over, and the old store has come
+ * back with a backup. */
 static bool is_returning(const struct background *background)
 {
     const struct cluster *cluster = background->cluster;

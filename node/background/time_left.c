@@ -5,7 +5,7 @@
 
 enum { RATE_MS = 10000 }; /* the rate is an average over about this time */
 
-/* Of the partitions that this loop gets in a copying epoch. */
+/* Returns the bytes that have arrived in the partitions that this loop gets in a copying epoch. */
 static uint64_t copied_bytes(const struct background *background, const struct merkle_source *tree)
 {
     const struct epoch *epoch = background->cluster->epoch;
