@@ -70,7 +70,7 @@ static void read_members(struct reader *reader, struct control *control)
 }
 
 /* A node that returns has no epoch, but it needs the members' addresses to find them again. */
-static void append_return(struct buffer *file, const struct control *control)
+static void append_returning_node(struct buffer *file, const struct control *control)
 {
     buffer_append_u32(file, 0);
     buffer_append_u64(file, control->agreement.returns_from);
@@ -107,7 +107,7 @@ void control_persist(struct control *control)
         append_members(&file, control);
         buffer_append_u32(&file, control->features);
     } else if (control->agreement.returns_from) {
-        append_return(&file, control);
+        append_returning_node(&file, control);
     }
     small_file_replace(control->effects, NODE_FILE_CLUSTER, &file);
 }

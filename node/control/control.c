@@ -416,7 +416,7 @@ static void tick_control(struct control *control)
     control_check_claims(control);
     control_form_now_and_then(control);
     control_end_probation(control);
-    control_tell_unseen(control);
+    control_log_unseen(control);
     control_settle(control);
     check_stop(control);
 }

@@ -312,7 +312,7 @@ void control_form(struct control *control);
 /* For news and ticks. A look at the formation compares all members' names with each other. In a
  * large cluster, one look for each piece of news would delay gossip, whose suspicions are news. */
 void control_form_now_and_then(struct control *control);
-void control_tell_unseen(struct control *control); /* logs the unseen members, once */
+void control_log_unseen(struct control *control); /* only once in a run */
 /* Takes a first layout that a peer has sent. */
 void control_learned(struct control *control, struct bytes encoded);
 /* Tells the loops of a refused link or datagram, for `status`. */

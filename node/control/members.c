@@ -289,7 +289,7 @@ void control_form_now_and_then(struct control *control)
     control_form(control);
 }
 
-void control_tell_unseen(struct control *control)
+void control_log_unseen(struct control *control)
 {
     if (control->unseen_log_ms == 0 || control->now_ms < control->unseen_log_ms)
         return;
