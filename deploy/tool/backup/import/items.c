@@ -163,7 +163,7 @@ bool import_items_take(struct export_key *key, uint64_t now_ms, struct buffer *e
     return count > 0;
 }
 
-bool import_items_increment(const struct export_key *key)
+bool import_items_have_counter(const struct export_key *key)
 {
     for (unsigned i = 0; i < key->item_count; i++) {
         if (key->items[i].taken && is_counter(&key->items[i].item))

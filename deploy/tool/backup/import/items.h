@@ -18,6 +18,6 @@ bool import_items_match(struct export_key *key, struct shoal_typed found, uint64
 bool import_items_take(struct export_key *key, uint64_t now_ms, struct buffer *edits,
                        struct shoal_change_request *request);
 /* Whether there is a counter among the items that were taken last. */
-bool import_items_increment(const struct export_key *key);
+bool import_items_have_counter(const struct export_key *key);
 /* Marks the items that were taken last as stored. */
 void import_items_stored(struct export_key *key);

@@ -82,7 +82,7 @@ void import_read_again(const struct import *import, struct job *job)
 
     job->written++; /* the failed change may have been applied */
     import_prepare(import, job, SHOAL_GET);
-    if (!import_items_increment(job->key))
+    if (!import_items_have_counter(job->key))
         return;
     /* Any one owner may have the only copy of the increment. */
     import_read_all_owners(options);
