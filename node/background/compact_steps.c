@@ -139,7 +139,7 @@ static void begin_rewriting(struct background *background)
 
 /* Begins the store's rewrite once the sorted indexes have dropped the purged names. Before that it
  * returns false, because the next checkpoint would still hold those names. */
-static bool store_rewrites(struct background *background)
+static bool ensure_store_rewrites(struct background *background)
 {
     struct compact_steps *steps = &background->compact_steps;
 
@@ -194,7 +194,7 @@ static void report_step(struct background *background, uint64_t oldest_request_u
         break;
     case COMPACT_REWRITE:
     case COMPACT_CONFIRM:
-        if (store_rewrites(background))
+        if (ensure_store_rewrites(background))
             report_store(background, report);
         else
             report->left = 1;
@@ -250,7 +250,7 @@ static void rewrite_remains(struct background *background, struct compact_report
         begin_rewriting(background);
     steps->remains = REMAINS_ERASING;
     report->left = 1;
-    if (!store_rewrites(background))
+    if (!ensure_store_rewrites(background))
         return;
     (void)store_full_advance(background->replica->store, background->env->effects);
     report_store(background, report);
