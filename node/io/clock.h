@@ -13,7 +13,7 @@ uint64_t clock_us(void);
 uint64_t clock_suspended_ms(void);
 uint64_t clock_wall_ms(void); /* Unix time */
 uint64_t clock_wall_us(void);
-uint64_t clock_cpu_us(void); /* that all threads of this process have used */
+uint64_t clock_cpu_us(void); /* CPU time of all threads of this process */
 
 /* Fills `data` with random bytes. Ends the process if the system has none. */
 void random_fill(void *data, size_t size);

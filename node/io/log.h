@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The log: one line an event on stderr, `2026-01-31T12:00:00.000Z level event key=value ...`.
- * Any thread may write.
+ * The log has one line for each event, on stderr, and any thread may write to it:
  *
- * Lines of one class are limited, so that no peer can fill a disk. A class is an event's name and
- * its `code`, if it has one. Of events whose name ends in "-refused" one line in ten seconds is
- * written, of any other 200; the line after a gap says `suppressed=N`. Errors that are no refusals
- * are never left out, and neither is the event "audit". */
+ * `2026-01-31T12:00:00.000Z level event key=value ...`
+ *
+ * Each class of lines has a rate limit, so that no peer can fill a disk. A class is an event's name
+ * with its `code`, if it has one. In ten seconds, a class may write one line if the event's name
+ * ends in "-refused", and otherwise 200. The line after a gap says `suppressed=N`. Errors other
+ * than refusals are never left out, and neither is the event "audit". */
 #pragma once
 
 #include "node/base/effect.h"

@@ -95,7 +95,7 @@ static enum http_status render_path(struct admin_source *source, struct bytes pa
     return HTTP_NOT_FOUND;
 }
 
-/* Why TLS keeps this page from the client; NULL: it does not. */
+/* Returns why the rules for TLS deny this page to the client, or NULL if they allow it. */
 static const char *tls_refusal(const struct admin_connection *connection)
 {
     static const char *const probes[] = {"/healthz", "/readyz", "/warmed-up", "/caught-up"};
@@ -174,7 +174,8 @@ static void flush_response(struct admin_connection *connection)
     else if (connection->asked && connection->awaited == 0)
         end_response(connection);
     else
-        ev_io_stop(connection->admin->loop, &connection->writer); /* it was a handshake's */
+        /* Only a message of the handshake was sent. */
+        ev_io_stop(connection->admin->loop, &connection->writer);
 }
 
 static void on_writable(struct ev_loop *loop, ev_io *watcher, int events)
@@ -209,7 +210,7 @@ void admin_told(struct admin *admin, uint64_t snapshot)
     }
 }
 
-/* Whether the process lives is told at once. */
+/* /healthz only says that the process lives, so it needs no snapshot. */
 static bool needs_snapshot(struct admin_connection *connection)
 {
     struct admin_source *source = connection->admin->source;
@@ -319,7 +320,7 @@ static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
     if (got < 0 || (got == 0 && (connection->finished || !connection->asked)))
         close_connection(connection);
     else if (got == 0)
-        ev_io_stop(loop, &connection->reader); /* it may still take its answer */
+        ev_io_stop(loop, &connection->reader); /* the client may still read its answer */
     else if (!connection->asked)
         take_bytes(connection, bytes_of(bytes, (size_t)got));
 }

@@ -24,13 +24,14 @@ struct admin;
 
 extern const struct bytes admin_page; /* the dashboard; dashboard/embed.py makes it */
 
-/* What a snapshot holds beside the numbers, by bit. */
+/* Flags for what a snapshot holds in addition to the metrics. */
 enum { ADMIN_STATUS = 1, ADMIN_DASHBOARD = 2 };
 
-/* What is shown; called on the loop that the server runs on. None may wait. */
+/* Supplies the pages. Its functions run on the server's loop, and must not block. */
 struct admin_source {
-    struct admin *admin; /* set by admin_init: who is told */
-    /* Orders a new snapshot: its number, for admin_told when it is there; 0: it is. */
+    struct admin *admin; /* set by admin_init; the receiver of admin_told */
+    /* Requests a new snapshot, and returns the number with which admin_told will announce it. 0
+     * means that there is no need to wait. */
     uint64_t (*ask)(struct admin_source *source, unsigned extras);
     /* All but the three probes append text. */
     void (*metrics)(struct admin_source *source, struct buffer *text);
@@ -68,10 +69,11 @@ struct admin {
     struct admin_connection connections[ADMIN_CONNECTIONS_MAX];
 };
 
-/* A negative value: it cannot listen there. */
+/* Returns 0, or -errno if it cannot listen at the address. */
 MUST_CHECK int admin_init(struct admin *admin, const struct address *address,
                           const struct node_config *config, struct ev_loop *loop,
                           struct admin_source *source);
 void admin_start(struct admin *admin);
-void admin_told(struct admin *admin, uint64_t snapshot); /* all up to this one are there */
+/* Announces that all snapshots up to this number are ready. */
+void admin_told(struct admin *admin, uint64_t snapshot);
 void admin_fini(struct admin *admin);

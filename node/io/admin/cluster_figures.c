@@ -231,7 +231,7 @@ static void pack_levels(const struct cluster_figures *cluster, uint64_t now_ms,
     }
 }
 
-/* It ends with the last slot that all present members have filled. */
+/* The history ends with the last slot that all present members have filled. */
 static void pack_history(const struct cluster_figures *cluster, uint64_t now_ms,
                          struct buffer *packed)
 {

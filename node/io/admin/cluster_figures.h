@@ -34,7 +34,7 @@ struct cluster_figures {
         struct level_counts levels;
         struct figures_head head;
         struct timeline_interval recent;  /* its end is on this node's clock */
-        struct timeline_interval growing; /* the newest of its day; `day` does not have it */
+        struct timeline_interval growing; /* its day's newest interval, which is not in `day` yet */
         uint64_t day_taken_ms;            /* on its clock: `day` has its intervals up to here */
     } members[LAYOUT_MEMBERS_MAX + 1];    /* this node may be no member */
     struct figures_slots minutes, day;

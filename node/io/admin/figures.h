@@ -52,7 +52,8 @@ enum figures_gauge {
     GAUGE_HINTS,
     GAUGE_PURGE_WAITING,
     GAUGE_PURGE_WAITING_MS,
-    GAUGE_MOVE_STILL_MS,  /* for so long it has had data to fetch or hand over, and moved none */
+    /* How long the node has had data to fetch or hand over without moving any. */
+    GAUGE_MOVE_STILL_MS,
     GAUGE_HINTS_STILL_MS, /* the same for hints whose owners it reaches */
     GAUGE_DISK_FULL,      /* these four are 0 or 1 */
     GAUGE_DISK_FAILED,
@@ -84,7 +85,7 @@ enum figures_trouble {
 
 enum { FIGURES_WHY_SIZE = 256, FIGURES_LEVELS_STEP_MS = 30000, FIGURES_LEVELS_STEPS = 10 };
 
-/* Of this node. All zeroes is empty. */
+/* This node's own figures. All zeroes is empty. */
 struct figures {
     char admin[ADDRESS_TEXT_SIZE];
     uint64_t started_ms;

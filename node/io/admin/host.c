@@ -8,7 +8,8 @@
 #include <stdio.h>
 #include <strings.h>
 
-/* Without the port and the final dot. Of an [IPv6 address] a part without dots is left. */
+/* Extracts the name without its port and final dot. An [IPv6 address] is cut at its first colon,
+ * which leaves a part without dots. */
 static bool host_name(struct bytes host, char ret_name[static NET_HOST_SIZE])
 {
     size_t size = 0;

@@ -45,14 +45,14 @@ static bool is(struct bytes bytes, const char *text)
     return bytes_equal(bytes, bytes_of_string(text));
 }
 
-/* Ignoring case, as names of headers are. */
+/* Ignores case, as HTTP does for the names of headers. */
 static bool name_equals(struct bytes name, const char *text)
 {
     return name.size == strlen(text) && strncasecmp((const char *)name.data, text, name.size) == 0;
 }
 
-/* Takes a line off, without its end. HTTP_E_MORE: its end has not arrived; *ret_line is what has.
- * HTTP_E_REFUSED: a byte that no line holds. */
+/* Takes a line off `rest`, without its CRLF. HTTP_E_MORE: the line is incomplete, and *ret_line has
+ * its beginning. HTTP_E_REFUSED: it has a forbidden byte. */
 static int take_line(struct bytes *rest, bool target, struct bytes *ret_line)
 {
     size_t size = 0;
@@ -173,7 +173,7 @@ static int refuse_with(enum http_status status, enum http_status *ret_status)
     return HTTP_E_REFUSED;
 }
 
-/* A request line that has not arrived whole may be seen to be none. */
+/* Whether these bytes can be the beginning of a request line. */
 static bool may_begin(struct bytes begun)
 {
     size_t method = token_size(begun);
@@ -236,7 +236,7 @@ const char *http_status_text(enum http_status status)
     return "";
 }
 
-/* As RFC 9110, 5.6.7 wants it, whatever the locale. */
+/* Formats the date as in RFC 9110, 5.6.7, whatever the locale. */
 static void date_text(uint64_t now_s, char ret_text[static DATE_SIZE])
 {
     static const char days[][4] = {"Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"};

@@ -235,7 +235,8 @@ static void stat_text(struct buffer *text)
     }
 }
 
-/* With the one that reads the directory, less the three entries that are none of ours. */
+/* Counts the open descriptors. Three entries do not count: ".", ".." and the descriptor that reads
+ * the directory. */
 static bool open_descriptors(uint64_t *ret_count)
 {
     DIR *directory = opendir("/proc/self/fd");

@@ -7,7 +7,7 @@
 #include "node/io/loop/control_loop.h"
 #include "node/io/loop/loop.h"
 
-/* A copy, so that it can be shown elsewhere than on the loop. */
+/* A copy of the driver's counters, so that another thread can show them. */
 struct io_metrics {
     struct disk_counters disk;
     struct traffic clients, links;
@@ -20,11 +20,11 @@ struct io_metrics {
 };
 
 void io_metrics_take(const struct loop *loop, struct io_metrics *ret_metrics);
-/* The control's part. */
+/* Fills in the counters of gossip, which the control's thread keeps. */
 void io_metrics_take_gossip(const struct control_loop *loop, struct io_metrics *metrics);
 /* Adds what another loop of the same process has counted. */
 void io_metrics_add(struct io_metrics *sum, const struct io_metrics *part);
 void io_metrics_text(const struct io_metrics *metrics, struct buffer *text);
 
-/* process_*: what cannot be read is left out. */
+/* Appends the process_* metrics, except those that cannot be read. */
 void process_metrics_text(struct buffer *text);

@@ -309,7 +309,7 @@ static void show_status(struct admin_source *source, struct buffer *json)
     append_json(&packed, JSON_INDENT(2), json);
 }
 
-/* Three entries of a map. The first loop gathers the figures. */
+/* Packs three entries into the caller's map. The first loop gathers the figures. */
 static void pack_cluster(struct snapshots *snapshots, uint64_t now_ms, struct buffer *packed)
 {
     CLEANUP(buffer_fini) struct buffer figures = {0};

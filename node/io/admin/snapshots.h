@@ -15,8 +15,8 @@
 #include "node/io/loop/threads.h"
 #include "node/metrics/metrics.h"
 
-/* Longer than a disk may take now and then; peers route around the node after 1 s, and clients give
- * up after 5. */
+/* A loop counts as stalled after this time, which is longer than a disk's occasional delays. For
+ * comparison, peers route around the node after 1 s, and clients give up after 5 s. */
 enum { SHOWN_STILL_MS = 3000 };
 
 /* The last snapshot of one loop. The mutex guards the fields after it. */
@@ -24,7 +24,7 @@ struct snapshot {
     struct loop_observer observer;
     struct snapshots *snapshots;
     uint64_t given;  /* the last question that it has answered; atomic */
-    unsigned extras; /* that are asked for and not yet given; atomic */
+    unsigned extras; /* the extras that are requested and not yet given; atomic */
     pthread_mutex_t mutex;
     struct metrics metrics;
     struct io_metrics io;
@@ -54,7 +54,7 @@ struct snapshots {
 };
 
 void snapshots_init(struct snapshots *snapshots,
-                    struct threads *threads); /* none of which runs yet */
-/* Once the admin port is open: other members' dashboards link to it. */
+                    struct threads *threads); /* Call it before the loops' threads start. */
+/* Call it once the admin port is open, so that other members' dashboards can link to it. */
 void snapshots_name_admin(struct snapshots *snapshots, const struct address *address);
-void snapshots_fini(struct snapshots *snapshots); /* all of which have ended */
+void snapshots_fini(struct snapshots *snapshots); /* Call it after those threads have ended. */

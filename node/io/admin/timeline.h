@@ -52,7 +52,8 @@ void timeline_add(struct timeline *timeline, const struct counters *counters, ui
  * TIMELINE_DAY_STEP_MS, and then the next one begins. */
 void timeline_follow(struct timeline *day, const struct timeline *timeline);
 
-/* What happened between one point and the next; 0 is the newest. False: there are not so many. */
+/* Gives the counts between one point and the next. A `back` of 0 is the newest interval. Returns
+ * false if there are not that many. */
 bool timeline_interval(const struct timeline *timeline, unsigned back,
                        struct timeline_interval *ret_interval);
 

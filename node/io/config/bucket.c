@@ -119,7 +119,7 @@ static const char *set_keep_deletes(struct node_bucket *bucket, const char *valu
     return NULL;
 }
 
-/* Returns the option of the section beside which this one may not stand, or NULL. */
+/* Returns an option of the section that conflicts with this one, or NULL. */
 static const struct rpc_option_row *rival_of(const struct rpc_option_row *option,
                                              const struct rpc_options *given)
 {

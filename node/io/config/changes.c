@@ -65,7 +65,8 @@ static void take_value(const struct setting *setting, struct node_config *config
         setting_set_number(setting, config, setting_number(setting, fresh));
         return;
     }
-    assert(setting_is_list(setting)); /* the copies of a single text would keep the old one */
+    /* A single text cannot be live, because its copies would keep the old value. */
+    assert(setting_is_list(setting));
     exchange((char *)config + setting->offset, (char *)fresh + setting->offset,
              sizeof(struct config_list));
 }

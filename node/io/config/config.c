@@ -32,7 +32,8 @@ int config_invalid(char *errors, const char *format, ...)
         words_hide_secrets(errors + from);
         size = (int)strlen(errors + from);
     }
-    odd = lookalike_find(errors + from); /* the reader would not see it in the message either */
+    /* A lookalike character would be invisible in the message too, so it is named. */
+    odd = lookalike_find(errors + from);
     if (odd.at && from + (size_t)size < CONFIG_ERROR_SIZE) {
         size += snprintf(errors + from + size, CONFIG_ERROR_SIZE - from - (size_t)size,
                          " (it holds U+%04X, %s)", odd.code, odd.name);

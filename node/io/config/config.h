@@ -15,8 +15,8 @@
 enum {
     CONFIG_ERROR_SIZE = 4096, /* a line for each error, as far as there is room */
     CONFIG_ORIGIN_SIZE = 256,
-    CONFIG_LINE_SIZE_MAX = 190,   /* libinih cuts longer ones silently */
-    CONFIG_SECTION_SIZE_MAX = 48, /* this too */
+    CONFIG_LINE_SIZE_MAX = 190,   /* libinih silently cuts longer lines */
+    CONFIG_SECTION_SIZE_MAX = 48, /* and longer names of sections */
 };
 
 enum config_outcome { CONFIG_E_INVALID = 1 };
@@ -71,7 +71,7 @@ MUST_CHECK int config_read_variables(struct config *config, char *const *variabl
 MUST_CHECK int config_read_flags(struct config *config, int count, char *const *arguments,
                                  char ret_error[static CONFIG_ERROR_SIZE]);
 
-/* The other flags; the settings among them are only checked to be settings. */
+/* Reads the flags that are not settings. It only checks that the others are known. */
 MUST_CHECK int config_read_arguments(struct config_arguments *ret_arguments, int count,
                                      char *const *arguments,
                                      char ret_error[static CONFIG_ERROR_SIZE]);

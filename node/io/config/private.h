@@ -21,7 +21,7 @@ int config_set(struct config *config, const struct setting *setting, const char 
 
 /* Whether a section [bucket NAME] takes this key. */
 bool config_is_bucket_key(const char *key);
-/* One line of a section [bucket NAME]. */
+/* Applies one line of a section [bucket NAME]. */
 int config_set_bucket(struct config *config, const char *section, const char *key, const char *text,
                       const struct source *source, char *errors);
 

@@ -296,8 +296,8 @@ struct flag {
     char key[SETTING_KEY_SIZE];        /* with underscores */
     char origin[SETTING_KEY_SIZE + 2]; /* "--key" as written */
     const char *value;                 /* NULL: none yet */
-    const struct setting *setting;     /* NULL: an action... */
-    int action;                        /* ... by index; negative: none */
+    const struct setting *setting;     /* NULL: the flag is an action */
+    int action;                        /* its index in `actions`; negative: none */
 };
 
 static int action_find(const char *key)

@@ -50,7 +50,7 @@ static int open_directory(int at, const char *path, bool create)
 
     if (fd < 0)
         return fd;
-    /* So that the new directory's name survives a power loss. */
+    /* The syncs make the new directory's name survive a power loss. */
     if (create && directory_sync(fd) == 0 && at != AT_FDCWD)
         (void)directory_sync(at);
     return fd;
@@ -413,7 +413,8 @@ int secret_file_create(int directory, const char *path, struct bytes bytes)
     /* The name has the process id, because another process may create the same secret now. */
     if (snprintf(fresh, sizeof(fresh), "%s.%d", path, (int)getpid()) >= (int)sizeof(fresh))
         return -ENAMETOOLONG;
-    (void)unlinkat(directory, fresh, 0); /* of one that was cut short and had the same id */
+    /* An interrupted process with the same id may have left this file. */
+    (void)unlinkat(directory, fresh, 0);
     fd = openat(directory, fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0400);
     if (fd < 0)
         return -errno;

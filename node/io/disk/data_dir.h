@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What lies on disk beside the log: the data directory with its lock, `identity` and `cluster`,
- * and in its `store` directory FORMAT and state. Small files are written whole.
- *
- * What goes wrong comes as a sentence: which file, what, and what to do about it. */
+ * The files beside the log: the data directory with its lock, `identity` and `cluster`, and the
+ * files FORMAT and state in its directory `store`. Small files are always written whole. An error
+ * is reported as a sentence that names the file, the problem and the remedy. */
 #pragma once
 
 #include "node/node.h"
@@ -15,7 +14,7 @@
     "after an error of its device, a file system takes no writes until it is unmounted and "       \
     "mounted again"
 
-/* A small file that has found no space. */
+/* A save of a small file that failed for lack of space. */
 struct failed_save {
     const char *cause; /* as from data_dir_advice; NULL: there is none */
     enum node_file file;
@@ -28,18 +27,19 @@ struct data_dir {
     struct failed_save failed_save; /* the one that has ended this run */
 };
 
-/* Opens the directory, made if missing, and locks it: a second process is refused. Without
- * `create` nothing is made. */
+/* Opens the directory and locks it, so that a second process is refused. Missing directories are
+ * made only with `create`. */
 MUST_CHECK int data_dir_open(struct data_dir *data, const char *path, bool create,
                              char ret_error[static NODE_ERROR_SIZE]);
 
-/* The same directory, with the store of one of `loops` loops as its `store`: `store` itself if
- * there is one, else `store/loopN`, made if missing. data_dir_close is due. */
+/* Opens the same directory for one of `loops` loops. The result's `store` is the directory `store`
+ * itself if there is a single loop. Otherwise it is `store/loopN`, which is made if missing. The
+ * caller must call data_dir_close. */
 MUST_CHECK int data_dir_open_loop(const struct data_dir *data, unsigned loop, unsigned loops,
                                   struct data_dir *ret_data,
                                   char ret_error[static NODE_ERROR_SIZE]);
 
-/* The same directory, with the directory `store/name`, made if missing, as its `store`. */
+/* Opens the same directory with `store/name` as its `store`, and makes that if it is missing. */
 MUST_CHECK int data_dir_open_fresh(const struct data_dir *data, const char *name,
                                    struct data_dir *ret_data,
                                    char ret_error[static NODE_ERROR_SIZE]);
@@ -55,7 +55,7 @@ MUST_CHECK int data_dir_inspect(struct data_dir *data, const char *path, const c
                                 struct identity *ret_identity,
                                 char ret_error[static NODE_ERROR_SIZE]);
 
-/* The file's content appended; *ret_exists false: there is none. */
+/* Appends the file's content to `buffer`. If there is no such file, *ret_exists is false. */
 MUST_CHECK int data_dir_read(struct data_dir *data, enum node_file file, struct buffer *buffer,
                              bool *ret_exists, char ret_error[static NODE_ERROR_SIZE]);
 
@@ -65,7 +65,7 @@ MUST_CHECK int data_dir_read(struct data_dir *data, enum node_file file, struct 
 MUST_CHECK int data_dir_replace(struct data_dir *data, enum node_file file, struct bytes bytes);
 /* The same for a running node, which also keeps the slots ready. */
 MUST_CHECK int data_dir_save(struct data_dir *data, enum node_file file, struct bytes bytes);
-/* The cause and the remedy when one of these two has returned `r`. */
+/* Returns the cause and the remedy for the error `r` of data_dir_replace or data_dir_save. */
 const char *data_dir_advice(const struct data_dir *data, enum node_file file, int r);
 
 /* Whether the file's directory has ample room for it now. The test writes a file and removes it. */
@@ -74,7 +74,7 @@ bool data_dir_has_room(const struct data_dir *data, const struct failed_save *sa
 /* Whether -errno means that blocks, inodes or a quota are used up. */
 bool data_dir_lacks_space(int r);
 
-/* What the spares of all loops take on the file system of this `store`. */
+/* Returns the bytes that the spares of all loops take on the file system of this `store`. */
 uint64_t data_dir_spare_bytes(const struct data_dir *data);
 /* Removes a spare of any loop from the file system of `directory`. False: there is none. */
 MUST_CHECK bool data_dir_make_room(const struct data_dir *data, int directory);
@@ -82,7 +82,7 @@ MUST_CHECK bool data_dir_make_room(const struct data_dir *data, int directory);
 /* Creates `path`, exclusively and readable by its owner only, with these bytes, synced: whole or
  * not at all. 0 or -errno. */
 MUST_CHECK int secret_file_create(int directory, const char *path, struct bytes bytes);
-enum { SECRET_FILE_SIZE_MAX = 4096 }; /* of an identity, of keys */
+enum { SECRET_FILE_SIZE_MAX = 4096 }; /* for the identity and the cluster's keys */
 /* Reads a file that nobody else may read, of at most `size_max` bytes. */
 MUST_CHECK int secret_file_read(int directory, const char *path, size_t size_max,
                                 struct buffer *buffer, char ret_error[static NODE_ERROR_SIZE]);
@@ -90,7 +90,7 @@ MUST_CHECK int secret_file_read(int directory, const char *path, size_t size_max
 MUST_CHECK int access_file_read(const char *path, size_t size_max, struct buffer *buffer,
                                 char ret_error[static NODE_ERROR_SIZE]);
 
-/* Its name, below the data directory or in `store`. */
+/* Returns the file's name within the data directory or within `store`. */
 const char *data_dir_file_name(enum node_file file);
 
 void data_dir_close(struct data_dir *data);

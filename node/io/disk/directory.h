@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * All that the start of a node does with the files of its stores. directory.c makes the system
+ * The file operations that a starting node performs on its stores. directory.c makes the system
  * calls. The simulator links tests/sim/world/directory.c instead, and so runs the same start on
  * simulated files. A directory is a descriptor, and a negative result is -errno. */
 #pragma once

@@ -36,7 +36,7 @@ struct unlink_job {
     struct disk *disk;
     uint64_t id;
     struct segment *held; /* open until the name is gone; may be NULL */
-    int slot;             /* of the spare that it becomes; -1: none is wanted */
+    int slot;             /* the pool's slot if the file becomes a spare, otherwise -1 */
     bool kept;
     int error;
 };
@@ -150,7 +150,8 @@ static void run_sync(struct job *job)
     struct sync_job *sync = CONTAINER_OF(job, struct sync_job, job);
     uint64_t begun_us = clock_us();
 
-    /* The names first: what is in a new segment must not outlive its name (segment_pool.h). */
+    /* The directory is synced first, because a new segment's contents must not outlive its name
+     * (segment_pool.h). */
     if (sync->directory && fsync(sync->disk->store) < 0) {
         sync->error = errno;
         return;
@@ -262,7 +263,8 @@ bool disk_fini(struct disk *disk)
     stopped = worker_stop(&disk->syncer, STOP_S) && stopped;
     disk_drop_reads(disk);
     stopped = worker_stop(&disk->reader, STOP_S) && stopped;
-    stopped = worker_stop(&disk->closer, STOP_S) && stopped; /* the others give it work */
+    /* The closer stops last, because the other threads' jobs give it work. */
+    stopped = worker_stop(&disk->closer, STOP_S) && stopped;
     ev_timer_stop(disk->loop, &disk->background);
     ev_timer_stop(disk->loop, &disk->space);
     if (!stopped)

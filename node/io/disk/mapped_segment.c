@@ -11,18 +11,19 @@ enum {
     PAGE_BITS = 12,
     WORD_BITS = 64,
     LINE_SIZE = 64,
-    FETCH_MAX = 512, /* then the processor goes on by itself */
+    FETCH_MAX = 512, /* beyond this, the processor prefetches by itself */
 };
 
 static _Thread_local sigjmp_buf unreadable;
 static _Thread_local volatile sig_atomic_t reading;
 
-/* The kernel's word for a page that it cannot bring. */
+/* The kernel sends SIGBUS when it cannot read a mapped page. */
 static void on_bus_error(int number)
 {
     if (reading)
         siglongjmp(unreadable, 1);
-    (void)signal(number, SIG_DFL); /* not ours: it comes again */
+    /* Another access has caused it. It will fault again, and end the process. */
+    (void)signal(number, SIG_DFL);
 }
 
 void mapped_segment_start(void)

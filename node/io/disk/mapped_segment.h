@@ -13,27 +13,28 @@
 /* The record of a 64 KiB value fits. Larger reads are copied by the system as cheaply. */
 enum { MAPPED_READ_MAX = 72 << 10 };
 
-/* All zeroes is one through which nothing is known. Fields are private. */
+/* All zeroes is valid, and has no resident pages. Fields are private. */
 struct mapped_segment {
     const uint8_t *data;
     uint64_t size;
     uint64_t *known; /* a bit for each page */
 };
 
-/* Once per process, before the first mapped_segment_read: what to do when a page cannot be had. */
+/* Installs the handler for unreadable pages. Call it before the first mapped_segment_read of the
+ * process. */
 void mapped_segment_start(void);
 
-/* The first `size` bytes of a file, which may be shorter. Where it cannot be mapped, nothing will
- * be known. */
+/* Maps the first `size` bytes of a file, which may be shorter. If that fails, every
+ * mapped_segment_read returns false. */
 void mapped_segment_open(struct mapped_segment *mapped, int fd, uint64_t size);
-/* These bytes are in memory now. */
+/* Notes that these bytes are in the page cache now. */
 void mapped_segment_note(struct mapped_segment *mapped, uint64_t offset, uint64_t size);
-/* These bytes are read soon: fetches them from memory meanwhile. */
+/* Prefetches bytes that will soon be read into the processor's cache. */
 void mapped_segment_expect(const struct mapped_segment *mapped, uint64_t offset, uint64_t size);
-/* Copies bytes out; false: some are not known to be in memory, or cannot be had. */
+/* Copies bytes out. Returns false if some are not known to be resident, or are unreadable. */
 MUST_CHECK bool mapped_segment_read(const struct mapped_segment *mapped, uint64_t offset,
                                     uint64_t size, uint8_t *into);
-void mapped_segment_forget(struct mapped_segment *mapped); /* what was noted */
+void mapped_segment_forget(struct mapped_segment *mapped); /* no page counts as resident any more */
 /* The slow part of mapped_segment_close, which must follow. */
 void mapped_segment_unmap(struct mapped_segment *mapped);
 void mapped_segment_close(struct mapped_segment *mapped);

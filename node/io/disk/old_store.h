@@ -39,9 +39,9 @@ enum old_store_outcome {
     OLD_STORE_E_GONE,
 };
 
-/* Does a little of what the node asks for. 0 means that the loop must get `*ret_event`, whose bytes
- * lie in `portion`. That ends with the record that fills `portion_bytes`. After -errno, try later.
- */
+/* Does a little of the work that the node asks for. After a result of 0, the loop must get
+ * `*ret_event`, whose bytes lie in `portion`. A portion ends with the record that reaches
+ * `portion_bytes`. After -errno, try again later. */
 MUST_CHECK int old_store_step(struct old_store *old, const struct node *node, size_t portion_bytes,
                               struct buffer *portion, struct event *ret_event);
 void old_store_fini(struct old_store *old);

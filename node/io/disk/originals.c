@@ -15,7 +15,7 @@ enum {
     US_PER_S = 1000000,
     MARK_PERIOD_S = 1000000, /* a mark in the seconds sets the time back by up to 12 days */
     SAME_CHANGE_US = 20000,  /* one system call may set a file's two times a few ticks apart */
-    SLOT_RENAMED_S = 10,     /* so long after its mark, a slot has been synced and renamed */
+    SLOT_RENAMED_S = 10,     /* a slot is synced and renamed within this time after its mark */
 };
 
 static bool examine(int directory, const char *name, struct statx *ret_status)
@@ -76,8 +76,8 @@ void originals_mark(int fd)
     (void)futimens(fd, times);
 }
 
-/* A slot (slots.h) is `state` many times, with the same mark each time. So `cp -a` can put earlier
- * contents back into it, mark included. Only the time of change shows that. */
+/* A slot (slots.h) becomes `state` many times, with the same mark each time. So `cp -a` can put
+ * earlier contents back into it, mark included. Only the time of change shows that. */
 static bool is_overwritten_slot(int fd)
 {
     struct statx status;

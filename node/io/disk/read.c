@@ -13,16 +13,18 @@
 
 enum {
     TURN_READ_BYTES_MAX = 8 << 20,
-    SMALL_READ_SIZE = 16 << 10,  /* does not wait behind large ones */
-    HELPER_READS_MAX = 32,       /* with a buffer each; the others wait without */
-    HELPER_BYTES_MAX = 16 << 20, /* of these buffers; a larger read goes alone */
+    SMALL_READ_SIZE = 16 << 10,  /* a read up to this size is exempt from that limit */
+    HELPER_READS_MAX = 32,       /* each has a buffer; further reads wait without one */
+    HELPER_BYTES_MAX = 16 << 20, /* for those buffers together; a larger read goes alone */
     SCRATCH_KEPT_MAX = 1 << 20,
-    MAPPED_SLOW_US = 10,        /* no disk is faster */
-    COPIED_BYTES_PER_US = 4096, /* a large read takes that much longer without any fault */
+    /* A mapped read that is faster than this cannot have waited for a disk. */
+    MAPPED_SLOW_US = 10,
+    /* The speed of copying, which adds to that time for a large read. */
+    COPIED_BYTES_PER_US = 4096,
     READ_AHEAD_FROM = 1 << 20,
     READ_AHEAD_SIZE = 8 << 20,
     PAGE_BYTES = 4096,
-    BLOCK_LEAD = 16 << 10, /* so far before the end of a block, the next one is fetched */
+    BLOCK_LEAD = 16 << 10, /* The next block is fetched when a read comes this close to it. */
 };
 
 struct read_job {
@@ -80,7 +82,7 @@ static void start_reads(struct disk *disk)
         struct read_job *read = disk->first_read;
 
         if (disk->helper_reads > 0 && disk->helper_bytes + read->size > bytes_max)
-            break; /* what is read is worked on in one turn */
+            break; /* the loop handles all these results in one turn */
         disk->first_read = read->next;
         disk->helper_reads++;
         disk->helper_bytes += read->size;
@@ -148,7 +150,7 @@ static bool read_mapped(struct disk *disk, const struct coming_read *read)
     return true;
 }
 
-/* The bytes when they can be had without waiting: all of them, or false. */
+/* Reads into `disk->scratch` without waiting. Returns false unless it gets all the bytes. */
 static bool read_now(struct disk *disk, const struct coming_read *read)
 {
     struct segment *segment = read->segment;
@@ -163,7 +165,7 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     disk->turn_read_bytes += read->size;
     buffer_clear(&disk->scratch);
     buffer_reserve(&disk->scratch, read->size);
-    /* Such a reader streams through the cache, so its pages will not stay there. */
+    /* A reader in ring order streams through the cache, so its pages will not stay there. */
     if (!read->in_order && read_mapped(disk, read))
         return true;
     into = (struct iovec){.iov_base = disk->scratch.data, .iov_len = read->size};
@@ -181,8 +183,8 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     return true;
 }
 
-/* A store that opens, or compacts, reads on from where it was: the disk does, too, while the store
- * looks at what came. One large value is no reason to. */
+/* Recovery and compaction read a segment sequentially. So the disk reads ahead while the store
+ * works on the last result. A single large value does not trigger that. */
 static void read_ahead(const struct coming_read *read)
 {
     struct segment *segment = read->segment;
@@ -239,7 +241,7 @@ void disk_read(struct disk *disk, const struct effect *effect)
     coming->at[coming->count++] = read;
 }
 
-/* Fetches what the next reads want from memory, all at the same time. */
+/* Prefetches the bytes of the next few reads into the processor's cache. */
 static void fetch(struct coming_reads *coming)
 {
     unsigned end = MIN(coming->count, coming->next + DISK_READS_TOGETHER);
@@ -252,7 +254,7 @@ static void fetch(struct coming_reads *coming)
     }
 }
 
-/* NULL: there is none, or so few that others should join them. */
+/* Returns NULL if no read is queued, or so few that they should wait for more. */
 static const struct coming_read *next_coming(struct coming_reads *coming, bool all)
 {
     unsigned left = coming->count - coming->next;

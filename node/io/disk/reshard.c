@@ -31,8 +31,8 @@ struct resharding {
     unsigned target_count;   /* those that are open */
     struct buffer adjoining; /* the bytes of one write to a target */
     struct state_file state;
-    uint64_t store_ids[LOOPS_MAX]; /* of the parts there are: one that was wiped has its own */
-    bool crashed[LOOPS_MAX];       /* the machine, since the part was open */
+    uint64_t store_ids[LOOPS_MAX]; /* for each existing part; a wiped part has its own */
+    bool crashed[LOOPS_MAX];       /* whether the machine has crashed while the part was open */
     struct store_log_end log_ends[LOOPS_MAX];
     uint64_t purged_below[LOOPS_MAX], outdated_below[LOOPS_MAX];
     struct buffer format, layout, epoch, sorted, solo_runs, withheld_runs, member_stores;
@@ -112,8 +112,8 @@ static int copy_segment(struct resharding *resharding, struct store_reader *read
     return r;
 }
 
-/* A copy of less than the store has does not take its place. `before` counts what came of other
- * parts. */
+/* Whether the copy has all records of the part, as it must to replace it. `before` counts the
+ * records from earlier parts. */
 static bool is_whole(const struct copied *copied, const struct copied *before,
                      const struct store_status *status)
 {
@@ -152,7 +152,7 @@ static int copy_store(struct resharding *resharding, int directory, unsigned ind
 
 /* --- small files ----------------------------------------------------------------------------- */
 
-/* What a return needs, should the node have been given up. */
+/* Merges the fields that the node needs to return to its cluster, should it have been given up. */
 static void merge_return_fields(struct resharding *resharding, const struct state_file *file,
                                 bool is_copy)
 {
@@ -211,7 +211,8 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
     if (sum->clean && !file.clean)
         memcpy(sum->boot_id, file.boot_id, sizeof(sum->boot_id));
     else if (!file.clean && strcmp(sum->boot_id, file.boot_id) != 0)
-        memset(sum->boot_id, 0, sizeof(sum->boot_id)); /* one is not this boot's: nor is this */
+        /* Two parts name different boots, so the copy must not pass for one of this boot. */
+        memset(sum->boot_id, 0, sizeof(sum->boot_id));
     sum->clean = sum->clean && file.clean;
     sum->recovered = sum->recovered && file.recovered;
     sum->lost_history = sum->lost_history || file.lost_history || file.store_id != sum->store_id;

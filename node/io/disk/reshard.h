@@ -25,6 +25,6 @@ struct reshard_options {
 
 enum reshard_outcome { RESHARD_E_FAILED = 1 };
 
-/* RESHARD_E_FAILED with a sentence. */
+/* On failure it returns RESHARD_E_FAILED, with a sentence in `ret_error`. */
 MUST_CHECK int reshard(struct data_dir *data, const struct reshard_options *options,
                        char ret_error[static NODE_ERROR_SIZE]);

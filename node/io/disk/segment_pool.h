@@ -15,35 +15,38 @@
 #include "proto/base/base.h"
 
 enum {
-    SPARES_MAX = 6,   /* what is given up beyond that is removed */
+    SPARES_MAX = 6,   /* further segments that are given up are removed */
     SPARES_READY = 4, /* made in advance: the next segment and a reserve of three */
     SPARE_NAME_SIZE = 16,
 };
 
-struct segment_pool {  /* private */
-    int directory;     /* descriptor of the store directory, the caller's */
-    uint64_t size;     /* of a segment, which no spare exceeds; 0: there are no spares */
-    unsigned withheld; /* the caller raises it while it removes the spares: none is taken */
+struct segment_pool { /* private */
+    int directory;    /* descriptor of the store directory, the caller's */
+    uint64_t size;    /* of a segment, which no spare exceeds; 0: there are no spares */
+    /* No spare is taken while this is above 0. The caller raises it while it removes the spares. */
+    unsigned withheld;
     enum spare_state { SPARE_NONE, SPARE_RESERVED, SPARE_READY } at[SPARES_MAX];
 };
 
-/* Takes over those that there are, and empties them: a power loss may have undone the renaming of
- * one whose content lived on, and the number it was written under comes again. One that is larger
- * than a segment is removed. */
+/* Adopts the existing spares, and empties them. A power loss may have turned a new segment back
+ * into a spare with its contents intact, and that segment's id will be used again. A spare that is
+ * larger than a segment is removed. */
 void segment_pool_init(struct segment_pool *pool, int directory, uint64_t size);
 unsigned
-segment_pool_count(struct segment_pool *pool); /* ready or about to be; forgets those dropped */
+/* Counts the spares that are ready or being made, and forgets those that have been removed. */
+segment_pool_count(struct segment_pool *pool);
 
-uint64_t segment_pool_bytes(const struct segment_pool *pool); /* of their files */
+uint64_t segment_pool_bytes(const struct segment_pool *pool); /* the size of all spares */
 
-/* A slot for one more, or -1. */
+/* Reserves a slot for another spare. Returns the slot, or -1. */
 int segment_pool_reserve(struct segment_pool *pool);
-/* The slot of a spare whose size lies outside these bounds, so that it can be replaced; or -1. */
+/* Reserves the slot of a spare whose size lies outside these bounds, so that it can be replaced.
+ * Returns the slot, or -1. */
 int segment_pool_reserve_unfit(struct segment_pool *pool, uint64_t size_min, uint64_t size_max);
 void segment_pool_done(struct segment_pool *pool, int slot, bool ready);
 
-/* Renames a file to the slot's and syncs the directory. 0; -errno; SPARES_E_UNFIT: it is empty, or
- * larger than a segment. */
+/* segment_pool_keep makes the file `name` the slot's spare, and syncs the directory. It returns 0,
+ * -errno, or SPARES_E_UNFIT if the file is empty or larger than a segment. */
 enum segment_pool_outcome { SPARES_E_UNFIT = 1 };
 MUST_CHECK int segment_pool_keep(const struct segment_pool *pool, int slot, const char *name);
 /* Allocates a new file for the slot: 0 or -errno. -EOPNOTSUPP: the file system reserves no space.
@@ -52,11 +55,11 @@ MUST_CHECK int segment_pool_make(const struct segment_pool *pool, int slot, uint
 
 /* Renames the largest spare that is ready to this name. Returns its size; 0: there is none. */
 uint64_t segment_pool_take(struct segment_pool *pool, const char *name);
-/* Of all loops of a node, but only on the file system of `directory`. `store` is a descriptor of
- * the directory `store`. Any thread may call these, at any time. */
+/* These two cover the spares of all loops, but only on the file system of `directory`. `store` is a
+ * descriptor of the directory `store`. Any thread may call them at any time. */
 uint64_t segment_pool_node_bytes(int store, int directory);
 MUST_CHECK bool segment_pool_node_drop(int store,
                                        int directory); /* removes one; false: there is none */
-/* Removes one of a store's to make room on the disk; false: there is none. Any thread may, at any
- * time. */
+/* Removes one spare from this store directory, to make room on the disk. Returns false if there is
+ * none. Any thread may call it at any time. */
 MUST_CHECK bool segment_pool_drop(int directory);

@@ -138,7 +138,7 @@ void segments_init(struct segments *segments, int directory, uint64_t size)
     segment_pool_init(&segments->spares, directory, size);
 }
 
-/* Where the segment is, or belongs. */
+/* Returns the index at which the segment is, or would be inserted. */
 static unsigned position(const struct segments *segments, uint64_t id)
 {
     return LOWER_BOUND(i, segments->count, segments->at[i]->id < id);
@@ -191,7 +191,7 @@ static int create_file(struct segments *segments, uint64_t id, const char *name,
     return r;
 }
 
-/* There are as many segments as there is data, but not as many descriptors. */
+/* Closes one segment that is not in use, because there may be more segments than descriptors. */
 static bool close_idle(struct segments *segments)
 {
     for (unsigned i = 0; i < segments->count; i++) {

@@ -23,10 +23,10 @@ struct segment {
     bool unsound;     /* a write has failed or was abandoned: the file must not become a spare */
     bool unlinked;
     bool by_blocks;        /* the kernel's own read-ahead is switched off (read.c) */
-    uint64_t read_to;      /* end of its last large read */
-    uint64_t spare_size;   /* of its file, if that was a spare when it was opened; else 0 */
-    uint64_t filled_to;    /* the end of the last block that was written since */
-    uint64_t allocated_to; /* as far as its space was asked for, even in vain */
+    uint64_t read_to;      /* where its last large read ended */
+    uint64_t spare_size;   /* the file's size if it was made from a spare, otherwise 0 */
+    uint64_t filled_to;    /* the end of the last block written since it was opened */
+    uint64_t allocated_to; /* allocation was tried up to here, perhaps in vain */
     uint64_t step,
         size_max; /* a write allocates `step` ahead of itself, but not beyond `size_max` */
     struct mapped_segment window;
@@ -36,17 +36,19 @@ struct segment {
 
 /* How much space the disk has decides how the file of a new segment is made. */
 enum segments_space {
-    SEGMENTS_AMPLE,     /* of a spare, or new; its space is allocated a step ahead */
-    SEGMENTS_SHORT,     /* empty: it takes only what is written, so a start costs no space */
-    SEGMENTS_EXHAUSTED, /* less than a segment is free: of a spare, or empty */
+    SEGMENTS_AMPLE, /* A spare is used, or a new file. Space is allocated a step ahead. */
+    /* The file begins empty and takes only what is written, so a start costs no space. */
+    SEGMENTS_SHORT,
+    SEGMENTS_EXHAUSTED, /* Less than a segment is free. A spare is used, or else an empty file. */
 };
 
-/* Fields are private but for reading. */
+/* Other modules only read these fields, unless a comment says otherwise. */
 struct segments {
-    int directory;     /* descriptor of the store directory, the caller's */
-    uint64_t size;     /* of a full segment */
-    uint64_t step;     /* how much of it is allocated at a time; the caller may set it */
-    unsigned open_max; /* with so many open another is closed first, if it can be; 0: no bound */
+    int directory; /* descriptor of the store directory, the caller's */
+    uint64_t size; /* of a full segment */
+    uint64_t step; /* how much of it is allocated at a time; the caller may set it */
+    /* With this many open, an idle one is closed before another is opened. 0: no limit. */
+    unsigned open_max;
     enum segments_space space; /* the caller sets it */
     unsigned count, capacity;
     struct segment **at; /* by id */
@@ -61,25 +63,26 @@ MUST_CHECK int segments_list(int directory, struct store_segment **ret_segments,
 
 struct read_meter;
 
-/* Makes sure that what a process before this one wrote, and the names, are on the disk, and that
- * reads show nothing else. The files must be ordered by id. -errno: ret_name is the file that
- * cannot be opened or synced; empty: it is the directory. The meter may be NULL; it advances by the
- * size of each file. */
+/* Makes sure that the writes of earlier processes, and the files' names, are on the disk, and that
+ * reads return nothing else. The files must be ordered by id. After -errno, `ret_name` is the file
+ * that could not be opened or synced, or empty for the directory. The meter may be NULL; it
+ * advances by the size of each file. */
 MUST_CHECK int segments_sync(int directory, const struct store_segment *segments, unsigned count,
                              struct read_meter *meter, char ret_name[static SEGMENT_NAME_SIZE]);
 
-/* The open segment. With `create` a missing file is made, of a spare one or allocated as far as the
- * file system can, if it is a segment: *ret_created tells. Else -errno. */
+/* Opens a segment, unless it is open already. Returns 0 or -errno. With `create`, a missing file is
+ * made as enum segments_space describes, and *ret_created is set. */
 MUST_CHECK int segments_open(struct segments *segments, uint64_t id, bool create,
                              struct segment **ret_segment, bool *ret_created);
-/* All of it or -errno. In a file that was a spare, zeroes follow up to the end of the block. */
+/* Writes all the bytes, or returns -errno. In a file that was a spare, zeroes follow up to the end
+ * of the block. */
 MUST_CHECK int segment_write(struct segment *segment, uint64_t offset, struct bytes bytes);
 /* Gives back the space behind `end`, except for one step. No write may be under way. */
 void segment_trim(struct segment *segment, uint64_t end);
 /* Drops one use of a segment. */
 void segment_release(struct segment *segment);
-/* Takes the segment out, if it is open; its file is closed when nobody uses it. False: a sync of it
- * has failed, so it is of no more use. */
+/* Removes the segment from the open ones. Its file is closed when nobody uses it any more. Returns
+ * false if a write or sync has failed, so that the file must not become a spare. */
 bool segments_forget(struct segments *segments, uint64_t id);
 void segment_name(uint64_t id, char ret_name[static SEGMENT_NAME_SIZE]);
 MUST_CHECK bool segment_id(const char *name, uint64_t *ret_id); /* false: not such a name */

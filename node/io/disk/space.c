@@ -26,9 +26,9 @@
 #include <sys/statvfs.h>
 
 enum {
-    LOG_PER_STEP = 24,    /* a step is the smallest doubling that reaches this part of the log */
-    BUSY_BYTES = 1 << 20, /* a store is quiet if it has written less than this ... */
-    QUIET_US = 10000000,  /* ... for so long */
+    LOG_PER_STEP = 24,    /* a step is the smallest doubling that reaches 1/24 of the log */
+    BUSY_BYTES = 1 << 20, /* A store is quiet if it has written less than this for QUIET_US. */
+    QUIET_US = 10000000,
 };
 
 struct spare_job {
@@ -38,13 +38,13 @@ struct spare_job {
     int slot, error;
 };
 
-/* Below so many free segments a store takes no puts (store_space_limit). */
+/* A store takes no puts while fewer segments than this are free (store_space_limit). */
 static unsigned reserve_count(const struct disk *disk)
 {
     return disk->loops + 3;
 }
 
-/* From so much free space on, space is allocated in advance. */
+/* With at least this much free space, space is allocated in advance. */
 static uint64_t ample_bytes(const struct disk *disk)
 {
     return (reserve_count(disk) + SPARES_READY) * disk->segments.size;
@@ -155,8 +155,9 @@ static void trim_open_segment(struct disk *disk)
     segment_trim(segment, disk->log_end);
 }
 
-/* On a small disk the spares of many loops take most of the space: they count as free, up to what
- * is ample. On an exhausted disk they do not, as they are all that is left for deletes. */
+/* Measures the free space. On a small disk the spares of many loops take most of the space, so they
+ * count as free, up to ample_bytes. On an exhausted disk they do not, because they are all that is
+ * left for deletes. */
 static bool measure(struct disk *disk)
 {
     const uint64_t ample = ample_bytes(disk);

@@ -9,8 +9,8 @@
 
 struct parts {
     uint32_t present; /* a bit for each directory loopN */
-    unsigned end;     /* behind the last of them */
-    unsigned stated;  /* by their files `state`; 0: none says it */
+    unsigned end;     /* the highest such N, plus 1 */
+    unsigned stated;  /* the number of loops in their `state` files; 0: unknown */
     bool used, disagree;
 };
 

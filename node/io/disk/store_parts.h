@@ -9,11 +9,11 @@
 
 #include "node/io/disk/data_dir.h"
 
-/* 0 parts: nothing was stored yet. NODE_E_CONFIG with a sentence: a part is missing, or the
- * parts do not belong together. */
+/* Counts the parts, which are 0 if nothing was stored yet. Returns NODE_E_CONFIG with a sentence if
+ * a part is missing, or if the parts do not belong together. */
 MUST_CHECK int store_parts_count(const struct data_dir *data, unsigned *ret_count,
                                  char ret_error[static NODE_ERROR_SIZE]);
 
-/* The sentence about a missing part; returns NODE_E_CONFIG. */
+/* Writes the error for a missing part, and returns NODE_E_CONFIG. */
 int store_parts_missing(const struct data_dir *data, unsigned part,
                         char ret_error[static NODE_ERROR_SIZE]);

@@ -57,7 +57,7 @@ static bool opened(const struct store_reader *reader)
     return status.opened;
 }
 
-/* Recovery asks for what it wants to read next in answer to what it has read. */
+/* Runs recovery to its end. Each result of a read makes the store ask for the next ones. */
 static void recover(struct store_reader *reader, const struct store_options *options)
 {
     struct effects asked = {0}, next = {0};

@@ -15,16 +15,17 @@ struct store_reader {
     struct store_segment *listed;
     unsigned count;
     struct store *store;
-    int error; /* errno of the last read that failed, and may succeed another time; 0: none did */
+    int error; /* errno of the last failed read, which a retry may cure; 0: none */
 };
 
 /* `directory` stays the caller's. Returns when recovery is over; -errno: it cannot be listed, or
  * the read was abandoned. */
 MUST_CHECK int store_reader_open(struct store_reader *reader, int directory,
                                  const struct store_options *options);
-/* Whether the log in `directory` is that of this store: some file begins as only its files do. */
+/* Whether the log in `directory` belongs to this store, that is, whether some file begins with a
+ * chunk header that is valid for its id. */
 bool store_reader_knows(int directory, uint64_t store_id);
-/* Reads one of its files: how many bytes, or -errno. */
+/* Reads from one of the store's files. Returns the number of bytes, or -errno. */
 MUST_CHECK ssize_t store_reader_read(struct store_reader *reader, uint64_t segment, uint64_t offset,
                                      uint64_t size, uint8_t *ret_bytes);
 /* Reads what a copy has asked for with STORE_COPY_E_READ. */

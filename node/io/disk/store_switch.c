@@ -8,7 +8,7 @@
 #define COMPLETE "copy.complete" /* the original's files are being removed */
 #define MOVING   "copy.moving"   /* they are gone; the copy's files are being moved up */
 
-/* In doubt it does: the next step then fails, and says why. */
+/* After an error the entry counts as existing. The next step then fails, and says why. */
 static bool exists_in(int directory, const char *path)
 {
     return directory_entry_size(directory, path) != -ENOENT;
@@ -96,8 +96,8 @@ static bool has_store(int directory)
     return store >= 0 && store_dirs_used(store);
 }
 
-/* They renamed `store` to `store.old`, then `store.new` to `store`. So `store` is whole if it is
- * there. */
+/* Those nodes renamed `store` to `store.old`, and then `store.new` to `store`. So if `store`
+ * exists, it is complete. */
 int store_switch_recover_beside(int data_directory)
 {
     int r = 0;
@@ -110,7 +110,8 @@ int store_switch_recover_beside(int data_directory)
     r = remove_store(data_directory, "store.new");
     if (r < 0 || directory_entry_size(data_directory, "store/COMPLETE") < 0)
         return r;
-    /* Never through a link: the operator may have moved the data back to where it leads. */
+    /* A symbolic link is removed, but not followed: the operator may have moved the data back to
+     * its target. */
     if (directory_unlink(data_directory, "store.old") == -EISDIR)
         r = remove_store(data_directory, "store.old");
     (void)directory_unlink(data_directory, "store/COMPLETE");

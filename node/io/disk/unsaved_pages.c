@@ -37,7 +37,7 @@ static int write_again(int directory, const char *name, off_t offset, const uint
 
     if (fd < 0)
         return -errno;
-    errno = ENOSPC; /* a short write sets none */
+    errno = ENOSPC; /* a short write does not set errno */
     if (pwrite(fd, bytes, size, offset) != (ssize_t)size || fdatasync(fd) < 0)
         r = -errno;
     (void)close(fd);

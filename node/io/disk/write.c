@@ -14,9 +14,9 @@
 #include <string.h>
 
 enum {
-    LOOKS_PER_SEGMENT = 16, /* at the free space, where it is short */
+    LOOKS_PER_SEGMENT = 16, /* checks of the free space, when it is short */
     SLOW_US = 20000,        /* two such writes in a row are no accident of scheduling */
-    VERY_SLOW_US = 100000,  /* one is enough */
+    VERY_SLOW_US = 100000,  /* a single write this slow is enough */
     HELPER_US = 10000000,   /* how long the helper keeps writing after a slow write */
     JOINED_SIZE_MAX = 4 << 20,
 };
@@ -73,7 +73,7 @@ static bool lacks_space(int r)
     return r == -ENOSPC || r == -EDQUOT;
 }
 
-/* The log may take the space of any loop's spares. A checkpoint can be done without. */
+/* Removes a spare of any loop if the log lacks space. A checkpoint is not worth that. */
 static bool made_room(const struct disk *disk, struct write *write)
 {
     write->took_spare_space = lacks_space(write->result) && write->file < STORE_CHECKPOINT &&
@@ -103,7 +103,8 @@ static void report_failure(struct disk *disk, const struct write *write)
         hint = " hint=\"" DATA_DIR_REMOUNT "\"";
     else if (r == -EFBIG)
         hint = " hint=\"raise the file size limit (ulimit -f, LimitFSIZE)\"";
-    if (!disk->write_failed || !lacks_space(r)) /* not for each new attempt */
+    /* A full disk is logged once, and not for each attempt. */
+    if (!disk->write_failed || !lacks_space(r))
         log_write(LOG_ERROR, "write-failed segment=%" PRIx64 " write=%" PRIu64 " error=\"%s\"%s",
                   write->file, write->first, strerror(-r), hint);
     disk->write_failed = true;

@@ -33,7 +33,7 @@ void control_loop_restart(struct control_loop *loop)
     exit_loop(loop, CONTROL_LOOP_RESTART);
 }
 
-/* The following effects depend on the file. */
+/* Later effects depend on the file, so a failure ends the run. */
 static void replace_or_exit(struct control_loop *loop, const struct effect *effect,
                             struct bytes bytes)
 {

@@ -32,7 +32,8 @@ struct control_loop_options {
     const char *auth_path;             /* of client_auth_file, the caller's; NULL: none */
     struct certificates *certificates; /* the caller's; NULL: TLS is off */
     const struct post *post;           /* the caller's */
-    /* For a read-only run: what has ended the last run, and the caller's directory of that file. */
+    /* For a read-only run: the failed save that ended the last run, and the directory of its file,
+     * which the caller owns. */
     struct failed_save failed_save;
     const struct data_dir *full_data;
 };
@@ -70,7 +71,8 @@ struct control_loop {
 /* Blocks SIGHUP while the process reads its first files, until control_loop_run handles it. */
 void control_loop_hold_hangup(bool hold);
 
-/* Binds the socket. LOOP_E_FAILED (loop.h) with a sentence. */
+/* Binds the socket. On failure it returns LOOP_E_FAILED (loop.h), with a sentence in
+ * `ret_error`. */
 MUST_CHECK int control_loop_init(struct control_loop *loop,
                                  const struct control_loop_options *options,
                                  char ret_error[static NODE_ERROR_SIZE]);

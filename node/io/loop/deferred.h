@@ -16,7 +16,7 @@ struct deferred_list {
         uint64_t order;
     } * at;
     struct buffer bytes;
-    uint64_t first_write; /* the lowest one that is waited for; valid if count > 0 */
+    uint64_t first_write; /* the lowest write that an effect waits for; valid if count > 0 */
 };
 
 /* All zeroes is empty. */

@@ -11,7 +11,7 @@ struct event_queue {
     struct event *at; /* bytes.data is not valid in here: the bytes follow each other below */
     unsigned first, count, capacity; /* a ring */
     struct buffer bytes;
-    size_t bytes_first; /* of the first event */
+    size_t bytes_first; /* where the first event's bytes begin */
 };
 
 void event_queue_push(struct event_queue *queue, const struct event *event);

@@ -248,7 +248,7 @@ static void feed(struct loop *loop, enum event_kind kind)
 
 /* --- turns --- */
 
-/* Peers first: clients wait for their answers. */
+/* Sends to peers first, because clients are waiting for the peers' answers. */
 static void flush(struct loop *loop)
 {
     connections_flush(&loop->links.connections);

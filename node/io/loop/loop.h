@@ -26,7 +26,9 @@ struct loop_options {
     struct address client_address;   /* to listen on */
     struct address internal_address; /* the same; port 0: none */
     struct clients_options clients;
-    unsigned descriptors_max; /* for strangers at the node port, and as many for segments; 0: any */
+    /* The limit on unauthenticated connections at the node port, and also on open segments. 0:
+     * none. */
+    unsigned descriptors_max;
     uint64_t segment_bytes;
     struct io_uring *ring;         /* the caller's, for this loop alone; NULL: plain system calls */
     struct data_dir *data;         /* the caller's; its `store` is this loop's */
@@ -69,8 +71,8 @@ struct loop {
     struct disk disk;
     uint64_t swept_write;     /* the last write that the disk had taken at the previous sweep */
     uint64_t now_us, wall_us; /* the time that events carry */
-    unsigned clock_events;    /* since these were read */
-    uint64_t wake_ms;         /* that `wake` is set to, while it is active */
+    unsigned clock_events;    /* events since the clocks were read */
+    uint64_t wake_ms;         /* when `wake` fires, if it is active */
     uint64_t turn_began_us;   /* 0: the loop has not waited yet */
     /* When the loop began to wait, and when it was last idle. */
     uint64_t waited_from_us, rested_us;
@@ -82,7 +84,8 @@ struct loop {
     ev_timer wake, sweep, leave;
 };
 
-/* Binds the sockets and starts the helper threads. LOOP_E_FAILED with a sentence. */
+/* loop_init binds the sockets and starts the helper threads. On failure it returns LOOP_E_FAILED,
+ * with a sentence in `ret_error`. */
 enum loop_outcome { LOOP_E_FAILED = 1 };
 MUST_CHECK int loop_init(struct loop *loop, const struct loop_options *options,
                          char ret_error[static NODE_ERROR_SIZE]);

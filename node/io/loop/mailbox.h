@@ -35,7 +35,7 @@ struct mail {
     unsigned from;
     int code;
     uint64_t client, request;
-    struct bytes bytes; /* posted: the caller's; taken: until take returns */
+    struct bytes bytes; /* mailbox_post copies them; the copy is valid until `take` returns */
     struct mail *next;
 };
 
@@ -58,5 +58,5 @@ void mailbox_init(struct mailbox *mailbox, struct ev_loop *loop,
                   void (*take)(struct mailbox *mailbox, const struct mail *mail));
 /* From any thread. Copies the bytes; secrets among them are wiped when taken. */
 void mailbox_post(struct mailbox *mailbox, const struct mail *mail);
-/* After the threads that post have ended. */
+/* Call it after all threads that post have ended. */
 void mailbox_fini(struct mailbox *mailbox);

@@ -130,7 +130,8 @@ void worker_add_all(struct worker *worker, struct job_list jobs)
         job_list_add(&worker->queue, job);
     }
     mutex_unlock(&worker->mutex);
-    (void)pthread_cond_signal(&worker->changed); /* else it would wake only to wait for the lock */
+    /* Signals after the unlock, or the thread would wake only to wait for the lock. */
+    (void)pthread_cond_signal(&worker->changed);
 }
 
 void worker_add(struct worker *worker, struct job *job)

@@ -14,7 +14,8 @@ enum {
      * unread. If the answers under way still exceed the limit, it closes the connection. */
     OUTPUT_PAUSE = 1 << 20,
     OUTPUT_MAX = 128 << 20,
-    SMALL_SOCKETS_BELOW = 24 << 20, /* of the bound on unread answers */
+    /* Socket buffers are kept small when the limit on unread answers is below this. */
+    SMALL_SOCKETS_BELOW = 24 << 20,
     SURPLUS_RETRY_MS = 1000,
     STALL_MS = 150, /* an idle loop wakes every 50 ms */
 };
@@ -27,7 +28,7 @@ struct client_connection {
     /* The next `stale_bytes` of its input lay unread through a stall of `stall_ms`. The kernel
      * knows the age of the last message only. */
     size_t stale_bytes;
-    size_t stale_records; /* with TLS: the bytes of that stall that are still in the socket */
+    size_t stale_records; /* With TLS: how many bytes from that stall are still in the socket. */
     uint64_t stall_ms, last_age_ms;
 };
 
@@ -129,7 +130,7 @@ static void on_refused(struct connection *connection, const char *why)
                                                             .from = connection->id,
                                                             .address = connection->address,
                                                             .bytes = bytes_of_string(why)});
-    /* Text tells a TLS client more than the end of the connection does. */
+    /* The client cannot decode an RPC error, but this text tells it more than a bare close. */
     if (why == measure_found_proxy ||
         (why == measure_found_tls && !clients_of(connection)->tls.certificates))
         connection_send(connection, bytes_of_string(why));
@@ -154,7 +155,8 @@ static void on_ended(struct connection *connection, int error)
                                                             .error = error});
 }
 
-/* Records are larger than their content, so those that lay unread in a stall are opened apart. */
+/* TLS records are larger than their content. So the records that lay unread in a stall are
+ * decrypted separately, to count their content in `stale_bytes`. */
 static void on_tls_bytes(struct connection *connection, struct bytes arrived)
 {
     struct client_connection *client = client_of(connection);

@@ -25,7 +25,9 @@ enum { CLIENTS_SURPLUS_MAX = 64 };
 
 struct clients_options {
     unsigned connections_max;
-    unsigned surplus_max;      /* so many more are accepted to be refused; others wait */
+    /* This many further connections are accepted, only to be refused. Any others wait in the
+     * backlog. */
+    unsigned surplus_max;
     uint64_t unsent_bytes_max; /* for all clients: unread answers, and incomplete requests */
     struct certificates *certificates; /* the caller's; NULL: TLS is off */
 };
@@ -38,7 +40,7 @@ struct client_port {
     struct client_tls tls;
     struct feed *feed;
     unsigned connections_max, surplus_max;
-    uint64_t awake_ms;     /* of the last client_port_awake */
+    uint64_t awake_ms;     /* when client_port_awake was last called */
     uint64_t suspended_ms; /* clock_suspended_ms at the last stall */
     uint64_t unsent_bytes_max;
 };
@@ -54,7 +56,7 @@ MUST_CHECK int client_port_add_internal(struct client_port *clients, const struc
 void client_port_take_options(struct client_port *clients, const struct clients_options *options);
 /* Bounds unread answers and incomplete requests, but not above `unsent_bytes_max`. */
 void client_port_limit(struct client_port *clients, uint64_t unsent_bytes, uint64_t partial_bytes);
-/* Twice a second: ends connections that are overdue. */
+/* Ends overdue connections. Call it twice a second. */
 void client_port_sweep(struct client_port *clients, uint64_t now_ms);
 /* Why a new client would be turned away now, as a constant text. NULL: it would be served. */
 const char *client_port_refusal(const struct client_port *clients);

@@ -11,10 +11,11 @@
 #include <unistd.h>
 
 enum {
-    LARGE_SIZE = 32 << 10, /* to copy so much costs more than a send of its own */
-    CROWDED_PAUSE = 16,    /* divides output_pause while much output waits */
-    SHARE_US = 20000,      /* of a turn, for the messages of one connection, ... */
-    CLOCK_MESSAGES = 8,    /* ... looked at when so many more are through */
+    /* From this size on, copying a message costs more than a separate send. */
+    LARGE_SIZE = 32 << 10,
+    CROWDED_PAUSE = 16, /* divides output_pause while much output waits */
+    SHARE_US = 20000,   /* The time that one connection's messages may take in a turn. */
+    CLOCK_MESSAGES = 8, /* That time is checked after every this many messages. */
 };
 
 void id_list_add(struct id_list *list, uint64_t id)
@@ -257,8 +258,8 @@ void connection_after_receive(struct connection *connection, const void *data, s
         connection_receive(connection, bytes_of(data, (size_t)got));
 }
 
-/* Closing while input is unread would reset the connection and could destroy the last answer on
- * its way; so it says that it is done and waits for the peer. */
+/* Closing a socket with unread input would reset the connection, which could destroy the last
+ * answer on its way. So this half-closes it, and waits for the peer to close. */
 static void linger(struct connection *connection)
 {
     connection->state = CONNECTION_LINGERING;
@@ -507,7 +508,7 @@ void connections_close_all(struct connections *set)
     }
 }
 
-/* Both lists may grow while they are walked: what is added is walked too, once. */
+/* The list may grow during the walk. New entries are handled in the same walk. */
 bool connections_hand_on(struct connections *set)
 {
     bool any = false;

@@ -17,12 +17,14 @@
 enum connection_state {
     CONNECTION_DIALLING = 1, /* nothing can be sent yet */
     CONNECTION_OPEN,
-    CONNECTION_FLUSHING,  /* closes as soon as what is queued is gone; reads nothing */
-    CONNECTION_LINGERING, /* sent all and said so: discards what arrives until the peer closes */
+    CONNECTION_FLUSHING, /* closes as soon as what is queued is gone; reads nothing */
+    /* All is sent and the socket is half-closed. Input is discarded until the peer closes. */
+    CONNECTION_LINGERING,
     CONNECTION_ENDED,
 };
 
-enum { SEAL_SIZE = 256 << 10 }; /* sealed at a time: more would wait for the socket anyway */
+/* The most that is encrypted at a time. More would only wait for the socket. */
+enum { SEAL_SIZE = 256 << 10 };
 
 struct connections;
 
@@ -31,48 +33,52 @@ struct connection {
     uint64_t id; /* generation and slot: never 0, never used again */
     int fd;
     enum connection_state state;
-    bool paused;               /* the core has paused reading */
-    bool held;                 /* the owner has, for work on another thread */
-    bool opening;              /* set by the owner: in a handshake, so little is read at a time */
-    bool sealed;               /* by the type's functions; the owner may clear it at first */
+    bool paused;  /* the core has paused reading */
+    bool held;    /* the owner has paused reading while another thread works */
+    bool opening; /* set by the owner: in a handshake, so little is read at a time */
+    /* The type's functions encrypt the traffic. The owner may clear this at the start. */
+    bool sealed;
     bool choked;               /* reading stops until the peer takes its answers */
     bool reads_on;             /* never choked, because it waits for the peer's answers */
     bool finished;             /* the peer sends no more, and may still read */
-    bool dirty;                /* in the list of those to flush */
-    bool resumed;              /* in the list of those with input that is kept back */
-    bool late;                 /* in the list of those whose input waits for the next turn */
+    bool dirty;                /* is in the set's list `dirty`, to be flushed */
+    bool resumed;              /* is in `resumed`: its buffered input is to be handed on */
+    bool late;                 /* its input waits for a later turn */
     bool stranger;             /* set by the owner: unauthenticated, so it is ended first */
     bool taking;               /* the socket has taken some output since the last sweep */
-    bool stalled;              /* at that sweep the socket had taken none of its output */
+    bool stalled;              /* the socket took no output between the last two sweeps */
     uint64_t partial_since_ms; /* when the message that is incomplete began; 0: none is */
     uint64_t closing_since_ms;
     struct address address;
     struct input input;
-    struct output content; /* what was sent, as long as the type's `seal` has not taken it */
-    struct output output;  /* what leaves */
+    struct output content; /* queued plain text that `seal` has not encrypted yet */
+    struct output output;  /* bytes that are ready for the socket */
     size_t promised;       /* bytes that are coming, but wait for the disk */
-    size_t counted;        /* of all three, in the set's `unsent` */
-    size_t kept;           /* of what `input` keeps, in the set's `kept` */
-    size_t granted;        /* for the message that it receives, in the set's `granted` */
+    size_t counted;        /* the sum of those three, as counted in the set's `unsent` */
+    size_t kept;           /* the size of the input buffer, as counted in the set's `kept` */
+    size_t granted;        /* the size of its grant, as counted in the set's `granted` */
     size_t progress_size;  /* with a grant: what `input` kept at `progress_ms` */
     uint64_t progress_ms;
     ssize_t send_result; /* of the last send: bytes, or -errno */
     ev_io reader, writer;
 };
 
-/* What a set's connections are for. Called outside node_step, or while effects are carried out. */
+/* The limits and callbacks that a set's connections share. The callbacks run outside node_step, or
+ * while effects are carried out. */
 struct connection_type {
     const char *name; /* in the log */
     size_t size;      /* of the struct that embeds the connection as its first member */
     measure_function *measure;
-    size_t output_pause; /* with more unsent bytes it reads no more; 0: reads on */
-    size_t output_max;   /* with more it is ended */
+    /* Reading pauses while more bytes than this are unsent. 0: it never pauses. */
+    size_t output_pause;
+    size_t output_max; /* A connection with more unsent bytes than this is ended. */
     void (*on_dialled)(struct connection *connection);
-    /* Both or none: what arrives and leaves is sealed. on_bytes is given what arrived, and gives
-     * connection_receive what it holds; `seal` appends to `wire` what is to leave for `content`. */
+    /* A type that encrypts sets both of these. on_bytes decrypts the bytes that arrived, and passes
+     * the result to connection_receive. `seal` encrypts `content`, and appends the result to
+     * `wire`. */
     void (*on_bytes)(struct connection *connection, struct bytes arrived);
     void (*seal)(struct connection *connection, struct bytes content, struct buffer *wire);
-    /* Appends what tells the peer that nothing follows, once only. May be NULL. */
+    /* Appends the end-of-stream marker, unless it has done so already. May be NULL. */
     void (*seal_end)(struct connection *connection, struct buffer *wire);
     void (*on_message)(struct connection *connection, struct bytes message);
     void (*on_refused)(struct connection *connection, const char *why);
@@ -104,8 +110,10 @@ struct connections {
      * connection is read only while it has little unsent output. Past the bound, the connection
      * with the most is ended. */
     size_t unsent, unsent_max; /* unsent_max 0: no bound */
-    size_t stalled;            /* of `unsent`, for stalled connections at the last sweep */
-    /* One message of more than half of the bound counts beside it, as long as it is being read. */
+    /* the part of `unsent` that stalled connections held at the last sweep */
+    size_t stalled;
+    /* One message that is larger than half of the bound is exempt from it, as long as its peer
+     * keeps reading. */
     uint64_t oversized_id;
     size_t oversized;
     /* Bytes of messages that are not complete. Past the bound, the connection that has held the
@@ -113,12 +121,14 @@ struct connections {
     size_t kept, kept_max; /* kept_max 0: no bound */
     /* While `kept` is high or `intake` low, a large message is read only with a grant of its size.
      */
-    size_t granted, granted_max; /* granted_max 0: none needs one */
-    uint64_t intake;             /* set by the owner: it has room for so much of large messages */
-    struct id_list waiting;      /* for a grant; they are `late` */
+    size_t granted, granted_max; /* granted_max 0: no message needs a grant */
+    uint64_t intake;             /* set by the owner: its room for large messages, in bytes */
+    struct id_list waiting;      /* connections that wait for a grant; they are `late` */
     uint64_t grants, grants_checked_ms;
-    unsigned halvings; /* of the time for which a connection with a grant may be silent */
-    size_t spare_max;  /* that empty buffers of all connections keep together; 0: no bound */
+    /* How often the time for which a connection with a grant may be silent has been halved. */
+    unsigned halvings;
+    /* The capacity that the empty buffers of all connections may keep together. 0: no bound. */
+    size_t spare_max;
     struct connection_slot {
         struct connection *connection; /* NULL: free */
         uint32_t generation;
@@ -126,9 +136,10 @@ struct connections {
     } * slots;
     uint32_t slot_count, first_free;
     struct id_list dirty, resumed, late, ended;
-    uint64_t share_us; /* how long a turn may be with one connection's messages, about */
-    unsigned readers, readers_before; /* read from in this turn and in the one before */
-    bool curbed;                      /* set by the owner: read little from each in a turn */
+    uint64_t share_us; /* roughly how long one connection's messages may take in a turn */
+    /* How many connections were read in this turn, and in the one before. */
+    unsigned readers, readers_before;
+    bool curbed; /* set by the owner: read little from each in a turn */
 };
 
 void connections_init(struct connections *set, const struct connection_type *type,
@@ -147,7 +158,8 @@ void connection_promised(struct connection *connection, size_t size); /* takes t
 void connection_send_frame(struct connection *connection, struct bytes content);
 /* Cuts messages off what arrived and hands them on. Only for a type's on_bytes. */
 void connection_receive(struct connection *connection, struct bytes content);
-/* Where to append what leaves as it is, ahead of what was sent and not yet sealed. */
+/* Returns the buffer for bytes that need no sealing. They leave ahead of any content that is not
+ * sealed yet. */
 struct buffer *connection_wire(struct connection *connection);
 void connection_pause(struct connection *connection);
 void connection_resume(struct connection *connection);
@@ -167,10 +179,12 @@ static inline struct connection_name connection_name(const struct connection *co
     return name;
 }
 
-/* Whenever what `input` keeps has changed; may end any connection. Only for connection.c. */
+/* Call it whenever the size of an incomplete message has changed. It may end any connection, to
+ * free memory. Only for connection.c. */
 void connection_count_kept(struct connection *connection);
-/* Only for connection.c, too: grants.c, large_messages.c, unread_answers.c. */
-/* Returns the part that must be queued. */
+/* The following are internal too. connection.c shares them with grants.c, large_messages.c and
+ * unread_answers.c. */
+/* Tries to send `bytes` at once. Returns the part that must still be queued. */
 struct bytes connection_send_large(struct connection *connection, struct bytes bytes);
 void connection_ask_grant(struct connection *connection, bool blocked);
 void connection_return_grant(struct connection *connection);
@@ -181,7 +195,8 @@ void connection_note_oversized(struct connection *connection, size_t size);
 void id_list_add(struct id_list *list, uint64_t id);
 size_t connection_queued(const struct connection *connection);
 
-/* Whether incomplete messages take so much that only little should be read from each. */
+/* Whether incomplete messages use so much memory that each connection should be read only a
+ * little. */
 static inline bool connections_keep_much(const struct connections *set, size_t more)
 {
     return set->granted_max > 0 && set->kept + more > set->kept_max / 4;
@@ -193,7 +208,7 @@ static inline bool connections_pile_up(const struct connections *set)
     return set->unsent > set->stalled + set->unsent_max / 2;
 }
 
-/* Whether it is larger than one connection's part of `spare_max`. */
+/* Whether the buffer is larger than one connection's share of `spare_max`. */
 static inline bool connections_over_spare(const struct connections *set,
                                           const struct buffer *buffer)
 {
@@ -214,11 +229,12 @@ void connection_after_receive(struct connection *connection, const void *data, s
 
 void connections_close_all(struct connections *set);
 
-/* At the end of a turn: hands on input of connections that were resumed, then... */
+/* The next three functions end a turn, in this order. The first hands on the buffered input of
+ * resumed connections. */
 bool connections_hand_on(struct connections *set); /* true: some was handed on */
-/* ... gives what is queued to the transfer queue, and after transfer_queue_send... */
+/* Gives the connections with queued output to the transfer queue. */
 void connections_flush(struct connections *set);
-/* ... frees what ended. */
+/* Frees the connections that have ended. Call it after transfer_queue_send. */
 void connections_reap(struct connections *set);
 /* True: a connection has used up its share of this turn, so the next turn must not wait. */
 bool connections_next_turn(struct connections *set);

@@ -31,7 +31,8 @@ static void send_bytes(struct datagram *datagram, const struct address *address,
     datagram->sent_bytes += bytes.size;
 }
 
-/* Classes of the log: a flood of one kind must not hide the others. */
+/* Returns the code for the log. Each code has its own rate limit, so a flood of one kind does not
+ * hide the others. */
 static const char *code_of(int outcome)
 {
     switch ((enum seal_outcome)outcome) {
@@ -108,7 +109,7 @@ static void explain_refusal(const struct datagram *datagram, const struct seal_r
                    "(`cluster_name` differs), or of another version");
 }
 
-/* Never in answer to a refusal, and never with more bytes than came. */
+/* A refusal never answers another refusal, and is never larger than the datagram that caused it. */
 static void send_refusal_datagram(struct datagram *datagram, const struct address *address,
                                   int outcome, size_t size)
 {

@@ -16,14 +16,14 @@ struct datagram {
     struct feed *feed;
     const struct sealing *sealing; /* the caller's */
     struct seal seal;
-    struct buffer sealed, opened; /* the one that is on its way */
+    struct buffer sealed, opened; /* scratch space for the current datagram */
     int fd, family;
     ev_io reader;
     uint64_t sent, sent_bytes, received, received_bytes; /* as sealed */
     uint64_t unsent;                                     /* could not be sent */
-    uint64_t unopened;                                   /* did not open */
-    uint64_t second;                                     /* in which... */
-    unsigned refusals;                                   /* ... so many refusals were sent */
+    uint64_t unopened;                                   /* could not be decrypted */
+    uint64_t second;                                     /* the second that `refusals` counts */
+    unsigned refusals;                                   /* refusals sent in that second */
 };
 
 MUST_CHECK int datagram_init(struct datagram *datagram, const struct address *address,

@@ -12,11 +12,14 @@
 #include <string.h>
 
 enum {
-    SMALL_SIZE = 16 << 10,   /* such messages need no grant */
-    TAIL_SIZE = 8 << 10,     /* what may follow a large value: options, and the last read's rest */
-    PROGRESS_SIZE = 4 << 10, /* a connection keeps its grant while it sends so much... */
-    PATIENCE_MS = 1024,      /* ... in this time, which halves with each grant that is lost... */
-    HALVINGS_MAX = 4,        /* ... and doubles again with each message that is completed */
+    SMALL_SIZE = 16 << 10, /* such messages need no grant */
+    /* Room for the options behind a large value, and for the rest of the last read. */
+    TAIL_SIZE = 8 << 10,
+    /* A connection keeps its grant while it sends this many bytes within PATIENCE_MS. */
+    PROGRESS_SIZE = 4 << 10,
+    /* This time halves with each revoked grant, and doubles again with each completed message. */
+    PATIENCE_MS = 1024,
+    HALVINGS_MAX = 4, /* the limit on those halvings */
     CHECK_MS = 10,
 };
 

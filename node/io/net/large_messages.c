@@ -4,7 +4,8 @@
  * the connection's queue. */
 #include "node/io/net/connection.h"
 
-/* Returns how much the socket took. The next flush meets an error again. */
+/* Returns how many bytes the socket took. An error is ignored, because the next flush meets it
+ * again. */
 static size_t send_now(struct connection *connection, struct bytes bytes)
 {
     struct transfer transfer = {connection->fd, (void *)bytes.data, bytes.size, 0};

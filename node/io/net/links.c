@@ -18,43 +18,46 @@
 
 enum {
     STRANGERS_MAX = 2048,
-    OUTPUT_PAUSE = 4 << 20, /* answers: with more unsent, no more requests are read */
-    OUTPUT_MAX = 64 << 20,  /* a peer that takes nothing for so long has failed */
-    SENT_REST = 1 << 20, /* what is sent counts as gone when no more is left: the line stays busy */
+    /* A link stops reading requests while more bytes of answers than this are unsent. */
+    OUTPUT_PAUSE = 4 << 20,
+    OUTPUT_MAX = 64 << 20, /* A peer that lets this much output pile up has failed. */
+    /* Output counts as sent when at most this much is left, so that the link never runs idle. */
+    SENT_REST = 1 << 20,
     WHY_SIZE = 256,
-    /* What was sent and is not acknowledged for so long ends the link; TCP by itself goes on for a
-     * quarter of an hour. The core gives up on links that it dialled after the same time. */
+    /* A link ends when sent data stays unacknowledged for this long. By itself, TCP would go on for
+     * a quarter of an hour. The core gives up on links that it dialled after the same time. */
     UNACKNOWLEDGED_MS = 10000,
-    /* The kernel also counts the time in which a paused peer's receive buffer is full. */
+    /* Bulk links get longer, because the kernel also counts the time in which a paused peer's
+     * receive buffer is full. */
     UNACKNOWLEDGED_BULK_MS = 70000,
 };
 static const double dial_s = 1., shake_s = 2., timer_step_s = 0.25;
 
-/* After a key was removed: each of the links that this node dialled ends so long after the one
- * before it, all of them within `retire_all_s`. Their other ends leave them that time, and some
- * more. */
+/* After a key was removed, the links that this node dialled with it end `retire_s` apart, and all
+ * within `retire_all_s`. Accepted links wait longer than that, so that the dialling side closes
+ * first. */
 static const double retire_s = 0.25, retire_all_s = 5., retire_accepted_s = 10.;
 
 enum link_phase {
     LINK_DIALLING, /* the connection is not made */
     LINK_SHAKING,  /* the channel is not open */
     LINK_UP,
-    LINK_OVER, /* the core was told, or never knew */
+    LINK_OVER, /* the core was told of the end, or never knew the link */
 };
 
 struct link {
     struct connection connection;
     enum link_phase phase;
-    uint64_t peer;        /* when dialled */
-    unsigned lane;        /* the same: the core's */
-    double slack_s;       /* the same: added to the timeouts */
+    uint64_t peer;        /* the peer's id if this node dialled, otherwise 0 */
+    unsigned lane;        /* if dialled: the lane that the core named */
+    double slack_s;       /* if dialled: added to the timeouts */
     struct key_ring keys; /* those that the handshake began with; wiped at its end */
     struct channel channel;
     bool begun;             /* the handshake has begun; if accepted, at the first byte */
-    uint64_t shaking_since; /* counts handshakes */
-    ev_timer timer;         /* of the phase */
-    double timer_left_s;    /* after the step that `timer` is set to */
-    uint64_t tell;          /* to the core, when it is sent */
+    uint64_t shaking_since; /* the handshake's serial number, to find the oldest */
+    ev_timer timer;         /* the phase's timeout, or the time to retire */
+    double timer_left_s;    /* what remains after the step that `timer` is set to */
+    uint64_t tell;          /* bytes to report in the next EVENT_LINK_SENT */
 };
 
 static struct links *links_of(struct connection *connection)
@@ -258,7 +261,7 @@ static const struct connection_type link_type = {
     .on_ended = on_ended,
 };
 
-/* A link whose key was removed; it may have been added again meanwhile. */
+/* Closes a link whose key was removed, unless the key has been added again meanwhile. */
 static void retire(struct link *link)
 {
     if (has_key(link))

@@ -13,13 +13,13 @@
 
 struct links {
     struct connections connections;
-    unsigned strangers;     /* of these: accepted, and not yet authenticated */
+    unsigned strangers;     /* accepted connections that are not authenticated yet */
     unsigned strangers_max; /* the caller may lower it before links_start, not to 0 */
     struct listener listener;
     struct address address; /* of the listener */
     struct feed *feed;
     const struct sealing *sealing; /* the caller's */
-    struct buffer content;         /* what has just arrived, opened */
+    struct buffer content;         /* the bytes that have just arrived, decrypted */
     uint64_t shakes;               /* handshakes so far */
     bool telling;                  /* some link owes an EVENT_LINK_SENT */
 };
@@ -41,7 +41,7 @@ void links_tell_sent(struct links *links);
 void links_prefer_aes(struct links *links, uint64_t id);
 void links_close(struct links *links, uint64_t id); /* after what was sent before */
 
-/* `sealing` has other keys now: ends links whose key is not among them, one after the other, so
- * that at no time all peers are out of reach. The core dials again. */
+/* Call it when the keys in `sealing` have changed. It ends the links whose key is gone, one after
+ * the other, so that the peers are never all out of reach at once. The core dials again. */
 void links_keys_changed(struct links *links);
 void links_fini(struct links *links);

@@ -157,7 +157,8 @@ static int prepare_socket(int fd, const struct address *address, int family, int
         (void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof(off));
     if (type == SOCK_STREAM && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0)
         return -errno;
-    if (type == SOCK_DGRAM) /* a burst while the loop is busy; the system may give less */
+    /* Makes room for a burst while the loop is busy. The system may grant less. */
+    if (type == SOCK_DGRAM)
         (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &receive_size, sizeof(receive_size));
     if (bind(fd, (const struct sockaddr *)&socket, size) < 0)
         return -errno;

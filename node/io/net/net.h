@@ -19,7 +19,7 @@ MUST_CHECK int net_resolve(const char *text, struct address *ret_addresses, unsi
 
 bool net_is_any(const struct address *address);
 
-/* For a socket of family AF_INET an IPv6 address cannot be said: size 0. */
+/* Returns the size of the socket address, or 0 if `family` is AF_INET and the address is IPv6. */
 socklen_t net_to_socket(const struct address *address, int family,
                         struct sockaddr_storage *ret_socket);
 struct address net_from_socket(const struct sockaddr_storage *socket);
@@ -33,11 +33,12 @@ int net_try_address(const struct address *address);
 
 /* Sets what every TCP connection here has: no delay, keep-alive. */
 void net_tune(int fd);
-/* The kernel would keep megabytes for each direction, and a control group may count them. */
+/* Shrinks the socket's buffers. By default the kernel keeps megabytes for each direction, and a
+ * control group may count them. */
 void net_keep_little(int fd);
 
-/* Of a TCP connection: how many bytes wait to be read, and how long ago the last one arrived
- * (UINT64_MAX: not known). */
+/* These return how many bytes of a TCP connection wait to be read, and how long ago the last one
+ * arrived (UINT64_MAX: not known). */
 size_t net_unread(int fd);
 uint64_t net_silent_ms(int fd);
 bool net_peer_has_closed(int fd); /* even if bytes before the end are unread */

@@ -10,11 +10,12 @@
 #include <inttypes.h>
 
 enum {
-    PARTIAL_MS = 30000,        /* to complete a message that has begun, and... */
-    PARTIAL_BYTES_PER_MS = 32, /* ... as much longer as its size takes at this rate */
-    FLUSHING_MS = 30000,       /* without taking any of what is left */
+    PARTIAL_MS = 30000,        /* A message that has begun must be complete within this time. */
+    PARTIAL_BYTES_PER_MS = 32, /* It also gets the time that its size takes at this rate. */
+    /* A closing connection ends if its peer takes no output for this long. */
+    FLUSHING_MS = 30000,
     LINGERING_MS = 1000,
-    STRANGER_TIMES = 1 << 16, /* what a stranger holds counts so much more */
+    STRANGER_TIMES = 1 << 16, /* A stranger's bytes count this many times. */
 };
 
 static uint64_t age_ms(const struct connection *connection, uint64_t now_ms)

@@ -21,7 +21,7 @@ struct resolver {
     ev_timer again;
     uint64_t lookups;
     struct job job;
-    /* The job's, while one is under way. */
+    /* These belong to the job while it runs. */
     struct buffer names; /* a copy of the seeds, each ended by a zero */
     unsigned failed;
     int failure; /* EAI_..., of `failed_name` */

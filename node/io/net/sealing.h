@@ -20,7 +20,9 @@ struct sealing {
     const char *path; /* of the key file, the caller's; NULL: insecure */
     struct bytes cluster_name;
     const struct identity *identity; /* the caller's, set before the node runs */
-    uint64_t run; /* the same; random, of this process alone (proto/crypto/datagram_cipher.h) */
+    /* The caller sets this too: a random number that is unique to this process
+     * (proto/crypto/datagram_cipher.h). */
+    uint64_t run;
     struct key_ring ring;
 };
 

@@ -8,8 +8,9 @@
 
 enum stream_limits {
     FRAME_HEAD_SIZE = 4,              /* the length of a frame's content, big-endian */
-    STREAM_KEPT_SIZE_MAX = 512 << 10, /* an empty buffer that grew larger is given back at once, */
-    STREAM_SWEPT_SIZE_MAX = 64 << 10, /* and above this size by the next sweep */
+    STREAM_KEPT_SIZE_MAX = 512 << 10, /* An empty buffer above this size is freed at once. */
+    /* An empty buffer above this size is freed by the next sweep. */
+    STREAM_SWEPT_SIZE_MAX = 64 << 10,
 };
 
 /* Where the first message in `bytes` ends, in the terms of message_size (proto/msgpack/write.h). */
@@ -30,8 +31,8 @@ void frame_append(struct buffer *buffer, struct bytes content); /* head and cont
 /* All zeroes but for `measure` is ready. */
 struct input {
     measure_function *measure;
-    struct buffer kept; /* what has arrived and is not yet handed on */
-    size_t need;        /* not worth looking before there are so many bytes; 0: unknown */
+    struct buffer kept; /* bytes that have arrived and are not handed on yet */
+    size_t need;        /* the next message has at least this many bytes; 0: unknown */
 };
 
 enum input_outcome {
@@ -39,7 +40,8 @@ enum input_outcome {
     INPUT_E_REFUSED,  /* garbage; *ret_why says what */
 };
 
-/* Adds what was read. Returns what there is to cut: a view into `arrived` or into `kept`. */
+/* Adds the bytes that were read. Returns the bytes from which input_next takes messages: a view
+ * into `arrived` or into `kept`. */
 struct bytes input_add(struct input *input, struct bytes arrived);
 /* Cuts one message off *rest. */
 MUST_CHECK int input_next(struct input *input, struct bytes *rest, struct bytes *ret_message,
@@ -55,7 +57,7 @@ struct output {
 };
 
 struct bytes output_pending(const struct output *output);
-/* Where to append to; call output_pending only afterwards. */
+/* Returns the buffer to append to. This invalidates earlier results of output_pending. */
 struct buffer *output_open(struct output *output);
 void output_sent(struct output *output, size_t size);
 /* Moves what is pending into a buffer of its size, if it fills little of the present one. */

@@ -5,10 +5,12 @@
 #include "proto/base/memory.h"
 
 enum {
-    READ_SIZE = 256 << 10,   /* per turn: the readable connections of a set share it, ... */
-    READ_SIZE_MIN = 4 << 10, /* ... but each gets this, and the rest of a message it has begun; */
-    READ_CURBED = 1 << 10,   /* where the owner wants less, only this */
-    READ_OPENING = 2 << 10,  /* the first message of a TLS client fits */
+    /* The readable connections of a set share this many bytes in a turn. */
+    READ_SIZE = 256 << 10,
+    /* Each gets at least this, or the rest of a message that it has begun. */
+    READ_SIZE_MIN = 4 << 10,
+    READ_CURBED = 1 << 10,  /* Replaces that share while the set is `curbed` or short of memory. */
+    READ_OPENING = 2 << 10, /* the first message of a TLS client fits */
     ARRIVED_SIZE = TRANSFERS_MAX * READ_SIZE_MIN,
 };
 
@@ -31,7 +33,8 @@ static size_t read_size(const struct connection *connection)
     return MIN((size_t)READ_SIZE, MAX(share, need > kept ? need - kept : 0));
 }
 
-/* Reads from the readers from `next` on, as far as `arrived` has room. Returns where it stopped. */
+/* Reads from the connections in `readers`, beginning at `next`, until `arrived` is full. Returns
+ * the index at which it stopped. */
 static unsigned receive_some(struct transfer_queue *queue, unsigned next)
 {
     struct transfer transfers[TRANSFERS_MAX];
@@ -114,7 +117,8 @@ static void send_to(struct io_uring *ring, struct connection *const *writers, un
 void transfer_queue_send(struct transfer_queue *queue)
 {
     for (unsigned i = 0; i < queue->writers.count; i++)
-        queue->writers.at[i]->dirty = false; /* not earlier: none may be in the list twice */
+        /* Cleared only now, so that no connection enters the list twice. */
+        queue->writers.at[i]->dirty = false;
     send_to(queue->ring, queue->writers.at, queue->writers.count);
     queue->writers.count = 0;
 }

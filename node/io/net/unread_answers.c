@@ -6,7 +6,7 @@
 
 #include <errno.h>
 
-enum { STALLED_TIMES = 64 }; /* what a stalled connection holds counts so much more */
+enum { STALLED_TIMES = 64 }; /* A stalled connection's bytes count this many times. */
 
 static bool is_stalled(const struct connection *connection)
 {

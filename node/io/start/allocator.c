@@ -6,9 +6,9 @@
 #include <sys/prctl.h>
 
 enum {
-    HUGE_PAGES_FROM = 256 << 20, /* of memory_max */
-    AMPLE_ROOM = 1 << 30,        /* the allocator's own habits waste little of this */
-    LARGE_PART = 256,            /* of the room: a larger block gets pages of its own */
+    HUGE_PAGES_FROM = 256 << 20, /* with a smaller memory_max, huge pages are off */
+    AMPLE_ROOM = 1 << 30,        /* with this much room, the allocator's waste does not matter */
+    LARGE_PART = 256,            /* a block above 1/256 of the room gets pages of its own */
 };
 
 /* Each stack, heap and buffer may leave most of a huge page unused. */

@@ -6,7 +6,7 @@
 
 #include "node/env/buffer_limits.h"
 
-/* Before threads start. `memory_max` is that of the whole node. */
+/* Call it before threads start. `memory_max` is that of the whole node. */
 void allocator_start(uint64_t memory_max);
-/* Now and then, from one thread. `limits` are those of its loop. */
+/* Call it periodically, from one thread, with the limits of that thread's loop. */
 void allocator_tend(const struct buffer_limits *limits);

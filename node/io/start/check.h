@@ -4,5 +4,5 @@
  * the lock file. */
 #pragma once
 
-/* `path` is the data directory. The exit code: 0 when nothing is lost. */
+/* `path` is the data directory. Returns the exit code, which is 0 if nothing is lost. */
 int check_run(const char *path);

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Whether the cluster lets this node take them. */
+/* Whether the cluster lets this node use these keys. */
 static bool keys_allowed(const struct control_loop *loop, const struct key_ring *ring,
                          char *ret_error)
 {
@@ -79,7 +79,8 @@ static void reload_certificate(struct control_loop *loop, char *error)
     }
 }
 
-/* The other files do not wait for this one: a mistake in it must not keep a token valid. */
+/* The other files are reloaded even if this one fails, because a mistake in the settings must not
+ * keep a revoked token valid. */
 static void reload_settings(struct control_loop *loop, char *error)
 {
     const size_t before = MIN(strlen(error), (size_t)NODE_ERROR_SIZE / 2);

@@ -317,7 +317,8 @@ int setup_init(struct setup *setup, struct setup_settings *settings,
     setup->settings = settings;
     setup->node.read_only = settings->failed_save.cause;
     if (r == 0) {
-        set_options(setup); /* first: a store may have many files */
+        /* This comes first because it raises the limit of open files, and a store may have many. */
+        set_options(setup);
         if (setup->node.io_uring)
             make_rings(setup);
         r = open_data(setup, ret_error);

@@ -17,7 +17,7 @@ enum { HOST_NAME_SIZE = 256 };
 /* The files of one loop's store. */
 struct setup_store {
     struct data_dir data;
-    struct buffer format, state; /* files */
+    struct buffer format, state; /* the contents of these files */
     struct store_segment *segments;
     struct old_store old;
     ev_timer old_timer; /* It drives `old` on the thread of the loop. */
@@ -33,8 +33,9 @@ struct setup_settings {
     bool file_is_stream;            /* a pipe or a device, which can be read only once */
     int count;
     char **arguments;
-    struct failed_save failed_save; /* has ended the last run, so the next one is read-only */
-    unsigned failed_loop;           /* whose file that was, unless it was `cluster` */
+    /* If a failed save has ended the last run, the next run is read-only. */
+    struct failed_save failed_save;
+    unsigned failed_loop; /* whose file that was, unless it was `cluster` */
 };
 
 enum setup_mode { SETUP_START, SETUP_DRY_RUN, SETUP_DRY_RUN_WITHOUT_ADDRESSES };
@@ -47,10 +48,12 @@ struct setup {
     bool dry_run; /* only checks: waits for nothing, changes nothing */
     struct data_dir data;
     struct identity identity;
-    struct buffer cluster, tokens; /* files */
+    struct buffer cluster, tokens; /* the contents of these files */
     struct reshard_options copy;
-    struct read_meter meter, old_meter; /* of setup_open_stores; the second for an old store */
-    bool stopped;                       /* by the operator, before the stores were open */
+    /* For setup_open_stores, and for its reading of an old store. */
+    struct read_meter meter, old_meter;
+    /* The operator stopped the node before the stores were open. */
+    bool stopped;
     struct setup_store stores[LOOPS_MAX];
     struct sealing sealing;
     struct certificates certificates;
@@ -101,8 +104,8 @@ MUST_CHECK int setup_addresses(struct setup *setup, char ret_error[static NODE_E
 
 /* A step of setup_begin: sets `memory_max`, and notes which limits the operator has set. */
 void setup_memory(struct setup *setup);
-/* Before threads start, and when memory_max has changed: prepares the allocator, and logs the
- * limits. */
+/* Prepares the allocator, and logs the limits. Call it before threads start, and when memory_max
+ * has changed. */
 void setup_memory_start(const struct setup *setup);
 
 /* Sets the limits of connections and descriptors in `node` and in the options of each loop. */
@@ -119,8 +122,8 @@ void setup_log_warnings(const struct config *config);
 /* The part of a start whose time grows with the store, and that the loops cannot do: it copies the
  * store if `loops` has changed, or else syncs its files. Any thread may call it. */
 MUST_CHECK int setup_open_stores(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
-/* Calls that, and meanwhile tells the other members how far it has come. If the operator stops the
- * node, it returns 0 and sets `stopped`. */
+/* Calls setup_open_stores, and meanwhile gossips its progress to the other members. If the operator
+ * stops the node, it returns 0 and sets `stopped`. */
 MUST_CHECK int setup_open_gossiping(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 
 /* Runs the node until it has stopped: its exit code, or a negative value and *ret_error. */

@@ -11,8 +11,9 @@
 #include <string.h>
 #include <unistd.h>
 
-/* A second apart. A cluster's DNS may remember for 30 s that a name does not exist. A start that
- * waits so long stays below the start limit of deploy/shoald.service, so systemd repeats it. */
+/* The tries are a second apart. A cluster's DNS may remember for 30 s that a name does not exist. A
+ * start that waits so long stays below the start limit of deploy/shoald.service, so systemd repeats
+ * it. */
 enum { RESOLVE_TRIES = 60 };
 
 /* The resolver may not be up yet, or may not know the name of a new container yet. */

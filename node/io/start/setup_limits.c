@@ -13,9 +13,9 @@ enum {
     UNSENT_BYTES_MIN = 32 << 20, /* room for two of the largest answers, and their copies */
 };
 
-/* Returns how many client connections leave enough descriptors for everything else. Of these a
- * fifth is for strangers at the node port, one for clients that are too many, and one for segments:
- * if any of them took all, the disk would seem to fail. */
+/* Raises the limit of open files, and returns how many client connections leave enough descriptors
+ * for everything else. Unauthenticated connections at the node port, surplus clients and segments
+ * each get a fifth of the rest. If one of them could take all, the disk would seem to fail. */
 static unsigned raise_descriptors(unsigned connections_max, unsigned *ret_fifth)
 {
     struct rlimit limit;
@@ -57,7 +57,6 @@ void setup_port_limits(struct setup *setup)
     }
 }
 
-/* The budgets are the node's: each loop has its part. */
 void setup_share_limits(struct node_config *node)
 {
     node->inflight_bytes_max /= node->loops;

@@ -45,7 +45,7 @@ static int check_data_dir(const struct setup *setup, const struct node_config *f
     return r;
 }
 
-/* A file that could be read only once, or none, leaves the settings as they are. */
+/* The settings stay as they are if there is no file, or if it could be read only once. */
 static int read_settings(const struct setup *setup, char *ret_error)
 {
     struct setup_settings *settings = setup->settings;
@@ -136,7 +136,7 @@ static void log_names(enum log_level level, const char *event, uint64_t settings
         log_write(level, "%s settings=%s%s", event, (const char *)names.data, hint);
 }
 
-/* The line about a change is written at the more talkative of the two levels. */
+/* Logs the changes under the more verbose of the old and the new log level. */
 static void log_changes(const struct setup *setup, enum log_level former)
 {
     const struct reload_report *report = &setup->settings->report;

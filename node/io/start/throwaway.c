@@ -30,7 +30,7 @@ struct throwaway {
     pid_t gateway;                /* the same */
     uint16_t http_port;
     bool has_gateway;
-    unsigned ready; /* so many of the nodes have answered */
+    unsigned ready; /* how many nodes have answered */
     bool open;      /* the first node serves clients of other machines */
     bool logs;      /* the user has chosen a log level */
 
@@ -41,7 +41,7 @@ struct throwaway {
 
     char order[sizeof("start 1")]; /* the line of standard input so far, or its beginning */
     unsigned order_size;
-    bool starting[NODES]; /* by an order that is not confirmed yet */
+    bool starting[NODES]; /* told to start, and not confirmed yet */
 };
 
 /* With one of these, a throwaway node could touch real data or meet a real cluster, or the parent

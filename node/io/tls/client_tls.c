@@ -11,11 +11,13 @@
 
 enum {
     HANDSHAKE_MS = 10000,
-    PATIENCE_MS = 1000, /* with a silent client, while others wait for their handshakes */
+    /* How long a client may be silent in its handshake while others wait for theirs. */
+    PATIENCE_MS = 1000,
     HANDSHAKES_MIN = 8,
     HANDSHAKES_MAX = 256,
-    /* First messages that the helper thread has at once. Further ones wait where they can still be
-     * reordered and dropped, and the second messages of others do not queue behind them. */
+    /* The most opening messages that the helper thread gets at once. Further ones wait on the loop,
+     * where they can still be reordered or dropped. So the second messages of other handshakes do
+     * not queue behind them. */
     COMPUTING_MAX = 4,
     WAITING_TIMES = 16,
     SURPLUS_MAX = 32,
@@ -35,7 +37,7 @@ struct handshake {
     struct tls_client *client; /* NULL: it has ended */
     struct tls_stream *stream;
     struct buffer arrived, wire;
-    struct bytes rest; /* of `arrived`, after the handshake */
+    struct bytes rest; /* the part of `arrived` that follows the handshake */
     int result;
 };
 
@@ -340,7 +342,8 @@ static bool is_opening(const struct client_tls *tls, const struct tls_client *cl
            client->kind != CLIENT_CLOSING;
 }
 
-/* Sending byte after byte does not keep a place. */
+/* The time counts from the node's last message, so a client cannot keep its place by sending single
+ * bytes. */
 static bool holds_up_others(const struct client_tls *tls, const struct tls_client *client,
                             uint64_t now_ms)
 {

@@ -22,7 +22,7 @@ enum client_kind {
     CLIENT_PLAIN,
     CLIENT_SILENT,   /* has sent nothing yet */
     CLIENT_UNWANTED, /* sends plain text, although TLS is required */
-    CLIENT_WAITING,  /* for its turn to shake hands */
+    CLIENT_WAITING,  /* waits for its turn to shake hands */
     CLIENT_HANDSHAKE,
     CLIENT_TLS,
     CLIENT_SURPLUS, /* has shaken hands, but there is no memory for it to stay */
@@ -54,7 +54,7 @@ struct client_tls {
     unsigned orphans;   /* handshakes on the helper thread whose connections have ended */
     unsigned computing; /* first messages on the helper thread */
     unsigned handshakes_max, connections_max, turns;
-    uint64_t failures;     /* of handshakes, since the start */
+    uint64_t failures;     /* failed handshakes since the start */
     struct buffer content; /* of the records that are being opened */
     struct tls_report told;
 };
@@ -63,15 +63,15 @@ struct client_tls {
 MUST_CHECK int client_tls_init(struct client_tls *tls, struct certificates *certificates,
                                struct connections *set, struct feed *feed);
 void client_tls_limit(struct client_tls *tls, const struct buffer_limits *limits);
-/* Twice a second: ends overdue handshakes, and tells the core of a new certificate. */
+/* Ends overdue handshakes, and tells the core of a new certificate. Call it twice a second. */
 void client_tls_sweep(struct client_tls *tls, uint64_t now_ms);
 void client_tls_fini(struct client_tls *tls); /* after all connections have ended */
 
 void client_tls_accepted(struct client_tls *tls, struct tls_client *client);
 /* Takes the bytes of a connection that has no stream yet. */
 void client_tls_greet(struct client_tls *tls, struct tls_client *client, struct bytes arrived);
-/* Hands on the content of the records. `*content_size` grows by its size before that. It may be
- * NULL. */
+/* Decrypts the records and hands on their content. Before that, it adds the content's size to
+ * `*content_size`, unless that pointer is NULL. */
 void client_tls_open(struct client_tls *tls, struct tls_client *client, struct bytes arrived,
                      size_t *content_size);
 void client_tls_ended(struct client_tls *tls, struct tls_client *client);
