@@ -19,8 +19,9 @@ enum {
     CONNECTION_SIZE = 1 << 10,
     TLS_SIZE = 24 << 10, /* OpenSSL's state of one connection */
     ANSWER_SIZE_MAX = 64 << 20,
-    RETRY_US = 5 * 1000,       /* those that wait ask again at most so often */
-    PRESSURE_US = 1000 * 1000, /* a wait of this length makes the gateway less patient */
+    RETRY_US = 5 * 1000, /* waiting connections retry at most this often */
+    /* After a wait this long, slow clients that hold much memory are closed sooner. */
+    PRESSURE_US = 1000 * 1000,
     WAIT_US = 30 * 1000 * 1000,
 };
 
@@ -124,7 +125,7 @@ void budget_wake(struct gateway *gateway)
     }
 }
 
-/* A client that does not read its answers waits for itself, and so does not count. */
+/* A client that does not read its answers has caused its own wait, so that wait does not count. */
 bool budget_is_pressed(const struct gateway *gateway)
 {
     const struct gateway_connection *connection;
@@ -144,9 +145,10 @@ bool budget_holds_much(const struct gateway_connection *connection)
 
 /* --- granting --- */
 
-/* `wanted` is what the connection holds plus four times what it asks for. That is at most three
- * times the free room exactly if it leaves a quarter of the room that the others have left. The
- * first in the queue is not overtaken by one that wants as much. */
+/* A connection must leave a quarter of the room that the other connections leave free. `wanted` is
+ * what it holds plus four times what it asks for, so that rule means that `wanted` is at most three
+ * times the free room. Also, a connection that wants at least as much as the first in the queue may
+ * not overtake it. */
 static bool fits_as_large(const struct gateway_connection *connection, size_t wanted)
 {
     const struct gateway *gateway = connection->gateway;
@@ -217,8 +219,9 @@ void budget_leave(struct gateway_connection *connection)
     gateway->memory -= connection->counted;
 }
 
-/* The connection to close; NULL: none. One that is closed already frees its memory soon. One that
- * holds little is spared, unless there are so many connections that even this is too much. */
+/* Returns the connection to close, or NULL. Closed connections count as freed, because their memory
+ * soon will be. A connection that holds little is spared, unless there are so many that even this
+ * is too much. */
 struct gateway_connection *budget_victim(const struct gateway *gateway)
 {
     struct gateway_connection *largest = NULL, *connection;

@@ -59,7 +59,8 @@ void calls_note_close(struct gateway_connection *connection)
     }
 }
 
-/* It has timed out in libshoal's queue. Callers know a refusal better than a timeout. */
+/* Whether the request timed out in libshoal's queue. That is reported as a refusal, which callers
+ * handle better than a timeout. */
 static bool was_never_sent(const struct shoal_reply *reply)
 {
     return reply->failed && reply->retry_after_ms >= 0 && reply->may_apply != 1 &&

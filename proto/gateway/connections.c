@@ -10,13 +10,13 @@ enum {
     SLOW_US = 30 * SECOND_US,
     SLOW_US_PER_BYTE = 32,
     LINGER_US = 2 * SECOND_US, /* for a client to read its last answer and close */
-    /* While others wait for memory, a client that holds much may fall only so far behind. */
+    /* While others wait for memory, this replaces SLOW_US for a client that holds much of it. */
     PRESSED_SLOW_US = 5 * SECOND_US,
     SPARES_MAX = 128,
     SPARE_US = 5 * SECOND_US,
     SHRINK_SIZE = 256 << 10,
-    /* A stop closes a connection that has been idle so long. A busy one is read a little longer,
-     * since its next request may be on its way. */
+    /* During a stop, a connection is closed once it has been idle for this long. A busy one is read
+     * a little longer, since its next request may be on its way. */
     STOP_IDLE_US = 100 * 1000,
     STOP_READING_US = SECOND_US,
     STOP_US = 20 * SECOND_US,
@@ -181,7 +181,7 @@ void gateway_received(struct gateway_connection *connection, size_t size)
     gateway_touch(connection);
 }
 
-/* A client that has read quickly for a while has not earned a longer stall. */
+/* The deadline is capped, so that a client cannot earn a long stall by reading quickly at first. */
 void gateway_sent(struct gateway_connection *connection, size_t size)
 {
     if (connection->write_by_us) {
@@ -295,7 +295,7 @@ void gateway_run(struct gateway *gateway)
     redis_turns_resume(gateway);
     if (budget_wake_us(gateway) <= gateway->now_us)
         budget_wake(gateway);
-    /* Each has one turn, so that none can hold up the loop. */
+    /* Each connection gets one turn, so that none can hold up the loop. */
     for (unsigned left = gateway->connection_count;
          left > 0 && (connection = TAILQ_FIRST(&gateway->due)); left--) {
         TAILQ_REMOVE(&gateway->due, connection, due_link); /* NOLINT(clang-analyzer-unix.Malloc) */
@@ -306,7 +306,7 @@ void gateway_run(struct gateway *gateway)
         evict(connection);
 }
 
-/* `early_us` brings its deadlines forward. */
+/* Whether the connection has missed a deadline, or will within `early_us`. */
 static bool is_slow(const struct gateway_connection *connection, uint64_t early_us)
 {
     const uint64_t now_us = connection->gateway->now_us + early_us;

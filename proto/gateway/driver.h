@@ -40,7 +40,8 @@ struct gateway_driver {
     void (*measure)(struct gateway *gateway); /* sets `handle_memory`; it may be NULL */
     void (*log)(const char *line);
     /* Calls `work`, but abandons it after `limit_us` of processor time. Returns the time that it
-     * took, which is `limit_us` if it was abandoned. While the shield is on, that is put off. */
+     * took, which is `limit_us` if it was abandoned. While the shield is on, the work is not
+     * abandoned; that happens when the shield goes off. */
     uint64_t (*run_limited)(void (*work)(void *context), void *context, uint64_t limit_us);
     void (*shield)(bool on);
 };
@@ -61,9 +62,10 @@ bool gateway_wants_input(const struct gateway_connection *connection);
 void gateway_hang_up(struct gateway_connection *connection);
 
 void gateway_take_replies(struct gateway_tenant *tenant); /* after shoal_step */
-bool gateway_call_is_unwanted(uint64_t tag);              /* for the handles */
+bool gateway_call_is_unwanted(uint64_t tag);              /* libshoal's `is_unwanted` callback */
 void gateway_run(struct gateway *gateway);
-uint64_t gateway_wake_us(const struct gateway *gateway); /* of gateway_run; UINT64_MAX: never */
+/* Returns when gateway_run is next due. UINT64_MAX: never. */
+uint64_t gateway_wake_us(const struct gateway *gateway);
 /* Closes slow clients and unused handles. It is due each second, and more often during a stop. */
 void gateway_sweep(struct gateway *gateway);
 void gateway_stop(struct gateway *gateway);
@@ -72,23 +74,26 @@ bool gateway_has_stopped(const struct gateway *gateway);
 size_t gateway_budget(const struct gateway_settings *settings); /* in bytes */
 uint64_t gateway_connections_in_budget(const struct gateway_settings *settings);
 size_t gateway_memory_used(const struct gateway *gateway);
-/* If so, the driver keeps and reads as little as possible. */
+/* While memory is tight, the driver keeps and reads as little as possible. */
 bool gateway_memory_is_tight(const struct gateway *gateway);
 
-/* Between the core's files. */
+/* The rest is only for the core's own files. */
 void budget_settle(struct gateway_connection *connection); /* at the end of its turn */
 void budget_leave(struct gateway_connection *connection);  /* it is about to be freed */
 uint64_t budget_wake_us(const struct gateway *gateway);
-void budget_wake(struct gateway *gateway);             /* lets those that wait ask again */
-bool budget_is_pressed(const struct gateway *gateway); /* one has waited long for the others */
+void budget_wake(struct gateway *gateway); /* lets the waiting connections ask again */
+/* Whether a connection has waited long for memory that others hold. */
+bool budget_is_pressed(const struct gateway *gateway);
 bool budget_holds_much(const struct gateway_connection *connection);
 struct gateway_connection *budget_victim(const struct gateway *gateway);
-bool redis_turns_wait(const struct gateway *gateway); /* for the next round of the event loop */
+/* Whether any turns wait for the next round of the event loop. */
+bool redis_turns_wait(const struct gateway *gateway);
 void redis_turns_resume(struct gateway *gateway);
 void redis_scripts_free(struct gateway *gateway);
 void calls_end_due(struct gateway *gateway);
 void calls_note_close(struct gateway_connection *connection);
-bool tenants_lack_token(const struct gateway_connection *connection); /* and the nodes want one */
+/* Whether the connection has no token although the nodes require one. */
+bool tenants_lack_token(const struct gateway_connection *connection);
 void tenants_leave(struct gateway_connection *connection);
 void tenants_sweep(struct gateway *gateway, bool all);
 void connection_note_served(struct gateway_connection *connection);

@@ -25,8 +25,8 @@
 
 enum {
     GATEWAY_REQUEST_SIZE_MAX = 16 << 20, /* a protocol refuses a larger request, and closes */
-    GATEWAY_PIPELINE_MAX = 512,          /* with so many requests unanswered, it pauses */
-    GATEWAY_OUTPUT_MAX = 1 << 20,        /* with so much unsent, `advance` is not called */
+    GATEWAY_PIPELINE_MAX = 512,          /* a protocol pauses at this many unanswered requests */
+    GATEWAY_OUTPUT_MAX = 1 << 20,        /* `advance` is not called while this much is unsent */
     GATEWAY_TENANTS_MAX = 128,           /* tokens in use at a time; each has a libshoal handle */
 };
 
@@ -41,11 +41,13 @@ enum gateway_progress {
 struct gateway_connection;
 
 struct gateway_protocol {
-    const char *name;      /* the label in metrics */
-    size_t state_size;     /* of connection->state, which begins as zeroes; idle ones have it too */
-    const char *refusal;   /* for a client that finds too many connections; HTTP has spare ones */
+    const char *name; /* the label in metrics */
+    /* The size of connection->state, which begins as zeroes. Idle connections have it too. */
+    size_t state_size;
+    /* Sent to a client beyond the limit of connections. HTTP uses spare connections instead. */
+    const char *refusal;
     const char *needs_tls; /* is sent to a client that omits TLS */
-    size_t output_max;     /* if it needs more than GATEWAY_OUTPUT_MAX */
+    size_t output_max;     /* replaces GATEWAY_OUTPUT_MAX if it is larger */
     bool finishes_input;   /* requests that have arrived are carried out, even if the client left */
     /* If it leaves input unparsed because `output` is full, it returns GATEWAY_WORKING. */
     unsigned (*advance)(struct gateway_connection *connection);
@@ -57,22 +59,22 @@ struct gateway_protocol {
 enum gateway_protocol_id { GATEWAY_HTTP, GATEWAY_REDIS, GATEWAY_PROTOCOLS };
 extern const struct gateway_protocol http_protocol, redis_protocol;
 
-/* Of one protocol. */
+/* The counters of one protocol. */
 struct gateway_counters {
     uint64_t connections, accepted, refused, evicted, memory_waits;
     uint64_t requests, client_errors, server_errors;
     struct histogram latency_us;
 };
 
-/* Protocols read the first group, and may draw from `prng`. */
+/* Protocols may read the first group of fields, and draw from `prng`. */
 struct gateway {
     const struct gateway_settings *settings;
     uint64_t now_us; /* shoal_now_us at the start of this turn */
     char date[32];   /* the time, as HTTP writes it */
     struct prng prng;
     bool stopping;
-    bool nodes_answer;            /* one has answered lately */
-    bool guarded;                 /* those that answered last ask for tokens */
+    bool nodes_answer;            /* some node has answered lately */
+    bool guarded;                 /* the nodes that answered last require tokens */
     uint64_t certificate_until_s; /* Unix time; 0: no TLS */
     bool certificate_unusable;    /* the files have changed, and cannot be used */
     struct gateway_counters counters[GATEWAY_PROTOCOLS];
@@ -82,22 +84,23 @@ struct gateway {
 
     struct redis_keys *redis;      /* what the Redis connections share */
     struct redis_scripts *scripts; /* it outlives those connections; NULL until the first script */
-    bool has_named_non_atomic;     /* in the log */
+    bool has_named_non_atomic;     /* the log has suggested --redis-non-atomic */
 
     const struct gateway_driver *driver;
     bool needs_guard; /* it listens beyond loopback, so it serves only if `guarded` */
     uint64_t stop_us;
-    /* `unserved`: those for which no node has done anything yet, oldest first. */
+    /* `unserved` has the connections that no node has served yet, oldest first. */
     TAILQ_HEAD(, gateway_connection) connections, unserved, spares, due;
     TAILQ_HEAD(, gateway_connection) waiting; /* for memory, the longest first */
     struct gateway_connection *overdrawn;     /* it may use more than its share (budget.c) */
-    size_t refused_at;   /* the memory in use when one was refused; with less, they ask again */
-    uint64_t retried_us; /* when they last did */
+    /* The memory in use when a connection was refused. Below that, the waiting ones ask again. */
+    size_t refused_at;
+    uint64_t retried_us;                                       /* when they last asked */
     TAILQ_HEAD(gateway_tenants, gateway_tenant) tenants;       /* the one used last is first */
     STAILQ_HEAD(gateway_calls, gateway_call) pauses, refusals; /* oldest first */
 };
 
-/* Protocols use the first group. */
+/* Protocols use the first group of fields. */
 struct gateway_connection {
     struct gateway *gateway;
     void *state;
@@ -126,15 +129,16 @@ struct gateway_connection {
     uint64_t closed_us;           /* when its input ended, or its socket was closed */
 };
 
-/* The protocol embeds it in its request, and fills the first group. It may be used again as soon
- * as `done` is called, also from there, and `done` may free it. */
+/* A protocol embeds a call in its request, and fills the first group of fields. The call may be
+ * reused as soon as `done` is called, even from within `done`, which may also free it. */
 struct gateway_call {
     struct gateway_connection *connection;
     /* `reply` is NULL after a pause. The core ends the reply afterwards; to keep it, copy the
      * struct and zero the original. */
     void (*done)(struct gateway_call *call, struct shoal_reply *reply);
-    bool is_awaited;  /* its client waits for nothing else, so a close says that it has given up */
-    bool is_optional; /* it then fails, unless libshoal has sent it */
+    bool is_awaited; /* its client waits for nothing else, so a close says that it has given up */
+    /* If the client gives up, the call fails, unless libshoal has sent it already. */
+    bool is_optional;
 
     uint64_t began_us;
     STAILQ_ENTRY(gateway_call) link;
@@ -173,7 +177,7 @@ void gateway_submitted(struct gateway_call *call, int outcome);
      gateway_submitted((call), submit(gateway_handle((call)->connection), (request),               \
                                       &(call)->connection->wait_id)))
 
-/* Of a request that names none. */
+/* Returns the timeout of a request that does not name its own. */
 static inline uint64_t gateway_timeout_us(const struct gateway *gateway)
 {
     const uint32_t given_ms = gateway->settings->timeout_ms;
@@ -184,8 +188,8 @@ static inline uint64_t gateway_timeout_us(const struct gateway *gateway)
 /* Begins a call that only waits briefly, before a repeat. */
 void gateway_pause(struct gateway_call *call);
 
-/* For a connection whose work is done by another's call. Between these two it counts as having a
- * call of its own. `served`: a node has served the work. */
+/* These two are for a connection whose work is done by another connection's call. Between them it
+ * counts as having a call of its own. `served` says that a node has served the work. */
 void gateway_hold(struct gateway_connection *connection);
 void gateway_release(struct gateway_connection *connection, bool served);
 
@@ -200,16 +204,19 @@ MUST_CHECK bool gateway_has_room(struct gateway_connection *connection, size_t m
 /* Call it when `held` or `output` has grown outside `advance`, so that others do not get that room.
  */
 void gateway_count_memory(struct gateway_connection *connection);
-/* After a no: a request that has not begun should now be refused. */
+/* Call it after gateway_has_room has returned false. True: a request that has not begun should now
+ * be refused. */
 bool gateway_has_waited_too_long(const struct gateway_connection *connection);
-size_t gateway_room_max(const struct gateway *gateway);   /* a request that needs more is refused */
-size_t gateway_answer_max(const struct gateway *gateway); /* of an answer with many keys */
+size_t gateway_room_max(const struct gateway *gateway); /* a request that needs more is refused */
+/* the limit on an answer with many keys */
+size_t gateway_answer_max(const struct gateway *gateway);
 
 /* Call it for each request that has arrived whole: the next one gets its own time to arrive. */
 void gateway_request_began(struct gateway_connection *connection);
 
 enum gateway_result { GATEWAY_DONE, GATEWAY_CLIENT_ERROR, GATEWAY_SERVER_ERROR };
-/* Counts its answer. `began_us` was gateway->now_us when it began. */
+/* Counts a request's answer in the metrics. `began_us` is gateway->now_us at the request's
+ * start. */
 void gateway_request_ended(struct gateway_connection *connection, enum gateway_result result,
                            uint64_t began_us);
 

@@ -15,6 +15,6 @@ struct gateway_settings {
     const char *certificate_file, *key_file, *client_ca_file;
     bool insecure; /* listen beyond loopback although the nodes ask for no tokens */
     uint64_t connections_max;
-    uint32_t timeout_ms; /* of a request that names none; 0: libshoal's default */
+    uint32_t timeout_ms; /* for a request that names none; 0: libshoal's default */
     uint64_t memory_mib; /* the budget; 0: the default */
 };

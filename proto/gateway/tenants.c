@@ -41,7 +41,8 @@ void tenants_sweep(struct gateway *gateway, bool all)
 
 static bool make_room(struct gateway *gateway)
 {
-    struct gateway_tenant *tenant, *spare[2] = {0}; /* by `proven`: the least recently used */
+    /* the least recently used tenants, indexed by `proven` */
+    struct gateway_tenant *tenant, *spare[2] = {0};
     unsigned unproven = 0;
 
     TAILQ_FOREACH(tenant, &gateway->tenants, link)

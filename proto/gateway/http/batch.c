@@ -26,10 +26,11 @@ struct item {
 
 struct http_batch {
     size_t count, left, failed;
-    size_t size;   /* of the results so far that are not short */
-    bool full;     /* the answer takes no more of those */
-    bool dropped;  /* one had no room in the memory budget, so the gets are repeated later */
-    bool in_doubt; /* a write has failed and may apply */
+    size_t size; /* bytes of the results above SHORT_SIZE so far */
+    bool full;   /* the answer takes no more such results */
+    /* A result did not fit into the memory budget, so the gets are repeated later. */
+    bool dropped;
+    bool in_doubt;              /* a write has failed and may apply */
     struct shoal_counts counts; /* the fewest owners and the most fallbacks of an item; -1: none */
     struct item items[];
 };

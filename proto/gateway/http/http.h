@@ -53,7 +53,7 @@ extern const char *const http_field_names[FIELD_COUNT];
 /* The query's parameters, and the headers that act like them. */
 struct http_options {
     struct shoal_options plain;
-    uint64_t given; /* a bit for each row of query.c */
+    uint64_t given; /* a bit for each row of query.c that was given */
     bool base64, registers, reverse, force;
     uint64_t wait_ms, version, limit, key_ttl_ms, expires_ms;
     struct shoal_bytes prefix, after, before, cursor, holder, lease;
@@ -69,8 +69,8 @@ struct http_request {
     bool admitted;      /* its body may be received */
     bool owes_continue; /* the client waits for 100 Continue */
     size_t declared;    /* by Content-Length */
-    bool waits;         /* for a change; a stop or the client's close ends that */
-    int field;          /* whose value comes next; -1: one that is not read */
+    bool waits;         /* it waits for a change, until a stop or the client's close */
+    int field;          /* the header whose value comes next; -1: one that is ignored */
     size_t length;      /* of the message so far */
     struct bytes target, fields[FIELD_COUNT]; /* `data` is NULL for a header that is absent */
     struct buffer tags[2];                    /* all lines of If-Match, and of If-None-Match */
@@ -82,8 +82,9 @@ struct http_request {
     json_t *json;     /* the body of a POST */
     size_t json_size; /* an estimate of its memory */
 
-    size_t reserved; /* in the memory budget, for its body and later for its answer */
-    size_t wanted; /* it waits until it can reserve so much, and then calls `resume`; 0: no wait */
+    size_t reserved; /* bytes reserved in the budget for its body, and later for its answer */
+    /* The request waits until it can reserve this much, and then calls `resume`. 0: no wait. */
+    size_t wanted;
     void (*resume)(struct http_request *request);
     void (*reread)(struct http_request *request); /* the handler of a GET */
     uint64_t id_mask; /* turns its Idempotency-Key into the request id, and back */
@@ -97,7 +98,7 @@ struct http_request {
     struct http_batch *batch;
 
     size_t head_size;
-    uint8_t head[]; /* the views above look into it */
+    uint8_t head[]; /* the views above point into it */
 };
 
 static inline struct http_request *http_request_of(struct gateway_call *call)
@@ -130,9 +131,11 @@ static inline struct shoal_bytes http_view(const struct buffer *buffer)
 
 /* routes.c */
 void http_route(struct http_request *request);
-/* Checks the token before a large body is kept. False also while a node is asked about it. */
+/* Checks the token before a large body is kept. It also returns false while a node is being asked
+ * about the token. */
 MUST_CHECK bool http_admit(struct http_request *request);
-/* Returns what precedes the separator, or all, and leaves what follows it; NULL if it is absent. */
+/* Returns the text before the separator, and leaves the text after it in `rest`. Without a
+ * separator it returns all, and sets rest->data to NULL. */
 struct bytes http_split(struct bytes *rest, char separator);
 struct bytes http_trim(struct bytes text);
 
@@ -140,7 +143,8 @@ struct bytes http_trim(struct bytes text);
 void http_count_memory(struct http_request *request);
 /* Raises `reserved` to `size`. If there is no room now, it neither waits nor answers. */
 MUST_CHECK bool http_try_reserve(struct http_request *request, size_t size);
-/* The same, but without room `resume` is called when there is some. It may be NULL. */
+/* The same, but if there is no room, the request waits, and `resume` is called when there is.
+ * `resume` may be NULL. */
 MUST_CHECK bool http_reserve(struct http_request *request, size_t size,
                              void (*resume)(struct http_request *request));
 MUST_CHECK bool http_reserve_body(struct http_request *request, size_t size);
@@ -168,7 +172,7 @@ bool http_has_option(const struct http_request *request, const char *name);
 /* Decodes a bucket or key of the path, in place. */
 MUST_CHECK bool http_read_name(struct http_request *request, struct bytes text,
                                struct shoal_bytes *ret_name);
-/* This does not answer. */
+/* Unlike the others, this does not answer the request if it fails. */
 MUST_CHECK bool http_decode_base64(struct bytes text, struct buffer *ret_bytes);
 
 /* answer.c */
@@ -198,9 +202,9 @@ json_t *http_json_failure(const struct http_request *request, const struct shoal
 /* json.c */
 MUST_CHECK bool http_read_json(struct http_request *request); /* frees the body */
 void http_free_json(struct http_request *request);
-/* Refuses all but an object with some of these members, which are written like `accepted`. */
+/* Refuses anything but an object whose members are among `members`, a list like `accepted`. */
 MUST_CHECK bool http_read_object(struct http_request *request, json_t *object, const char *members);
-/* The view lives as long as `json`, which it changes, so it is read once. */
+/* The view lives as long as `json`. Base64 is decoded in place, so read each value only once. */
 MUST_CHECK bool http_read_bytes(struct http_request *request, json_t *json, const char *name,
                                 struct shoal_bytes *ret_bytes);
 MUST_CHECK bool http_read_integer(struct http_request *request, const json_t *json,
@@ -233,6 +237,7 @@ void http_batch(struct http_request *request);
 void http_batch_free(struct http_batch *batch);
 /* Makes a put without a context overwrite, and refuses a named delete without one. */
 MUST_CHECK bool http_complete_write(struct http_request *request, struct shoal_request *write);
-/* With the request's bucket, key, timeout_ms, ttl_ms and Idempotency-Key. */
+/* Returns a register request with this request's bucket, key, timeout_ms, ttl_ms and
+ * Idempotency-Key. */
 struct shoal_register_request http_register_request(const struct http_request *request,
                                                     enum shoal_method method);

@@ -12,7 +12,7 @@
 enum {
     LEASE_SIZE = 2 * SHOAL_REQUEST_ID_SIZE,
     LOCK_TTL_MS_MAX = 86400 * 1000,
-    ATTEMPTS_MAX = 8, /* against other requests of the same holder */
+    ATTEMPTS_MAX = 8, /* retries after conflicts with other requests of the same holder */
 };
 
 enum lock_action { LOCK_ACQUIRE, LOCK_RENEW, LOCK_RELEASE };
@@ -144,7 +144,8 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
     const uint64_t version = shoal_register_of(reply).version;
     const bool puts = reply->method == SHOAL_REGISTER_PUT;
     char message[HTTP_MESSAGE_SIZE];
-    /* After a refusal the key is used up, or of no use. The lease alone keeps the release safe. */
+    /* After a refusal, the Idempotency-Key is used up or useless. The lease alone keeps the release
+     * safe. */
     const bool goes_on =
         reply->failed &&
         (strcmp(reply->code, "conflict") == 0 ||

@@ -39,7 +39,7 @@ static json_t *json_of_cursor(struct shoal_bytes cursor)
                                          sodium_base64_VARIANT_URLSAFE_NO_PADDING));
 }
 
-/* libshoal reads the pages of both with shoal_scan_open. */
+/* Handles a page of a listing or a scan. shoal_scan_open reads both. */
 static void on_page(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct http_request *request = http_request_of(call);

@@ -31,8 +31,8 @@ const char *const http_field_names[FIELD_COUNT] = {
 
 struct http_state {
     struct http_request *request; /* NULL: its head has not arrived */
-    size_t scanned;               /* of that head */
-    bool waits;                   /* for memory, before more of that head is read */
+    size_t scanned;               /* bytes of that head scanned so far */
+    bool waits;                   /* it waits for memory before it reads more of that head */
 };
 
 static struct http_request *request_of(llhttp_t *parser)

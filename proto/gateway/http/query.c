@@ -192,7 +192,7 @@ static bool read_parameter(struct http_request *request, struct bytes value, con
     return unescape(request, &value, true) && set_value(request, &parameters[row], value);
 }
 
-/* `base64` may stand behind the names that it applies to. */
+/* Names are decoded last, because the parameter `base64` may follow those that it applies to. */
 static bool finish_texts(struct http_request *request)
 {
     for (uint64_t rest = request->options.given; rest; rest &= rest - 1) {

@@ -75,7 +75,8 @@ static bool is(struct bytes text, const char *word)
     return bytes_equal(text, bytes_of_string(word));
 }
 
-/* Whether no stranger can make this name lead to the gateway. */
+/* Whether the host is an address or a name of the operator's, which no stranger can point at the
+ * gateway. */
 static bool is_own_host(const struct gateway_settings *settings, struct bytes authority)
 {
     const struct bytes host = http_split(&authority, ':');
@@ -99,9 +100,9 @@ static bool is_own_host(const struct gateway_settings *settings, struct bytes au
     return false;
 }
 
-/* A browser tells that a page has caused a request, except a plain GET to the page's own host. A
- * page can reach the gateway that way if its name is made to resolve to it (DNS rebinding). It then
- * has no token, and fails the check of the certificate. */
+/* Refuses requests from web pages. A browser's headers reveal those, except for a plain GET to the
+ * page's own host. A page can reach the gateway that way if its name is made to resolve to it (DNS
+ * rebinding). But it then has no token, and fails the check of the certificate. */
 static bool keep_out_pages(struct http_request *request, struct bytes host)
 {
     const struct bytes site = request->fields[FIELD_FETCH_SITE];

@@ -18,7 +18,8 @@
 #include <unistd.h>
 
 enum { CONNECTIONS_DEFAULT = 16384, SPARE_DESCRIPTORS = 4096 };
-/* In one round of the loop. The kernel's queue cannot skip the clients that have given up. */
+/* The most accepts in one round of the loop. It is high because the kernel's queue cannot skip the
+ * clients that have given up. */
 enum { ACCEPTS_MAX = 1024 };
 enum { MAPPED_SIZE = 4 << 20, HEAP_SLACK = 16 << 20 }; /* for mem_keep_little */
 static const double sweep_s = 0.5, stop_sweep_s = 0.05;

@@ -46,7 +46,8 @@ struct server {
 
     LIST_HEAD(, handle) handles;
     struct {
-        unsigned waiting, open, guarded; /* nodes, in this round */
+        /* nodes in this round: not yet answered, without tokens, with tokens */
+        unsigned waiting, open, guarded;
         uint64_t next_us;
         char failure[SHOAL_ERROR_SIZE];
         bool complained;
@@ -76,7 +77,7 @@ int handles_submit_urgent(struct shoal *shoal, const struct shoal_register_reque
 void handles_hurry(struct gateway_tenant *tenant, uint64_t patience_us, uint64_t until_us);
 void handles_measure(struct gateway *gateway);
 void handles_trim(struct server *server); /* frees the buffers that they do not use now */
-/* Steps those that have work. Returns the milliseconds until one has more; -1: never. */
+/* Steps the handles that have work. Returns the milliseconds until one has more; -1: never. */
 int handles_step(struct server *server);
 MUST_CHECK bool probes_open(struct server *server); /* false: the cause was printed */
 void probes_send(struct server *server);            /* if a round is due */

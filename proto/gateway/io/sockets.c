@@ -18,7 +18,7 @@ enum { CHUNK_SIZE = 256 << 10 };
 struct chunk {
     STAILQ_ENTRY(chunk) link;
     struct buffer bytes;
-    size_t sealed; /* TLS: so much has gone to `wire` */
+    size_t sealed; /* with TLS: the bytes that have gone to `wire` */
 };
 
 struct client_socket {

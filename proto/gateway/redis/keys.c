@@ -3,8 +3,8 @@
 
 #include "proto/base/memory.h"
 
-/* Pipelines and commands with many keys get only so many turns at a time, or they would overload
- * the nodes. An urgent key does not wait for them. */
+/* Pipelines and commands with many keys get at most this many turns at a time, or they would
+ * overload the nodes. An urgent key does not wait for them. */
 enum { TURNS_MAX = 1024 };
 
 enum { PASSED_MAX = 256 }; /* bounds the work of first_later_script */

@@ -16,8 +16,8 @@ struct redis_key {
     uint64_t hash;
     unsigned database;
     bool urgent;          /* its first step is all that its connection waits for */
-    bool contended, lost; /* some turn has lost to another writer; the last one has */
-    bool failed;          /* the last turn has */
+    bool contended, lost; /* a turn has lost to another writer: ever; the last time */
+    bool failed;          /* the last turn has failed */
     size_t name_size;
     uint8_t name[];
 };

@@ -12,7 +12,7 @@ enum resp_outcome { RESP_E_MORE = 1, RESP_E_MALFORMED };
 
 /* Remembers its place, so a request that arrives in pieces is read once. It begins as zeroes. */
 struct resp_scanner {
-    size_t size;         /* of the request's complete parts */
+    size_t size;         /* bytes of the request's complete parts */
     size_t needed;       /* the request has at least so many bytes */
     unsigned count;      /* of arguments; an empty line has none */
     unsigned seen;       /* complete arguments */

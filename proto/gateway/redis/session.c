@@ -7,7 +7,8 @@
 #include <stdio.h>
 
 enum {
-    /* A connection begins only so many commands that their answers are likely to fit into this. */
+    /* A connection begins only as many commands as are likely to have answers of this size
+     * together. */
     WINDOW_SIZE = 8 << 20,
     FIRST_TYPICAL_SIZE = 256 << 10,
     STRANGER_REQUEST_SIZE_MAX = 16 << 10, /* before AUTH, if the nodes ask for tokens */

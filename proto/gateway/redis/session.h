@@ -57,7 +57,7 @@ struct redis_spec {
 struct redis_step {
     TAILQ_ENTRY(redis_step) link;
     const struct redis_command *command;
-    struct redis_command *root; /* its command, or the EXEC that has that */
+    struct redis_command *root; /* its command, or the EXEC that contains it */
     struct redis_key *queue;    /* NULL unless it is queued */
     struct bytes key;           /* empty: it needs only the cluster's time, and a valid token */
     struct redis_action action;
@@ -79,16 +79,17 @@ struct redis_command {
     struct redis_session *session;
     const struct redis_spec *spec; /* NULL: unknown */
     uint64_t began_us;
-    size_t size;             /* its share of connection->held */
-    size_t answer_size;      /* of its steps' answers */
-    size_t wanted, reserved; /* for the answers of its postponed steps, and of resumed ones */
+    size_t size;        /* its share of connection->held */
+    size_t answer_size; /* the size of its steps' answers */
+    /* Memory that its postponed steps need, and memory that is reserved for resumed ones. */
+    size_t wanted, reserved;
     uint64_t resumed_us;
-    unsigned waiting;     /* for so many steps or calls */
+    unsigned waiting;     /* steps or calls that have not ended */
     struct buffer answer; /* if it is not empty, the steps' answers do not count */
     bool cluster_failed;
     bool wrote, may_have_written;
     bool aborted;                 /* EXEC: the watched key has changed */
-    struct redis_commands queued; /* EXEC */
+    struct redis_commands queued; /* EXEC: the commands of its transaction */
     unsigned refused;             /* EXEC: commands that got QUEUED, but are not in `queued` */
     bool in_lockstep;             /* all earlier answers had been sent when it arrived */
     void *source;                 /* EVAL: its copy of the script */
@@ -110,11 +111,11 @@ struct redis_session {
     struct resp_scanner scanner;
     struct redis_commands commands; /* begun, and not answered */
     struct redis_command *next;     /* parsed, and not begun */
-    size_t load;                    /* `commands` and their steps */
+    size_t load;                    /* the number of `commands` plus their steps */
     size_t typical_size;            /* of its recent answers */
     uint64_t passed_in; /* the last search of turn.c that passed over one of its steps */
-    size_t reserved;    /* for the request that is arriving */
-    unsigned postponed; /* steps */
+    size_t reserved;    /* memory for the request that is arriving */
+    unsigned postponed; /* how many of its steps are postponed */
     bool blocked, closing;
 
     uint64_t id;
@@ -128,24 +129,25 @@ struct redis_session {
     struct buffer refusal;  /* the first of those */
     struct redis_commands queued;
     size_t queued_size;
-    struct bytes queued_key; /* the first one in `queued` */
+    struct bytes queued_key; /* the first key that `queued` uses */
     struct redis_watch watch;
 
     size_t script_size;      /* the most that its recent scripts have answered and written */
     uint64_t rests_until_us; /* after a slow script */
     struct gateway_call rest;
 
-    /* Of the barrier that is under way. */
+    /* These belong to the barrier command that is under way. */
     struct gateway_call call;
     struct redis_listing *listing;
 };
 
 /* session.c */
-/* A command that a script calls. It has views of the arguments, and is never queued. */
+/* Allocates a command that a script calls. It borrows the arguments, and is never queued. */
 struct redis_command *redis_command_of(struct redis_session *session, const struct bytes *arguments,
                                        unsigned count);
 unsigned
-redis_database_count(const struct redis_session *session); /* 1 if their names are too long */
+/* Returns 1 if the bucket's name is too long to append a database's number. */
+redis_database_count(const struct redis_session *session);
 bool redis_has_arity(const struct redis_command *command);
 bool redis_is_stranger(const struct redis_session *session); /* it lacks a token that it needs */
 void redis_write_answer(const struct redis_command *command, struct buffer *output);
@@ -179,7 +181,8 @@ void redis_keys_requeue(struct redis_step *step); /* one that was postponed */
 void redis_keys_run(struct gateway *gateway);     /* begins the work on what was queued */
 void redis_keys_drop(struct redis_step *step);    /* takes it out of its queue */
 
-/* session_memory.c. After a false, the connection gets a turn when memory has been freed. */
+/* session_memory.c. If one of these returns false, the connection gets a turn when memory has been
+ * freed. */
 size_t redis_request_memory(const struct resp_scanner *scanner);
 MUST_CHECK bool redis_reserve_request(struct redis_session *session, size_t size);
 void redis_release_request(struct redis_session *session);
@@ -195,7 +198,8 @@ void redis_unwatch(struct redis_command *command);
 void redis_multi(struct redis_command *command);
 void redis_discard(struct redis_command *command);
 void redis_exec(struct redis_command *command);
-/* Takes the command, and writes the answer for now. */
+/* Takes ownership of a command after MULTI, and writes its immediate answer: QUEUED or a
+ * refusal. */
 void redis_transaction_add(struct redis_command *command, struct buffer *answer);
 /* A command after MULTI has got this error. It may be kept for EXEC, and replaced by QUEUED. */
 void redis_transaction_refuse(struct redis_session *session, struct buffer *answer);

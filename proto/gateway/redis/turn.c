@@ -17,7 +17,8 @@
 #include "proto/wire/rpc.h"
 
 enum {
-    TURN_STEPS_MAX = 1024, /* a turn looks so far, and on to the end of that command */
+    /* A turn looks at this many steps, and at the rest of the last one's command. */
+    TURN_STEPS_MAX = 1024,
     MIXING_LOAD = 8,
     SHORT_VALUE_SIZE = 256, /* an answer with such a value does not ask for room */
     WRITE_COPIES = 2,       /* the value as it was read, and as it is changed */
@@ -31,16 +32,16 @@ struct redis_turn {
     LIST_ENTRY(redis_turn) link;
     TAILQ_ENTRY(redis_turn) in_script_line;
     struct redis_key *key;
-    struct redis_session *script_session; /* of its first script; NULL: it has none */
-    unsigned taken;                       /* steps */
+    struct redis_session *script_session; /* the session of its first script; NULL: it has none */
+    unsigned taken;                       /* how many steps it has taken */
     enum redis_plan plan;
     bool several_commands;
     bool in_doubt; /* an attempt of its write may have been applied */
     uint64_t deadline_us;
-    uint64_t version;                 /* that it has read */
+    uint64_t version;                 /* the version that it has read */
     struct gateway_connection *payer; /* it holds `copies_size` while the turn writes */
     size_t copies_size;
-    uint64_t script_us; /* that the scripts of the command being applied have taken */
+    uint64_t script_us; /* the time that the current command's scripts have taken */
     struct gateway_call call;
     struct shoal_register_request request;
     struct shoal_reply read, failure;
@@ -242,7 +243,8 @@ static bool command_fits(const struct redis_turn *turn, const struct redis_step 
     return redis_answer_fits(first->root, size);
 }
 
-/* A script can make a long answer of a short value, so its connection's recent ones tell more. */
+/* A script can make a long answer from a short value, so the connection's recent scripts predict
+ * the size better than the value does. */
 static bool must_wait(const struct redis_turn *turn, const struct redis_step *first)
 {
     const struct redis_session *session = first->root->session;
@@ -358,7 +360,7 @@ static void submit(struct redis_turn *turn)
     const uint64_t now_us = now_us_of(turn);
     char bucket[SHOAL_BUCKET_SIZE_MAX + 1];
     struct shoal_register_request request = turn->request;
-    /* For steps without a key, it stands in for the read: it tests the token and tells the time. */
+    /* For steps without a key, a ping replaces the read. It tests the token and tells the time. */
     struct shoal_request ping = {.method = SHOAL_PING};
     const struct bytes name =
         redis_bucket(turn->call.connection->state, turn->key->database, bucket);
@@ -484,7 +486,7 @@ void redis_turns_resume(struct gateway *gateway)
     }
 }
 
-/* Turns that wait already go first. A turn keeps what it has read while it waits, because with a
+/* Turns that are waiting already go first. A waiting turn keeps what it has read, because with a
  * new read it would lose its place, and slow scripts could overtake it for ever. */
 static bool joins_script_line(struct redis_turn *turn)
 {

@@ -32,7 +32,7 @@ struct script_cache {
     size_t size, count;
 };
 
-/* By the command that has brought a script. */
+/* A script is cached according to the command that brought it. */
 enum { CACHE_OF_LOAD, CACHE_OF_EVAL, SCRIPT_CACHES };
 
 /* What the scripts of all connections share. */

@@ -18,7 +18,8 @@ enum {
     ROUND_US = 45 * 1000,
     SLOW_US = 5 * 1000, /* the script of a lock or a limiter takes a few microseconds */
     REST_FACTOR = 3,
-    SUSPECT_US = 1000 * 1000, /* so long after its rest, a connection yields to the others */
+    /* For this long after a forced pause, a connection's scripts get less time in each round. */
+    SUSPECT_US = 1000 * 1000,
 };
 
 /* --- the sandbox --- */

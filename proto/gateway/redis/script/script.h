@@ -25,8 +25,9 @@ enum {
      * out of bounds if a huge source makes that overflow (CVE-2025-46819). */
     SCRIPT_SOURCE_SIZE_MAX = 64 << 10,
     SCRIPT_HEAP_SIZE = 8 << 20,
-    SCRIPT_VALUE_SIZE_MAX = 4 << 20, /* of its answer, of a command's answer, and of the key */
-    SCRIPT_TIME_US = 30 * 1000,      /* processor time; the scripts of a transaction share it */
+    /* The limit on a script's answer, on a command's answer, and on the key's value. */
+    SCRIPT_VALUE_SIZE_MAX = 4 << 20,
+    SCRIPT_TIME_US = 30 * 1000, /* processor time; the scripts of a transaction share it */
 };
 
 /* commands.c */
