@@ -171,7 +171,7 @@ int config_read_text(struct config *config, const char *path, const char *text,
 /* Whether the variable belongs to the tool, names the file, or is one that Kubernetes injects for a
  * service called shoal or shoal-something: SHOAL_SERVICE_HOST, SHOAL_PORT,
  * SHOAL_PORT_7401_TCP_ADDR, SHOAL_CLIENT_SERVICE_PORT, ... */
-static bool is_others(const char *key)
+static bool is_foreign_variable(const char *key)
 {
     static const char *const names[] = {
         "CONFIG",      "NODES",    "TOKEN_FILE",    "CA_FILE",     "CERTIFICATE_FILE",  "KEY_FILE",
@@ -253,7 +253,7 @@ static void read_variable(struct config *config, const char *variable, char *err
     variable_key(name, key);
     setting = setting_find(key);
     if (!setting) {
-        if (!is_others(name + strlen(variable_prefix)))
+        if (!is_foreign_variable(name + strlen(variable_prefix)))
             warn_unknown(config, name, setting_suggest(key));
     } else if (is_empty(value + 1)) {
         read_empty(config, setting, name, errors);

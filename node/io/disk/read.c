@@ -242,7 +242,7 @@ void disk_read(struct disk *disk, const struct effect *effect)
 }
 
 /* Prefetches the bytes of the next few reads into the processor's cache. */
-static void fetch(struct coming_reads *coming)
+static void prefetch_reads(struct coming_reads *coming)
 {
     unsigned end = MIN(coming->count, coming->next + DISK_READS_TOGETHER);
 
@@ -264,7 +264,7 @@ static const struct coming_read *next_coming(struct coming_reads *coming, bool a
     if (left == 0 || (!all && coming->next == coming->fetched && left < DISK_READS_TOGETHER))
         return NULL;
     if (coming->next == coming->fetched)
-        fetch(coming);
+        prefetch_reads(coming);
     return &coming->at[coming->next++];
 }
 

@@ -116,7 +116,7 @@ static void end_link(struct link *link, int error, const char *why)
 
 /* Gives the reason to the log and, if this node dialled, to the core. The refusal for the other
  * side has been sent already. */
-static void refuse_handshake(struct link *link, const char *why)
+static void refuse_link(struct link *link, const char *why)
 {
     char address[ADDRESS_TEXT_SIZE];
 
@@ -145,7 +145,7 @@ static void start_handshake(struct link *link)
     explicit_bzero(ephemeral, sizeof(ephemeral));
 }
 
-static void shake(struct link *link)
+static void await_handshake(struct link *link)
 {
     link->phase = LINK_SHAKING;
     link->shaking_since = ++links_of(&link->connection)->shakes;
@@ -154,7 +154,7 @@ static void shake(struct link *link)
 
 static void on_dialled(struct connection *connection)
 {
-    shake(link_of(connection));
+    await_handshake(link_of(connection));
     start_handshake(link_of(connection));
 }
 
@@ -176,9 +176,9 @@ static void on_open(struct link *link)
         (void)snprintf(why, sizeof(why),
                        "another node answers at its address: %016" PRIx64 " instead of %016" PRIx64,
                        proven, link->peer);
-        refuse_handshake(link, why);
+        refuse_link(link, why);
     } else if (!has_key(link)) {
-        refuse_handshake(link, "the key that both had was removed during the handshake");
+        refuse_link(link, "the key that both had was removed during the handshake");
     } else {
         link->phase = LINK_UP;
         forget_stranger(link);
@@ -204,7 +204,7 @@ static void on_bytes(struct connection *connection, struct bytes arrived)
     if (connection->input.kept.size > 0 && link->phase == LINK_UP && link->peer)
         feed_link(link, (struct event){.kind = EVENT_LINK_BYTES, .from = connection->id});
     if (r != 0 && connection->state == CONNECTION_OPEN)
-        refuse_handshake(link, channel_why(&link->channel));
+        refuse_link(link, channel_why(&link->channel));
 }
 
 static void seal(struct connection *connection, struct bytes content, struct buffer *wire)
@@ -229,7 +229,7 @@ static void on_message(struct connection *connection, struct bytes message)
 
 static void on_refused(struct connection *connection, const char *why)
 {
-    refuse_handshake(link_of(connection), why);
+    refuse_link(link_of(connection), why);
 }
 
 static void on_ended(struct connection *connection, int error)
@@ -335,7 +335,7 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
 
     link->connection.stranger = true;
     links->strangers++;
-    shake(link);
+    await_handshake(link);
     if (links->strangers > links->strangers_max)
         evict_oldest_handshake(links);
 }

@@ -58,7 +58,7 @@ static int read_certificate(struct setup *setup, char *ret_error)
     return certificates_init(&setup->certificates, &setup->node, ret_error);
 }
 
-static void draw(struct node_config *node)
+static void draw_random_ids(struct node_config *node)
 {
     random_fill(&node->run, sizeof(node->run));
     random_fill(&node->seed, sizeof(node->seed));
@@ -112,7 +112,7 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
     *node = setup->node;
     node->loop = loop;
     setup_share_limits(node);
-    draw(node);
+    draw_random_ids(node);
     r = data_dir_open_loop(&setup->data, loop, node->loops, &store->data, ret_error);
     if (r != 0)
         return r;
@@ -298,7 +298,7 @@ int setup_begin(struct setup *setup, const struct config *config, enum setup_mod
     (void)snprintf(setup->node.commit, sizeof(setup->node.commit), "%s", source_commit);
     setup->node.aes = noise_has_aes();
     boot_id_read(setup->node.boot_id);
-    draw(&setup->node);
+    draw_random_ids(&setup->node);
     r = mode == SETUP_DRY_RUN_WITHOUT_ADDRESSES ? 0 : setup_addresses(setup, ret_error);
     if (r == 0)
         r = read_keys(setup, ret_error);
@@ -427,7 +427,7 @@ static int prepare(void *context, struct threads *threads, char *ret_error)
     return r;
 }
 
-static void end_process(void *context)
+static void close_admin(void *context)
 {
     struct setup *setup = context;
 
@@ -451,7 +451,7 @@ static void note_failed_save(const struct setup *setup)
 
 int setup_run(struct setup *setup, char ret_error[static NODE_ERROR_SIZE])
 {
-    const struct threads_hooks hooks = {prepare, end_process, setup};
+    const struct threads_hooks hooks = {prepare, close_admin, setup};
     int r = threads_run(&setup->options, &hooks, ret_error);
 
     if (r < 0)

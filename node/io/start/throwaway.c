@@ -324,7 +324,7 @@ static void kill_child(pid_t *child)
     *child = 0;
 }
 
-static bool is_ready(uint16_t port, const char *path)
+static bool answers_ok(uint16_t port, const char *path)
 {
     const struct sockaddr_in address = loopback(port);
     const struct timeval patience = {.tv_sec = 1};
@@ -348,13 +348,13 @@ static bool is_ready(uint16_t port, const char *path)
 static bool advance_start(struct throwaway *cluster)
 {
     while (cluster->ready < NODES &&
-           is_ready(cluster->ports[cluster->ready][ADMIN_PORT], "/caught-up"))
+           answers_ok(cluster->ports[cluster->ready][ADMIN_PORT], "/caught-up"))
         cluster->ready++;
     if (cluster->ready < NODES || !cluster->has_gateway)
         return cluster->ready == NODES;
     if (cluster->gateway == 0)
         start_gateway(cluster);
-    return is_ready(cluster->http_port, "/readyz");
+    return answers_ok(cluster->http_port, "/readyz");
 }
 
 /* Standard output gets only the addresses, for the program that waits for them. They are written
@@ -416,10 +416,10 @@ static bool is_back(const struct throwaway *cluster, unsigned node)
 {
     for (unsigned i = 0; i < NODES; i++) {
         if (cluster->nodes[i] == 0)
-            return is_ready(cluster->ports[node][ADMIN_PORT], "/healthz");
+            return answers_ok(cluster->ports[node][ADMIN_PORT], "/healthz");
     }
     for (unsigned i = 0; i < NODES; i++) {
-        if (!is_ready(cluster->ports[i][ADMIN_PORT], "/caught-up"))
+        if (!answers_ok(cluster->ports[i][ADMIN_PORT], "/caught-up"))
             return false;
     }
     return true;
