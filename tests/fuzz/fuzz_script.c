@@ -49,7 +49,7 @@ static void eval(struct redis_session *session, const char *name, struct bytes s
     const struct bytes old = bytes_of_string("41");
     const struct bytes arguments[] = {bytes_of_string(name), source, bytes_of_string("1"),
                                       bytes_of_string("k"),  old,    source};
-    struct redis_command *command = redis_command_of(session, arguments, ARRAY_SIZE(arguments));
+    struct redis_command *command = redis_command_new(session, arguments, ARRAY_SIZE(arguments));
     struct redis_state state = {.exists = true, .value = old, .now_ms = 1000, .expires_ms = 9000};
     uint64_t spent_us = 0;
 

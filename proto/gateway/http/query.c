@@ -110,7 +110,8 @@ static bool unescape(struct http_request *request, struct bytes *text, bool plus
     return true;
 }
 
-static bool unwrap(struct http_request *request, const char *name, struct shoal_bytes *text)
+static bool decode_base64_in_place(struct http_request *request, const char *name,
+                                   struct shoal_bytes *text)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
 
@@ -127,7 +128,8 @@ bool http_read_name(struct http_request *request, struct bytes text, struct shoa
     if (!unescape(request, &text, false))
         return false;
     *ret_name = shoal_view(text.data, text.size);
-    return !request->options.base64 || unwrap(request, "the bucket or key", ret_name);
+    return !request->options.base64 ||
+           decode_base64_in_place(request, "the bucket or key", ret_name);
 }
 
 /* `r` and `w`, which cannot be 0, are the quorums that may wait for other regions. */
@@ -200,7 +202,7 @@ static bool finish_texts(struct http_request *request)
         void *field = (char *)&request->options + row->offset;
 
         if ((row->kind == CURSOR || (row->kind == NAME && request->options.base64)) &&
-            !unwrap(request, row->name, field))
+            !decode_base64_in_place(request, row->name, field))
             return false;
         if (row->kind >= NAME && ((struct shoal_bytes *)field)->size > row->max)
             return HTTP_BAD(request, "%s has at most %" PRIu64 " bytes", row->name, row->max);

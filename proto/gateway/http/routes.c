@@ -103,7 +103,7 @@ static bool is_own_host(const struct gateway_settings *settings, struct bytes au
 /* Refuses requests from web pages. A browser's headers reveal those, except for a plain GET to the
  * page's own host. A page can reach the gateway that way if its name is made to resolve to it (DNS
  * rebinding). But it then has no token, and fails the check of the certificate. */
-static bool keep_out_pages(struct http_request *request, struct bytes host)
+static bool keep_out_web_pages(struct http_request *request, struct bytes host)
 {
     const struct bytes site = request->fields[FIELD_FETCH_SITE];
 
@@ -131,7 +131,7 @@ static bool log_in(struct http_request *request)
            http_refuse(request, 401, "unauthorized", HTTP_TOKEN_ADVICE);
 }
 
-static bool refuse_spare(struct http_request *request)
+static bool admit_unless_spare(struct http_request *request)
 {
     if (!request->call.connection->spare)
         return true;
@@ -158,7 +158,7 @@ bool http_admit(struct http_request *request)
     if (request->declared <= UNCHECKED_BODY_SIZE_MAX &&
         !request->fields[FIELD_TRANSFER_ENCODING].data)
         return request->admitted = true;
-    if (!refuse_spare(request) || !log_in(request))
+    if (!admit_unless_spare(request) || !log_in(request))
         return false;
     request->admitted = gateway_token_is_proven(connection) ||
                         !(request->gateway->guarded || request->gateway->needs_guard);
@@ -264,7 +264,7 @@ void http_route(struct http_request *request)
         host = http_split(&path, '/');
     }
     if (((method == HTTP_GET || method == HTTP_HEAD) && serve_monitoring(request, path)) ||
-        !refuse_spare(request) || !keep_out_pages(request, host))
+        !admit_unless_spare(request) || !keep_out_web_pages(request, host))
         return;
     route = find_route(request, is(http_split(&path, '/'), "v1") ? http_split(&path, '/')
                                                                  : bytes_of(NULL, 0));

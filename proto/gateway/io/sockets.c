@@ -94,7 +94,7 @@ static void take_records(struct client_socket *socket, struct bytes arrived)
         give_up_tls(socket);
 }
 
-static bool may_pass(int error)
+static bool is_transient(int error)
 {
     return error == EAGAIN || error == EINTR;
 }
@@ -109,7 +109,7 @@ static void on_socket(struct ev_loop *loop, ev_io *watcher, int events)
                             ? TIGHT_READ_SIZE
                             : READ_SIZE;
     const ssize_t size = events & EV_READ ? recv(watcher->fd, data, room, 0) : -1;
-    const bool is_broken = size < 0 && (events & EV_READ) && !may_pass(errno);
+    const bool is_broken = size < 0 && (events & EV_READ) && !is_transient(errno);
 
     (void)loop;
     if (size > 0 && socket->tls)
@@ -214,8 +214,8 @@ static bool send_wire(struct client_socket *socket)
             return true;
         size = send(socket->watcher.fd, socket->wire.data + socket->sent,
                     socket->wire.size - socket->sent, MSG_NOSIGNAL);
-        if (size < 0 && (may_pass(errno) || !socket->connection->protocol->finishes_input))
-            return may_pass(errno);
+        if (size < 0 && (is_transient(errno) || !socket->connection->protocol->finishes_input))
+            return is_transient(errno);
         /* The client has left, but the kernel still gives us all that it had sent. */
         if (size < 0)
             size = (ssize_t)(socket->wire.size - socket->sent);

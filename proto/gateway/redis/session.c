@@ -63,8 +63,8 @@ static struct redis_command *command_new(struct redis_session *session, struct b
     return command;
 }
 
-struct redis_command *redis_command_of(struct redis_session *session, const struct bytes *arguments,
-                                       unsigned count)
+struct redis_command *redis_command_new(struct redis_session *session,
+                                        const struct bytes *arguments, unsigned count)
 {
     struct redis_command *command = mem_alloc(sizeof(*command) + count * sizeof(*arguments));
 

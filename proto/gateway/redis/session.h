@@ -143,8 +143,8 @@ struct redis_session {
 
 /* session.c */
 /* Allocates a command that a script calls. It borrows the arguments, and is never queued. */
-struct redis_command *redis_command_of(struct redis_session *session, const struct bytes *arguments,
-                                       unsigned count);
+struct redis_command *redis_command_new(struct redis_session *session,
+                                        const struct bytes *arguments, unsigned count);
 unsigned
 /* Returns 1 if the bucket's name is too long to append a database's number. */
 redis_database_count(const struct redis_session *session);

@@ -51,7 +51,7 @@ static void apply_steps(struct script_run *run, struct redis_command *command)
 
 static void call_command(struct script_run *run, const struct bytes *arguments, unsigned count)
 {
-    struct redis_command *command = redis_command_of(run->session, arguments, count);
+    struct redis_command *command = redis_command_new(run->session, arguments, count);
     const struct redis_spec *spec = command->spec;
 
     if (!spec || !(spec->traits & REDIS_SCRIPTED)) {
