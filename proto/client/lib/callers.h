@@ -21,8 +21,10 @@ struct caller {
 struct callers {
     uint64_t next_name;
     uint64_t epoch_us; /* the Unix time at which `now_us` was 0 */
-    bool from_node;    /* it is the cluster's time, and no longer follows this machine's clock */
-    uint64_t told_epoch_us;    /* the same, at least, as registers have demanded it */
+    /* The time in `epoch_us` is the cluster's, and no longer follows this machine's clock. */
+    bool from_node;
+    /* A lower bound for `epoch_us` in new ids, which registers have demanded (callers_pass). */
+    uint64_t told_epoch_us;
     struct idle_caller **idle; /* a stack for each group; NULL before the first write */
 };
 
@@ -32,7 +34,8 @@ void callers_fini(struct callers *callers);
 /* The next id of `caller`. If that is all zeros, one is taken from the group of `key` first. */
 struct request_id callers_draw(struct callers *callers, struct caller *caller, struct bytes key,
                                uint64_t now_us);
-/* Its write has ended. Leaves `caller` all zeros, which it may be already. */
+/* Frees a caller for reuse when its write has ended. Leaves `caller` all zeros, which it may be
+ * already. */
 void callers_return(struct callers *callers, struct caller *caller);
 
 /* A node's time was `unix_ms` at some moment between `asked_us` and `now_us`. */
@@ -41,4 +44,4 @@ void callers_follow_node(struct callers *callers, uint64_t unix_ms, uint64_t ask
 
 /* Later ids have a time above `after_ms`, and stay that far ahead. */
 void callers_pass(struct callers *callers, uint64_t after_ms, uint64_t now_us);
-void callers_trust_clock(struct callers *callers); /* undoes that */
+void callers_trust_clock(struct callers *callers); /* undoes callers_pass */

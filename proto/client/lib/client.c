@@ -16,8 +16,8 @@
 #include "proto/client/lib/watch/waits.h"
 #include "proto/wire/auth.h"
 
-/* An answer of so many bytes is taken only if there is memory: for the buffer that holds it, which
- * may be twice its size, and for its copy. */
+/* A larger answer is accepted only if there is memory for the buffer that holds it, which may be
+ * twice its size, and for its copy. */
 enum { ANSWER_SIZE_LARGE = 1 << 16 };
 
 enum { CROWDED_REQUESTS = 1024 };
@@ -107,7 +107,8 @@ static void close_link(struct client_turn *turn, unsigned index, struct link *li
     }
 }
 
-/* A link that the machine gives up, or that the driver said is closed. */
+/* Records a failure of the node and closes the link, after the machine has given it up or the
+ * driver has reported it closed. */
 static void break_link(struct client_turn *turn, unsigned index, struct link *link,
                        const char *reason)
 {
@@ -124,7 +125,7 @@ static void hang_up(struct client_turn *turn, unsigned index, struct link *link,
     break_link(turn, index, link, reason);
 }
 
-/* Nodes that left the layout and were not named by the user. */
+/* Forgets the nodes that have left the layout, unless the user has named them. */
 static void forget_nodes(struct client_turn *turn)
 {
     struct endpoints *endpoints = &turn->client->endpoints;
@@ -188,7 +189,7 @@ static void take_response(struct client_turn *turn, unsigned index, struct link 
         dispatch_answer(turn, pending, index, link, response);
 }
 
-/* Takes the messages that are complete. False: what came is not an answer. */
+/* Handles the complete messages in the link's input. Returns false if one is not a valid answer. */
 static bool take_messages(struct client_turn *turn, unsigned index, struct link *link)
 {
     size_t at = 0;
@@ -251,8 +252,8 @@ static void probe(struct client_turn *turn, struct link *link)
     dispatch_ask(turn, link, RPC_PING);
 }
 
-/* What has silently dropped one link may have dropped all that were idle. They are asked at the
- * same time, so that a request does not wait for each in turn. */
+/* Whatever has silently dropped one link, such as a firewall, may have dropped all idle ones. They
+ * are probed at the same time, so that a request does not wait for each in turn. */
 static void probe_idle_links(struct client_turn *turn)
 {
     const struct endpoints *endpoints = &turn->client->endpoints;
@@ -268,7 +269,8 @@ static void probe_idle_links(struct client_turn *turn)
     }
 }
 
-/* When this link must be looked at again, UINT64_MAX: never; hangs up if its time is over. */
+/* Probes a silent link, and hangs up if its time is over. Returns when to check it again, or
+ * UINT64_MAX for never. */
 static uint64_t check_link(struct client_turn *turn, unsigned index, struct link *link)
 {
     const struct endpoint *endpoint = &turn->client->endpoints.at[index];
@@ -316,8 +318,9 @@ static uint64_t check_link(struct client_turn *turn, unsigned index, struct link
     return UINT64_MAX;
 }
 
-/* Repeating a register's request is always safe, so it does not wait until its silent node is given
- * up, if another is ready. Returns when to look again. */
+/* Moves a register's request from a silent node to another one that is ready. Repeating such a
+ * request is always safe, so it need not wait until the link is given up. Returns when to check
+ * again. */
 static uint64_t divert(struct client_turn *turn, struct pending *pending)
 {
     const struct endpoints *endpoints = &turn->client->endpoints;
@@ -329,7 +332,8 @@ static uint64_t divert(struct client_turn *turn, struct pending *pending)
         return UINT64_MAX;
     due_us = link->probe_us + CLIENT_DIVERT_US + endpoint_far_us(&endpoints->at[index]);
     pending->avoid = (int)index;
-    /* Asked first, because it dials another node if need be. */
+    /* pick_expects_another is called even before `due_us`, because it dials another node if
+     * necessary. */
     if (!pick_expects_another(turn, pending) || turn->now_us < due_us)
         return turn->now_us < due_us ? due_us : UINT64_MAX;
     link_take_off(link, pending->size, pending->waits);
@@ -414,7 +418,7 @@ static void begin(struct client_turn *turn, struct pending *pending)
     if (client->level != CONSISTENCY_NONE)
         give_level(&pending->request, client->level);
     client->layout_wanted |= turn->now_us >= client->refresh_us;
-    if (client_under_way(client) == 1) /* nobody has looked while the handle was idle */
+    if (client_under_way(client) == 1) /* no health checks have run while the handle was idle */
         client->look_us = UINT64_MAX;
     pending->answers_before = client->answers;
     dispatch_wake(client, pending->deadline_us);
@@ -600,7 +604,7 @@ uint64_t client_wake_us(const struct client *client)
 {
     if (client->has_room && client->pending.waiting.count > 0)
         return 0;
-    /* An idle handle is not woken for a look. */
+    /* An idle handle is not woken for health_look. */
     return client_under_way(client) > 0 ? MIN(client->wake_us, client->look_us) : client->wake_us;
 }
 
@@ -662,8 +666,8 @@ void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now
     if (size == 0)
         return;
     queue_note_sent(client, found, size);
-    /* A large request on a slow way is no silence. If a full socket takes more, the node has read.
-     */
+    /* A large request on a slow network must not count as silence. If a full socket takes more
+     * bytes, the node has read some. */
     if (found->clogged)
         found->probe_us = 0;
     if (!found->probe_us)

@@ -26,21 +26,28 @@
 #include "proto/client/shoal_watch.h"
 
 enum {
-    CLIENT_DIAL_US = 2000 * 1000,     /* to connect */
-    CLIENT_GREET_US = 1000 * 1000,    /* to answer the greeting */
-    CLIENT_SECURE_US = 10000 * 1000,  /* for the TLS handshake and the greeting, as a node allows */
-    CLIENT_SILENCE_US = 300 * 1000,   /* of a link that owes answers, before it is asked */
-    CLIENT_PROBE_US = 1000 * 1000,    /* to answer that */
-    CLIENT_DIVERT_US = 200 * 1000,    /* to answer that, before registers try another node */
-    CLIENT_IDLE_US = 1000 * 1000,     /* a link that was idle so long may have been dropped */
-    CLIENT_NEXT_US = 500 * 1000,      /* to connect or greet, while a name has untried addresses */
-    CLIENT_GRACE_US = 500 * 1000,     /* past a request's deadline, for the answer's way home */
-    CLIENT_PAUSE_US = 20 * 1000,      /* before the first repetition; doubles */
-    CLIENT_LAYOUT_US = 500 * 1000,    /* between two questions for the layout */
-    CLIENT_REFRESH_US = 30000 * 1000, /* age at which a request has the layout asked for again */
+    CLIENT_DIAL_US = 2000 * 1000,    /* to connect */
+    CLIENT_GREET_US = 1000 * 1000,   /* to answer the greeting */
+    CLIENT_SECURE_US = 10000 * 1000, /* for the TLS handshake and the greeting, as a node allows */
+    /* A link that owes answers is probed with a ping after this much silence. */
+    CLIENT_SILENCE_US = 300 * 1000,
+    CLIENT_PROBE_US = 1000 * 1000, /* to answer the probe */
+    /* Requests for registers try another node when a probe has been unanswered for this long. */
+    CLIENT_DIVERT_US = 200 * 1000,
+    CLIENT_IDLE_US = 1000 * 1000, /* a link that was idle so long may have been dropped */
+    CLIENT_NEXT_US = 500 * 1000,  /* to connect or greet, while a name has untried addresses */
+    /* The client waits this long past a request's deadline, because the answer may be on its
+     * way. */
+    CLIENT_GRACE_US = 500 * 1000,
+    CLIENT_PAUSE_US = 20 * 1000,   /* before the first repetition; doubles */
+    CLIENT_LAYOUT_US = 500 * 1000, /* between two questions for the layout */
+    /* A request triggers a refresh of a layout that is older than this. */
+    CLIENT_REFRESH_US = 30000 * 1000,
     CLIENT_REFRESH_SOON_US = 2000 * 1000, /* the same for a layout that lacks addresses */
-    CLIENT_SHUN_US = 5000 * 1000,    /* for which other nodes are preferred to one that refused */
-    CLIENT_PATIENCE_US = 250 * 1000, /* of a request, for a better node that is being dialled */
+    /* For this long after a node has refused a request, other nodes are preferred. */
+    CLIENT_SHUN_US = 5000 * 1000,
+    /* A request waits at most this long for a better node that is being dialled. */
+    CLIENT_PATIENCE_US = 250 * 1000,
     CLIENT_CLUSTER_ID_SIZE = 17,
     CLIENT_ZONE_SIZE = 64,
     /* A register keeps 128 outcomes, so writes in greater number would push out each other's. */
@@ -99,7 +106,7 @@ struct client {
     bool routing;
     char *token;                             /* NULL: none */
     char cluster_id[CLIENT_CLUSTER_ID_SIZE]; /* "": not known yet */
-    uint64_t timestamp_us;                   /* that the next lww write must exceed */
+    uint64_t timestamp_us;                   /* the next lww write must exceed it */
     struct endpoints endpoints;
     struct pending_table pending;
     struct route route;
@@ -111,17 +118,18 @@ struct client {
     struct map overwriters;      /* 1 + the last slot in a key's line (overwrites.h) */
     unsigned turn;               /* whose turn it is, where any node will do */
     unsigned layout_turn;        /* the endpoint that is asked for the layout next */
-    uint64_t refresh_us;         /* from then on a request makes the layout wanted */
-    uint64_t layout_us;          /* not to be asked for before */
+    uint64_t refresh_us;         /* from then on, a request triggers a refresh of the layout */
+    uint64_t layout_us;          /* the layout is not requested before this time */
     bool layout_wanted;
-    bool layout_is_from_unfit;            /* so it holds only until a fit node is connected */
+    /* The layout came from an unfit node, so it is requested again when a fit node is connected. */
+    bool layout_is_from_unfit;
     char zone[CLIENT_ZONE_SIZE];          /* "": none */
     enum consistency level;               /* for requests that name none; CONSISTENCY_NONE: none */
     uint64_t round_trip_us;               /* the shortest time in which the region has answered */
     uint64_t look_us, ping_us;            /* health.h; UINT64_MAX: nothing is due */
     bool ignores_unfit, ignores_slow;     /* too many nodes ail to avoid them (health.h) */
     bool has_room;                        /* a link's output is no longer full (queue.h) */
-    uint32_t answers;                     /* counts them, and wraps around */
+    uint32_t answers;                     /* the number of answers so far; wraps around */
     uint64_t patience_us, hurry_until_us; /* see queue_hurry; 0: callers wait for their timeouts */
     /* Optional. True: the caller of this unsent request has left, so it fails at once. */
     bool (*is_unwanted)(uint64_t tag);
@@ -138,7 +146,7 @@ MUST_CHECK int client_expect_cluster(struct client *client, const char *cluster_
 /* As shoal_set_zone. */
 MUST_CHECK int client_set_zone(struct client *client, const char *zone);
 
-/* Takes a request. An outcome of enum shoal_outcome, -ENOMEM, or 0. */
+/* Submits a request. Returns 0, an outcome of enum shoal_outcome, or -ENOMEM. */
 MUST_CHECK int client_submit(struct client *client, const struct shoal_request *request,
                              uint64_t now_us, struct client_effects *effects, uint64_t *ret_id);
 MUST_CHECK int client_submit_batched(struct client *client, const struct shoal_request *request,
@@ -185,19 +193,23 @@ void client_step(struct client *client, const struct client_event *event,
                  struct client_effects *effects);
 uint64_t client_wake_us(const struct client *client); /* UINT64_MAX: nothing will be due */
 
-/* Where a link is to go, borrowed until the next step; NULL: it was given up meanwhile. */
+/* Returns the address of a link's node, which is valid until the next step. Returns NULL if the
+ * link has been given up. */
 const char *client_address(const struct client *client, uint64_t link);
 
-/* Tells how many addresses the name has that a link dials: `attempt` counts through them. */
+/* The driver reports how many addresses the link's host name has. An effect's `attempt` selects one
+ * of them. */
 void client_resolved(struct client *client, uint64_t link, unsigned addresses);
 
-/* Tells that a lookup has blocked the driver so long. Dials get that much more time. */
+/* The driver reports that a name lookup has blocked it for this long. Dials get that much more
+ * time. */
 void client_blocked(struct client *client, uint64_t blocked_us);
 
-/* What waits to be sent on a link, and how much of it was. */
+/* client_output returns the link's unsent bytes, and the driver reports with client_sent how many
+ * of them it has sent. */
 struct bytes client_output(const struct client *client, uint64_t link);
 void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now_us);
-/* Tells that the link's socket takes no more for now. */
+/* The driver reports that the link's socket is full. */
 void client_clogged(struct client *client, uint64_t link);
 
 /* Takes the reply to one request (`id` 0: to any); false: there is none yet. */

@@ -69,7 +69,8 @@ void dispatch_pause(struct client_turn *turn, struct pending *pending, uint64_t 
     dispatch_wake(turn->client, MIN(pending->resume_us, pending->deadline_us));
 }
 
-/* Writes are repeated under their id only, so each has one. Newer ones are greater. */
+/* Gives a write a request id, unless it has one, because a write is repeated only under its id.
+ * Newer ids are greater. */
 static void give_request_id(struct client *client, struct rpc_options *options, uint64_t now_us)
 {
     uint64_t serial = ++client->request_serial;
@@ -177,7 +178,7 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
         overwrites_note_sent(turn, pending);
 }
 
-/* False: too many writes of its register are under way. */
+/* Counts a register's write at its gate. Returns false if too many writes are under way there. */
 static bool admit(struct client *client, struct pending *pending)
 {
     if (pending->gate == 0 || pending->admitted)
@@ -449,15 +450,16 @@ static bool ends_change(const struct pending *pending, enum rpc_error error)
             (pending->request.change.counts && pending->reply.may_apply != 0));
 }
 
-/* The node expects that its trouble will pass, as while a register's owners restart. An attempt
- * without time would turn its clear refusal into a timeout. A watch repeats by itself. */
+/* Returns whether the node expects its trouble to pass soon, as while a register's owners restart,
+ * and enough time is left. An attempt with too little time would turn a clear refusal into a
+ * timeout. A watch is left out, because it repeats by itself. */
 static bool helps_soon(const struct client_turn *turn, const struct pending *pending)
 {
     return pending->reply.retry_after_ms >= 0 && pending->reply.retry_after_ms <= SOON_MS &&
            !pending->waits && turn->now_us + SOON_MARGIN_US < pending->deadline_us;
 }
 
-/* Takes a node's error. False: the error is final. */
+/* Arranges another attempt after a node's error. Returns false if the error is final. */
 static bool try_again(struct client_turn *turn, struct pending *pending, unsigned index,
                       struct link *link, enum rpc_error error)
 {
@@ -473,7 +475,8 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
         turn->client->layout_us = MIN(turn->client->layout_us, turn->now_us + CLIENT_PAUSE_US);
     }
     shun(&turn->client->endpoints.at[index], error, turn->now_us);
-    if (soon && pending->attempts > SOON_ATTEMPTS) { /* neither they nor their pauses grow */
+    /* While a retry will soon help, neither the count of attempts nor the pauses grow. */
+    if (soon && pending->attempts > SOON_ATTEMPTS) {
         pending->read_repeats += pending->attempts - SOON_ATTEMPTS;
         pending->attempts = SOON_ATTEMPTS;
     }
@@ -524,7 +527,8 @@ static bool try_register_again(struct client_turn *turn, struct pending *pending
     return try_again(turn, pending, index, link, error);
 }
 
-/* Answers that are not taken may be large. A single one is always kept. */
+/* Limits the memory of the replies that the caller has not taken yet. A single reply may exceed the
+ * limit, but a large one always needs free memory. */
 static bool room_for(const struct pending_table *table, size_t size)
 {
     return (table->reply_bytes == 0 || table->reply_bytes + size <= SHOAL_REPLY_BYTES_MAX) &&
@@ -648,7 +652,8 @@ void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned i
                                       : "there was no time to ask another");
 }
 
-/* Says why nobody could be asked: who failed last, or that all were busy. */
+/* Fails a request that was never sent. The message says that the links were busy, or which node
+ * failed last. */
 static void fail_unsent(struct client_turn *turn, struct pending *pending, unsigned timeout_ms)
 {
     const struct endpoints *endpoints = &turn->client->endpoints;
@@ -675,7 +680,8 @@ static void fail_unsent(struct client_turn *turn, struct pending *pending, unsig
     }
 }
 
-/* Says why it was repeated, too, where that was a connection that failed. */
+/* Fails a request that has timed out between attempts. If a connection has failed, the message says
+ * so. */
 static void fail_repeated(struct client_turn *turn, struct pending *pending, unsigned timeout_ms)
 {
     const struct endpoint *last = &turn->client->endpoints.at[pending->avoid];

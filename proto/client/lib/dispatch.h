@@ -6,26 +6,27 @@
 
 #include "proto/client/lib/client.h"
 
-/* One call into the machine: what everything below needs. */
+/* The arguments that all functions need during one call into the machine. */
 struct client_turn {
     struct client *client;
     struct client_effects *effects;
     uint64_t now_us;
 };
 
-/* The msgid of what the machine asks for itself: this bit, and the method. */
+/* The machine's own requests have this bit in their msgid, together with the method. */
 #define DISPATCH_OWN_MSGID UINT32_C(0x80000000)
 
 void dispatch_emit(struct client_turn *turn, enum client_effect_kind kind, uint64_t link,
                    unsigned attempt);
-void dispatch_wake(struct client *client, uint64_t at_us); /* not later than this */
+void dispatch_wake(struct client *client, uint64_t at_us); /* wakes the machine by `at_us` */
 
 /* Asks something on the machine's own behalf. */
 void dispatch_ask(struct client_turn *turn, struct link *link, enum rpc_method method);
 void dispatch_write(struct client_turn *turn, struct link *link, const struct rpc_request *request);
 void dispatch_pause(struct client_turn *turn, struct pending *pending, uint64_t pause_us);
 
-/* Sends what waits to links that have room; dials where there are none; fails what is hopeless. */
+/* Sends waiting requests on links that have room, and dials nodes if there are no such links. Fails
+ * the requests if no node can be reached. */
 void dispatch_waiting(struct client_turn *turn);
 
 /* The request that awaits the answer with this msgid, which no longer counts as under way on the
@@ -35,8 +36,8 @@ struct pending *dispatch_answered(struct client_turn *turn, struct link *link, u
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
                      struct link *link, const struct rpc_response *response);
 bool dispatch_may_repeat(const struct client_turn *turn, const struct pending *pending);
-/* Its link broke: repeats it, or fails it. */
+/* Repeats or fails a request whose link has broken. */
 void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned index,
                    const char *reason);
-/* Its time is over. */
+/* Fails a request whose time is over. */
 void dispatch_expired(struct client_turn *turn, struct pending *pending);

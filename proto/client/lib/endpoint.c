@@ -39,7 +39,8 @@ bool endpoint_address_valid(const char *address)
     char *end;
     unsigned long port;
 
-    /* It is shown to people, and nodes tell addresses too. */
+    /* Only printable characters are allowed, because an address is shown to people and may come
+     * from the network. */
     for (const char *at = address; *at; at++) {
         if (*at <= ' ' || *at > '~')
             return false;
@@ -131,7 +132,8 @@ struct link *endpoint_lock_link(const struct endpoints *endpoints, unsigned inde
     return &endpoints->at[index].links[lock_lane(endpoints)];
 }
 
-/* A link that owes an answer to a probe is not given more to lose. */
+/* A link with an unanswered probe may be dead, so it gets no more requests, unless the probe is
+ * routine. */
 static bool link_answers(const struct link *link)
 {
     return link->state == LINK_UP && (!link->probe_us || link->routine_probe);

@@ -22,7 +22,8 @@ enum {
     ENDPOINT_REASON_SIZE = 320,
     LINK_SLOT_BITS = 17,        /* of a link's id */
     ENDPOINT_ADDRESSES_MAX = 8, /* of one name; more are tried, but not waited for */
-    ENDPOINT_ROUNDS = 2,        /* in vain, before a node is hopeless */
+    /* A node is hopeless when each of its addresses has failed this many times. */
+    ENDPOINT_ROUNDS = 2,
 };
 
 enum link_state {
@@ -62,24 +63,27 @@ struct link {
     enum link_state state;
     uint64_t since_us;  /* when it entered this state */
     uint64_t heard_us;  /* last byte from it, or the moment it was given work after being idle */
-    uint64_t probe_us;  /* when it was asked whether it lives; 0: no question is open */
+    uint64_t probe_us;  /* when the unanswered probe was sent; 0: there is none */
     uint64_t secure_us; /* TLS: until then the node may take for the handshake and the greeting */
     unsigned under_way, under_way_max;
     unsigned quarters_max; /* another limit of `under_way`, times four (queue_hurry) */
     struct link_answers answers;
     uint64_t under_way_bytes;
-    unsigned waits; /* of those under way: they wait for a change, and their bytes do not count */
-    bool routine_probe; /* it owed only such answers when it was asked */
+    /* How many of the requests under way wait for a change. Their bytes are not counted. */
+    unsigned waits;
+    /* When the link was probed, all of its requests were waiting for a change. */
+    bool routine_probe;
     bool knows_waits, takes_read_deadlines;
     bool layout_asked;
     struct remote_clock clock;
     uint64_t clock_asked_us; /* 0: no question is open */
 
-    bool late; /* an answer was, so the next look checks the node with a ping */
+    /* An answer came late, so the next health_look checks the node with a ping. */
+    bool late;
     enum link_ping ping;
     uint64_t ping_us; /* when the last one was sent */
-    unsigned looks;   /* since then */
-    uint64_t busy_us; /* until then with large messages */
+    unsigned looks;   /* the runs of health_look since that ping */
+    uint64_t busy_us; /* until then, large messages may delay a ping */
 
     enum greeting_step step;
     bool tells_cluster;                 /* its `hello` has the key `cluster_id` */
@@ -107,13 +111,13 @@ struct link {
     struct buffer in, out;
 };
 
-/* What ails a node, and until when (health.h). */
+/* Whether a node is unfit or slow, and when to check for its recovery (health.h). */
 struct node_health {
     bool unfit, slow;
     bool cut_off;         /* the reason for `unfit` */
     unsigned quick_pings; /* in a row */
-    uint64_t ping_us;     /* the next one, not before */
-    uint64_t pause_us;    /* before the first one */
+    uint64_t ping_us;     /* the earliest time for the next recovery ping */
+    uint64_t pause_us;    /* the delay before the first recovery ping */
     uint64_t recovered_us;
 };
 
@@ -132,10 +136,10 @@ struct endpoint {
     uint64_t shortest_us, zone_shortest_us;
     struct node_health health;
     unsigned dials;
-    unsigned addresses;     /* of its name, as far as is known; 0 or 1: nothing to choose */
+    unsigned addresses;     /* how many its name is known to have */
     unsigned failures;      /* since it last answered */
-    uint64_t failed_us;     /* the last one */
-    uint64_t retry_us;      /* not before */
+    uint64_t failed_us;     /* the time of the last failure */
+    uint64_t retry_us;      /* it is not dialled before this time */
     bool unauthorized;      /* it failed by refusing this client */
     uint64_t shunned_us[2]; /* until then reads [0] and writes [1] prefer other nodes */
     char reason[ENDPOINT_REASON_SIZE];
@@ -165,7 +169,8 @@ const char *endpoint_without_scheme(const char *node, bool *ret_tls);
 int endpoints_add(struct endpoints *endpoints, const char *address);
 void endpoint_forget(struct endpoints *endpoints, unsigned index); /* its links must be gone */
 
-/* The link with this id and whose it is; NULL: it is gone. */
+/* Returns the link with this id, or NULL if it is gone. `ret_index` gets the index of its
+ * endpoint. */
 struct link *endpoints_link(const struct endpoints *endpoints, uint64_t id, unsigned *ret_index);
 
 /* The least busy link that is up and has room; NULL: none. */
@@ -201,9 +206,9 @@ static inline unsigned link_slot(uint64_t id)
 
 void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, uint64_t now_us);
 void link_reset(struct link *link);                               /* to LINK_NONE */
-void link_take_off(struct link *link, uint64_t size, bool waits); /* a request under way */
+void link_take_off(struct link *link, uint64_t size, bool waits); /* uncounts one request */
 
-/* What waits for a node allow for its distance: two round trips. */
+/* Returns the time that is added to waits for a node to allow for its distance: two round trips. */
 static inline uint64_t endpoint_far_us(const struct endpoint *endpoint)
 {
     return 2 * (uint64_t)round_trip_far_ms(&endpoint->round_trip) * 1000;

@@ -210,8 +210,8 @@ static void note_hello(const struct client_turn *turn, struct link *link,
     timing_note_clocks(turn, link, hello, link->since_us);
 }
 
-/* The last step for a node of the handle's cluster. One of another region is asked for addresses
- * first, if `may_ask`. */
+/* The last step of the greeting, for a node of the handle's cluster. Returns whether the link may
+ * come up. With `may_ask`, a node of another region is asked for addresses before it is refused. */
 static bool check_region(struct client_turn *turn, struct link *link, bool may_ask)
 {
     if (regions_admit(turn->client, link))

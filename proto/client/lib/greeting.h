@@ -15,7 +15,8 @@ void greeting_begin(struct client_turn *turn, struct link *link);
 /* Takes an answer to `hello` or `layout` while the link is LINK_GREETING. True: it is up now. */
 bool greeting_answer(struct client_turn *turn, struct link *link,
                      const struct rpc_response *response);
-/* The node answered under a layout, so it has a cluster. May begin the greeting again. */
+/* Call it when the node's answer names a layout, which shows that it has joined a cluster. It may
+ * begin the greeting again. */
 void greeting_saw_layout(struct client_turn *turn, struct link *link, uint64_t digest);
 
 /* What the settings of the link's node say about a bucket. */

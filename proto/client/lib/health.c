@@ -5,7 +5,7 @@
 #include "proto/msgpack/read.h"
 
 enum {
-    LATE_LOOKS = 2,       /* a node is slow if a ping stays unanswered for so many */
+    LATE_LOOKS = 2,       /* a node is slow if a ping stays unanswered for this many looks */
     ROUND_TRIPS = 3,      /* each limit grows by so many of the zone's shortest round trip */
     PING_US = 250 * 1000, /* between two pings that check a node, or that go to a slow one */
     UNFIT_PING_US = 1000 * 1000,
@@ -70,7 +70,7 @@ void health_note_unfit(struct client_turn *turn, unsigned index, struct bytes wo
     health_limit_avoiding(turn->client);
 }
 
-/* Of the layout's addresses, without those that have failed or are cut off. */
+/* Counts the layout's addresses, except those that have failed or are cut off. */
 struct census {
     unsigned all, unfit;
     unsigned ailing; /* slow, or avoided for being unfit */

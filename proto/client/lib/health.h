@@ -50,19 +50,22 @@ void health_note_answer(struct client_turn *turn, unsigned index, struct link *l
  * the shortest round trip of each zone: after any answer, and after a new layout. */
 void health_note_round_trip(struct client *client, struct endpoint *endpoint, uint64_t took_us);
 void health_measure_zones(struct client *client);
-/* So many bytes of large messages were sent or received. A ping may have to wait for them. */
+/* Notes that `size` bytes of large messages were sent or received. A ping may have to wait for
+ * them. */
 void health_note_bulk(struct link *link, size_t size, uint64_t now_us);
 
-/* A link has been given work. */
+/* Schedules health_look, for example because a link has been given work. */
 static inline void health_look_soon(struct client_turn *turn)
 {
     if (turn->client->look_us == UINT64_MAX && turn->client->routing)
         turn->client->look_us = turn->now_us + HEALTH_LOOK_US;
 }
 
-/* At `look_us`: pings a node that is late, and finds it slow if that ping is late too. */
+/* Runs at `look_us`. It pings a node whose answers are late, and marks the node as slow if the ping
+ * is late too. */
 void health_look(struct client_turn *turn);
-/* With a request from `ping_us` on: asks the avoided nodes whether they have recovered. */
+/* Pings the avoided nodes to find out whether they have recovered. It runs when a request is
+ * submitted at or after `ping_us`. */
 void health_ping_avoided(struct client_turn *turn);
 /* Takes the answer to either ping. */
 void health_take_ping(struct client_turn *turn, unsigned index, struct link *link,

@@ -4,7 +4,8 @@
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/client/shoal.h"
 
-/* A context or another of these that is given and would not be sent is a slip that costs data. */
+/* An option that is given but not named in `set` would not be sent. For a context, a ttl or `lww`,
+ * that mistake could cost data. */
 static const char *naming_mistake(const struct shoal_options *options)
 {
     const uint32_t known = option_bits_from_wire(RPC_OPTIONS_ALL) | SHOAL_OPTION_NODE_READS;

@@ -15,10 +15,10 @@
 
 #include "proto/client/lib/dispatch.h"
 
-/* For a new request. Unless it is the first in its key's line, it is paused until it is. */
+/* Adds a new request to its key's line, and pauses it until it is the first there. */
 void overwrites_line_up(struct client_turn *turn, struct pending *pending);
 /* These are for a request in a line, after each attempt and when it has ended. */
 void overwrites_note_sent(struct client_turn *turn, struct pending *pending);
 void overwrites_leave_line(struct client_turn *turn, struct pending *pending);
-/* For a write that has failed. True: it will begin anew with its read. */
+/* Call it for a write that has failed. Returns true if the write will begin again with its read. */
 bool overwrites_read_again(struct client_turn *turn, struct pending *pending);

@@ -10,7 +10,8 @@
 
 enum { SLOT_BITS = 15, KEPT_SLOTS_MAX = 1024, TRIMMED_ABOVE = 1024 };
 
-/* A larger request is taken only if there is memory: as it is kept, and as it is sent. */
+/* A larger request is accepted only if there is memory both for its stored copy and for its encoded
+ * form. */
 enum { REQUEST_SIZE_LARGE = 4 << 10 };
 
 static_assert((int)SHOAL_ONE == (int)RPC_QUORUM_ONE && (int)SHOAL_ALL == (int)RPC_QUORUM_ALL &&
@@ -141,7 +142,7 @@ static bool view_valid(struct shoal_bytes view)
     return view.data || view.size == 0;
 }
 
-/* It is sent as it is, so it must be exactly one value. */
+/* A packed parameter is sent as it is, so it must be exactly one MessagePack value. */
 static bool parameter_valid(const struct shoal_request *request)
 {
     const struct bytes packed = bytes_of(request->value.data, request->value.size);

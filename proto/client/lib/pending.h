@@ -13,7 +13,8 @@
 enum {
     PENDING_NONE = UINT16_MAX, /* no slot */
     PENDING_ATTEMPTS_MAX = 8,
-    PENDING_REFUSALS_MAX = 3, /* after which another node is asked; the next one is final */
+    /* A request tries another node after at most this many refusals. The next refusal is final. */
+    PENDING_REFUSALS_MAX = 3,
 };
 
 static_assert(SHOAL_REQUESTS_MAX <= 1 << 15, "a slot is 15 bits of a msgid");
@@ -44,7 +45,7 @@ struct pending {
     uint64_t submitted_us;
     uint64_t deadline_us; /* the request's own; the answer may take a little longer */
     uint64_t resume_us, sent_us;
-    unsigned load;           /* of its link when it was sent, with itself */
+    unsigned load;           /* the requests on its link when it was sent, including itself */
     uint32_t answers_before; /* the client's count of answers at its submission */
     uint64_t link;           /* that it was last given to; 0: none yet */
     uint64_t size;           /* what it adds to its link's bytes under way */
@@ -69,10 +70,12 @@ struct pending {
     unsigned stale_ids;   /* attempts under earlier ids; they are not in `attempts` */
 
     enum pending_read read;
-    unsigned read_repeats; /* and attempts that only waited for the cluster; not in `attempts` */
-    struct buffer context; /* that was read */
-    struct {               /* overwrites.h */
-        uint64_t line;     /* a hash of its key */
+    /* Repeats of the read, and attempts that only waited for the cluster. They are not in
+     * `attempts`. */
+    unsigned read_repeats;
+    struct buffer context;     /* that was read */
+    struct {                   /* overwrites.h */
+        uint64_t line;         /* a hash of its key */
         uint64_t read_options; /* the bits of `set` that its context has replaced */
         bool in_line;
         uint16_t before, behind; /* its neighbours there */
@@ -85,7 +88,7 @@ struct pending {
     struct shoal_reply reply;
 };
 
-/* First in, first out, but anything may leave. */
+/* A FIFO list, from which any element can be removed. */
 struct pending_list {
     uint16_t first, last;
     unsigned count;
@@ -114,11 +117,12 @@ MUST_CHECK int pending_check_batched(const struct shoal_request *request);
 /* The same for a register. `ret_plain` is the part of it that pending_add takes. */
 MUST_CHECK int pending_check_register(const struct shoal_register_request *request,
                                       struct shoal_request *ret_plain);
-/* Adds the other part. */
+/* Adds the options of a register's request that pending_add has not taken. */
 void pending_set_register(struct pending *pending, const struct shoal_register_request *request);
 
-/* A slot for a request, copied, in PENDING_WAITING and at the end of that list. SHOAL_E_FULL: the
- * table is full, by number or by bytes. -ENOMEM. Pointers to other slots die. */
+/* Copies a request into a free slot, at the end of the list `waiting`. Returns SHOAL_E_FULL if the
+ * table has too many requests or bytes, or -ENOMEM. The table may move, which invalidates pointers
+ * to other slots. */
 MUST_CHECK int pending_add(struct pending_table *table, const struct shoal_request *request,
                            uint64_t now_us, struct pending **ret_pending);
 /* The same for a lock's request, which goes to the front of that list and takes a kept slot. */

@@ -60,7 +60,8 @@ void pick_dial(struct client_turn *turn, unsigned index)
     (void)dial(turn, index);
 }
 
-/* A link that is ready now. One that is busy makes a further one be dialled beside it. */
+/* Returns a link to the node that is ready now, or NULL. If there is none or it is busy, a further
+ * one is dialled. */
 static struct link *use(struct client_turn *turn, const struct pending *pending, unsigned index)
 {
     struct link *link = ready_for(turn->client, pending, index);
@@ -92,8 +93,9 @@ static bool eligible(const struct client *client, const struct pending *pending,
             !is_unfit_for(client, pending, &client->endpoints.at[index].health));
 }
 
-/* A request prefers the node with the lowest: one that is not shunned or the soonest no longer,
- * then one that is not slow, then one in its zone. RANK_NONE: it may not go there. */
+/* A request prefers the node with the lowest rank. What counts first is how long a node is still
+ * shunned, then whether it is slow, and then whether it is outside the client's zone. RANK_NONE
+ * means that the request may not go there. */
 static uint64_t rank_of(const struct client_turn *turn, const struct pending *pending, int index,
                         enum choice choice)
 {
@@ -131,8 +133,8 @@ static bool is_bulk(const struct client *client, const struct pending *pending)
     return pending->batched && client_under_way(client) >= BULK_KEYS;
 }
 
-/* Whether its first connection has just begun, and nothing speaks against it. Bulk waits for an
- * older one too. */
+/* Returns whether the node's first connection has just begun, and the node has neither failed nor
+ * is avoided. A bulk request also waits for a connection that began earlier. */
 static bool is_coming(const struct client_turn *turn, const struct pending *pending, unsigned index)
 {
     const struct endpoint *endpoint = &turn->client->endpoints.at[index];

@@ -13,6 +13,7 @@ struct link *pick_link(struct client_turn *turn, struct pending *pending);
 bool pick_finds_fit(struct client_turn *turn, struct pending *pending);
 /* Whether a node that has not refused this request is likely to be ready soon; dials one. */
 bool pick_expects_another(struct client_turn *turn, const struct pending *pending);
-void pick_dial(struct client_turn *turn, unsigned index); /* unless it is open or left alone */
+/* Dials the node, unless it has an idle link, is being dialled, or has failed recently. */
+void pick_dial(struct client_turn *turn, unsigned index);
 /* No link is ready: dials a few nodes. */
 void pick_dial_some(struct client_turn *turn);

@@ -118,7 +118,8 @@ void queue_hurry(struct client *client, uint64_t patience_us, uint64_t until_us)
 {
     const struct endpoints *endpoints = &client->endpoints;
 
-    /* What is under way now takes at least that long, so half of it is enough. */
+    /* The requests under way now take at least `patience_us`, so each link's window begins at half
+     * of their number. */
     for (unsigned i = 0; !client->patience_us && i < endpoints->count; i++) {
         for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
             struct link *link = &endpoints->at[i].links[lane];

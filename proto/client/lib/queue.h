@@ -30,9 +30,11 @@ bool queue_expects_room(struct client_turn *turn, unsigned index);
 
 void queue_note_answer(struct client_turn *turn, const struct pending *pending, struct link *link,
                        size_t size);
-/* Callers give up after `patience_us`. That holds until `until_us`, unless it is told again. */
+/* Reports that callers give up after `patience_us`. That holds until `until_us`, unless a later
+ * call extends it. */
 void queue_hurry(struct client *client, uint64_t patience_us, uint64_t until_us);
-/* These two are for a client in such a hurry: after each answer, and before it sends. */
+/* While queue_hurry is in effect, the first is called after each answer, and the second before
+ * requests are sent. */
 void queue_note_haste(struct client_turn *turn, const struct pending *pending, struct link *link);
 void queue_review_hurry(struct client_turn *turn);
 

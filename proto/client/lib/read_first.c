@@ -94,8 +94,8 @@ static void take_context(struct pending *pending)
     options->set |= RPC_OPTION_CONTEXT;
 }
 
-/* A node before 0.3 gave no context, as the key never had a value: answers the delete as it would.
- */
+/* Answers a delete as the node would have. It is for nodes before 0.3, which give no context for a
+ * key that never had a value. */
 static void answer_nothing_to_delete(struct pending *pending, uint64_t layout)
 {
     const struct rpc_options *options = &pending->request.options;
@@ -130,7 +130,8 @@ static void answer_nothing_to_delete(struct pending *pending, uint64_t layout)
                      false, node);
 }
 
-/* Then the node refuses the write, and says why. */
+/* Returns whether a write quorum exceeds the number of copies. Such a write is sent, so that the
+ * node refuses it and says why. */
 static bool asks_too_many(const struct rpc_options *options, int32_t copies)
 {
     return copies > 0 && (((options->set & RPC_OPTION_W) && options->w > copies) ||

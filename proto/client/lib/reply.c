@@ -60,7 +60,7 @@ static void fill_details(struct shoal_reply *reply, const msgpack_object *detail
         reply->retry_after_ms = (int64_t)retry_after_ms;
 }
 
-/* A view into the response, as the same bytes of its copy. */
+/* Translates a view into the response to a view of the same bytes in the reply's copy. */
 static struct shoal_bytes copied(const struct shoal_reply *reply, struct bytes result,
                                  struct bytes view)
 {
@@ -71,7 +71,7 @@ static struct shoal_bytes copied(const struct shoal_reply *reply, struct bytes r
     return (struct shoal_bytes){view.size ? copy + (view.data - result.data) : copy, view.size};
 }
 
-/* What a result has that takes memory besides its own bytes. */
+/* The parts of a result that need memory in addition to the result's own bytes. */
 struct parts {
     bool head;
     struct bytes reason;            /* of a failure */
@@ -251,8 +251,8 @@ static char *take_memory(struct shoal_reply *reply, const struct parts *parts, s
     return copy_printable(text, name);
 }
 
-/* Nodes of released versions give no reasons, so their words must do. Add no rows for new errors.
- */
+/* Derives the reason from the error's message, for older nodes that send no reason. Add no rows for
+ * new errors. */
 static enum rpc_reason reason_of_words(const struct rpc_response *response)
 {
     static const struct {

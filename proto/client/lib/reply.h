@@ -7,13 +7,14 @@
 #include "proto/client/shoal_register.h"
 #include "proto/wire/rpc.h"
 
-/* Everything unknown or empty; `ok` for reply_fail or reply_fill, and for shoal_reply_fini. */
+/* Sets all fields to unknown or empty. The reply is then ready for reply_fail, reply_fill or
+ * shoal_reply_fini. */
 void reply_init(struct shoal_reply *reply, enum shoal_method method);
 
 /* A node may be cut off from most other nodes, or from one. */
 enum fitness { FITNESS_FIT, FITNESS_UNFIT, FITNESS_CUT_OFF };
 
-/* Of the word that an answer has as `unfit`. */
+/* Classifies the word in an answer's `unfit`. */
 static inline enum fitness fitness_of(struct bytes word)
 {
     if (word.size == 0)
@@ -44,7 +45,7 @@ struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_respon
 /* Turns the result of a change or of a get with `typed` into `malformed`, if it is. */
 void reply_check_typed(struct shoal_reply *reply, const char *node);
 
-/* A failure of the client's own. */
+/* Fills in a failure that the client itself has found. */
 void reply_fail(struct shoal_reply *reply, const char *code, enum rpc_reason reason,
                 const char *node, const char *message);
 
@@ -57,7 +58,7 @@ bool reply_has_reason(const struct shoal_reply *reply, enum rpc_reason reason);
 #define REPLY_UNCONFIRMED "unconfirmed"
 void reply_replace_reason(struct shoal_reply *failure, const char *reason);
 
-/* Of a put's reply. `ret_copy` gets memory of its own. */
+/* Copies the reply to a put. `ret_copy` gets memory of its own. */
 void reply_copy(struct shoal_reply *ret_copy, const struct shoal_reply *reply);
 
 bool reply_may_pass(const struct shoal_reply *failure); /* waiting may help */

@@ -40,7 +40,8 @@ struct loops {
     unsigned first, count;
 };
 
-/* What a member says of its loops; one that says nothing has one. False: nonsense. */
+/* Finds the ports of a member's loops. `ret_ports` is NULL for a member with a single loop. Returns
+ * false if there are too many. */
 static bool find_ports(const msgpack_object *member, const msgpack_object_array **ret_ports)
 {
     const msgpack_object *ports = unpack_find(member, "ports");
@@ -86,7 +87,7 @@ static bool decode_nodes(struct route *route, const msgpack_object_array *member
         if (!find_ports(&members->ptr[i], &ports))
             return false;
         if (ports && route->node_count + ports->size + members->size - i > ROUTE_NODES_MAX)
-            ports = NULL; /* it hands what is for its other loops on */
+            ports = NULL; /* the member forwards requests to its other loops */
         ret_loops[i] = (struct loops){route->node_count, ports ? ports->size : 1};
         route->node_count += ret_loops[i].count;
         if (!unpack_bytes(unpack_find(&members->ptr[i], "address"), &address))

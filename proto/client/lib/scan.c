@@ -3,7 +3,8 @@
 
 static_assert((int)SHOAL_SCAN_LIMIT_MAX == (int)RPC_PAGE_KEYS_MAX, "the limit is the protocol's");
 
-/* It is checked and copied as a listing, whose cursor holds `after`, `before` and the cursor. */
+/* A scan is checked and copied as a listing, whose cursor holds `after`, `before` and the scan's
+ * cursor. */
 int scan_add_pending(struct pending_table *table, const struct shoal_scan_request *request,
                      uint64_t now_us, struct pending **ret_pending)
 {

@@ -12,7 +12,7 @@
 
 /* Asks the node for its clock, unless that question is open already. */
 void timing_ask(struct client_turn *turn, struct link *link);
-/* `answer`: the result of a hello or a ping that was sent at `asked_us`. */
+/* Samples the clocks in `answer`, the result of a hello or a ping that was sent at `asked_us`. */
 void timing_note_clocks(const struct client_turn *turn, struct link *link,
                         const msgpack_object *answer, uint64_t asked_us);
 /* Takes the answer, and resumes the writes that waited for it. */
@@ -24,7 +24,8 @@ void timing_answer(struct client_turn *turn, struct link *link,
 bool timing_postpones(struct client_turn *turn, struct pending *pending, struct link *link);
 /* Sets the options for an attempt on this link. */
 void timing_set_options(struct client_turn *turn, struct pending *pending, struct link *link);
-/* The same for a read. It does not wait for the clock, but goes without a deadline. */
+/* The same for a read. If the clock is too vague, a read goes without a deadline and does not wait.
+ */
 void timing_set_read_deadline(struct client_turn *turn, struct pending *pending, struct link *link);
 /* Whether a node that says `not_ready` may only have found the request's deadline passed. */
 bool timing_came_late(const struct client_turn *turn, const struct pending *pending,

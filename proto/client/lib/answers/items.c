@@ -99,7 +99,8 @@ static bool take_listed(struct shoal_bytes *rest, struct shoal_item *ret_item)
     return true;
 }
 
-/* Passes the counters that sort before this field. True: the next one has its name. */
+/* Skips the counters that sort before this field. Returns whether the next counter has the field's
+ * name. */
 static bool has_counter(struct shoal_bytes *counters, const struct shoal_item *field)
 {
     struct shoal_item counter;

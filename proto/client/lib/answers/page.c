@@ -59,7 +59,7 @@ bool shoal_page_next(struct shoal_page *page, struct shoal_entry *ret_entry)
     return take_entry(page, ret_entry, &typed);
 }
 
-/* The values that stand for a data type follow the plain ones. */
+/* An entry lists its plain values first, so cut `rest` off at the first typed one. */
 bool shoal_page_next_typed(struct shoal_page *page, struct shoal_entry *ret_entry,
                            struct shoal_typed *ret_typed)
 {
@@ -84,7 +84,8 @@ uint64_t shoal_page_key_ttl_ms(const struct shoal_page *page)
     return wanted_read(&entries, &ttl, 1) ? ttl.value.number : 0;
 }
 
-/* Checked first, so that a malformed entry cannot pass for the end of the page. */
+/* The whole page is checked when it is opened, so that a malformed entry cannot pass for its
+ * end. */
 static bool is_well_formed(struct shoal_page page)
 {
     struct shoal_entry entry;
@@ -105,7 +106,7 @@ static bool is_well_formed(struct shoal_page page)
     return page.rest.size == 0;
 }
 
-/* It leaves the page without a cursor. */
+/* Returns the cursor in `ret_cursor`, and does not copy it into the page. */
 static bool open_page(const struct shoal_reply *reply, struct shoal_page *ret_page,
                       struct bytes *ret_cursor)
 {

@@ -10,7 +10,7 @@ static bool unpack_reply(const struct shoal_reply *reply, struct unpacked *ret_u
            unpack_part(ret_unpacked, bytes_of(reply->result.data, reply->result.size));
 }
 
-/* A name from the network is shown to people. */
+/* Replaces control characters, because the name comes from the network and is shown to people. */
 static void copy_printable(const msgpack_object *object, char ret_name[static SHOAL_REGION_SIZE])
 {
     struct bytes name;

@@ -6,7 +6,7 @@
 #include "proto/client/shoal.h"
 #include "proto/msgpack/read.h"
 
-/* A key of a map that the caller wants. A missing or nil one keeps `value` zero. */
+/* A key that the caller looks for in a map. If the key is missing or nil, `value` stays zero. */
 struct wanted {
     const char *name;
     enum packed_type type; /* PACKED_NEGATIVE: a signed integer of 64 bits */

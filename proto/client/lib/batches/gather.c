@@ -12,7 +12,9 @@ enum {
     KEYS_MAX = ENDPOINT_PIPELINE_MAX / 2, /* so that a node has work while an answer is read */
     BATCH_SIZE_MAX = 256 << 10,
     VALUE_SIZE_MAX = 64 << 10,
-    TIMEOUTS_APART_MS = 100, /* within a batch; well below CLIENT_GRACE_US */
+    /* The timeout of a key may differ by this much from that of its batch's first key. It is well
+     * below CLIENT_GRACE_US. */
+    TIMEOUTS_APART_MS = 100,
 };
 
 /* An element of a link's `batched`. */

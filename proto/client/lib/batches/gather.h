@@ -9,8 +9,7 @@
 
 #define GATHER_MSGID (DISPATCH_OWN_MSGID | UINT32_C(1) << 30) /* and a serial number */
 
-/* A link to the node that is ready, and whose output ends with a batch that has room. NULL: none.
- */
+/* Returns a ready link to the node whose output ends with a batch that has room, or NULL. */
 struct link *gather_open_link(const struct endpoints *endpoints, unsigned index);
 /* As dispatch_write. The request goes alone if it is large, or if the node is too old. */
 void gather_write(struct client_turn *turn, struct link *link, const struct rpc_request *request);

@@ -133,7 +133,7 @@ static void await_release(struct lease *lease, uint64_t rival, uint64_t now_us)
         pause_briefly(lease, now_us);
 }
 
-/* The register does not name this holder. */
+/* Handles an answer which shows that the register does not name this holder. */
 static void found_gone(struct lease *lease, const struct lease_answer *answer, uint64_t now_us)
 {
     if (lease->state == SHOAL_LOCK_WAITING && lease->version && now_us >= end_us(lease))
@@ -231,7 +231,7 @@ void lease_release(struct lease *lease, uint64_t now_us)
     skip_needless_release(lease);
 }
 
-/* It waits for the release like any other client, so that all have the same chance. */
+/* The lease waits for the release like any other client, so that all have the same chance. */
 void lease_take_turn(struct lease *lease, const struct lease *before)
 {
     lease->queued = false;

@@ -40,8 +40,9 @@ struct lease {
     bool in_doubt;     /* a write with an unknown outcome may still change the version */
     uint64_t rival;    /* not 0: its get waits until the register leaves this version */
     uint32_t wait_ms;  /* of that get */
-    unsigned expiries; /* of its own puts, before the first renewal arrived */
-    bool too_short;    /* it has failed because of those */
+    /* How often its own put has expired before the first renewal arrived. */
+    unsigned expiries;
+    bool too_short; /* it has failed because of these expiries */
 
     enum shoal_method asked; /* the request under way; 0: none */
     uint64_t asked_us;
@@ -52,7 +53,8 @@ struct lease {
 void lease_init(struct lease *lease, uint64_t ttl_ms, int64_t wait_ms, uint64_t seed,
                 uint64_t now_us);
 
-/* Notes a loss by time. The functions below do that, too. */
+/* Marks a held lock as lost if its time has run out. lease_ask, lease_answer and lease_release do
+ * that too. */
 void lease_check(struct lease *lease, uint64_t now_us);
 /* Sets the method, condition and ttl of the request to send now. False: there is none. */
 MUST_CHECK bool lease_ask(struct lease *lease, uint64_t now_us,

@@ -26,7 +26,8 @@ static bool turn_is_over(const struct shoal_lock *lock)
     return lock->has_turn && lock->lease.state != SHOAL_LOCK_WAITING;
 }
 
-/* After a failure all go on at once, or each would wait for the timeouts of all before it. */
+/* Gives the turn to the oldest queued lock of the register. After a failure, all queued locks go on
+ * at once, or each would wait for the timeouts of all before it. */
 static void pass_turn(const struct locks *locks, struct shoal_lock *lock)
 {
     struct shoal_lock *oldest = NULL;

@@ -13,7 +13,8 @@ enum {
 
 static const char default_region[] = "default"; /* of nodes that are older than regions */
 
-/* False: it is no name. Names are shown to people. */
+/* Returns false if the name is empty, too long, or has control characters, which must not be shown
+ * to people. */
 static bool copy_name(char ret_name[static SHOAL_REGION_SIZE], struct bytes name)
 {
     if (name.size == 0 || name.size >= SHOAL_REGION_SIZE)
@@ -92,7 +93,8 @@ static const char *address_at(const struct allowed_region *region, unsigned numb
     return address;
 }
 
-/* They stay until the region's own layout replaces them. */
+/* Adds the known addresses of the active region as members. They stay until the region's own layout
+ * replaces them. */
 static void add_active_addresses(struct client *client, bool afresh)
 {
     const struct allowed_region *region = &client->regions.allowed[client->regions.active];

@@ -7,11 +7,15 @@
 #include "proto/client/shoal.h"
 
 enum {
-    REGIONS_LEAVE_US = 2000 * 1000,   /* without a node of the region, before the next is used */
-    REGIONS_RETURN_US = 30000 * 1000, /* of answers from the home region, before it is used again */
-    REGIONS_PROBE_US = 2000 * 1000,   /* between two greetings of the home region */
-    REGIONS_CHOOSE_US = 1000 * 1000,  /* for the first listed node, once a later one has answered */
-    REGIONS_ADDRESSES_MAX = 16,       /* that are kept of each region */
+    /* The next region is used after the active one has had no usable node for this long. */
+    REGIONS_LEAVE_US = 2000 * 1000,
+    /* The home region is used again after it has answered for this long. */
+    REGIONS_RETURN_US = 30000 * 1000,
+    REGIONS_PROBE_US = 2000 * 1000, /* between two greetings of the home region */
+    /* Once a later node has answered, the choice of the home region waits this long for the first
+     * listed node. */
+    REGIONS_CHOOSE_US = 1000 * 1000,
+    REGIONS_ADDRESSES_MAX = 16, /* per region */
     REGIONS_PROBLEM_SIZE = 256,
 };
 

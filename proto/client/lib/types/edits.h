@@ -9,5 +9,5 @@
  * the part of it that pending_add takes; its value looks into `packed`. */
 MUST_CHECK int edits_pack(const struct shoal_change_request *request, struct buffer *packed,
                           struct shoal_request *ret_plain);
-/* Adds the other part. */
+/* Adds the parts of the change that pending_add has not taken. */
 void edits_complete(struct pending *pending, const struct shoal_change_request *request);

@@ -33,7 +33,7 @@ static void let_wait(struct pending *pending, uint32_t wait_ms)
     pending->deadline_us += (uint64_t)wait_ms * 1000;
 }
 
-/* It is checked and copied as a listing. */
+/* A follow request is checked and copied as a listing. */
 int waits_add_follow(struct pending_table *table, const struct shoal_follow_request *request,
                      uint64_t now_us, struct pending **ret_pending)
 {

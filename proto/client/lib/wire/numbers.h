@@ -7,10 +7,10 @@
 #include "proto/client/shoal.h"
 #include "proto/wire/rpc.h"
 
-/* The calls that take a method. */
+/* Says which calls accept a method. */
 enum method_form {
     FORM_PLAIN = 1 << 0,            /* shoal_submit */
-    FORM_BATCHED = 1 << 1,          /* shoal_submit_batched */
+    FORM_BATCHED = 1 << 1,          /* shoal_batch_submit */
     FORM_REGISTER = 1 << 2,         /* those with a struct shoal_register_request */
     FORM_OWN = 1 << 3,              /* it has a struct for itself */
     FORM_REGISTER_BATCHED = 1 << 4, /* shoal_register_batch_submit */
