@@ -3,7 +3,7 @@
  * The blocking calls, written with the others. */
 #include "proto/client/io/handle.h"
 
-/* Ends: every request gets a reply by its deadline. */
+/* The loop ends, because every request gets a reply by its deadline. */
 int handle_await(struct shoal *shoal, uint64_t id, struct shoal_reply *ret_reply)
 {
     int r = 0;

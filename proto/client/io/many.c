@@ -8,7 +8,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-enum { SLICE = 1000 }; /* requests under way; so many failures in a row end the call */
+/* At most this many requests are under way, and this many failures in a row end the call. */
+enum { SLICE = 1000 };
 
 void many_complete(const struct many *many, size_t index, struct shoal_bytes *key,
                    struct shoal_bytes *value)
@@ -123,7 +124,7 @@ static bool submit_next(struct shoal *shoal, struct many *many)
     return true;
 }
 
-/* False: the next request has to wait for a reply. */
+/* Returns false if the next request has to wait for a reply. */
 static bool begin_next(struct shoal *shoal, struct many *many)
 {
     struct many_row *row = &many->rows[many->begun];
@@ -142,7 +143,8 @@ static bool begin_next(struct shoal *shoal, struct many *many)
     return true;
 }
 
-/* Leaves the replies to earlier requests for shoal_next. False: there was none to take. */
+/* Takes the replies of this call, and leaves those to earlier requests for shoal_next. Returns
+ * whether it took any. */
 static bool take_some(struct shoal *shoal, struct many *many)
 {
     const size_t before = many->done;

@@ -57,7 +57,7 @@ struct many {
     const char *stopped; /* why no more are submitted */
 };
 
-/* Where in `requests` the request is. */
+/* Returns the position in `requests` of the request with this index. */
 static inline size_t many_request_index(const struct many *many, size_t index)
 {
     return many->keys || many->pairs ? 0 : index;

@@ -19,7 +19,8 @@ static char *joined(const char *first, const char *between, const char *second)
     return text;
 }
 
-/* The program may change its directory before the file is read again. */
+/* Paths are kept absolute, because the program may change its directory before a file is read
+ * again. */
 static char *absolute(const char *path)
 {
     char directory[PATH_MAX];

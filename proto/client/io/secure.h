@@ -15,7 +15,7 @@ struct secure {
     bool read_once;                              /* one of them is a pipe or the like */
     char unusable[TLS_ERROR_SIZE];               /* why the changed files are not in use, or "" */
     char *server_name;                           /* NULL: each node's own */
-    struct buffer content;                       /* of the records that arrived last */
+    struct buffer content;                       /* the plaintext of the latest records */
 };
 
 /* All zeroes is a connection without TLS. */
@@ -23,10 +23,10 @@ struct secure_link {
     struct tls_stream *stream;
     bool shaking;       /* the handshake is under way */
     struct buffer wire; /* to be sent */
-    char *failure;      /* if it says more than the stream's */
+    char *failure;      /* replaces the stream's message, if not NULL */
 };
 
-/* SHOAL_E_TLS with a sentence, or 0. */
+/* Returns 0, or SHOAL_E_TLS with the reason in `ret_error`. */
 MUST_CHECK int secure_init(struct secure *secure, const struct shoal_tls *settings,
                            char ret_error[static SHOAL_ERROR_SIZE]);
 void secure_fini(struct secure *secure);

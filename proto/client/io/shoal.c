@@ -18,10 +18,11 @@
 
 enum { EVENTS_MAX = 64, READ_SIZE = 1 << 16, READS_MAX = 8, SEAL_SIZE = 1 << 16 };
 
-/* What a new handle takes at first, with links to all that it may be told of. */
+/* A handle is opened only if this much memory is available. That covers the handle, and its links
+ * to all nodes that it may learn of. */
 enum { OPEN_SIZE = 1 << 20 };
 
-/* At its link's slot, so that finding it takes no search. */
+/* A connection is stored at the index link_slot(link), so finding it takes no search. */
 struct connection {
     int fd;        /* -1: this slot is free */
     uint64_t link; /* the machine's name for it: slots are used again, links are not */
@@ -182,7 +183,8 @@ static struct connection *slot_for(struct shoal *shoal, uint64_t link)
     return &shoal->connections[slot];
 }
 
-/* Closing alone does not take it out of the epoll set where a forked process has it open too. */
+/* The socket is removed from the epoll set explicitly. Closing it would not do that while a forked
+ * process has it open too. */
 static void drop(struct shoal *shoal, struct connection *connection)
 {
     if (connection->watched)
@@ -192,7 +194,7 @@ static void drop(struct shoal *shoal, struct connection *connection)
     secure_link_fini(&connection->tls);
 }
 
-/* A failed watch leaves the connection as it was: the machine's timers end it. */
+/* If epoll_ctl fails, the connection stays as it was, and the machine's timers end it. */
 static void watch(struct shoal *shoal, struct connection *connection, uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.u64 = connection->link};
@@ -210,7 +212,7 @@ static void step(struct shoal *shoal, struct client_event event)
     client_step(&shoal->client, &event, &shoal->effects);
 }
 
-/* The reason may belong to the connection, so that is dropped last. */
+/* `reason` may point into the connection, so the connection is dropped last. */
 static void give_up(struct shoal *shoal, struct connection *connection, const char *reason)
 {
     step(shoal, (struct client_event){.kind = CLIENT_CLOSED,
@@ -253,7 +255,8 @@ static void open_connection(struct shoal *shoal, const struct client_effect *eff
     watch(shoal, connection, EPOLLOUT);
 }
 
-/* Seals a little at a time, so that the machine sees the progress of a large request. */
+/* Encrypts and sends the output in small pieces, so that the machine sees the progress of a large
+ * request. */
 static void send_records(struct shoal *shoal, struct connection *connection)
 {
     struct secure_link *tls = &connection->tls;
@@ -330,7 +333,8 @@ static void carry_out(struct shoal *shoal, const struct client_effect *effect)
     }
 }
 
-/* Carrying out may add effects, but each dial and each loss adds few, and pauses follow. */
+/* Carrying out an effect may add more. The loop still ends, because each dial and each lost
+ * connection adds only a few, and a node that has failed is dialled again only after a pause. */
 static void carry_out_all(struct shoal *shoal)
 {
     for (unsigned i = 0; i < shoal->effects.count; i++) {

@@ -12,7 +12,8 @@
 /* The result of a slow lookup is kept three times as long as the lookup took. */
 enum { LOOKUP_SLOW_US = 100 * 1000, LOOKUP_KEPT_FACTOR = 3 };
 
-/* The kernel would take megabytes, and then send them even if their requests have ended. */
+/* Limits the unsent bytes in a socket. The kernel would otherwise take megabytes, and send them
+ * even after their requests have ended. */
 enum { UNSENT_SIZE_MAX = 32 << 10 };
 
 const char *socket_reason(int error)

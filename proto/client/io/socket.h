@@ -26,14 +26,14 @@ void socket_split(const char *address, char host[static SHOAL_NODE_SIZE], const 
 
 struct socket_target {
     const char *address; /* "host:port" */
-    unsigned attempt;    /* takes turns among several addresses of one name */
-    bool numeric_only;   /* a name is a failure */
+    unsigned attempt;    /* selects one of the name's addresses, in rotation */
+    bool numeric_only;   /* host names are refused, and not looked up */
 };
 
 struct socket_dialled {
     int fd;              /* the socket, if there is one */
-    unsigned addresses;  /* that the name has; 0: it does not resolve */
-    uint64_t blocked_us; /* by a slow lookup */
+    unsigned addresses;  /* how many the name has; 0: it does not resolve */
+    uint64_t blocked_us; /* the duration of the lookup, if it was slow */
     const char *reason;  /* of a failure: a static phrase */
 };
 
@@ -41,8 +41,8 @@ struct socket_dialled {
 MUST_CHECK int socket_dial(struct socket_names *names, const struct socket_target *target,
                            struct socket_dialled *ret_dialled);
 
-/* What became of the connect: 0 or a negative errno. */
+/* Returns the outcome of the connect: 0 or a negative errno. */
 MUST_CHECK int socket_connected(int fd);
 
-/* "refused the connection", ... : a static phrase for a negative errno. */
+/* Returns a static phrase for a negative errno, such as "broke the connection". */
 const char *socket_reason(int error);

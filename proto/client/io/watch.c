@@ -44,7 +44,8 @@ static struct shoal_bytes keep(struct buffer *buffer, struct shoal_bytes bytes)
     return shoal_view(buffer->data, buffer->size);
 }
 
-/* With the context of the last reply, no later one lacks its writes. */
+/* The watch sends the context of its last reply, so that no later reply lacks the writes that it
+ * has seen. */
 static void keep_context(struct shoal_watch *watch, struct shoal_bytes context)
 {
     struct shoal_options *options = &watch->request.options;
@@ -110,7 +111,7 @@ static void note_outage(struct shoal_watch *watch, const struct shoal_reply *rep
         watch->report(watch->report_context, reply->failed ? reply : NULL);
 }
 
-/* As shoal_step, or -ECANCELED. */
+/* Works like shoal_step, but returns -ECANCELED if the descriptor `cancel` has an event. */
 static int step(const struct shoal_watch *watch, int wait_ms)
 {
     struct pollfd watched[] = {watch->cancel, {.fd = shoal_fd(watch->shoal), .events = POLLIN}};
@@ -132,7 +133,7 @@ static int pause_until(const struct shoal_watch *watch, uint64_t end_us)
     return r;
 }
 
-/* Takes a result. True: it differs from the last one. */
+/* Remembers a successful reply, and returns whether it differs from the previous one. */
 static bool differs(struct shoal_watch *watch, const struct shoal_reply *reply)
 {
     const uint64_t digest = waits_digest(reply);
@@ -150,7 +151,8 @@ static bool differs(struct shoal_watch *watch, const struct shoal_reply *reply)
     return changed;
 }
 
-/* Takes a failure. True: another attempt may succeed. */
+/* Returns whether another attempt may succeed after this failure. Forgets a context that the node
+ * has refused. */
 static bool outlasts(struct shoal_watch *watch, const struct shoal_reply *failure)
 {
     const enum rpc_error error = rpc_error_of(bytes_of_string(failure->code));
