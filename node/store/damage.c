@@ -3,7 +3,8 @@
 
 #include "node/store/private.h"
 
-/* Stands in place of an actor. A run is 64 random bits, so none is 0. */
+/* A damage marker has this in place of an actor. No real actor has it, because a run is 64 random
+ * bits and so is not 0. */
 static const struct actor marker_mint = {.run = 0, .e = UINT32_MAX};
 
 int store_damage_outcome(const struct log_record *record)

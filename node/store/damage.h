@@ -14,5 +14,5 @@ struct store_key store_damage_key(struct store *store, struct log_location locat
 
 /* The marker without a name that stands for this key, or for its partition; NULL: none. */
 struct entry *store_nameless_marker(const struct store *store, const struct store_key *key);
-/* That of a partition stays. */
+/* Removes the nameless marker at the key's position. A marker for the whole partition stays. */
 void store_remove_nameless_marker(struct store *store, const struct store_key *key);

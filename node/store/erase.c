@@ -40,7 +40,8 @@ void store_state_renew_removal(struct store *store, const struct log_record *rec
         store_state_append_removal(store, &renewed);
 }
 
-/* An absent key may owe that to a removal that is still under way. */
+/* A key may be absent only because of a removal that is not synced yet, so the caller must wait for
+ * that. */
 static uint64_t write_to_await(const struct store *store)
 {
     assert(store->removal_write <= store->writer.last_number);

@@ -83,7 +83,8 @@ static uint64_t own_unsynced_max(const struct store *store)
                : limit;
 }
 
-/* They may pass the limit by half, because clients would otherwise leave them no room at all. */
+/* The store's own writes may exceed the limit by half, because clients would otherwise leave them
+ * no room at all. */
 bool store_memory_allows_own_writes(const struct store *store)
 {
     const uint64_t limit = own_unsynced_max(store);

@@ -39,9 +39,9 @@ struct pending {
     struct store_key key; /* bucket and key lie in `name` */
     struct buffer name;
     uint64_t segment, offset, size;
-    uint64_t item_hash;  /* of the record at that place; 0: not known */
+    uint64_t item_hash;  /* the hash of the record at that place; 0: not known */
     uint64_t refused_ms; /* when the disk first refused to read it; 0: it did not */
-    bool waits;          /* to be asked for again */
+    bool waits;          /* the next tick repeats the read */
 };
 
 struct store {
@@ -74,7 +74,7 @@ struct store {
     uint64_t next_tag;
     uint64_t now_ms;          /* of the last event or tick */
     uint64_t put_ms;          /* of the last put */
-    uint64_t removal_write;   /* has the last removal */
+    uint64_t removal_write;   /* the write that holds the last removal */
     uint64_t hurried_write;   /* a sync of it was asked for, to free memory */
     bool reads_wait;          /* a read has failed, and waits for its retry */
     uint64_t turn_bytes;      /* of large records that this turn has read */
@@ -85,7 +85,7 @@ struct store {
     uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
     uint64_t measured_live;           /* live bytes at that time; UINT64_MAX: not known */
     uint64_t allocated_bytes;         /* store_set_allocated */
-    uint64_t stalled_write;           /* found no space; 0: none */
+    uint64_t stalled_write;           /* the write that found no space; 0: none */
     uint64_t retry_ms;                /* when it is emitted again */
     struct store_damage *damage;      /* what recovery found; kept for a check only */
     unsigned damage_count, damage_capacity;
@@ -93,21 +93,23 @@ struct store {
     uint64_t unconfirmed_hints_below; /* hints below this sequence are yet to be erased */
     bool mending;                     /* damage was found, and has not ended yet */
     bool forgiven;                    /* peers have made up for the lost keys */
-    bool refused;                     /* read_only: some could not be read */
-    bool idle;                        /* nothing was put for a while */
-    bool from_checkpoint;             /* opened so */
+    /* With `read_only`, the disk has refused some reads. */
+    bool refused;
+    bool idle;            /* nothing was put for a while */
+    bool from_checkpoint; /* the store was opened from a checkpoint */
     bool stopping;
     bool failed_once, failed;
 };
 
-/* 0, or why the record may not be appended. */
+/* Returns 0 if the record may be appended, and otherwise STORE_E_FULL or STORE_E_FAILED. */
 MUST_CHECK int store_room_for(struct store *store, const struct store_record *record);
 
 uint32_t store_state_fingerprint(const struct store *store, const struct store_key *key);
 struct entry *store_state_find(const struct store *store, const struct store_key *key);
 
-/* The record, which lies at this place, is the newest of its key. Its
- * `size` is 0 if it was not decoded but made. Its object is plain, even if it is `compressed`. */
+/* Points the index at this record, which is the newest of its key and lies at this place. Its
+ * `size` is 0 if it was built in memory and not decoded. Its object must be plain, even if the
+ * record is `compressed`. */
 void store_state_set(struct store *store, const struct log_record *record, uint64_t segment,
                      uint64_t offset);
 
@@ -115,13 +117,13 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
  * segments, or have unknown tags. */
 bool store_state_recount(struct store *store);
 
-/* Forgets an entry, and with it that its record is live. */
+/* Removes an entry from the index, and counts its record as dead. */
 void store_state_drop(struct store *store, struct entry *entry);
 
 /* The entry's record turned out to be damaged. */
 void store_state_unreadable(struct store *store, struct entry *entry);
 
-/* It can be read after all. */
+/* Clears the entry's damage flag, because its record could be read after all. */
 void store_state_readable(struct store *store, struct entry *entry, struct bytes object);
 
 /* The same, and the entry's hash is computed again even if it was never unreadable. */
@@ -131,7 +133,7 @@ void store_state_rehash(struct store *store, struct entry *entry, struct bytes o
 void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,
                       uint32_t sizes);
 
-/* A record that was not synced is written again elsewhere. */
+/* Updates the index when a record that was not synced is written again elsewhere. */
 void store_state_follow(struct store *store, const struct log_record *record,
                         struct log_location from, struct log_location to);
 

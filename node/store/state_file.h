@@ -10,7 +10,7 @@
 
 enum { STORE_BOOT_SIZE = 64 };
 #define STORE_STATE_MAGIC        UINT64_C(0x3165746174737331) /* "1sstate1" */
-/* Keeps versions without purging away from a log with its removals. */
+/* This magic keeps versions that know no purging from opening a log with purge records. */
 #define STORE_STATE_MAGIC_PURGED UINT64_C(0x3265746174737331)
 
 struct state_file {

@@ -13,8 +13,11 @@
 
 enum {
     SEGMENT_SIZE_MIN = 4096,
-    REFUSED_MS = 1000,          /* for so long a record is asked for again */
-    TURN_LARGE_BYTES = 2 << 20, /* of large records, a turn; what is done with them takes longer */
+    /* A read that the disk refuses is retried for this long. */
+    REFUSED_MS = 1000,
+    /* One turn reads at most this many bytes of large records, because processing them takes
+     * long. */
+    TURN_LARGE_BYTES = 2 << 20,
 };
 
 static uint64_t or_default(uint64_t value, uint64_t otherwise)
@@ -144,7 +147,8 @@ static int read_memory(struct store *store, const struct store_key *key, const s
     buffer_append(&store->read_buffer, bytes.data, bytes.size);
     r = decode_record(store, key, location, buffer_bytes(&store->read_buffer), ret_record);
     assert(r != STORE_E_UNREADABLE || (entry->flags & ENTRY_UNREADABLE));
-    /* What found no space must not be shown. But the original of a copy is still on the disk. */
+    /* A record whose write found no space must not be shown. A copy made by compaction may be,
+     * because its original is still on the disk. */
     if (store_stalled(store) &&
         store_writer_number(&store->writer, entry->segment, entry->offset) >=
             store->stalled_write &&
@@ -280,8 +284,9 @@ static int retry_read(struct store *store, struct pending *pending, struct effec
     return STORE_E_PENDING;
 }
 
-/* What the disk gave is not the record. Compaction may have moved it and removed the file; else it
- * is damaged, unless the disk gave nothing. STORE_E_PENDING: asked again. */
+/* Handles a read that did not return the record. If compaction has moved the record, it is read at
+ * its new place. Otherwise it is damaged, unless the disk refused the read. Returns STORE_E_PENDING
+ * if the read is repeated. */
 static int read_again(struct store *store, struct pending *pending, bool refused,
                       struct effects *effects, struct store_record *ret_record)
 {
@@ -310,7 +315,7 @@ static int read_again(struct store *store, struct pending *pending, bool refused
     return r;
 }
 
-/* What was thought to be damaged can be read after all. */
+/* Clears the damage flag of a record that could be read after all. */
 static void heal(struct store *store, const struct pending *pending, struct bytes object)
 {
     struct entry *entry = store_state_find(store, &pending->key);

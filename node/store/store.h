@@ -18,10 +18,11 @@
 #include "repair/purge_source.h"
 
 enum {
-    STORE_TARGETS_MAX = 8,         /* owners that one hint may be for */
-    STORE_FORMAT_VERSION = 2,      /* 1: before files of segments were used again */
-    STORE_HASH_LOOKUP_SIZE = 1024, /* smaller objects are hashed sooner than found in the index */
-    STORE_LARGE_SIZE = 64 << 10,   /* records above it wait for their turn and their link */
+    STORE_TARGETS_MAX = 8,    /* owners that one hint may be for */
+    STORE_FORMAT_VERSION = 2, /* 1: before files of segments were used again */
+    /* A smaller object is faster to hash than to find in the index. */
+    STORE_HASH_LOOKUP_SIZE = 1024,
+    STORE_LARGE_SIZE = 64 << 10, /* records above it wait for their turn and their link */
 };
 
 /* A key may have two records: this node's own, and a hint for owners that were down. */
@@ -47,7 +48,8 @@ struct store_key {
     bool nameless; /* a read of a struct merkle_item: position and fingerprint alone find it */
 };
 
-/* The key is then the register's name. With an empty key, too, damage has destroyed the name. */
+/* The `key` of a register's record is the register's name. If `key` is empty as well as the bucket,
+ * damage has destroyed the name. */
 static inline bool store_key_is_register(const struct store_key *key)
 {
     return is_register_bucket(key->bucket) && key->key.size > 0;
@@ -100,9 +102,10 @@ struct store_scrub_place {
 
 /* What the node's memory leaves for the store's buffers. 0: no limit. */
 struct store_memory_limits {
-    uint64_t unsynced; /* past it writes should wait (store_is_crowded); none is refused for it */
-    uint64_t buffer;   /* records that compaction holds, and a slice of a checkpoint */
-    uint64_t keys; /* with more than this in store_key_memory, the index shrinks without delay */
+    /* Above this, writes should wait (store_is_crowded), but none is refused. */
+    uint64_t unsynced;
+    uint64_t buffer; /* records that compaction holds, and a slice of a checkpoint */
+    uint64_t keys;   /* with more than this in store_key_memory, the index shrinks without delay */
 };
 
 enum { STORE_UNSYNCED_BYTES_DEFAULT = 256 << 20, STORE_HINT_BYTES_DEFAULT = 1 << 30 };
@@ -116,10 +119,11 @@ struct store_options {
     uint64_t memory_bytes;     /* the loop's part of the machine or container; 0: any store fits */
     uint64_t checkpoint_bytes; /* of log that a checkpoint may be behind; 0: see checkpoint.h */
     unsigned partitions;
-    unsigned loops;       /* stores that share the disk; 0 is 1 */
-    uint64_t store_id;    /* seeds checksums: records of another store are damage */
-    bool machine_crashed; /* since the store was open last: of what was not synced any part may be
-                             gone. Until the first write is synced, also at the next start */
+    unsigned loops;    /* stores that share the disk; 0 is 1 */
+    uint64_t store_id; /* seeds checksums: records of another store are damage */
+    /* The machine has crashed since the store was last open, so any part of the unsynced writes may
+     * be gone. It must be set again at the next start, unless a write was synced in between. */
+    bool machine_crashed;
     struct store_log_end log_end;   /* from an earlier store_status: a shorter log has lost data */
     struct store_scrub_place scrub; /* from an earlier store_status */
     uint64_t purged_below;      /* owners may have purged the keys of records below this sequence */
@@ -129,7 +133,8 @@ struct store_options {
     bool compress_eagerly; /* for tests: also in segments that are young, open or nearly empty */
     bool reorder;          /* compaction brings a store that exceeds its memory into ring order */
     bool reorder_eagerly;  /* for tests: before other passes, and at the least disorder */
-    bool read_only; /* a check: emits nothing but reads, lists what is damaged; reads it all */
+    /* For a check. The store reads the whole log, lists the damage, and emits nothing but reads. */
+    bool read_only;
 };
 
 enum store_fault {
@@ -211,14 +216,16 @@ void store_turn_begin(struct store *store, uint64_t now_ms, bool loaded);
 void store_turn_end(struct store *store, bool again, struct effects *effects);
 /* Call it now and then: retries failed reads and stalled writes. */
 void store_tick(struct store *store, uint64_t now_ms, struct effects *effects);
-/* Compaction could go on: the next turn should not wait for anything. */
+/* Returns whether compaction or a probe could go on, so that the next turn should begin without
+ * waiting. */
 bool store_has_work(const struct store *store);
 
 /* Nothing more will be put: a last checkpoint is written, so that the next start is a fast one.
  * True once that is done, or cannot be; call it again after each event. */
 MUST_CHECK bool store_stop(struct store *store);
 
-/* A key at this position is looked up soon. Calls in a tight loop wait for memory together. */
+/* Prefetches the index for a key that will be looked up soon. With calls in a tight loop, the cache
+ * misses overlap. */
 void store_prefetch(const struct store *store, uint64_t position, bool writes);
 /* Sets the key's fingerprint, which each later call would compute again. */
 void store_expect(const struct store *store, struct store_key *key);
@@ -230,24 +237,25 @@ void store_expect(const struct store *store, struct store_key *key);
 MUST_CHECK int store_read(struct store *store, const struct store_key *key, uint64_t tag,
                           struct effects *effects, struct store_record *ret_record);
 
-/* The own records as a hash tree, which follows every change; for as long as the store lives. */
+/* Returns the own records as a hash tree. It follows every change, and is valid as long as the
+ * store. */
 struct merkle_source store_merkle_source(const struct store *store);
 
-/* What waits to be purged; for as long as the store lives. */
+/* Returns the source of the keys that wait to be purged. It is valid as long as the store. */
 struct purge_source store_purge_source(struct store *store);
 /* Makes an unconfirmed record readable: the other owners have shown that it was not purged. */
 void store_confirm_record(struct store *store, const struct merkle_item *item);
-/* The Unix time, now and then: the store notes which values have expired, some in each call. */
+/* Marks the values that have expired by this Unix time, some in each call. Call it periodically. */
 void store_expire(struct store *store, uint64_t wall_ms);
 /* Continues the search for records and hints with a value that had expired by the cut. It visits
  * about `*work` entries at most, and subtracts those that it visited. Only a nameless key and the
  * record's size (as the object's) are filled in. False: no work is left, or the search rests. */
 bool store_next_expired(struct store *store, struct purge_cut cut, unsigned *work,
                         struct store_record *ret_record);
-/* That search has found this record, but none of its values has expired. */
+/* Call it if store_next_expired has found this record, but none of its values has expired. */
 void store_note_unexpired(struct store *store, const struct store_record *record);
-/* Or the key has expired as a whole, and only a purge may take it. The search then leaves it out.
- */
+/* Call this one instead if the key has expired as a whole, so that only a purge may remove it. The
+ * search then leaves it out. */
 void store_note_ended(struct store *store, const struct store_record *record);
 /* Whether background work may write a record again, although that takes space of the reserve. It
  * must not outrun the compaction that frees the old copies, or it would fill the disk to the brim.
@@ -279,7 +287,8 @@ struct store_full_status {
     int error;
     const char *file;
 };
-/* Both end the one that is under way. The first only looks for obstacles among the files. */
+/* Both cancel a full compaction that is under way. store_full_look only checks the files for
+ * obstacles, and store_full_begin starts a new one. */
 void store_full_look(struct store *store, struct effects *effects);
 void store_full_begin(struct store *store, struct effects *effects);
 /* Call it now and then. Returns how many bytes it has handed to compaction, so that the caller can
@@ -326,8 +335,9 @@ uint64_t store_sequence(const struct store *store, const struct store_key *key);
 MUST_CHECK int store_put(struct store *store, const struct store_record *record,
                          uint64_t *ret_write);
 
-/* Appends that the key had a record which cannot be read: it is a fault here, too, until it is put
- * again. For a copy of a damaged store. The record's object does not count. */
+/* Appends a note that the key had a record which cannot be read. The key then counts as damaged in
+ * this store too, until it is put again. It serves to copy a damaged store. The record's object is
+ * ignored. */
 MUST_CHECK int store_put_unreadable(struct store *store, const struct store_record *record,
                                     uint64_t *ret_write);
 
@@ -415,7 +425,7 @@ bool store_stalled(const struct store *store);
 void store_stall_for_good(struct store *store);
 
 void store_status(const struct store *store, struct store_status *ret_status);
-/* What it takes in memory, about: the index, the keys of hints, unsynced writes and compaction's
+/* Estimates the store's memory: the index, the keys of hints, unsynced writes and compaction's
  * buffer. */
 uint64_t store_memory(const struct store *store);
 uint64_t store_key_memory(const struct store *store);  /* only the first two */
@@ -432,5 +442,6 @@ void store_set_limits(struct store *store, const struct store_options *options);
 /* True: so much is unsynced that further writes should wait for the sync, which is under way. */
 bool store_is_crowded(const struct store *store);
 
-/* read_only, once opened: what recovery found; NULL past the last. */
+/* Returns a damage that recovery has found, or NULL after the last. It is for a store that has
+ * opened with `read_only`. */
 const struct store_damage *store_damage(const struct store *store, unsigned index);

@@ -20,7 +20,7 @@ static uint32_t dictionary_id_of(const struct dictionary_file *file)
     return (uint32_t)(file->id >> SERIAL_BITS);
 }
 
-/* The slot's number, or DICTIONARY_SLOTS. */
+/* Returns the slot of the dictionary with this id, or DICTIONARY_SLOTS if there is none. */
 static unsigned find_slot(const struct store_dictionaries *dictionaries, uint32_t id)
 {
     unsigned at = 0;
@@ -91,7 +91,8 @@ bool store_dictionaries_add(struct store *store, struct dictionary *dictionary)
     if (!same || !same->retired ||
         !bytes_equal(buffer_bytes(&same->dictionary.bytes), buffer_bytes(&dictionary->bytes)))
         return fill_slot(dictionaries, dictionary, sequence);
-    /* Live records have given the very same dictionary, so it has nothing that must be erased. */
+    /* The live records have produced the very same dictionary again, so it contains nothing that
+     * must be erased. */
     same->retired = same->saved = false;
     same->sequence = sequence;
     find_newest(dictionaries);
@@ -181,7 +182,7 @@ bool store_dictionaries_next_read(const struct store *store, struct effect *ret_
     return true;
 }
 
-/* False: the file is not whole. */
+/* Loads the dictionary from a file's bytes. Returns false if the file is not whole. */
 static bool take_file(struct store *store, const struct dictionary_file *file, struct bytes bytes)
 {
     struct log_location location = {.store_id = store->options.store_id, .segment = file->id};

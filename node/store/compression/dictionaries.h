@@ -45,7 +45,7 @@ struct store_dictionaries {
     uint32_t serial;    /* in the id of the newest file */
     unsigned next_file; /* to be read; `file_count`: no check is under way */
     uint64_t tag;       /* of a read while the store is open; 0: none is under way */
-    uint64_t scrubs;    /* passes of the scrub that a check has followed */
+    uint64_t scrubs;    /* the scrub's `passes` when the last check began */
     unsigned bad_files; /* that the last check found */
     uint64_t retry_ms;  /* after a failed write, no files are written before this time */
     bool look;          /* the next turn checks whether a dictionary needs new files */
@@ -81,7 +81,8 @@ MUST_CHECK bool store_dictionaries_add(struct store *store, struct dictionary *d
 /* The dictionary with which records may be compressed now; NULL: none. */
 struct dictionary *store_dictionaries_current(const struct store *store);
 
-/* No more is compressed with the present dictionaries, and compaction frees the records of them. */
+/* Stops compressing with the present dictionaries. Compaction then rewrites the records that need
+ * them. */
 void store_dictionaries_retire(struct store *store);
 uint32_t store_dictionaries_retired(const struct store *store); /* a bit for each */
 /* Whether files of a retired dictionary are left, or of one that could not be loaded. */

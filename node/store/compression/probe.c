@@ -9,12 +9,15 @@
 
 enum {
     WINDOWS = 32,
-    WINDOW_BYTES = 16 << 10,     /* of live records that are taken from each window */
-    WINDOW_READ_MAX = 256 << 10, /* of a window, in search of them */
+    /* The bytes of live records that are sampled from each window. */
+    WINDOW_BYTES = 16 << 10,
+    /* The search for samples reads at most this much of a window. */
+    WINDOW_READ_MAX = 256 << 10,
     TEST_STEP_BYTES = 32 << 10,
-    PLAIN_BYTES_MIN = 256 << 10, /* in a segment, for a probe */
-    AGE_MS = 60 * 1000,          /* younger records are likely to be overwritten anyway */
-    PACED_STEP_MS = 5,           /* between two steps under load */
+    /* A segment is probed when it has gained this many compressible bytes. */
+    PLAIN_BYTES_MIN = 256 << 10,
+    AGE_MS = 60 * 1000, /* younger records are likely to be overwritten anyway */
+    PACED_STEP_MS = 5,  /* between two steps under load */
     DICTIONARIES_MAX = 16,
 };
 
@@ -199,7 +202,7 @@ static bool is_worth_rewriting(const struct store *store, const struct segment *
     return saved * segment->compressible / probe->record_bytes >= segment->live / 8;
 }
 
-/* The retired ones are about to go. */
+/* Retired dictionaries are not counted, because they are about to be removed. */
 static unsigned count_dictionaries(const struct store *store)
 {
     return store->dictionaries.count -

@@ -28,13 +28,13 @@ struct store_probe {
     enum probe_state state;
     uint64_t segment, end; /* the bytes before `end` are synced */
     bool renews;
-    uint64_t old_gain; /* what compression saves of the records that were taken */
+    uint64_t old_gain; /* the bytes that compression saves on the sampled records */
     uint64_t tag;
     uint64_t step_ms; /* of the last step */
     unsigned window;  /* the part of the segment that is being read */
     uint64_t window_end;
-    uint64_t window_bytes; /* of its records that were taken */
-    bool for_testing;      /* where they go */
+    uint64_t window_bytes; /* the bytes that were sampled from this window */
+    bool for_testing;      /* they go to `testing`, and not to `training` */
     struct store_scan scan;
     struct samples training, testing;
     uint64_t record_bytes; /* of all records that were taken, with their headers */
@@ -51,7 +51,8 @@ struct store;
 void store_probe_fini(struct store_probe *probe);
 /* Begins a probe if a segment is due for one. */
 void store_probe_tick(struct store *store);
-/* Ends the present probe, and begins one that lowers `growth` in struct store_full. */
+/* Ends the present probe, and begins one that samples the segment's compressed records for a new
+ * dictionary. Its result is the estimate `growth` in struct store_full. */
 void store_probe_renew(struct store *store, const struct segment *segment);
 void store_probe_turn(struct store *store, struct effects *effects);
 bool store_probe_has_work(const struct store *store);

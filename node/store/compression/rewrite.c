@@ -28,7 +28,8 @@ bool store_rewrite_wants(const struct store *store, const struct segment *segmen
         return segment->shrinks && store_dictionaries_current(store);
     if (store->segments.saved > 0)
         return segment->saved > 0 && store_rewrite_expands(store);
-    /* Its dead records keep a dictionary alive. With all bits set, the scrub has yet to tell. */
+    /* Dead records may still keep a dictionary alive. If all bits are set, the scrub has not yet
+     * found out which dictionaries the segment needs. */
     return segment->dictionaries != 0 && segment->dictionaries != UINT32_MAX;
 }
 

@@ -3,7 +3,7 @@
 
 #include "node/store/private.h"
 
-enum { SELECT_SLOTS = 32768 }; /* that one call visits, about */
+enum { SELECT_SLOTS = 32768 }; /* one call visits about this many */
 
 static_assert(LOG_OBJECT_SIZE_MAX + LOG_HEADER_SIZE_MAX < INDEX_SIZE_MAX, "an entry has any size");
 
@@ -29,7 +29,8 @@ struct search {
     struct merkle_item *items;
     unsigned count, max;
     uint64_t visited;
-    bool passed_last; /* in this slot: */
+    /* The search has met an entry beyond `last`, in `end_slot`. */
+    bool passed_last;
     uint32_t end_slot;
 };
 
@@ -51,8 +52,9 @@ static uint16_t bits_of_tag(unsigned tag)
     return entry_tag_bits(&entry);
 }
 
-/* What a shard's filter must have for either of the bucket's tags. An entry with the tag 0 sets all
- * bits, so that tag stands in for one that no entry has. */
+/* Computes the bits that a shard's filter must have for the bucket's own tag, and for its shared
+ * tag. A tag that no entry has is replaced by the tag 0, which matches only a filter with all bits
+ * set. */
 static void choose_bits(const struct store_tag_table *table, uint64_t id,
                         uint16_t ret_bits[static 2])
 {

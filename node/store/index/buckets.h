@@ -42,7 +42,8 @@ struct store_selection {
     } next;
 };
 
-/* The first `max` own records in the range of positions that may be of the bucket, in ring order.
- * Returns how many. In a large index one call cannot visit the whole range, and lowers `last`. */
+/* Finds the first `max` own records from `first` to `last` that may belong to the bucket, in ring
+ * order, and returns their number. In a large index one call cannot visit the whole range, and then
+ * lowers `last`. */
 unsigned store_select(struct store *store, struct store_selection *selection,
                       struct merkle_item *ret_items, unsigned max);

@@ -3,8 +3,9 @@
 #include "proto/base/memory.h"
 
 enum {
-    NOTICE_BYTES = 32,   /* with the allocator's overhead */
-    NOTICES_FREE = 4096, /* So many are made even if memory is short. */
+    NOTICE_BYTES = 32, /* with the allocator's overhead */
+    /* This many notices are allowed even if memory is short. */
+    NOTICES_FREE = 4096,
     LOOK_AGAIN_S = 10,
 };
 

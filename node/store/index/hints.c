@@ -178,7 +178,8 @@ void store_hints_set(struct store_hints *hints, const struct store_record *recor
     count_targets(hints, slot);
 }
 
-/* What leads to the slot of this number. */
+/* Returns the link in the hash chain that points to this slot. `number` is the slot's index plus
+ * one. */
 static uint32_t *link_to(const struct store_hints *hints, uint32_t number)
 {
     uint32_t *link = head_of(hints, hints->slots[number - 1].position);

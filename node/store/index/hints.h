@@ -10,7 +10,7 @@ struct hint {
     uint64_t sequence;
     uint64_t position;
     uint32_t size; /* of the record in the log */
-    uint32_t next; /* slot + 1 of the next with the same head */
+    uint32_t next; /* the next slot in the hash chain, plus one; 0: none */
     uint16_t partition, key_size;
     uint8_t bucket_size, target_count;
     uint64_t targets[STORE_TARGETS_MAX];
@@ -34,10 +34,9 @@ struct store_hints {    /* all zeroes: none */
 
 void store_hints_fini(struct store_hints *hints);
 
-/* NULL: none of this key. */
+/* Returns the key's hint, or NULL. */
 struct hint *store_hints_find(const struct store_hints *hints, const struct store_key *key);
 
-/* The hint with this sequence. */
 struct hint *store_hints_find_sequence(const struct store_hints *hints, uint64_t position,
                                        uint64_t sequence);
 

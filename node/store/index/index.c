@@ -4,12 +4,17 @@
 #include "proto/base/memory.h"
 
 enum {
-    CROWD_ENTRIES = 1024,           /* a longer run without a gap suggests chosen keys */
-    TABLE_FROM = 16 * INDEX_SHARDS, /* entries */
-    EXPECTED_SLOTS = 5,             /* most entries lie in these, from the one before their home */
-    SPARSE_MS = 15000,              /* new keys may fill the gaps of removed ones in this time */
-    SHRINK_SLOTS = 65536,           /* moved in one call */
-    FULL_PERCENT = 88,              /* of a table: 44 bytes an entry are 50 to 57 */
+    CROWD_ENTRIES = 1024, /* a longer run without a gap suggests chosen keys */
+    /* A smaller index has no table, only an array for each shard. */
+    TABLE_FROM = 16 * INDEX_SHARDS,
+    /* Most entries lie within this many slots, beginning with the one before their home. */
+    EXPECTED_SLOTS = 5,
+    /* After removals the index waits this long before it shrinks, because new keys may fill the
+     * gaps. */
+    SPARSE_MS = 15000,
+    SHRINK_SLOTS = 65536, /* moved in one call */
+    /* A table is filled this far, so an entry of 44 bytes costs 50 to 57. */
+    FULL_PERCENT = 88,
 };
 
 static struct index_shard *shard_of(const struct store_index *index, uint64_t position)
@@ -40,7 +45,7 @@ static struct index_table table_new(uint64_t slots, uint32_t room)
         .at = mem_pages(slots * sizeof(struct entry)), .slots = slots, .room = room};
 }
 
-/* Gives back what lies before `end`; NULL: all of it. */
+/* Frees the table's memory before `end`, or the whole table if `end` is NULL. */
 static void table_free(struct index_table *table, const struct entry *end)
 {
     size_t to = table->slots * sizeof(struct entry);
@@ -174,8 +179,9 @@ struct entry *store_index_find_at(const struct store_index *index, uint64_t posi
     return NULL;
 }
 
-/* Moves the neighbours toward the nearest gap. NULL: it belongs behind a crowd that reaches the
- * last slot. Loading such a shard in order would move the whole crowd for each entry. */
+/* Inserts an entry by moving its neighbours toward the nearest gap. Returns NULL if the entry
+ * belongs behind a long run that reaches the last slot, because loading such a shard in order would
+ * move the whole run for each entry. */
 static struct entry *insert_entry(struct index_shard *shard, const struct entry *entry)
 {
     uint32_t slot = seek(shard, entry->position), moved = 0;
@@ -221,7 +227,7 @@ static void move_shard(struct store_index *index, struct index_shard *shard, str
     *shard = to;
 }
 
-/* Into an array of its own, with `overflow` slots behind the last home. */
+/* The new array has `overflow` slots behind the last home. */
 static void set_apart(struct store_index *index, struct index_shard *shard, uint32_t capacity,
                       uint32_t overflow)
 {
@@ -239,8 +245,9 @@ static uint64_t slots_for(uint64_t entries)
     return entries * 100 / FULL_PERCENT;
 }
 
-/* Gives the shard the next slots of the table, for `count` entries and its share of new ones. It is
- * set apart if the table has too few, or has a later shard already. */
+/* Gives the shard the next slots of the table, for `count` entries and its share of new ones. The
+ * shard gets an array of its own instead if the table has too few slots left, or has a later shard
+ * already. */
 static void put_into_table(struct store_index *index, struct index_shard *shard, uint32_t count)
 {
     struct index_table *table = &index->table;

@@ -85,7 +85,7 @@ static inline bool entry_is_compressed(const struct entry *entry)
     return entry->sizes & 1;
 }
 
-/* What the record takes in the log. */
+/* The record's size in the log. */
 static inline uint32_t entry_disk_size(const struct entry *entry)
 {
     const uint32_t sizes = entry->sizes;
@@ -93,7 +93,8 @@ static inline uint32_t entry_disk_size(const struct entry *entry)
     return sizes & 1 ? 8 * (sizes >> 1 & INDEX_HALF_MAX) : sizes;
 }
 
-/* What it takes without compression: in memory, on the network and on a node that receives it. */
+/* The record's size without compression, as it is in memory, on the network and on a node that
+ * receives it. */
 static inline uint32_t entry_plain_size(const struct entry *entry)
 {
     const uint32_t sizes = entry->sizes;
@@ -143,12 +144,12 @@ struct index_table {
 
 struct store_index { /* all zeroes: empty */
     uint64_t count;
-    uint64_t slots; /* of all shards: what they take */
+    uint64_t slots; /* the sum over all shards */
     uint64_t full;  /* entries at which the table is full */
     struct index_table table, former;
     uint32_t moved;    /* shards that have left `former` */
-    uint64_t peak;     /* the most entries that a removal found since the index last shrank */
-    uint64_t dense_ms; /* when it last had nearly as many */
+    uint64_t peak;     /* the highest count before a removal, since the index last shrank */
+    uint64_t dense_ms; /* when `count` was last close to `peak` */
     bool cramped;      /* new keys are refused, so none will fill the gaps; the owner sets it */
     struct index_shard shards[INDEX_SHARDS];
 };
@@ -171,7 +172,7 @@ struct entry *store_index_find(const struct store_index *index, uint64_t positio
 MUST_CHECK bool store_index_find_sole(const struct store_index *index, uint64_t position,
                                       struct entry **ret_entry);
 
-/* The key will be looked for soon: fetches what is read first, without waiting for it. */
+/* Prefetches the slots around the position's home into the processor's cache. */
 void store_index_expect(const struct store_index *index, uint64_t position);
 
 /* The entry of the record that lies at this place. */
@@ -187,13 +188,13 @@ void store_index_reserve(struct store_index *index, unsigned number, uint32_t co
                          uint64_t total);
 
 void store_index_remove(struct store_index *index, struct entry *entry);
-/* Call it now and then: gives back the memory of removed entries, some in each call. */
+/* Frees the memory of removed entries, a part in each call. Call it periodically. */
 void store_index_shrink(struct store_index *index, uint64_t now_ms);
 
-/* From here store_index_next gives the entries at `position` and behind it. */
+/* Returns a cursor from which store_index_next gives the entries at `position` and after it. */
 struct index_cursor store_index_from(const struct store_index *index, uint64_t position);
 
-/* The next entry in the order of the ring, or NULL. Removing what it gave last needs
- * store_index_step_back before going on; the entry before it may then come again. */
+/* Returns the next entry in ring order, or NULL. After removing that entry, call
+ * store_index_step_back before going on. The entry before it may then be returned again. */
 struct entry *store_index_next(const struct store_index *index, struct index_cursor *cursor);
 void store_index_step_back(struct index_cursor *cursor);

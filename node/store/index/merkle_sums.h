@@ -22,12 +22,12 @@ struct store_merkle {
 };
 
 void store_merkle_reset(struct store_merkle *tree, unsigned partitions);
-/* The entry came into the index, or leaves it. */
+/* Updates the sums when an entry is added to the index or removed from it. */
 void store_merkle_count(struct store_merkle *tree, const struct entry *entry, bool added);
 /* The next own entry up to position `last`, or NULL. Unlike store_index_next it visits no shard
  * beyond. */
 struct entry *store_merkle_next(const struct store *store, struct index_cursor *cursor,
                                 uint64_t last);
 struct merkle_item store_merkle_item(const struct entry *entry);
-/* Adds up the stored sum around this position anew: it may or may not contain a wrong hash. */
+/* Recomputes the stored sum that covers this position, because it may contain a wrong hash. */
 void store_merkle_recount(struct store *store, uint64_t position);

@@ -52,7 +52,7 @@ static void leaf_append(struct names_leaf *leaf, const struct names_leaf *from, 
         leaf_insert(leaf, leaf->count, key_at(from, slot), from->slots[slot].deleted);
 }
 
-/* Keeps its first keys, and closes the holes. */
+/* Keeps the leaf's first `count` keys, and closes the holes between them. */
 static void leaf_compact(struct names_leaf *leaf, unsigned count)
 {
     const struct names_leaf before = *leaf;
@@ -156,7 +156,8 @@ void names_add(struct names *names, struct bytes key, bool deleted)
     leaf->slots[cursor.slot].deleted = deleted;
 }
 
-/* Binary searches in step with each other. `ret_leaves` begins with zeroes. */
+/* Finds the leaf of each key. The binary searches run in lockstep, so that their cache misses
+ * overlap. `ret_leaves` must be all zeroes at first. */
 static void find_leaves(const struct names *names, const struct bytes *keys, unsigned count,
                         unsigned *ret_leaves)
 {

@@ -4,7 +4,8 @@
 
 #include <stdlib.h>
 
-enum { RANGE_ENTRIES = 64 }; /* at most, on average, when a summary is made */
+/* A new summary has at most this many entries in a range, on average. */
+enum { RANGE_ENTRIES = 64 };
 
 uint64_t store_next_sequence(const struct store *store)
 {

@@ -6,9 +6,12 @@ enum {
     BITS_MIN = 4,
     RANGE_ENTRIES_MAX = 64, /* on average */
     RANGE_ENTRIES_MIN = 16,
-    STRIP_GAIN = 64,      /* an object is written again only to save this part of it */
+    /* A record is rewritten to strip it only if that saves at least 1/STRIP_GAIN of its object. */
+    STRIP_GAIN = 64,
     TICK_ENTRIES = 32768, /* that a pass visits at a time */
-    ENTRIES_PER_MS = 32,  /* a pass rests for a millisecond for so many that it visited */
+    /* After a pass, the search rests one millisecond for every ENTRIES_PER_MS entries that it
+     * visited. */
+    ENTRIES_PER_MS = 32,
     REST_MS_MAX = 20000,
 };
 
@@ -87,7 +90,7 @@ static bool awaits_expiry(const struct entry *entry)
     return !(entry->flags & ENTRY_DUE) && (entry->flags & ENTRY_EXPIRING_REGISTER) != ENTRY_DELETED;
 }
 
-/* PURGE_KINDS: it waits for nothing. */
+/* Returns the kind of purge that the entry waits for, or PURGE_KINDS if it waits for none. */
 static enum purge_kind kind_of(const struct entry *entry)
 {
     if (entry->flags & ENTRY_UNCONFIRMED)

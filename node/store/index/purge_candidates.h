@@ -16,7 +16,8 @@ struct store;
  * keys in the checkpoints of nodes before 0.8. */
 enum { CANDIDATES_SIBLINGS_MS = 10000, CANDIDATES_TOGETHER_MS = 60000 };
 
-/* Of a range of the ring. It may promise too much, until a search corrects it. */
+/* The summary of one range of the ring. It may claim candidates that are gone, until a search
+ * corrects it. */
 struct candidates_range {
     uint32_t due_s; /* no entry becomes ENTRY_DUE earlier */
     bool waiting[PURGE_KINDS];
@@ -48,7 +49,7 @@ struct store_candidates {
     uint32_t wall_s;      /* the latest time by which entries were judged */
     uint32_t added_due_s; /* the earliest expiry that was added since store_watch_expired */
     /* A pass marks the entries whose time has come. */
-    uint32_t due_s;   /* none is needed earlier */
+    uint32_t due_s;   /* no pass is needed before this time */
     uint64_t left;    /* ranges; 0: no pass is under way */
     uint64_t visited; /* entries */
     uint64_t rests_until_ms;
@@ -71,14 +72,14 @@ void store_candidates_reset(struct store_candidates *candidates);
 void store_candidates_fini(struct store_candidates *candidates);
 /* Sets the flags and the time of an entry that is not counted at the moment. */
 void store_candidates_describe(struct entry *entry, struct bytes object);
-/* The entry came into the index, or leaves it. */
+/* Updates the counts and the summary when an entry is added to the index or removed from it. */
 void store_candidates_count(struct store *store, const struct entry *entry, bool added);
 /* Describes an entry of the index anew. */
 void store_candidates_review(struct store *store, struct entry *entry, struct bytes object);
 /* Makes store_expire look at the entries around this position again, at this Unix time. */
 void store_candidates_judge_at(struct store_candidates *candidates, uint64_t position,
                                uint32_t due_s);
-/* Makes it look again at all entries that have expired or are deleted. */
+/* Makes store_expire look again at all entries that have expired or are deleted. */
 void store_candidates_judge_expired(struct store_candidates *candidates);
 
 /* Whether it is deleted, expired or unconfirmed, so that no client can read it. */

@@ -5,9 +5,12 @@
 #include "node/store/private.h"
 
 enum {
-    PROBES = 32,                 /* A bucket can have one of so many own tags. */
-    AMPLE_TAGS = STORE_TAGS / 2, /* These go to any bucket. */
-    TAGS_PER_DOUBLING = 32,      /* of the size that a bucket needs after those */
+    /* A bucket's own tag is one of this many, which follow from its hash. */
+    PROBES = 32,
+    /* Until this many own tags are taken, a bucket of any size gets one. */
+    AMPLE_TAGS = STORE_TAGS / 2,
+    /* After that, the size that a bucket needs doubles whenever this many more tags are taken. */
+    TAGS_PER_DOUBLING = 32,
 };
 
 uint64_t store_bucket_id(struct bytes bucket, bool registers)
@@ -47,8 +50,9 @@ unsigned tags_own(const struct store_tag_table *table, uint64_t id)
     return find_tag(table, id, id);
 }
 
-/* Nothing counts the keys of a bucket that has no own tag. But once its shared tag is crowded, one
- * key in `size` earns it one, which a large bucket soon has and a small one seldom. */
+/* The keys of a bucket without an own tag are not counted, so its size is sampled. Once its shared
+ * tag has `size` entries, one key in `size` earns the bucket an own tag. A large bucket soon has
+ * such a key, and a small one seldom. */
 static bool earns_own_tag(const struct store_tag_table *table, uint64_t id, uint32_t fingerprint)
 {
     const unsigned scarce = table->taken - MIN(table->taken, (unsigned)AMPLE_TAGS);

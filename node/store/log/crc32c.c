@@ -101,7 +101,8 @@ __attribute__((constructor(101))) static void detect_instruction(void)
  * in blocks of four stripes, whose checksums are computed side by side and then combined. */
 enum { STRIPE = 1000, BLOCK = 4 * STRIPE };
 
-static uint32_t stripe_tables[4][256]; /* what STRIPE zero bytes make of each byte of a checksum */
+/* These give the effect of STRIPE zero bytes on each byte of a checksum. */
+static uint32_t stripe_tables[4][256];
 
 __attribute__((constructor(102))) static void make_stripe_tables(void)
 {

@@ -72,7 +72,8 @@ struct log_record {
 
 size_t log_record_size(const struct store_record *record);
 
-/* Both lie at `location`. The object's checksum is computed here, unless the record keeps it. */
+/* Encode a chunk header or a record that will lie at `location`. The object's checksum is computed
+ * here, unless the record has `keeps_crc`. */
 void log_encode_chunk(uint8_t ret_bytes[static LOG_CHUNK_SIZE], struct log_location location,
                       const struct log_chunk *chunk);
 void log_append_record(struct buffer *buffer, struct log_location location,
@@ -91,8 +92,8 @@ uint64_t log_chunk_synced_segment(uint64_t segment, const uint8_t header[static 
 /* Whether this is a chunk of an earlier segment, whose file was used again. */
 bool log_chunk_is_stale(struct log_location location, struct bytes bytes);
 
-/* What a record's fixed header says, unverified: fills header_size, object_size and size, within
- * limits. `bytes` holds LOG_RECORD_SIZE bytes or more. */
+/* Reads header_size, object_size and size from a record's fixed header. It checks their limits, but
+ * not the checksum. `bytes` holds LOG_RECORD_SIZE bytes or more. */
 MUST_CHECK int log_measure_record(struct bytes bytes, struct log_record *ret_record);
 
 /* Decodes and verifies the header of a measured record; `bytes` holds header_size bytes or more.

@@ -10,9 +10,11 @@ struct segment {
     uint64_t size; /* bytes that were written or may have been */
     uint64_t
         end; /* valid bytes: what lies behind was given up (torn, or written again elsewhere) */
-    uint64_t loose;       /* the last of the valid bytes: a machine crash left holes among them */
-    uint64_t live;        /* bytes of records that the index points to */
-    uint64_t removals;    /* bytes of them, or more: needed while an older segment exists */
+    uint64_t loose; /* the last of the valid bytes: a machine crash left holes among them */
+    uint64_t live;  /* bytes of records that the index points to */
+    /* The bytes of removal records, or an upper bound. They are needed while an older segment
+     * exists. */
+    uint64_t removals;
     bool lost_keys;       /* holds damage whose keys are unknown: kept until store_forgive */
     bool has_bad_records; /* holds damage whose keys are known: to be copied at once */
     bool doubtful; /* there are chunks behind `end`, which may not last: to be copied at once */
@@ -55,7 +57,8 @@ struct segment *store_segments_find(const struct store_segments *segments, uint6
 struct segment *store_segments_add(struct store_segments *segments, uint64_t id, uint64_t size);
 void store_segments_remove(struct store_segments *segments, uint64_t id);
 
-/* Bytes begin or cease to be live; `id` must be there. Returns its segment. */
+/* Count `size` bytes of a segment as live, or as dead again, and return the segment. It must
+ * exist. */
 struct segment *store_segments_live(struct store_segments *segments, uint64_t id, uint64_t size);
 struct segment *store_segments_dead(struct store_segments *segments, uint64_t id, uint64_t size);
 void store_segments_grow(struct store_segments *segments, struct segment *segment, uint64_t size);

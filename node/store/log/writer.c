@@ -3,14 +3,15 @@
 
 #include "proto/base/memory.h"
 
-/* Larger buffers are not kept for the next chunk: between two syncs there are hundreds. */
+/* A larger buffer is not kept for the next chunk, because hundreds of chunks may be written between
+ * two syncs. */
 enum { BUFFER_KEPT_MAX = 64 << 10 };
 
 /* A record that would take a chunk past this size begins the next one, so no large buffer grows. */
 enum { CHUNK_SIZE_MAX = 256 << 10 };
 
-/* Between two trims, at least. A trim stops the loop for milliseconds, and under load the pages are
- * needed again at once. */
+/* The shortest time between two trims. A trim stops the loop for milliseconds, and under load the
+ * pages are needed again at once. */
 enum { TRIM_MS = 10000, TRIM_LOADED_MS = 60000, TRIM_BYTES = 1 << 20 };
 
 /* A segment is at least so many times as large as the list that opens it. */
@@ -80,7 +81,7 @@ static struct log_location location_in(const struct store_writer *writer, const 
     };
 }
 
-/* What it takes of the log. */
+/* Returns how many bytes the write adds to the log. */
 static size_t log_size(const struct write *write)
 {
     return write->aside ? 0 : write->bytes.size;
@@ -346,7 +347,8 @@ static void move_records(struct store_writer *writer, const struct write *old, s
     }
 }
 
-/* What lies before `oldest` is all that counts of its segment and the later ones. */
+/* Marks the log as invalid from the write `oldest` on: the rest of its segment, and all later
+ * segments. */
 static void give_up_tails(struct store_writer *writer, const struct write *oldest)
 {
     assert(writer->count > 0 && !writer->open);

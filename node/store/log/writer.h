@@ -23,7 +23,7 @@ struct store_writer {
     uint64_t segment_bytes_min;      /* as configured */
     uint64_t segment_bytes;          /* of the open segment: more in a log of thousands of them */
     struct store_segments *segments; /* borrowed */
-    /* Hears where each record went that is written again. */
+    /* This is called with the new place of each record that is written again. */
     void (*moved)(struct store *owner, const struct log_record *record, struct log_location from,
                   struct log_location to);
     struct store *owner;
@@ -31,16 +31,17 @@ struct store_writer {
     unsigned first, count, capacity;
     unsigned spares; /* slots before `first` whose buffers wait for the next writes */
     uint64_t trimmed_ms, untrimmed_bytes; /* the last trim, and what was synced since */
-    unsigned emitted;                     /* of them, from the oldest */
-    bool open;                            /* the youngest still takes records */
-    bool announced;                       /* the log says that its last record was synced */
-    uint64_t segment, offset;             /* where the next write goes; segment 0: into a new one */
+    /* How many writes of the queue, from the oldest on, were handed to the driver. */
+    unsigned emitted;
+    bool open;                /* the youngest still takes records */
+    bool announced;           /* the log says that its last record was synced */
+    uint64_t segment, offset; /* where the next write goes; segment 0: into a new one */
     uint64_t next_segment, next_chunk, next_sequence;
     uint64_t last_number; /* of the youngest write */
     uint64_t written, synced;
     uint64_t synced_segment, synced_offset;
     uint64_t unsynced_bytes;
-    uint64_t appended;    /* bytes of the log, all in all */
+    uint64_t appended;    /* all bytes that were appended to the log */
     uint64_t asides_lost; /* how many writes aside were dropped after a failure */
     struct buffer voided; /* ids that are void and that the newest list still names */
     struct buffer scratch;
@@ -55,18 +56,20 @@ void store_writer_trim(struct store_writer *writer, uint64_t now_ms, bool loaded
 uint64_t store_writer_append(struct store_writer *writer, struct log_record *record,
                              uint64_t *ret_segment, uint64_t *ret_offset);
 
-/* One chunk of one record in a file beside the log, under a number like any write. It is not
- * repeated: if it fails, or what was written before it, the number goes to an empty chunk of the
- * log. Nothing may be collected that is not emitted. */
+/* Writes one record, as a chunk of its own, to a file beside the log. The write gets a number like
+ * any other, but is never repeated: if it or an earlier write fails, its number goes to an empty
+ * chunk of the log. All collected records must have been emitted before. */
 uint64_t store_writer_aside(struct store_writer *writer, uint64_t file, uint64_t offset,
                             const struct log_record *record, uint64_t *ret_size);
 
-/* Where the next chunk of the log goes; nothing may be collected that is not emitted. */
+/* Returns where the next chunk of the log will go. All collected records must have been emitted
+ * before. */
 void store_writer_end(const struct store_writer *writer, uint64_t *ret_segment,
                       uint64_t *ret_offset);
 
-/* Emits what is collected. With nothing to write and everything synced, writes that down once: from
- * then on damage to the last records cannot pass for an unfinished write. */
+/* Emits the collected records. If there are none and everything is synced, it writes one empty
+ * chunk that says so. From then on, damage to the last records cannot pass for an unfinished
+ * write. */
 void store_writer_emit(struct store_writer *writer, struct effects *effects);
 
 /* Asks the driver to sync this write at once. */

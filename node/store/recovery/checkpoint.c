@@ -7,8 +7,11 @@
 #include <endian.h>
 
 enum {
-    SLICE_BYTES = 64 << 10, /* at least, but whole shards: what a turn can afford */
-    AHEAD_BYTES = 4 << 20,  /* written before they must be synced: the disk is for clients */
+    /* The usual size of a slice, which one turn can afford. It is rounded up to whole shards. */
+    SLICE_BYTES = 64 << 10,
+    /* A round pauses when this much of it is unsynced, to leave the disk to clients, unless it lags
+       behind the log. */
+    AHEAD_BYTES = 4 << 20,
     STOP_SLICE_BYTES = 8 << 20,
     STOP_AHEAD_BYTES = 64 << 20, /* no client needs the disk any more */
 };
@@ -20,7 +23,8 @@ uint64_t store_checkpoint_bytes(const struct store *store)
            store->sorted.sets->bytes / 2;
 }
 
-/* How much log a start may have to read: four segments, or what takes as long as the checkpoint. */
+/* Returns how far the log may grow beyond the checkpoint. By default that is four segments, or as
+ * much as takes about as long to read as the checkpoint does. */
 static uint64_t behind_max(const struct store *store)
 {
     uint64_t segment = store->options.segment_bytes;

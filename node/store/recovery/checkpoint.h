@@ -51,21 +51,21 @@ enum checkpoint_segment_flag {
 enum checkpoint_state {
     CHECKPOINT_IDLE,
     CHECKPOINT_CUT,    /* slices are being written */
-    CHECKPOINT_COVER,  /* until `write` is synced: all slices, and the log they speak of */
-    CHECKPOINT_CLOSED, /* until `write` is synced: the root */
+    CHECKPOINT_COVER,  /* waits until all slices are synced, and the log that they cover */
+    CHECKPOINT_CLOSED, /* waits until the root is synced */
 };
 
 struct store_checkpoint {
     enum checkpoint_state state;
     uint64_t file;   /* of the round under way, or of the last one */
-    uint64_t former; /* the one that counts; 0: none */
+    uint64_t former; /* the checkpoint that is in force; 0: none */
     uint64_t former_size;
-    bool outdated;                          /* it tells of damage or of many keys that are gone */
-    uint64_t offset;                        /* the end of the file */
-    unsigned shard;                         /* the next to cut */
-    uint64_t entries;                       /* that were cut */
-    uint64_t write;                         /* the youngest of the round */
-    uint64_t ahead;                         /* bytes written since all of it was synced */
+    bool outdated;    /* it tells of damage or of many keys that are gone */
+    uint64_t offset;  /* the end of the file */
+    unsigned shard;   /* the next to cut */
+    uint64_t entries; /* that were cut */
+    uint64_t write;   /* the youngest of the round */
+    uint64_t ahead;   /* the bytes written since the round was last fully synced */
     uint64_t replay_segment, replay_offset; /* where the log goes on behind the first slice */
     uint64_t cover_segment, cover_offset;   /* and behind the last */
     uint64_t begun,
@@ -79,13 +79,17 @@ struct effects;
 /* At the end of every turn, when the log's chunk was emitted. */
 void store_checkpoint_turn(struct store *store, struct effects *effects);
 uint64_t store_checkpoint_bytes(const struct store *store); /* about: what one takes on disk */
-/* So much log was written that a round should begin. */
+/* Returns whether a round should begin, for example because much log was written since the last. */
 bool store_checkpoint_due(const struct store *store);
-/* Compaction has to wait. */
+/* Returns whether compaction has to wait, because a round is due or under way, or the store is
+ * stopping. */
 bool store_checkpoint_wanted(const struct store *store);
-/* There is no space for the round: its file goes at once, and the next round is not due soon. */
+/* Ends a round that has found no space. Its file is removed at once, and the next round is not due
+ * soon. */
 void store_checkpoint_discard(struct store *store, struct effects *effects);
-/* Between rounds: the checkpoint that counts goes without a successor. */
+/* Removes the checkpoint that is in force, without writing a successor. Call it only between
+ * rounds. */
 void store_checkpoint_remove(struct store *store, struct effects *effects);
-/* What is not synced will be written again: the round is over. */
+/* Ends the round and removes its file, for example because unsynced records will be written again
+ * elsewhere. */
 void store_checkpoint_abandon(struct store *store, struct effects *effects);

@@ -76,7 +76,8 @@ static uint64_t get64(const uint8_t *at)
 static struct entry decode_entry(const uint8_t *at)
 {
     uint64_t word = get64(at + 8);
-    /* Nodes before 0.3 did not note when a hint expires. Due at once, it is read and judged. */
+    /* Nodes before 0.3 did not note when a hint expires. Such a hint is made due at once, so that
+     * it is read and gets its real time. */
     const bool undated = (word >> 56 & (ENTRY_HINT | ENTRY_ENDS)) == ENTRY_HINT;
     struct entry entry = {
         .position = get64(at),
@@ -281,7 +282,7 @@ static void load_root(struct store *store, struct store_load *load)
     store_sorted_reset(store, true);
 }
 
-/* False: more must be read. */
+/* Loads the records that have been read so far. Returns false if more must be read. */
 static bool scan(struct store *store, struct store_load *load)
 {
     struct scan_item item;

@@ -14,7 +14,8 @@ struct load_segment {
     uint8_t flags; /* enum checkpoint_segment_flag */
 };
 
-struct load_stamp { /* a shard's entries say what the log up to here amounts to */
+/* A shard's entries reflect the log up to this position. */
+struct load_stamp {
     uint32_t segment, offset;
 };
 
@@ -23,7 +24,8 @@ struct store_load {              /* all zeroes: nothing to read */
     unsigned file_count;         /* those that were not tried yet */
     bool rooted;                 /* the current one's root is read */
     bool closed, failed;
-    bool found; /* the end: the index is filled, and what follows is set */
+    /* A whole checkpoint is in the index, and the fields below are set. */
+    bool found;
     uint64_t file, end;
     uint64_t newest; /* of all files */
     struct store_scan scan;
@@ -46,6 +48,7 @@ void store_load_feed(struct store_load *load, struct bytes bytes, int error);
 /* Whether this record is in the index already. */
 bool store_load_covers(const struct store_load *load, uint64_t position, uint64_t segment,
                        uint64_t offset);
-/* It does not fit the log after all: empties the index. */
+/* Empties the index and forgets the checkpoint, which has turned out to be damaged or not to match
+ * the log. */
 void store_load_reject(struct store *store, struct store_load *load);
 void store_load_fini(struct store_load *load);

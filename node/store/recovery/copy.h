@@ -21,9 +21,9 @@ enum store_copy_outcome { STORE_COPY_E_READ = 1, STORE_COPY_E_END };
 
 void store_copy_begin(struct store_copy *copy, const struct store *from,
                       const struct store_segment *segment);
-/* 0: *ret_record is live, its views until the next call; *ret_readable false: its object cannot be
- * read, only its key is known. Removals are left out: a fresh log has nothing that
- * they would hide. */
+/* Returns 0 and the next live record, whose views are valid until the next call. If `*ret_readable`
+ * is false, only its key is known. Removals are left out, because a fresh log has nothing that they
+ * would hide. */
 MUST_CHECK int store_copy_next(struct store_copy *copy, struct store_record *ret_record,
                                bool *ret_readable);
 void store_copy_fini(struct store_copy *copy);

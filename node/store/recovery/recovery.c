@@ -82,8 +82,9 @@ static void believe_chunk(struct store_recovery *recovery, const struct log_chun
     file->has_chunk = true;
     file->last_chunk = offset;
     recovery->chunk_max = MAX(recovery->chunk_max, chunk->number);
-    /* Before its first sync a run knows of older segments only, which have the holes that its list
-     * names: without that list the chunk says nothing of them. */
+    /* Before its first sync, a run can only claim that older segments are synced. These may have
+     * holes, which only its list of segments names. So that claim counts only in the chunk that has
+     * the list. */
     if (chunk->synced_offset > 0 || offset == 0)
         believe_synced(recovery, chunk->synced_segment, chunk->synced_offset);
 }
@@ -110,7 +111,8 @@ static void take_segment_list(struct store_recovery *recovery, const struct log_
     buffer_append(&recovery->listed, record->record.object.data, record->record.object.size);
 }
 
-/* Newest wins; of two copies of one record, the later one in the log. */
+/* Replays a key's record. The highest sequence number wins, and of two copies of one record the
+ * later one in the log. */
 static void take_key(struct store *store, const struct scan_item *item)
 {
     const struct log_record *record = &item->record;
@@ -143,7 +145,7 @@ static void remove_key(struct store *store, const struct store_key *key,
 
     if (entry && entry->sequence > removal.sequence)
         return;
-    /* Copies that hide nothing any more may be many. */
+    /* Compaction may have copied many removals that hide nothing any more. They get no entry. */
     if (!entry && removal.sequence < store->recovery->sequence_max &&
         !map_get(&store->recovery->bad_positions, key->position | 1))
         return;
@@ -169,7 +171,7 @@ static void take_removal(struct store *store, const struct scan_item *item)
     }
 }
 
-/* A note of the log about itself. */
+/* Replays a record that describes the log itself: a list of segments, or of void ones. */
 static void take_note(struct store_recovery *recovery, const struct log_record *record)
 {
     assert(record->kind == LOG_SEGMENTS || record->kind == LOG_VOID);
@@ -209,7 +211,7 @@ static void replay_record(struct store *store, const struct scan_item *item)
         take_key(store, item);
 }
 
-/* Takes what is there of the current file; false: it needs a read. */
+/* Replays what has been read of the current file. Returns false if more must be read. */
 static bool scan_file(struct store *store)
 {
     struct store_recovery *recovery = store->recovery;
@@ -336,7 +338,8 @@ static void add_segment(struct store *store, const struct file *file,
         store_mend_flaw(store, segment);
 }
 
-/* The files that there are and those that the checkpoint knows, in one order. */
+/* Merges the files on disk with the segments that the checkpoint knows, in the order of their
+ * ids. */
 static void merge_files(struct store *store)
 {
     struct store_recovery *recovery = store->recovery;
@@ -373,7 +376,7 @@ static void merge_files(struct store *store)
     recovery->file_count = n;
 }
 
-/* What the log would say if all of it were read up to where the checkpoint was closed. */
+/* Takes from the checkpoint the state that replaying the log up to its end would have given. */
 static void take_load(struct store *store)
 {
     struct store_recovery *recovery = store->recovery;
@@ -396,7 +399,7 @@ static void take_load(struct store *store)
     }
 }
 
-/* It does not fit what the log is: all of the log has to be read. */
+/* Discards a checkpoint that does not match the log, so that the whole log is read. */
 static void forget_load(struct store *store)
 {
     struct store_recovery *recovery = store->recovery;
@@ -417,7 +420,7 @@ static void forget_load(struct store *store)
     merge_files(store);
 }
 
-/* The checkpoint is loaded, or there is none. */
+/* Begins to replay the log, after the checkpoint was loaded or none was found. */
 static void begin_log(struct store *store, struct effects *effects)
 {
     struct store_recovery *recovery = store->recovery;
@@ -443,7 +446,7 @@ static void load_on(struct store *store, struct effects *effects)
         begin_log(store, effects);
 }
 
-/* They come first, because the replay of the log has to decompress records. */
+/* Dictionaries are loaded first, because the replay of the log has to decompress records. */
 static void load_dictionaries(struct store *store, struct effects *effects)
 {
     const struct dictionary_file *refused;

@@ -13,7 +13,9 @@
 /* What the scan says about one file. */
 struct file {
     uint64_t id, size;
-    uint64_t from;        /* the scan begins there; UINT64_MAX: a checkpoint has what it says */
+    /* The scan begins at this offset. UINT64_MAX means that the checkpoint covers the whole
+     * file. */
+    uint64_t from;
     uint64_t end;         /* behind its last chunk */
     uint64_t damaged_to;  /* behind its last damage */
     uint64_t last_chunk;  /* where its last chunk begins */
@@ -42,8 +44,8 @@ struct store_recovery {
     unsigned file_count, file; /* the one being read */
     struct store_scan scan;
     uint64_t tag;
-    uint64_t again_ms;        /* the disk refused: when to ask again; 0: it did not */
-    uint64_t told_ms;         /* when the log last said so */
+    uint64_t again_ms;        /* when to repeat a refused read; 0: none was refused */
+    uint64_t told_ms;         /* when the refusal was last logged */
     struct map bad_positions; /* of damaged records, with the lowest bit set */
     struct bad_range *bad_ranges;
     unsigned bad_range_count, bad_range_capacity;

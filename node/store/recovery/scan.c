@@ -42,14 +42,15 @@ void store_scan_feed(struct store_scan *scan, struct bytes bytes, int error)
     uint64_t wanted = MIN(scan->read_size, scan->size - scan->fed);
     uint64_t begin = scan->fed - scan->buffer.size;
 
-    buffer_consume(&scan->buffer, scan->at - begin); /* what was told */
+    buffer_consume(&scan->buffer, scan->at - begin); /* drops the bytes that were scanned */
     if (error != 0 && scan->read_size > SCAN_RETRY_SIZE) {
         scan->retry_until = scan->fed + wanted;
         scan->read_size = SCAN_RETRY_SIZE;
         return;
     }
     if (error != 0) {
-        /* No header looks like this, and no checksum holds. */
+        /* The unreadable bytes are replaced by 0xff, which is no valid header and fails the
+         * checksums. */
         buffer_reserve(&scan->buffer, wanted);
         memset(scan->buffer.data + scan->buffer.size, 0xff, wanted);
         scan->buffer.size += wanted;
@@ -146,8 +147,9 @@ static bool is_zero(const uint8_t data[static LOG_ALIGN])
     return word == 0;
 }
 
-/* Looks for the next valid chunk behind bytes that are none. Zeroes up to the end are just unused
- * space, and most of what is hunted through; so is what an earlier segment left in the file. */
+/* Searches for the next valid chunk after invalid bytes. Zeroes up to the end of the file are
+ * unused space and no damage, and they are most of what is searched. The leftovers of an earlier
+ * segment in a reused file are no damage either. */
 static void hunt(struct store_scan *scan, struct scan_item *item)
 {
     struct bytes bytes = unscanned(scan);
@@ -206,7 +208,7 @@ static void hunt_record(struct store_scan *scan, struct scan_item *item)
     scan->hunting = false;
 }
 
-/* Its header is decoded. */
+/* Reports the record at the scan's position, whose header has been decoded, and moves past it. */
 static void yield_record(struct store_scan *scan, struct bytes bytes, struct scan_item *item)
 {
     struct log_record *record = &item->record;
@@ -222,7 +224,8 @@ static void yield_record(struct store_scan *scan, struct bytes bytes, struct sca
 
 enum correction { CORRECTED, CORRECTION_NEEDS_MORE, CORRECTION_FAILED };
 
-/* A header that cannot be decoded would cost the name of its key. */
+/* Tries to correct a header that cannot be decoded, because the name of its key would otherwise be
+ * lost. */
 static enum correction correct_header(struct store_scan *scan)
 {
     const struct bytes bytes = unscanned(scan);

@@ -7,16 +7,16 @@
 #include "node/store/log/log.h"
 
 enum {
-    SCAN_READ_SIZE = 1 << 20, /* where nothing else is to be done */
-    SCAN_TURN_SIZE = 1 << 17, /* beside clients: what a turn can afford to check and copy */
-    SCAN_RETRY_SIZE = 4096,   /* where the disk refuses more at a time */
+    SCAN_READ_SIZE = 1 << 20, /* for a scan that no clients wait for */
+    SCAN_TURN_SIZE = 1 << 17, /* what a turn can check and copy while it serves clients */
+    SCAN_RETRY_SIZE = 4096,   /* after a larger read has failed */
 };
 
 enum scan_kind {
     SCAN_MORE = 1, /* nothing yet: read what store_scan_want says */
     SCAN_CHUNK,    /* a valid header of a chunk */
     SCAN_RECORD,   /* a record with a valid header */
-    SCAN_DAMAGE,   /* bytes that are nothing: [offset, offset + size) */
+    SCAN_DAMAGE,   /* invalid bytes: [offset, offset + size) */
     SCAN_END,      /* `offset`: behind the last chunk; after it lies nothing of this segment */
 };
 
@@ -24,20 +24,23 @@ struct scan_item {
     enum scan_kind kind;
     uint64_t offset, size;
     struct log_chunk chunk;
-    struct log_record record; /* views live until something else than a record is told */
-    bool object_damaged;      /* RECORD: the key is known, but the record is not as written */
-    uint64_t whole_to;        /* store_scan_salvage: where it first skipped bytes, else `offset` */
+    /* Its views are valid until the scan reports something other than a record. */
+    struct log_record record;
+    bool object_damaged; /* RECORD: the key is known, but the record is not as written */
+    uint64_t whole_to;   /* store_scan_salvage: where it first skipped bytes, else `offset` */
 };
 
 struct store_scan { /* private */
     uint64_t store_id, segment;
     uint64_t size; /* of the file */
-    uint64_t at;   /* what lies before has been told */
-    uint64_t fed;  /* what lies before was read */
+    uint64_t at;   /* the bytes before it have been reported */
+    uint64_t fed;  /* the bytes before it have been read */
     uint64_t chunk_size, read_size;
     uint64_t retry_until; /* small reads up to there */
     bool in_chunk, hunting;
-    bool stale; /* the file was another segment's: what lies behind the last chunk may be its */
+    /* The file was reused, so the bytes behind the last chunk may be those of an earlier
+     * segment. */
+    bool stale;
     uint64_t chunk_end;
     uint64_t corrected;  /* 1 + the offset of the last header that was corrected in `buffer` */
     uint64_t skipped_to; /* store_scan_salvage: the end of the last bytes that were no record */

@@ -93,8 +93,9 @@ static void tell_missing(const struct store *store, struct effects *effects)
                 recovery->missing_count, recovery->missing);
 }
 
-/* No list names segments above the lister. One that was synced is not given up before a chunk says
- * that a later one is. */
+/* Reports the newest synced segment if its file is missing. No list can reveal that, because none
+ * names the segments above the lister. A synced segment is never given up before a chunk says that
+ * a later one is synced. */
 static void judge_newest(struct store *store)
 {
     const struct store_recovery *recovery = store->recovery;
@@ -252,7 +253,8 @@ static void judge_bad_range(struct store *store, const struct bad_range *range)
     }
 }
 
-/* Bytes that should be there and look as if nothing was ever written. */
+/* Reports the bytes that are missing at the end of a segment, where the file looks as if they were
+ * never written, and sets the segment's size and valid end. */
 static void judge_end(struct store *store, struct file *file)
 {
     struct store_recovery *recovery = store->recovery;
@@ -316,7 +318,7 @@ static void judge_entries(struct store *store)
     }
 }
 
-/* All records that removals hide were seen. */
+/* Drops the entries of removals, now that all records which they hide have been seen. */
 static void drop_erased(struct store *store)
 {
     struct index_cursor cursor = {0};

@@ -52,7 +52,7 @@ static void begin_pass(struct store *store)
     (void)move_sets(sorted, SORTED_PASS_WANTED, SORTED_PASS_RUNS);
 }
 
-/* False: the pass has none left. */
+/* Moves on to the next segment that has bytes to read. Returns false if the pass has none left. */
 static bool next_segment(struct store *store)
 {
     struct store_sorted *sorted = &store->sorted;
@@ -111,8 +111,9 @@ static void add_collected(struct sorted_sets *sets, struct collected *collected)
     collected->count = 0;
 }
 
-/* A look at the store's index takes as long as all the rest, and a set may have keys whose records
- * are gone. So it is needed only to mark a tombstone, or where many records are dead. */
+/* A lookup in the store's index takes as long as all other work on a record, and a set may have
+ * keys whose records are gone. So the index is consulted only to mark a tombstone, or in a segment
+ * where many records are dead. */
 static void take_record(struct store *store, const struct segment *segment,
                         const struct scan_item *item, struct collected *collected)
 {

@@ -7,8 +7,11 @@
 #include "proto/base/varint.h"
 
 enum {
-    UNSAVED_KEYS_MAX = 16384, /* a start reads so many names in some tenths of a second */
-    ENTRIES_PER_KEY = 8192,   /* a build visits so many in the time in which it reads a name */
+    /* With this many unsaved keys a checkpoint is due. A start would need some tenths of a second
+     * to read their names. */
+    UNSAVED_KEYS_MAX = 16384,
+    /* A build visits this many index entries in the time that it needs to read one name. */
+    ENTRIES_PER_KEY = 8192,
 };
 
 void store_sorted_built(struct store *store, const struct sorted_set *set)

@@ -36,7 +36,7 @@ bool store_sorted_wants_round(const struct store *store);
 /* Empties the sets for a start that reads a checkpoint, or else the whole log. */
 void store_sorted_reset(struct store *store, bool from_checkpoint);
 MUST_CHECK bool store_sorted_load(struct store *store, struct bytes object); /* false: malformed */
-/* A replayed record of which the checkpoint's entries know already. */
+/* Takes a replayed record that the checkpoint's entries cover already, but its sets may not. */
 void store_sorted_replay(struct store *store, const struct log_record *record);
 void store_sorted_opened(struct store *store, bool damaged);
 

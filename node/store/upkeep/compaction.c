@@ -11,12 +11,16 @@
 #include <stdlib.h>
 
 enum {
-    REST_MS = 60 * 1000,        /* of a segment that the disk refuses to read */
-    COUNT_AHEAD = 8,            /* records whose places in the index are fetched meanwhile */
+    /* A segment that the disk refuses to read is left alone for this long. */
+    REST_MS = 60 * 1000,
+    /* The index is prefetched for this many records ahead. */
+    COUNT_AHEAD = 8,
     LARGE_SIZE = 16 << 10,      /* the value of a dead record of this size is not read */
     HEADER_READ_SIZE = 2 << 10, /* reaches past the next record's header */
-    READ_COST = 8 << 10,        /* in the budget, of a short read beyond its bytes */
-    BYTES_AHEAD = 320,          /* of each record, likewise */
+    /* A short read costs this much of the budget, in addition to its bytes. */
+    READ_COST = 8 << 10,
+    /* This much of each held record is prefetched. */
+    BYTES_AHEAD = 320,
 };
 
 void store_compaction_fini(struct store_compaction *compaction)
@@ -170,7 +174,8 @@ static void end_compaction(struct store *store)
     compaction->look = true;
 }
 
-/* Entries that still point into the victims have no record there. */
+/* Marks the victims that still have live entries or damage as stuck. Compaction has not found the
+ * records of those entries, so they become unreadable. */
 static void mark_lost(struct store *store)
 {
     const struct store_victims *victims = &store->compaction.victims;
@@ -208,7 +213,8 @@ static uint64_t find_first_staying(const struct store *store)
     return UINT64_MAX;
 }
 
-/* Everything that the index shows in the segments was seen and copied, or they stay. */
+/* Keeps only those victims that can be given up. A segment stays if some of its live records were
+ * not copied, or if it may have lost removals while an older segment stays. */
 static void settle_victims(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
@@ -337,8 +343,8 @@ static void begin_victim(struct store *store)
                      SCAN_TURN_SIZE);
 }
 
-/* The next item that is no record of a key; takes those before it, several at a time: their entries
- * in the index are in no cache (index.h). */
+/* Holds the live records of keys, and returns the first item of another kind. It takes several
+ * records at a time and prefetches their entries, which are in no cache (index.h). */
 static struct scan_item take_records(struct store *store)
 {
     struct scan_item items[COUNT_AHEAD];
@@ -363,8 +369,9 @@ static struct scan_item take_records(struct store *store)
     }
 }
 
-/* Most of a victim is dead, so among large records the reads go from header to header. A disk would
- * take longer for those many reads than for all bytes. True: a dead record was skipped. */
+/* Most of a victim is dead, so among large records the reads go from header to header. That pays
+ * only in the page cache, because a disk would take longer for the many reads than for all bytes.
+ * Returns true if a dead record was skipped. */
 static bool skip_dead_value(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;

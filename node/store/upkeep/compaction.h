@@ -23,11 +23,13 @@ enum {
 
 enum compaction_state {
     COMPACTION_IDLE,
-    COMPACTION_READ,   /* wants to read on */
-    COMPACTION_WAIT,   /* a read is under way */
-    COMPACTION_COPY,   /* what was read and is live is being copied */
-    COMPACTION_COPIED, /* until `write` is synced: copies, and what made the rest dead */
-    COMPACTION_VOID,   /* until `write` is synced: the segments are void */
+    COMPACTION_READ, /* wants to read on */
+    COMPACTION_WAIT, /* a read is under way */
+    COMPACTION_COPY, /* what was read and is live is being copied */
+    /* Waits until the copies are synced, and also the writes that replaced the other records. */
+    COMPACTION_COPIED,
+    /* Waits until the record that declares the segments void is synced. */
+    COMPACTION_VOID,
 };
 
 /* A removal, or a record that was live when it was read. */
@@ -36,7 +38,7 @@ struct compaction_item {
     uint32_t offset;
     uint32_t at;   /* its bytes in `held` */
     uint32_t next; /* item + 1 in its bucket */
-    bool damaged;  /* its object: only the header is held */
+    bool damaged;  /* its object is damaged, so only the header is held */
     bool salvaged; /* it lies behind damage */
 };
 
@@ -45,20 +47,23 @@ struct store_compaction {
     struct store_victims victims;
     unsigned victim; /* the one being read */
     uint64_t paid;   /* of all bytes appended to the log, those that compaction has made up for */
-    unsigned first_passes;  /* that still go before the next checkpoint; 0: it has caught up */
+    /* This many passes may still go before the next checkpoint. It is 0 once compaction has caught
+     * up. */
+    unsigned first_passes;
     uint64_t renewed_ms;    /* when a turn last had a budget */
     uint64_t put_bytes;     /* since then */
     uint64_t budget;        /* bytes that this turn may still read or copy */
-    uint64_t spent, copied; /* of all budgets; the bytes that all copies take in the log */
+    uint64_t spent, copied; /* the budget used so far, and the size of all copies in the log */
     uint64_t shrink_to;     /* in segments up to this one, little waste is enough (store_shrink) */
     uint64_t sweep_to;      /* segments up to this one are compacted oldest first */
     uint64_t write;
     uint64_t tag;
     uint64_t damaged_at; /* the first damaged value in the victim being read; UINT64_MAX: none */
     uint64_t
-        short_read;    /* the size of the next read, among large records; 0: as the budget allows */
-    bool cached;       /* the last read came from the page cache */
-    bool look;         /* something changed since no segment was found worth it */
+        short_read; /* the size of the next read, among large records; 0: as the budget allows */
+    bool cached;    /* the last read came from the page cache */
+    /* Something has changed since the last search for victims, so another is due. */
+    bool look;
     bool expands;      /* this pass turns compressed records into plain ones */
     bool more_to_read; /* COMPACTION_COPY began because no more records can be held */
     struct store_scan scan;

@@ -7,12 +7,15 @@
 #include "node/store/upkeep/space.h"
 
 enum {
-    ENTRIES_PER_MS = 32, /* the search rests for a millisecond for so many that a pass visited */
+    /* After a pass, the search rests one millisecond for every ENTRIES_PER_MS entries that it
+     * visited. */
+    ENTRIES_PER_MS = 32,
     REST_MS_MIN = 250,
     REST_MS_MAX = 20000,
 };
 
-/* The segments from `first` on whose copies fit into half of the free space; one at least. */
+/* Returns the end of the run of segments from `first` on whose copies fit into half of the free
+ * space. The run has at least one segment. */
 static uint64_t last_segment_that_fits(const struct store *store, uint64_t first)
 {
     const uint64_t room = store_space_share(store) / 2;

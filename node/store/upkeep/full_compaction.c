@@ -106,7 +106,8 @@ static uint64_t growth_of(const struct store *store, const struct segment *segme
                : 0;
 }
 
-/* Begins the segment's probe. True: that has ended, and its dictionary may be used. */
+/* Begins the segment's probe if necessary. Returns true once the probe has ended and its dictionary
+ * may be used. */
 static bool renew_dictionary(struct store *store, const struct segment *segment)
 {
     const struct dictionary_slot *newest = store->dictionaries.newest;

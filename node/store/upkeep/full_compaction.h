@@ -29,7 +29,9 @@ struct store_full {
     enum full_state state;
     uint64_t last_segment; /* up to this one, no file may stay or be used again */
     uint64_t probed;       /* the last segment whose probe has begun; 0: none */
-    uint64_t growth;     /* of its records with the newest dictionary, as estimated by that probe */
+    /* How much that segment's records grow with the newest dictionary, as its probe has
+     * estimated. */
+    uint64_t growth;
     uint64_t renewed;    /* the last segment whose records may get that dictionary */
     uint64_t checkpoint; /* the one from before the end of the sweep; 0: there was none */
     uint64_t write;

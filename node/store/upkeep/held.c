@@ -5,7 +5,8 @@
 #include "node/store/private.h"
 #include "proto/base/memory.h"
 
-enum { KEPT_MS = 3000, KEPT_LOADED_MS = 60000 }; /* after a pass has begun */
+/* The buffer is kept for this long after a pass has begun. */
+enum { KEPT_MS = 3000, KEPT_LOADED_MS = 60000 };
 
 static void release_bytes(struct store_compaction *compaction)
 {

@@ -10,7 +10,8 @@
 uint64_t store_held_reorder_max(const struct store *store, uint64_t wanted);
 void store_held_reserve(struct store *store); /* for the pass that begins */
 void store_held_add(struct store_compaction *compaction, const struct scan_item *item);
-/* True: they take all the memory that they may, and must be copied before more is read. */
+/* Returns whether the held records have reached their memory limit, so that they must be copied
+ * before more is read. */
 bool store_held_is_full(const struct store *store);
 void store_held_clear(struct store_compaction *compaction);   /* keeps the memory */
 void store_held_release(struct store_compaction *compaction); /* at the end of the pass */

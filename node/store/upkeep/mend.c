@@ -10,7 +10,8 @@ void store_mend_flaw(struct store *store, struct segment *segment)
     segment->has_bad_records = store->mending = store->compaction.look = true;
 }
 
-/* Holes of a machine crash are no news, but they could hide damage: their segment is copied too. */
+/* The holes from a machine crash are known and are not logged. But they could hide damage, so their
+ * segment is copied too. */
 void store_mend_found(struct store *store, struct segment *segment, uint64_t offset,
                       struct effects *effects)
 {
@@ -65,7 +66,8 @@ static int erase_hint(struct store *store, const struct hint *hint)
     return store_erase(store, &key, &write);
 }
 
-/* So old a hint was delivered: all members have been up since. */
+/* Erases the unconfirmed hints. A hint of that age has been delivered, because all members have
+ * been up since. */
 static void erase_unconfirmed_hints(struct store *store)
 {
     assert(!store->options.read_only);

@@ -18,7 +18,7 @@
 struct store;
 struct effects;
 
-/* The segment has damage, and the index knows every key in it. */
+/* Marks a segment as having damage whose keys are all known, so that compaction copies it. */
 void store_mend_flaw(struct store *store, struct segment *segment);
 /* The same, with a line in the node's log for a segment's first damage. */
 void store_mend_found(struct store *store, struct segment *segment, uint64_t offset,
@@ -26,5 +26,6 @@ void store_mend_found(struct store *store, struct segment *segment, uint64_t off
 /* Entries in stuck segments have lost their records: they become unreadable. Visits all entries. */
 void store_mend_mark_lost(struct store *store);
 void store_mend_tick(struct store *store, struct effects *effects);
-/* When the store opens: lost records may have hidden older ones, of keys that are purged now. */
+/* Marks old records as unconfirmed when the store opens, if it has lost records or comes from an
+ * old backup. Their keys may have been purged since, and a lost record may have hidden them. */
 void store_mend_unconfirmed(struct store *store);

@@ -6,13 +6,16 @@
 #include "node/store/upkeep/space.h"
 
 enum {
-    BATCH_PART = 128,   /* of the live bytes, that may stay scattered */
+    /* Reordering begins when 1/BATCH_PART of the live bytes are in scattered segments. */
+    BATCH_PART = 128,
     LEAD = 64,          /* bytes that a pass tries to copy for each byte that is put meanwhile */
-    LEAD_MIN = 32,      /* with less, it was too slow */
+    LEAD_MIN = 32,      /* a pass that copies fewer was too slow */
     RATE_MAX = 8 << 20, /* no loop copies LEAD_MIN times as fast beside its requests */
     RATE_MS = 1000,
     ROUNDS_MAX = 4,
-    REST_FACTOR = 64, /* after a pass that was too slow, its limit holds so many times as long */
+    /* After a pass that was too slow, its rate limit holds for this many times the duration of the
+     * pass. */
+    REST_FACTOR = 64,
 };
 
 static uint64_t fresh_bytes(const struct store *store)

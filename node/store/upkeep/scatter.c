@@ -13,7 +13,8 @@ enum {
     ENTRIES_PER_TICK = 4096,
     JUMPS_MIN = 16,        /* fewer may be chance */
     JUMP_BYTES = 32 << 10, /* a disk reads about so much in the time of one jump */
-    UNSURVEYED_PART = 256, /* of the live bytes, from which a survey begins */
+    /* A survey begins when more than 1/UNSURVEYED_PART of the live bytes need one. */
+    UNSURVEYED_PART = 256,
     REST_MS = 1000,
 };
 

@@ -9,7 +9,8 @@
 
 #include "node/store/log/segments.h"
 
-enum { SCATTER_PART = 16 }; /* a segment is scattered if more than one record in so many is */
+/* A segment is scattered if more than one in this many records is out of order. */
+enum { SCATTER_PART = 16 };
 
 struct store_scatter {
     /* The survey that is under way. */

@@ -16,7 +16,7 @@ enum {
     REST_MS_MAX = 3 * 24 * 3600 * 1000,
 };
 
-/* False: the pass has none left. */
+/* Moves on to the next segment that has synced bytes. Returns false if the pass has none left. */
 static bool next_segment(struct store *store)
 {
     struct store_scrub *scrub = &store->scrub;
@@ -41,9 +41,9 @@ static bool next_segment(struct store *store)
     return scrub->end > 0;
 }
 
-/* A pass that had not left the oldest segment has nothing to skip. One that is resumed early also
- * takes in the segments that are newer than itself. Later it does not, or restarts could keep it
- * from ever ending. */
+/* A pass that was interrupted in the oldest segment has nothing to skip, and counts as a new one. A
+ * pass that is resumed early is extended to the segments that were written since it began. A later
+ * one is not, or restarts could keep it from ever ending. */
 static void begin_pass(struct store *store, uint64_t wall_ms)
 {
     struct store_scrub *scrub = &store->scrub;

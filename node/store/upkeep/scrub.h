@@ -16,16 +16,18 @@ struct store_scrub {
     uint64_t tag; /* of the read under way; 0: none */
     struct store_scrub_place place;
     bool runs;         /* a pass is under way */
-    bool resumed;      /* it was begun before this start */
-    uint64_t rate;     /* bytes a second that this pass must read at least */
+    bool resumed;      /* this pass was begun before the last start */
+    uint64_t rate;     /* the minimum speed of this pass, in bytes a second */
     uint64_t read_ms;  /* when it last asked for a read */
-    uint64_t end;      /* of the bytes to check in the scan's segment; 0: it is done */
-    uint64_t begin_ms; /* of this pass, or of the next; 0: not chosen yet */
+    uint64_t end;      /* the end of the bytes to check in this segment; 0: it is done */
+    uint64_t begin_ms; /* when this pass began, or the next begins; 0: not chosen yet */
     uint64_t pending_bytes;
-    uint64_t passes;       /* whole ones since the start */
-    bool tagged;           /* this pass has given entries their tags, which the checkpoint lacks */
-    bool whole_segment;    /* the segment being read was closed when the scrub began with it */
-    uint32_t dictionaries; /* that its records have needed so far, as in struct segment */
+    uint64_t passes;    /* the whole passes since the start */
+    bool tagged;        /* this pass has given entries their tags, which the checkpoint lacks */
+    bool whole_segment; /* the segment being read was closed when the scrub began with it */
+    /* The dictionaries that the records of this segment have needed so far, as in struct
+     * segment. */
+    uint32_t dictionaries;
 };
 
 /* The answer to the read with `tag`. */

@@ -33,8 +33,8 @@ uint64_t store_space_share(const struct store *store)
     return store->free_bytes / store->options.loops + store->allocated_bytes;
 }
 
-/* Two segments for deletes; for each loop a segment of copies, and a checkpoint like this loop's.
- */
+/* The reserve has two segments for deletes. For each loop it also has a segment for copies, and
+ * room for a checkpoint of the size of this loop's. */
 static uint64_t reserve_of(const struct store *store)
 {
     const uint64_t segment = store->writer.segment_bytes, loops = store->options.loops;

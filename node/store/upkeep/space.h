@@ -23,7 +23,8 @@ bool store_space_is_short(const struct store *store);
  * copies. */
 bool store_space_allows_growth(const struct store *store, uint64_t bytes);
 
-/* The dead bytes for which such a disk compacts a segment that takes `room`. */
+/* Returns how many dead bytes make a segment of size `room` worth compacting, when the disk is
+ * short of space or after store_shrink. */
 uint64_t store_space_dead_min(const struct store *store, uint64_t room);
 
 /* Takes a write that failed for lack of space. False: it is another failure. */

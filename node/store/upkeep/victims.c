@@ -101,7 +101,7 @@ static int compare_candidates(const void *a, const void *b)
     return (left->segment->id > right->segment->id) - (left->segment->id < right->segment->id);
 }
 
-/* The best first. */
+/* Lists the segments that are worth compacting, the best first, and returns their number. */
 static unsigned find_candidates(const struct store *store, bool sweep,
                                 struct candidate **ret_candidates)
 {
@@ -138,8 +138,9 @@ static unsigned find_candidates(const struct store *store, bool sweep,
     return count;
 }
 
-/* Several small rests make one large run in ring order: cold data becomes sequential. A pass waits
- * for two syncs however large it is, so under heavy writes it takes more. */
+/* Returns whether the pass can take this candidate too. The live records of several segments make
+ * one long run in ring order, so cold data becomes sequential. A pass waits for two syncs however
+ * large it is, so under heavy writes it takes more segments. */
 static bool has_room(const struct store *store, const struct store_victims *victims, uint64_t debt,
                      const struct candidate *candidate)
 {
