@@ -88,7 +88,7 @@ void store_probe_tick(struct store *store)
     }
 }
 
-void store_probe_renew(struct store *store, const struct segment *segment)
+void store_resample_for_dictionary(struct store *store, const struct segment *segment)
 {
     store_probe_fini(&store->probe);
     store->probe =

@@ -53,7 +53,7 @@ void store_probe_fini(struct store_probe *probe);
 void store_probe_tick(struct store *store);
 /* Ends the present probe, and begins one that samples the segment's compressed records for a new
  * dictionary. Its result is the estimate `growth` in struct store_full. */
-void store_probe_renew(struct store *store, const struct segment *segment);
+void store_resample_for_dictionary(struct store *store, const struct segment *segment);
 void store_probe_turn(struct store *store, struct effects *effects);
 bool store_probe_has_work(const struct store *store);
 void store_probe_read(struct store *store, const struct event *event);

@@ -89,7 +89,7 @@ void store_follow_bucket(struct store *store, uint64_t bucket_id)
     map_set_number(&store->notices.buckets, bucket_id, 1);
     store_tags_set(&store->notices.followed, bucket_id_shared_tag(bucket_id));
     store_tags_set(&store->notices.followed, 0);
-    store_candidates_judge_expired(&store->candidates);
+    store_candidates_recheck_expired(&store->candidates);
 }
 
 uint64_t notices_sequence(const struct store *store, const struct entry *entry)

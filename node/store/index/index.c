@@ -228,8 +228,8 @@ static void move_shard(struct store_index *index, struct index_shard *shard, str
 }
 
 /* The new array has `overflow` slots behind the last home. */
-static void set_apart(struct store_index *index, struct index_shard *shard, uint32_t capacity,
-                      uint32_t overflow)
+static void move_shard_to_own_array(struct store_index *index, struct index_shard *shard,
+                                    uint32_t capacity, uint32_t overflow)
 {
     struct index_shard to = {.capacity = capacity, .slots = capacity + overflow, .apart = true};
 
@@ -256,7 +256,7 @@ static void put_into_table(struct store_index *index, struct index_shard *shard,
 
     assert(table->used <= table->slots);
     if (slots > table->slots - table->used || (table->used > 0 && number <= table->last)) {
-        set_apart(index, shard, slots, 0);
+        move_shard_to_own_array(index, shard, slots, 0);
         return;
     }
     move_shard(
@@ -341,12 +341,13 @@ struct entry *store_index_add(struct store_index *index, const struct entry *ent
     else if (index->count >= MAX(index->full, (uint64_t)TABLE_FROM) || is_worn(index))
         begin_table(index);
     if (shard->count >= shard->capacity - shard->capacity / 32)
-        set_apart(index, shard, grown(shard->capacity), 0);
+        move_shard_to_own_array(index, shard, grown(shard->capacity), 0);
     else if (!index->table.at && shard->capacity > grown(grown(shard->count)))
-        set_apart(index, shard, grown(shard->count), 0);
+        move_shard_to_own_array(index, shard, grown(shard->count), 0);
     added = insert_entry(shard, entry);
     while (!added) {
-        set_apart(index, shard, shard->capacity, shard->slots - shard->capacity + shard->slots / 4);
+        move_shard_to_own_array(index, shard, shard->capacity,
+                                shard->slots - shard->capacity + shard->slots / 4);
         added = insert_entry(shard, entry);
     }
     index->count++;
@@ -374,7 +375,7 @@ void store_index_remove(struct store_index *index, struct entry *entry)
 static void fit_apart(struct store_index *index, struct index_shard *shard)
 {
     if (shard->count > 0) {
-        set_apart(index, shard, grown(shard->count), 0);
+        move_shard_to_own_array(index, shard, grown(shard->count), 0);
         return;
     }
     array_free(index, shard);

@@ -231,7 +231,7 @@ void store_candidates_judge_at(struct store_candidates *candidates, uint64_t pos
     candidates->due_s = MIN(candidates->due_s, due_s);
 }
 
-void store_candidates_judge_expired(struct store_candidates *candidates)
+void store_candidates_recheck_expired(struct store_candidates *candidates)
 {
     for (uint64_t i = 0; i >> candidates->bits == 0; i++) {
         if (candidates->ranges[i].expired || candidates->ranges[i].waiting[PURGE_ERASE])

@@ -80,7 +80,7 @@ void store_candidates_review(struct store *store, struct entry *entry, struct by
 void store_candidates_judge_at(struct store_candidates *candidates, uint64_t position,
                                uint32_t due_s);
 /* Makes store_expire look again at all entries that have expired or are deleted. */
-void store_candidates_judge_expired(struct store_candidates *candidates);
+void store_candidates_recheck_expired(struct store_candidates *candidates);
 
 /* Whether it is deleted, expired or unconfirmed, so that no client can read it. */
 bool candidates_is_dead(const struct entry *entry);

@@ -116,7 +116,7 @@ static bool renew_dictionary(struct store *store, const struct segment *segment)
         if (store_writer_has_closed(&store->writer, segment->id)) {
             store->full.probed = segment->id;
             store->full.growth = segment->saved;
-            store_probe_renew(store, segment);
+            store_resample_for_dictionary(store, segment);
         }
         return false;
     }
