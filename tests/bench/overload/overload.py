@@ -36,7 +36,9 @@ from redis_peer import start_valkey  # noqa: E402
 
 LIBRARIES, GATEWAYS = ['libshoal', 'go', 'python', 'node'], ['http', 'redis']
 KINDS = ['plain', 'counters', 'registers']
-LINK_BYTES_PER_S, LINK_QUEUE_MS = 250_000, 200
+# The callers must be able to offer ten times the capacity, so small writes get slower links.
+LINK_BYTES_PER_S = {'plain': 250_000, 'registers': 250_000, 'counters': 60_000, 'hot': 4_000_000}
+LINK_QUEUE_MS = 200
 COSTLY = 10  # Costly writes get so many times the processor time, to reach a similar capacity.
 MODEST_SHARE = 0.1  # of the capacity
 RECOVERY_S = 5  # after the burst, before requests must succeed again
@@ -95,7 +97,7 @@ def start_shoal(case: Case, cluster: Cluster,
         wan = stack.enter_context(delaying(cluster, 0))
         nodes = [wan.add('default', name, site=name, loops=1) for name in 'abc']
         found([nodes])
-        wan.limit(LINK_BYTES_PER_S, LINK_QUEUE_MS)
+        wan.limit(LINK_BYTES_PER_S[case.kind], LINK_QUEUE_MS)
         return nodes, {}
     if case.limit == 'processor':
         return cluster.start('abc', loops=1), {}
@@ -183,7 +185,7 @@ def main() -> int:
     parser.add_argument('--ways', nargs='+', default=ways, choices=ways)
     parser.add_argument('--kinds', nargs='+', default=[*KINDS, 'hot'], choices=[*KINDS, 'hot'])
     parser.add_argument('--clients', nargs='+', type=int, default=[1, 30])
-    parser.add_argument('--percent', type=float, default=3, help='of a core, for each server')
+    parser.add_argument('--percent', type=float, default=2, help='of a core, for each server')
     parser.add_argument('--seconds', type=int, default=4, choices=range(2, 31), metavar='N',
                         help='for each load')
     parser.add_argument('--jobs', type=int, default=1, help='rows that are measured at the same time')
