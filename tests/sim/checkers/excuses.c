@@ -6,6 +6,7 @@
 
 #define GUARANTEES "deploy/manual/reference/guarantees.md"
 #define MEMBERS    "deploy/manual/operate/absent-members.md"
+#define REGIONS    "deploy/manual/use/regions.md"
 #define REGISTERS  "deploy/manual/use/registers.md"
 #define TYPES      "deploy/manual/use/data-types.md"
 
@@ -66,15 +67,15 @@ static const struct {
     [EXCUSE_GUESSED_TIME] = {"guessed_time", "reads", GUARANTEES,
         "A node that has reached too few members since its start cannot tell which clock is "
         "right (16)."},
-    [EXCUSE_RESCUED_AFTER_PURGE] = {"rescued_after_purge", "results", GUARANTEES,
+    [EXCUSE_RESCUED_AFTER_PURGE] = {"rescued_after_purge", "results", MEMBERS,
         "The value comes back if the other members purged their record of that write before the "
         "return."},
-    [EXCUSE_RESCUED_LAST_WRITE] = {"rescued_last_write", "results", GUARANTEES,
+    [EXCUSE_RESCUED_LAST_WRITE] = {"rescued_last_write", "results", MEMBERS,
         "A delivered `lww` value wins over later writes if the key was then deleted, and its "
         "tombstone was purged before the return."},
-    [EXCUSE_RESCUED_BESIDE_OLDER] = {"rescued_beside_older", "results", GUARANTEES,
+    [EXCUSE_RESCUED_BESIDE_OLDER] = {"rescued_beside_older", "results", MEMBERS,
         "A delivered write can also fail to remove the value that it replaced or deleted."},
-    [EXCUSE_RESCUED_ITEM] = {"rescued_item", "results", GUARANTEES,
+    [EXCUSE_RESCUED_ITEM] = {"rescued_item", "results", MEMBERS,
         "It comes back even without a purge, because a data type does not remember the removal "
         "of an item that it has never had."},
     [EXCUSE_SOLO_CONTACT] = {"solo_contact", "results", MEMBERS,
@@ -96,26 +97,26 @@ static const struct {
     [EXCUSE_REGISTER_LOG_END] = {"register_log_end", "keys", REGISTERS,
         "The owner then votes without them, so they can be lost if only a bare majority had "
         "them."},
-    [EXCUSE_REGISTER_TIME_SET_BACK] = {"register_time_set_back", "keys", GUARANTEES,
+    [EXCUSE_REGISTER_TIME_SET_BACK] = {"register_time_set_back", "keys", REGISTERS,
         "An old write of a register can return if the cluster's time goes back by more than "
-        "`purge_delay` after the register was purged (13)."},
+        "`purge_delay` after the register was purged."},
     [EXCUSE_TYPED_SILENT_LOSS] = {"typed_silent_loss", "overlaps", GUARANTEES,
         "It fetches them from the other owners when it returns, and its answers count while it "
         "does so."},
     [EXCUSE_TYPED_COPIES_LOST] = {"typed_copies_lost", "overlaps", GUARANTEES,
         "A write that W nodes have acknowledged survives the loss of any W - 1 of them."},
-    [EXCUSE_RESCUED_INCREMENT] = {"rescued_increment", "reads", GUARANTEES,
+    [EXCUSE_RESCUED_INCREMENT] = {"rescued_increment", "reads", MEMBERS,
         "For counters, a context from the cut-off node stays unreliable after the return"},
     [EXCUSE_REPEATED_ADD] = {"repeated_add", "results", TYPES,
         "One of the two attempts can then outlive a remove that saw only the other."},
     [EXCUSE_DESTROYED_INCREMENT] = {"destroyed_increment", "keys", TYPES,
         "If a context saw an increment whose replicas were all destroyed afterwards, a much "
         "later delete with that context can subtract too much."},
-    [EXCUSE_STALE_CONTEXT] = {"stale_context", "results", GUARANTEES,
+    [EXCUSE_STALE_CONTEXT] = {"stale_context", "results", REGIONS,
         "The request fails with `stale` if they are cut off, and at times while a region is "
         "being removed."},
-    [EXCUSE_DECLARATION] = {"declaration", "results", GUARANTEES,
-        "While an empty bucket gets its groups, requests for that bucket wait for all regions (15)."},
+    [EXCUSE_DECLARATION] = {"declaration", "results", REGIONS,
+        "While an empty bucket gets its groups, requests for that bucket wait for all regions."},
     [EXCUSE_REGION_CUT_OFF] = {"region_cut_off", "results", GUARANTEES,
         "A request with local quorums does not depend on other regions"},
     /* clang-format on */
