@@ -9,8 +9,8 @@
 # Clients on this machine find node N at 127.0.0.1:740N, and clients in containers at nodeN:7401. The
 # dashboard is at http://127.0.0.1:7601/.
 #
-# manual/operate/compose.md shows how to run your application beside the nodes, and how to change their
-# settings. manual/operate/compose-cluster.md lists the variables that this file reads from `.env`, and
+# manual/operate/compose.md shows how to run your application beside the nodes.
+# manual/operate/compose-cluster.md explains the settings and the variables of `.env`, and
 # says how to change one node at a time: `up -d` without a service restarts all changed nodes at once.
 #
 # This file must also work with docker-compose 1.29, which refuses keys that it does not know.

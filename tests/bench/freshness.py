@@ -4,7 +4,7 @@
 
 Three nodes run behind the packet relay, which needs root. Two are close to each other, and the third is
 further away. The benchmark first runs `shoal consistency`, and then draws a chart from probes of its own.
-With --publish, the tool's output and the chart replace those of deploy/manual/use/quorums.md."""
+With --publish, the tool's output and the chart replace those of deploy/manual/reference/tool.md."""
 import argparse
 import itertools
 import os
@@ -20,7 +20,8 @@ from harness.cluster import Node, Skipped, shoal, temporary_cluster  # noqa: E40
 from harness.regions import delaying, found  # noqa: E402
 from report import FAINT_INK, INK, MARGIN, WIDTH, picture, text  # noqa: E402
 
-PAGE = ROOT / 'deploy/manual/use/quorums.md'
+PAGE = ROOT / 'deploy/manual/reference/tool.md'
+CHART = ROOT / 'deploy/manual/use/freshness.svg'
 NEAR_MS, FAR_MS = 20, 80  # one way; long enough that waits for a processor hardly matter
 DELAYS_MS = range(0, 101, 5)
 # The write level, the read level, and how the line is drawn.
@@ -106,7 +107,7 @@ def main() -> None:
     print(f'{"Fresh reads in % after ms":26}', *(f'{ms:3}' for ms in DELAYS_MS))
     for (write, read), shares in curves.items():
         print(f'{f"write {write}, read {read}":26}', *(f'{100 * share:3.0f}' for share in shares))
-    path = (PAGE.parent if arguments.publish else ROOT / 'build') / 'freshness.svg'
+    path = CHART if arguments.publish else ROOT / 'build/freshness.svg'
     path.write_text(chart(curves, 6 * arguments.rounds), encoding='utf-8')
     print(f'The chart is {os.path.relpath(path)}.')
     if arguments.publish:

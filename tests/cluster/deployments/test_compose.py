@@ -565,7 +565,7 @@ def test_settings_that_would_stop_the_nodes_or_have_no_effect_are_refused(compos
         assert check('keygen').returncode != 0
     done = check('shoal-check', SHOAL_SETTINGS_DIR='', SHOAL_MEMORY_MAX='512')
     assert done.returncode == 1 and 'give a unit' in done.stdout, done.stdout
-    save(settings, snippet(PAGE, 'ini'))
+    save(settings, snippet(SECOND_PAGE, 'ini'))
     assert [check(service).returncode for service in ('shoal-check', 'keygen')] == [0, 0]
 
 
@@ -587,7 +587,7 @@ def test_what_was_stored_is_there_after_down_and_up_with_tokens_and_another_port
 def test_the_users_settings_hold_and_are_reloaded(composed, settings, tmp_path):
     node = composed.nodes[0]
     refused('too_large', '1024', node.call, 'put', 'orders', 'k', bytes(2000))
-    save(settings, snippet(PAGE, 'ini'))
+    save(settings, snippet(SECOND_PAGE, 'ini'))
     said = ComposeReader(tmp_path).must(f'{shlex.quote(str(TOOL))} reload')  # with a token, at another port
     assert all(re.search(f'{name}: applied .*siblings_max.*bucket', said) for name in NAMES), said
     node.call('put', 'orders', 'k', bytes(2000))
@@ -711,7 +711,7 @@ def test_one_container_survives_being_recreated_and_explains_a_folder_of_root(co
                    f'shoal health --seconds 120 && shoal {command} --consistency quorum').stdout
     (tmp_path / '.vendor').mkdir()
     (tmp_path / '.vendor/shoal').symlink_to(ROOT)
-    service = snippet(PAGE, 'yaml', '## One container, for small uses')
+    service = snippet(SECOND_PAGE, 'yaml', '## One container, for small uses')
     service = service.replace('    build:', f'    image: {IMAGE}\n    build:')  # spares a second build
     (tmp_path / 'compose.yaml').write_text(service)
     try:
