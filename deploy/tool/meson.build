@@ -94,7 +94,7 @@ tool_program_sources = files(
   'commands/types_view.c',
   'consistency/consistency.c',
   'consistency/pairs.c',
-  'consistency/probes.c',
+  'consistency/measuring.c',
   'consistency/report.c',
   'consistency/routes.c',
   'io/guard.c',

@@ -5,7 +5,7 @@
  *
  *                                             list and drop       scan
  *     the client's loop fills a page          page.c              scan_page.c
- *     it saves round trips                    probe.c, read_ahead.c
+ *     it saves round trips                    empty_partitions.c, read_ahead.c
  *     a loop asks the owners, and merges      gather.h, merge.h   the same
  *     an owner reads from its store           list_read.c         scan_read.c
  *     the payloads between them               slice.h             scan_query.h

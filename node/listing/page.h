@@ -73,7 +73,7 @@ void scan_page_begin(struct listing *listing, struct page *page, const struct rp
 struct bytes scan_page_cursor(const struct page *page);
 void scan_page_free(struct listing *listing, struct page *page);
 
-/* probe.c. Returns whether it has sent a probe, for which the page must then wait. */
+/* empty_partitions.c. Returns whether it has sent a probe, for which the page must then wait. */
 MUST_CHECK bool probe_begin(struct listing *listing, struct page *page);
 /* True: that was the last reply. */
 MUST_CHECK bool probe_take(struct page *page, unsigned loop, const struct message *reply);

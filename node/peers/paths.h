@@ -4,9 +4,9 @@
  * (node/REGIONS.md). Calls wait here and not in the kernel, so they can be reordered, refused and
  * cancelled.
  *
- *     paths.c     queues the calls, and sends them as the windows allow
- *     probes.c    measures the network's queue in each direction
- *     flow.c      sizes the windows */
+ *     paths.c         queues the calls, and sends them as the windows allow
+ *     queue_delay.c   measures the network's queue in each direction
+ *     flow.c          sizes the windows */
 #pragma once
 
 #include "node/peers/flow.h"

@@ -83,7 +83,7 @@ void path_answered(struct peers *peers, struct call *call, const struct message 
 void path_forget(const struct peers *peers, struct call *call);
 bool lane_is_late(const struct lane *lane); /* too much is overdue for further calls */
 
-/* probes.c */
+/* queue_delay.c */
 void probes_tick(struct peers *peers, unsigned region);
 /* `told_ms`: the peer's clock when it answered. */
 void probe_answered(struct peers *peers, struct peer *peer, uint64_t asked_ms, uint64_t told_ms);

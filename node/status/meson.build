@@ -12,11 +12,11 @@ status_lib = static_library('status',
   'growth.c',
   'loops.c',
   'observe.c',
-  'probes.c',
+  'readiness.c',
   'regions.c',
   'routing.c',
   'status.c',
-  'verdict.c',
+  'summary.c',
   dependencies: [requests_dep, background_dep])
 status_dep = declare_dependency(link_with: status_lib, dependencies: [requests_dep, background_dep])
 unit_tests += {'node/status/growth': status_dep}

@@ -217,7 +217,7 @@ struct forecast {
 void forecast_tick(struct node *node, bool purging_waits);
 struct forecast forecast_of(const struct node *node);
 
-/* verdict.c: the entries `advice` and `verdict` of a map. `token` may be NULL. */
+/* summary.c: the entries `advice` and `verdict` of a map. `token` may be NULL. */
 void verdict_pack(const struct node *node, const struct loop_status *sum,
                   const struct auth_token *token, struct buffer *buffer);
 
@@ -227,7 +227,7 @@ void findings_take_figures(struct node *node, struct bytes told); /* the bytes o
 void failures_tick(struct node *node);
 void failures_observe(const struct node *node, struct loop_status *status);
 
-/* probes.c. True: this node is unfit, and the others can take its clients. */
+/* readiness.c. True: this node is unfit, and the others can take its clients. */
 bool probes_step_back(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 
 /* damaged_keys.c */

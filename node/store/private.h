@@ -4,8 +4,8 @@
 #pragma once
 
 #include "node/store/compression/dictionaries.h"
-#include "node/store/compression/probe.h"
 #include "node/store/compression/rewrite.h"
+#include "node/store/compression/sampling.h"
 #include "node/store/damage.h"
 #include "node/store/index/buckets.h"
 #include "node/store/index/expiry_notices.h"

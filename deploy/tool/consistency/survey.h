@@ -6,7 +6,7 @@
  * repeats the read until it sees the write.
  *
  * consistency.c has the command, routes.c finds the nodes, pairs.c chooses the pairs of levels,
- * probes.c measures, and report.c prints the result. */
+ * measuring.c runs the probes, and report.c prints the result. */
 #pragma once
 
 #include "deploy/tool/cli/histogram.h"
@@ -107,7 +107,7 @@ MUST_CHECK int survey_wait(struct survey *survey, uint64_t us);
 /* pairs.c */
 void survey_choose_pairs(struct survey *survey);
 
-/* probes.c. When it returns, no write is under way any more. */
+/* measuring.c. When it returns, no write is under way any more. */
 enum exit_code survey_measure(struct survey *survey, uint64_t seconds, uint64_t rate);
 
 /* report.c */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/store/compression/probe.h"
+#include "node/store/compression/sampling.h"
 
 #include "node/store/private.h"
 #include "node/store/upkeep/pace.h"
