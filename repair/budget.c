@@ -60,9 +60,9 @@ static unsigned present_share(const struct budget *budget)
     return budget->share ? budget->share : BUDGET_WHOLE;
 }
 
-/* Returns the share that the load leaves for background work. It falls steeply with the *room*,
- * idle time / (idle time + request time), because a half-idle loop may only be waiting for peers on
- * the same processors. */
+/* Returns the share that the load leaves for background work. It falls steeply as the *room*
+ * shrinks, which is idle time / (idle time + request time). That is because a half-idle loop may
+ * only be waiting for peers on the same processors. */
 static unsigned share_for_room(struct budget *budget, const struct budget_sample *sample)
 {
     const struct pace *pace = &paces[budget->pace];

@@ -33,7 +33,7 @@ struct peer *peer_of(const struct peers *peers, uint64_t id)
 }
 
 /* Whether this loop shares a partition with loop `loop` of a node that has `loops` of them. */
-static bool loops_meet(const struct peers *peers, unsigned loop, unsigned loops)
+static bool loops_share_partition(const struct peers *peers, unsigned loop, unsigned loops)
 {
     unsigned a = peers->env->config.loops, b = loops;
 
@@ -110,7 +110,8 @@ void peers_member(struct peers *peers, const struct cluster_member *member)
     if (member->id == peers->env->config.node_id || !member->has_meta)
         return;
     for (unsigned loop = 0; loop < LOOPS_MAX; loop++) {
-        bool needed = loop < member->meta.loops && loops_meet(peers, loop, member->meta.loops);
+        bool needed =
+            loop < member->meta.loops && loops_share_partition(peers, loop, member->meta.loops);
         struct peer *peer = peer_find(peers, member->id, loop);
 
         if (!peer && needed)

@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { TURN_BYTES = 4 << 20 }; /* that all targets together collect before they write */
+enum { TURN_BYTES = 4 << 20 }; /* The write buffers of all target stores share this size. */
 
 /* A store that is being written. */
 struct target {

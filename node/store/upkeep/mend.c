@@ -130,8 +130,8 @@ static void erase_lost(struct store *store, struct entry *entry)
     assert(r == 0);
 }
 
-/* An unreadable entry costs only its key's vote, so it waits for a peer's copy until the next
- * store_forgive. */
+/* An unreadable entry is kept until the next store_forgive, so that a peer can replace it.
+ * Meanwhile only that key is left out of read quorums. */
 void store_drop_lost(struct store *store, void (*lost)(void *context, uint64_t position),
                      void *context)
 {

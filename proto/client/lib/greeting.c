@@ -100,7 +100,7 @@ static bool verify(struct client_turn *turn, struct link *link, struct bytes id)
     return true;
 }
 
-/* A node older than `cluster_id` knows only its cluster's first layout, whose digest is the id. */
+/* Old nodes send no `cluster_id`. They know only the first layout, whose digest is that id. */
 static bool verify_digest(struct client_turn *turn, struct link *link, uint64_t digest)
 {
     char id[CLIENT_CLUSTER_ID_SIZE];

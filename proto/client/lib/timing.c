@@ -5,7 +5,9 @@
 #include "proto/client/lib/reply.h"
 enum {
     DRIFT_DIVISOR = 5000, /* two clocks drift apart by at most 200 ppm */
-    CLOCK_WAITS_MAX = 2,  /* the first answer may have lain in the socket while the caller slept */
+    /* How often a request may wait for a new reading of the node's clock. The first answer may go
+     * stale in the socket while the caller sleeps. */
+    CLOCK_WAITS_MAX = 2,
 };
 
 void timing_ask(struct client_turn *turn, struct link *link)

@@ -38,7 +38,7 @@ enum shoal_type export_item_type(const struct shoal_item *item)
 
 /* --- checksums: of the content, so that another spelling of the same JSON passes --- */
 
-static uint64_t check_add(uint64_t check, uint64_t number, struct shoal_bytes bytes)
+static uint64_t checksum_add(uint64_t check, uint64_t number, struct shoal_bytes bytes)
 {
     uint8_t key[HASH_KEY_SIZE];
 
@@ -49,23 +49,23 @@ static uint64_t check_add(uint64_t check, uint64_t number, struct shoal_bytes by
 
 static uint64_t check_of_names(struct shoal_bytes bucket, struct shoal_bytes key, uint64_t version)
 {
-    return check_add(check_add(0, 0, bucket), version, key);
+    return checksum_add(checksum_add(0, 0, bucket), version, key);
 }
 
-static uint64_t check_add_value(uint64_t check, const struct shoal_value *value)
+static uint64_t checksum_add_value(uint64_t check, const struct shoal_value *value)
 {
-    return check_add(check, value->expires_ms * 2 + value->lww, value->bytes);
+    return checksum_add(check, value->expires_ms * 2 + value->lww, value->bytes);
 }
 
-static uint64_t check_add_item(uint64_t check, const struct shoal_item *item)
+static uint64_t checksum_add_item(uint64_t check, const struct shoal_item *item)
 {
-    check = check_add(check, item->expires_ms * 8 + item->kind, item->name);
-    return check_add(check, (uint64_t)item->count, item->value);
+    check = checksum_add(check, item->expires_ms * 8 + item->kind, item->name);
+    return checksum_add(check, (uint64_t)item->count, item->value);
 }
 
-static uint64_t check_add_ttl(uint64_t check, uint64_t key_ttl_ms)
+static uint64_t checksum_add_ttl(uint64_t check, uint64_t key_ttl_ms)
 {
-    return key_ttl_ms ? check_add(check, key_ttl_ms, shoal_view(NULL, 0)) : check;
+    return key_ttl_ms ? checksum_add(check, key_ttl_ms, shoal_view(NULL, 0)) : check;
 }
 
 static const char *check_text(uint64_t check, char text[static CHECK_TEXT_SIZE])
@@ -160,7 +160,7 @@ static uint64_t set_items(json_t *line, struct shoal_typed typed, uint64_t check
 
     for (struct shoal_item item; shoal_typed_next(&typed, &item);) {
         (void)json_array_append_new(items, json_of_item(&item));
-        check = check_add_item(check, &item);
+        check = checksum_add_item(check, &item);
     }
     (void)json_object_set_new(line, "type", json_string(shoal_type_name(typed.type)));
     (void)json_object_set_new(line, "items", items);
@@ -190,7 +190,7 @@ void export_write_key(FILE *file, struct export_totals *totals, struct shoal_ent
         if (value.lww)
             (void)json_object_set_new(map, "lww", json_true());
         (void)json_array_append_new(values, map);
-        check = check_add_value(check, &value);
+        check = checksum_add_value(check, &value);
     }
     if (typed.type == SHOAL_TYPE_PLAIN || json_array_size(values) > 0)
         (void)json_object_set(line, "values", values);
@@ -198,7 +198,7 @@ void export_write_key(FILE *file, struct export_totals *totals, struct shoal_ent
         check = set_items(line, typed, check);
     if (key_ttl_ms)
         (void)json_object_set_new(line, "key_ttl_ms", json_integer((json_int_t)key_ttl_ms));
-    check = check_add_ttl(check, key_ttl_ms);
+    check = checksum_add_ttl(check, key_ttl_ms);
     (void)json_object_set_new(line, "check", json_string(check_text(check, text)));
     write_line(file, line);
     totals->keys++;
@@ -371,12 +371,12 @@ static bool fill_key(struct export_reader *reader, json_t *line, struct export_k
     for (unsigned i = 0; i < key->value_count; i++) {
         if (!read_value(reader, json_array_get(values, i), &at, &key->values[i]))
             return false;
-        check = check_add_value(check, &key->values[i]);
+        check = checksum_add_value(check, &key->values[i]);
         lww_count += key->values[i].lww;
     }
     for (unsigned i = 0; i < key->item_count; i++)
-        check = check_add_item(check, &key->items[i].item);
-    check = check_add_ttl(check, key->key_ttl_ms);
+        check = checksum_add_item(check, &key->items[i].item);
+    check = checksum_add_ttl(check, key->key_ttl_ms);
     assert(at <= (uint8_t *)key + key->size);
     if (told && strcmp(told, check_text(check, text)) != 0)
         return refuse(reader, "the checksum does not match, so the line is damaged; if you edited "
