@@ -2,7 +2,6 @@
 """A backup has what an export has, and misses no change."""
 import contextlib
 import errno
-import itertools
 import random
 import struct
 import time
@@ -121,18 +120,9 @@ def test_registers_that_are_written_meanwhile_have_a_true_value(cluster):
             assert before[key] <= int(value) == sums.get((key, version), int(value)), (key, version, value)
 
 
-def tag(bucket):
-    crc = 0xffffffff
-    for byte in bucket.encode():
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
-    return (crc ^ 0xffffffff) % 1792
-
-
 def test_a_limited_token_learns_nothing_of_other_buckets(cluster):
     (a,), tokens = start_with_tokens(cluster, 'a', partitions=16)
-    twin = next(name for name in map('other{}'.format, itertools.count()) if tag(name) == tag('carts.a'))
+    twin = 'other28rxlo'  # It has the CRC32C of carts.a, so the index cannot tell the two apart.
     a.call('put', twin, 'secret', 'v', {'w': 1})
     partitions = a.call('layout')['partitions']
     home = a.call('locate', twin, 'secret')['partition']
