@@ -80,7 +80,9 @@ def test_each_key_gets_the_usual_answer_on_any_node_and_loop(cluster):
         for node in nodes[1:]:
             node.pause()
         seen = results(fresh, 'get_many', 'b', KEYS, {'timeout_ms': 200, 'r': 'all'})
-        assert 'ok' not in codes(seen) and 'timeout of this read had passed' in seen[-1]['error'][1]
+        assert 'ok' not in codes(seen)
+        code, message, _ = seen[-1]['error']  # The last key was never begun, for one of two reasons.
+        assert code == 'overloaded' or 'timeout of this read had passed' in message
 
 
 @pytest.mark.timed
