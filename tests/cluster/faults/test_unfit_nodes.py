@@ -72,7 +72,7 @@ def test_a_node_that_keeps_pausing_is_slow_in_the_log_and_the_metrics(cluster):
         c.resume()
         return 'member-unfit name=c reason=slow' in a.log()
 
-    wait_until('it is slow', pause_until_slow)
+    wait_until('it is slow', pause_until_slow, steady=True)
     assert [metrics(node)['shoal_node_unfit{reason="slow"}'] for node in nodes] == [0, 0, 1]
     assert reasons(a, c) == ['slow'] and 'unfit' not in c.call('ping')
     assert ask(c, '/readyz')[0] == 200
