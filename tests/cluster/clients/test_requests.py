@@ -180,7 +180,11 @@ def test_every_request_is_answered_within_its_time(cluster):
         for requests, times in ((puts, 1), (readers, 2)):
             errors, took = pipelined(nodes[0], requests)
             assert took < 0.4 * times + 1, took
+            assert errors[0].code != 'overloaded', errors[0]
             for request, error in zip(requests, errors):
+                if error.code == 'overloaded':  # It has found no room in the window, and was not begun.
+                    assert not error.details.get('may_apply'), error
+                    continue
                 assert error.code in ('timeout', 'unavailable', 'incomplete'), error
                 assert {'needed', 'got'} <= error.details.keys(), error.details
                 if request[0] == 'put' and len(request[4]) == 1:
@@ -203,7 +207,9 @@ def test_a_disk_that_hangs_delays_no_put_beyond_its_time(cluster):
     faults.sync_ms = 20000
     errors, took = pipelined(nodes[0], [
         ('put', BUCKET, key, b'v', {'dw': 'all', 'timeout_ms': 500}) for key in KEYS])
-    assert {error.code for error in errors} == {'timeout'}, errors[0]
+    assert errors[0].code == 'timeout', errors[0]
+    assert {(error.code, error.details['may_apply']) for error in errors} <= \
+        {('timeout', True), ('overloaded', False)}  # Those beyond the window are never begun.
     assert took < 1.5, took
     faults.sync_ms = 0
     nodes[1].kill()
