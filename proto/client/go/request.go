@@ -454,12 +454,13 @@ func (r *request) noteRefusal(err *Error) {
 	}
 }
 
-// asksFitNode reports whether to repeat a read, because a node that is cut off reads old values. An
-// acknowledged write is never repeated: the second attempt could outlive a later delete.
+// asksFitNode reports whether to repeat a read or a put. A node that is cut off reads old values, and
+// the others do not get its writes. Both attempts of a put count as one, but the second attempt of any
+// other write could change the result.
 func (r *request) asksFitNode() bool {
 	m := r.method
 	if r.unfit != "cut_off" && r.unfit != "broken_link" || r.askedAgain || r.waitUntil != 0 ||
-		m.writes || m.register || m == methodPing {
+		m.writes && m != methodPut || m.register || m == methodPing {
 		return false
 	}
 	r.client.mu.Lock()

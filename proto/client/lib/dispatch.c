@@ -545,13 +545,14 @@ struct pending *dispatch_answered(struct client_turn *turn, struct link *link, u
     return pending;
 }
 
-/* A node that is cut off reads old values, so a read is repeated if a fit node can be had. A write
- * is not: it has met its quorum, and a second copy of an item could outlive a delete. */
+/* A node that is cut off reads old values, and the others do not get its writes. So a read or a put
+ * is repeated if a fit node can be had. Both attempts of a put count as one. Other writes are not
+ * repeated, because a second copy of an item could outlive a delete. */
 static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
 {
     const enum rpc_method method = pending->request.method;
-    const bool repeatable = method == RPC_GET || method == RPC_LIST || method == RPC_SCAN ||
-                            pending_reads_first(pending);
+    const bool repeatable = method == RPC_GET || method == RPC_PUT || method == RPC_LIST ||
+                            method == RPC_SCAN || pending_reads_first(pending);
 
     if (!repeatable || !turn->client->routing || pending->asked_again || pending->waits ||
         !dispatch_may_repeat(turn, pending) ||
@@ -561,6 +562,7 @@ static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
     pending->patient_us = 0;
     if (!pick_finds_fit(turn, pending))
         return false;
+    pending->maybe_applied |= pending_sends_write(pending);
     pending_clear_reply(pending);
     pending_move(&turn->client->pending, pending, PENDING_WAITING);
     return true;

@@ -36,8 +36,8 @@ const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused', 'unknown_
 const REPEATABLE = [...TRANSIENT, ...CANNOT_WRITE, ...CANNOT_SERVE];
 const TOO_OLD = ['refused', 'unknown_method']; // a member before 0.3 rules out registers and changes
 const CUT_OFF = ['cut_off', 'broken_link']; // from most other nodes, or from one
-// No writes: the repeat of an acknowledged change may add an item that a later remove does not cover.
-const ASKED_AGAIN = ['get', 'list', 'scan'];
+// Both attempts of a put count as one. The repeat of a change may add an item that a later remove misses.
+const ASKED_AGAIN = ['get', 'put', 'list', 'scan'];
 const TIMED_READS = ['get', 'register_get']; // may have `deadline_ms`
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
 
@@ -353,8 +353,8 @@ export class Request {
   }
 
   /**
-   * A node that is cut off reads old values. So its answer to a read counts as lost, if a node that is not cut off can
-   * be had.
+   * A node that is cut off reads old values, and the others do not get its puts. So its answer counts as lost, if a
+   * node that is not cut off can be had.
    * @param {string} method @param {Use} use @param {Answer} answer @param {Map<Node, ShoalError>} [refusals]
    */
   #asksFitNode(method, use, answer, refusals) {

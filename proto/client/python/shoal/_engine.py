@@ -431,8 +431,8 @@ class Engine:
         self._advance(request, answer)
 
     def _asks_fit_node(self, request: Request, link: Link, answer: Answer) -> bool:
-        """A node that is cut off reads old values. So its answer to a read counts as lost, if a node that
-        is not cut off can be had."""
+        """A node that is cut off reads old values, and the others do not get its puts. So its answer
+        counts as lost, if a node that is not cut off can be had."""
         router = self.router
         router.heard(link, answer)
         if answer['unfit'] not in _CUT_OFF or not request.may_ask_again(router.now):

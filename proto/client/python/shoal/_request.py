@@ -27,8 +27,8 @@ _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
 _CANNOT_WRITE = {'disk_full', 'disk_failed', 'memory_full', 'clock_skew'}
 _CANNOT_SERVE = {'unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'}
 REPEATABLE = _TRANSIENT | _CANNOT_WRITE | _CANNOT_SERVE
-# No writes: the repeat of an acknowledged change may add an item that a later remove does not cover.
-_ASKED_AGAIN = {'get', 'get_many', 'list', 'scan'}
+# Both attempts of a put count as one. The repeat of a change may add an item that a later remove misses.
+_ASKED_AGAIN = {'get', 'get_many', 'put', 'put_many', 'list', 'scan'}
 _TIMED_READS = {'get', 'get_many', 'register_get', 'register_get_many'}  # may have `deadline_ms`
 _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
 
