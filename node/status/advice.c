@@ -508,6 +508,12 @@ static void advise_on_return(struct adviser *adviser, struct subject subject, co
            subject.name, ago);
 }
 
+/* Unlike peer_usable(), this holds for a member whose removal is still under way. */
+static bool is_linked(const struct peer *peer)
+{
+    return peer && peer->interactive.greeted && !peer->interactive.down;
+}
+
 /* True: the member still runs with the trouble for which it was given up, so starting it would not
  * help. A node that knows of its removal refuses all links, so a missing link says nothing then. */
 static bool advise_on_lasting_cause(struct adviser *adviser, struct subject subject,
@@ -528,7 +534,7 @@ static bool advise_on_lasting_cause(struct adviser *adviser, struct subject subj
         advise(adviser, subject, "", "%s was given up %s ago. It runs, but %s%s%s. %s",
                subject.name, ago, text->before_name, subject.name, text->after_name, text->cure);
     } else if (peer_lacks_udp(peer) ||
-               (alive && !(member->meta.flags & MEMBER_REMOVED) && !peer_usable(peer))) {
+               (alive && !(member->meta.flags & MEMBER_REMOVED) && !is_linked(peer))) {
         advise(adviser, subject, "",
                "%s was given up %s ago. It runs, but does not answer this node by %s. If that "
                "lasts, let TCP and UDP pass between the node ports of all members",

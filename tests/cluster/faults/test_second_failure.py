@@ -46,6 +46,7 @@ def test_two_of_four_serve_during_a_removal_and_the_advice_ends_it(cluster):
     second.stop()
     assert_serves(first)
     victim.start()
+    wait_until('it has restarted empty', lambda: 'until the members take it back' in victim.log())
     wait_advice(first, 'It cannot be taken back while b is away, so start that member')
     reload_all([first, third], repair_bytes_per_second=QUICK)
     command(first, 'remove b --lost --force')
