@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The method `changes`, by which a backup finds and reads changed keys
- * (deploy/manual/reference/backup-format.md has the reasoning). One request is one gather in one
+ * (deploy/tool/backup/README.md has the reasoning). One request is one gather in one
  * partition, for plain keys and registers alike. It either compares ranges of the ring with the
  * client's sums of hashes, which needs only the index, or reads their records.
  *

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How many calls one connection may have under way (client-protocol.md, "When a node is busy").
+// How many calls one connection may have under way (LOAD.md, "The window").
 
 export const CALLS_MAX = 512; // a node stops reading from a connection at 1,024
 const CALLS_MIN = 2;
