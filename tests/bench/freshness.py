@@ -4,7 +4,7 @@
 
 Three nodes run behind the packet relay, which needs root. Two are close to each other, and the third is
 further away. The benchmark first runs `shoal consistency`, and then draws a chart from probes of its own.
-With --publish, the tool's output and the chart replace those of deploy/manual/reference/tool.md."""
+With --publish, it replaces the chart, and the tool's output in deploy/manual/reference/tool.md."""
 import argparse
 import itertools
 import os

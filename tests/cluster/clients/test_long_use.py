@@ -132,7 +132,7 @@ def test_only_the_remembered_ids_grow_with_idempotency_keys(cluster, rounds):
 @pytest.mark.long_use
 @pytest.mark.timeout(3600)
 def test_the_cost_of_a_write_with_an_idempotency_key_is_bounded(cluster):
-    """The bounds are those of reference/limits.md, for three replicas."""
+    """The bounds are those of reference/benchmarks.md, for three replicas."""
     def costs(count, method, path, body):
         """The mean bytes of one write: between all nodes, and in the log of one node."""
         before = totals()
