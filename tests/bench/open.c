@@ -131,7 +131,7 @@ static void open_store(struct bench *bench)
     bench->feed.event = on_event;
     bench->loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
     if (segments_list(bench->directory, &segments, &count) < 0 ||
-        segments_sync(bench->directory, segments, count, NULL, name) < 0 ||
+        segments_sync(bench->directory, options.store_id, segments, count, NULL, name) < 0 ||
         disk_init(&bench->disk, bench->directory, SEGMENT_SIZE_DEFAULT, bench->loop, &bench->feed) <
             0)
         die("opening");

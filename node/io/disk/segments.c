@@ -100,8 +100,8 @@ static uint64_t synced_before(int fd, uint64_t id)
 /* A sync may have failed before this start, and then this one proves nothing (unsaved_pages.h).
  * That does not concern segments which the log itself shows to be synced. Nor does it concern
  * checkpoints: their root is written after all the rest is synced. */
-int segments_sync(int directory, const struct store_segment *segments, unsigned count,
-                  struct read_meter *meter, char ret_name[static SEGMENT_NAME_SIZE])
+int segments_sync(int directory, uint64_t store_id, const struct store_segment *segments,
+                  unsigned count, struct read_meter *meter, char ret_name[static SEGMENT_NAME_SIZE])
 {
     uint64_t synced_below = 0;
 
@@ -120,7 +120,7 @@ int segments_sync(int directory, const struct store_segment *segments, unsigned 
         if (is_log && synced_below == 0)
             synced_below = synced_before(fd, id);
         if (r == 0 && (is_log ? id >= synced_below : id >= STORE_DICTIONARY))
-            r = unsaved_pages_save(directory, ret_name, fd, meter);
+            r = unsaved_pages_save(directory, store_id, id, fd, meter);
         else
             read_meter_add(meter, segments[i].size);
         (void)close(fd);

@@ -66,9 +66,10 @@ struct read_meter;
 /* Makes sure that the writes of earlier processes, and the files' names, are on the disk, and that
  * reads return nothing else. The files must be ordered by id. After -errno, `ret_name` is the file
  * that could not be opened or synced, or empty for the directory. The meter may be NULL; it
- * advances by the size of each file. */
-MUST_CHECK int segments_sync(int directory, const struct store_segment *segments, unsigned count,
-                             struct read_meter *meter, char ret_name[static SEGMENT_NAME_SIZE]);
+ * advances by the size of each file. With a wrong `store_id` it only takes longer. */
+MUST_CHECK int segments_sync(int directory, uint64_t store_id, const struct store_segment *segments,
+                             unsigned count, struct read_meter *meter,
+                             char ret_name[static SEGMENT_NAME_SIZE]);
 
 /* Opens a segment, unless it is open already. Returns 0 or -errno. With `create`, a missing file is
  * made as enum segments_space describes, and *ret_created is set. */

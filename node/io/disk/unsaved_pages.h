@@ -7,6 +7,7 @@
 #include "node/io/disk/read_meter.h"
 
 /* Compares what the page cache has of a synced file with what the disk has, and writes and syncs
- * the parts that differ. `fd` is the file `name`, open for reading. 0 or -errno. */
-MUST_CHECK int unsaved_pages_save(int directory, const char *name, int fd,
+ * the parts that differ. It leaves out the part of a segment that the segment's own chunks show to
+ * be synced. `fd` is the store's file with the id `file`, open for reading. 0 or -errno. */
+MUST_CHECK int unsaved_pages_save(int directory, uint64_t store_id, uint64_t file, int fd,
                                   struct read_meter *meter);

@@ -10,6 +10,7 @@
 #include "node/io/disk/store_start.h"
 #include "node/io/log.h"
 #include "node/io/loop/timer.h"
+#include "node/store/state_file.h"
 #include "proto/base/memory.h"
 #include "proto/commit.h"
 #include "proto/crypto/noise.h"
@@ -88,8 +89,10 @@ static int sync_store(struct setup *setup, unsigned loop, char *ret_error)
     const struct setup_store *store = &setup->stores[loop];
     const struct node_config *node = &setup->nodes[loop];
     char part[SEGMENT_NAME_SIZE] = "", name[SEGMENT_NAME_SIZE];
-    int r =
-        segments_sync(store->data.store, store->segments, node->segment_count, &setup->meter, name);
+    struct state_file state;
+    const uint64_t store_id = state_file_decode(node->state_file, &state) == 0 ? state.store_id : 0;
+    int r = segments_sync(store->data.store, store_id, store->segments, node->segment_count,
+                          &setup->meter, name);
 
     if (r == 0)
         return 0;

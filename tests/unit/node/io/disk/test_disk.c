@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/disk/read_meter.h"
 #include "node/store/log/log.h"
 #include "tests/unit/node/io/disk/disk_rig.h"
 
@@ -432,7 +433,7 @@ static unsigned dropped_by_start(struct fixture *fixture, const uint64_t synced_
     }
     dropped_files = 0;
     on_cache_drop = note_drop;
-    assert_int_equal(segments_sync(fixture->directory, files, ARRAY_SIZE(files), NULL, name), 0);
+    assert_int_equal(segments_sync(fixture->directory, 0, files, ARRAY_SIZE(files), NULL, name), 0);
     for (unsigned i = 0; i < ARRAY_SIZE(files); i++) {
         uint8_t first = 0;
         int fd;
@@ -458,6 +459,53 @@ static void test_a_start_saves_cached_pages_that_are_not_known_to_be_synced(void
     assert_int_equal(dropped_by_start(*state, (uint64_t[]){0, 1, 2, 0}), DICTIONARY | 0xe);
     /* A damaged header proves nothing. */
     assert_int_equal(dropped_by_start(*state, (uint64_t[]){0, 0, 0, 9}), DICTIONARY | 0xf);
+}
+
+enum { PIECE = 2 << 20 }; /* as in unsaved_pages.c */
+
+static unsigned dropped_pieces;
+
+static void count_drop(int fd)
+{
+    (void)fd;
+    dropped_pieces++;
+}
+
+/* Syncs a segment of eight pieces, whose last chunk begins the seventh. Returns how many pieces
+ * were compared with the disk. */
+static unsigned pieces_dropped_by_start(struct fixture *fixture, uint64_t store_id,
+                                        struct log_chunk last)
+{
+    enum { STORE_ID = 7, LAST_AT = 6 * PIECE };
+    const struct store_segment file = {.id = 2, .size = UINT64_C(8) * PIECE};
+    CLEANUP(mem_freep) uint8_t *bytes = mem_alloc(file.size);
+    char name[SEGMENT_NAME_SIZE];
+    struct read_meter meter = {0};
+    int fd;
+
+    log_encode_chunk(bytes + LAST_AT, (struct log_location){store_id, file.id, LAST_AT}, &last);
+    segment_name(file.id, name);
+    fd = openat(fixture->directory, name, O_WRONLY | O_CREAT, 0600);
+    assert_int_equal(write(fd, bytes, file.size), file.size);
+    (void)close(fd);
+    dropped_pieces = 0;
+    on_cache_drop = count_drop;
+    assert_int_equal(segments_sync(fixture->directory, STORE_ID, &file, 1, &meter, name), 0);
+    assert_int_equal(meter.read_bytes, file.size);
+    return dropped_pieces;
+}
+
+static void test_a_start_compares_a_segment_only_behind_its_last_sync(void **state)
+{
+    struct log_chunk last = {.synced_segment = 2, .synced_offset = UINT64_C(5) * PIECE};
+
+    assert_int_equal(pieces_dropped_by_start(*state, 7, last), 3);
+    last.synced_offset -= LOG_ALIGN;
+    assert_int_equal(pieces_dropped_by_start(*state, 7, last), 4);
+    /* A value may hold a chunk of another store. */
+    assert_int_equal(pieces_dropped_by_start(*state, 8, last), 8);
+    last.synced_segment = 1;
+    assert_int_equal(pieces_dropped_by_start(*state, 7, last), 8);
 }
 
 /* As if a write had just been slow. */
@@ -533,6 +581,7 @@ int main(void)
         TEST(test_only_who_reads_on_is_read_ahead_for),
         TEST(test_only_segments_are_listed_by_id),
         TEST(test_a_start_saves_cached_pages_that_are_not_known_to_be_synced),
+        TEST(test_a_start_compares_a_segment_only_behind_its_last_sync),
         TEST(test_writes_that_wait_for_the_helper_are_joined),
         TEST(test_writes_that_were_dropped_after_a_failed_sync_are_not_reported),
 #undef TEST
