@@ -99,6 +99,8 @@ static bool watch_start(const struct control *control, struct member_watch *watc
     if (watch->run != 0 && watch->run != member.incarnation / INCARNATION_STEP) {
         started = watch->opening.stage == OPENING_NONE || watch->opening.stage == OPENING_READS;
         watch->opening = (struct member_opening){.stage = OPENING_READS};
+        if (!started) /* It has prepared its store, and its loops begin. */
+            watch->advanced_ms = control->now_ms;
     }
     watch->run = member.incarnation / INCARNATION_STEP;
     if (!meta || !meta->opening.stage || meta->disk == DISK_FULL ||
@@ -108,7 +110,7 @@ static bool watch_start(const struct control *control, struct member_watch *watc
     now = member_opening_rank(meta->opening);
     watch->opening = meta->opening;
     watch->payload_version = member.payload_version;
-    if (now > before)
+    if (now != before) /* The first report of a start may be lower than the last one before it. */
         watch->advanced_ms = control->now_ms;
     return started || now < before || (before == 0 && meta->opening.stage != OPENING_READS);
 }

@@ -394,6 +394,28 @@ static void test_a_member_that_hangs_in_opening_is_away_since_its_last_progress(
     }
 }
 
+/* A busy disk can make the steps at the beginning and at the end of a stage very long. */
+static void test_the_beginning_of_each_stage_counts_as_progress(void **state)
+{
+    struct control_rig *rig = form_watchful(state, 4);
+
+    restart_opening(rig, D, OPENING_READS); /* This start gets further than the next begins. */
+    advance_slowly(rig, D, 1);
+    control_rig_advance(rig, D, 1000);
+    control_rig_run(rig, SOON_MS);
+    control_rig_kill(rig, D);
+    control_rig_run(rig, AFTER_MS * 3 / 4);
+    restart_opening(rig, D, OPENING_COPIES);
+    control_rig_run(rig, AFTER_MS * 3 / 4);
+    assert_true(is_member(rig, D));
+    restart_opening(rig, D, OPENING_READS);
+    control_rig_run(rig, AFTER_MS * 3 / 4);
+    assert_true(is_member(rig, D));
+    control_rig_advance(rig, D, 1000);
+    control_rig_run(rig, SOON_MS);
+    assert_true(is_settled(rig, ABCD));
+}
+
 static void assert_given_up_for_crashes(struct control_rig *rig, enum opening_stage stage)
 {
     for (unsigned starts = 0; starts < 3; starts++) {
@@ -477,6 +499,7 @@ int main(void)
         TEST(test_nobody_is_given_up_until_the_last_one_has_been_copied),
         TEST(test_a_member_that_advances_with_its_store_is_not_away),
         TEST(test_a_member_that_hangs_in_opening_is_away_since_its_last_progress),
+        TEST(test_the_beginning_of_each_stage_counts_as_progress),
         TEST(test_a_member_that_keeps_crashing_while_it_reads_is_given_up),
         TEST(test_a_member_that_keeps_crashing_while_it_copies_is_given_up),
         TEST(test_nobody_is_given_up_while_another_member_opens_its_store),
