@@ -94,13 +94,15 @@ void store_reorder_tick(struct store *store)
 }
 
 /* Copies that share a segment with many puts would be reordered again. So the log goes on in a new
- * segment between the two, unless that would waste more than half of a file. */
+ * segment between the two. A segment of copies stays, so it must fill half of its file. One of puts
+ * may be much smaller, because it is rewritten soon anyway. */
 static void part_from(struct store *store, bool copies)
 {
     const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
+    const unsigned part = copies || store->options.reorder_eagerly ? 2 : 2 * SCATTER_PART;
 
     if (open && segment_was_ordered(open) == copies &&
-        open->live >= store->writer.segment_bytes / 2)
+        open->live >= store->writer.segment_bytes / part)
         store_writer_close_segment(&store->writer);
 }
 

@@ -186,6 +186,18 @@ static void test_an_old_store_is_reordered_once(void **state)
     assert_reads(1, KEYS / 20);
 }
 
+/* The puts end after a third of the third segment. */
+static void test_copies_do_not_join_the_last_puts_and_are_not_copied_again(void **state)
+{
+    (void)state;
+    rig.options.memory.buffer = SEGMENT / 2;
+    rig_open(&rig);
+    run(88, 100, VALUE);
+    rest();
+    assert_int_equal(rig_status(&rig).scattered_bytes, 0);
+    assert_in_range(rig.store->compaction.copied, 1, rig_status(&rig).live_bytes * 101 / 100);
+}
+
 static void test_a_small_buffer_does_not_make_more_runs_than_the_cache_can_follow(void **state)
 {
     (void)state;
@@ -260,7 +272,7 @@ static void test_it_keeps_ahead_of_a_steady_load_in_small_steps(void **state)
     run(20000, 2, VALUE);
     status = rig_status(&rig);
     assert_in_range(status.scattered_bytes, 0, 2 * SEGMENT);
-    assert_in_range(status.reordered_bytes, status.live_bytes / 2, status.live_bytes * 3 / 2);
+    assert_in_range(status.reordered_bytes, status.live_bytes / 2, status.live_bytes * 9 / 8);
     assert_in_range(world.turn_max, STEP, 2 * STEP);
     rest();
     assert_reads(1, world.keys / 20);
@@ -369,6 +381,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_an_old_store_is_reordered_once),
+        TEST(test_copies_do_not_join_the_last_puts_and_are_not_copied_again),
         TEST(test_a_small_buffer_does_not_make_more_runs_than_the_cache_can_follow),
         TEST(test_removed_keys_stay_removed),
         TEST(test_a_store_that_fits_is_not_rewritten),
