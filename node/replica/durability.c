@@ -60,8 +60,10 @@ static void store_has_opened(struct replica *replica)
     replica->open = true;
     sorted_opened(replica);
     effects_log(replica->env->effects, LOG_INFO,
-                "store-open loop=%u keys=%" PRIu64 " kept=%" PRIu64 " bytes=%" PRIu64,
-                replica->env->config.loop, status.keys, status.hints, status.live_bytes);
+                "store-open loop=%u keys=%" PRIu64 " kept=%" PRIu64 " bytes=%" PRIu64
+                " checkpoint=%s",
+                replica->env->config.loop, status.keys, status.hints, status.live_bytes,
+                status.from_checkpoint ? "yes" : "no");
     votes_check(replica);
     replica->env->facts_changed = true;
 }

@@ -70,6 +70,9 @@ def test_clients_find_every_value_and_an_old_context_still_works(cluster):
             checked = shoald('--check', node.data)
             assert checked.returncode == 0, checked
         start_unpacked(nodes)
+        # An upgrade need not read the whole log. Only the checkpoints of 0.1 lack facts that a start needs.
+        assert ('checkpoint=yes' in nodes[0].log()) == (release != RELEASES[0]), release
+        assert 'checkpoint=no' in nodes[1].log(), release
         for node in reversed(nodes):
             check_values(node, {'r': 'all'}, release)
         nodes[0].call('put', 'plain', 'k0', b'new',
