@@ -224,9 +224,6 @@ bool call_answered(struct peers *peers, struct lane *lane, const struct message 
     /* If the round has ended without this peer, a later write must bring it the whole record. */
     if (message->kind == MESSAGE_JOINED && (message->flags & MESSAGE_BEHIND))
         lane->peer->no_deltas_until_ms = peers->env->now_ms + NO_DELTAS_MS;
-    if (slowness_delay_us(&lane->peer->slowness, peers->env->now_us - call->sent_us) >= LATE_US &&
-        lane == &lane->peer->interactive)
-        lane->peer->slowness.suspected = true;
     if (call->kind == CALL_PING && lane == &lane->peer->interactive)
         peer_clock_sample(peers, lane->peer, message, call->sent_us / 1000);
     if (call->kind == CALL_PATH_PROBE)

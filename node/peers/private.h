@@ -58,12 +58,6 @@ MUST_CHECK bool call_answered(struct peers *peers, struct lane *lane,
 void backlog_tick(struct peers *peers, struct peer *peer, uint64_t passed_ms);
 
 /* slowness.c */
-enum { LATE_US = 20000 }; /* a shorter delay never makes a peer slow */
-/* The part of a round trip that the peer's distance does not explain. Long paths vary more. */
-static inline uint64_t slowness_delay_us(const struct slowness *slowness, uint64_t took_us)
-{
-    return took_us - MIN(took_us, slowness->distance_us + slowness->distance_us / 2);
-}
 void slowness_sample(const struct peers *peers, struct peer *peer, uint64_t took_us);
 void slowness_tick(struct peers *peers);
 

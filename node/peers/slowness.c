@@ -7,7 +7,8 @@
 #include "node/peers/private.h"
 
 enum {
-    FACTOR = 3, /* the limit is LATE_US plus this many times the quickest peer's delay */
+    LATE_US = 20000, /* a shorter delay never makes a peer slow */
+    FACTOR = 3,      /* the limit is LATE_US plus this many times the quickest peer's delay */
     /* Samples are capped at this many times the limit, so that one pause causes no complaint. */
     SAMPLE_MAX = 6,
     DISTANCE_MS = 300000, /* the distance is the least round trip of two such periods */
@@ -22,6 +23,19 @@ enum {
 static bool is_compared(const struct peer *peer)
 {
     return !peer->path && peer_usable(peer);
+}
+
+/* The part of a round trip that the peer's distance does not explain. Long paths vary more. */
+static uint64_t delay_us_of(const struct slowness *slowness, uint64_t took_us)
+{
+    return took_us - MIN(took_us, slowness->distance_us + slowness->distance_us / 2);
+}
+
+static bool owes_late_reply(const struct peers *peers, const struct peer *peer)
+{
+    const struct call *oldest = TAILQ_FIRST(&peer->interactive.calls);
+
+    return oldest && delay_us_of(&peer->slowness, peers->env->now_us - oldest->sent_us) >= LATE_US;
 }
 
 static void note_distance(const struct peers *peers, struct slowness *slowness, uint64_t took_us)
@@ -42,7 +56,7 @@ void slowness_sample(const struct peers *peers, struct peer *peer, uint64_t took
     uint64_t delay_us;
 
     note_distance(peers, slowness, took_us);
-    delay_us = slowness_delay_us(slowness, took_us);
+    delay_us = delay_us_of(slowness, took_us);
     slowness->mean_us = (7 * slowness->mean_us + MIN(delay_us, most_us)) / 8;
     slowness->suspected = delay_us >= LATE_US;
 }
@@ -80,8 +94,9 @@ static void judge_self(struct peers *peers, bool is_blamed)
 }
 
 /* A late reply only raises a suspicion, because the call may have waited for a disk or a third
- * node. Pings then decide. The quickest peer is pinged too: if this node is the cause, all pongs
- * are late, and no peer stands out. */
+ * node. Pings then decide. The first is sent while the reply is still owed, because a peer that
+ * keeps pausing is quick just after it has replied. The quickest peer is pinged too: if this node
+ * is the cause, all pongs are late, and no peer stands out. */
 void slowness_tick(struct peers *peers)
 {
     struct peer *quickest = NULL;
@@ -103,7 +118,7 @@ void slowness_tick(struct peers *peers)
         compared++;
         complaints += peers->awake_ms < slowness->complains_until_ms;
         late += seems_late;
-        if (slowness->suspected || seems_late) {
+        if (slowness->suspected || seems_late || owes_late_reply(peers, peer)) {
             (void)lane_ping(peers, &peer->interactive, 0);
             measures = true;
         }

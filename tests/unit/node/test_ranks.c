@@ -84,6 +84,37 @@ static void test_a_steady_delay_becomes_the_distance(void **state)
     assert_int_equal(slow_within(f, 6), 0);
 }
 
+/* Stops the last of three machines for 400 ms, while the others send it a copy each. */
+static void pause_last(struct fixture *f, unsigned running_ms)
+{
+    char key[NODE_RIG_KEY_SIZE];
+
+    f->rig.machines[2].frozen = true;
+    for (unsigned i = 0; i < 2; i++) {
+        (void)snprintf(key, sizeof(key), "k%u", f->rig.requests);
+        (void)node_rig_put(&f->rig, i, key, text("v"), NULL);
+    }
+    node_rig_run(&f->rig, 400);
+    f->rig.machines[2].frozen = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, running_ms);
+}
+
+static void test_frequent_pauses_make_a_node_slow_and_rare_ones_do_not(void **state)
+{
+    struct fixture *f = *state;
+
+    form_zones(f, 3, 3, 0);
+    for (unsigned i = 0; i < 5; i++) {
+        pause_last(f, 2600);
+        assert_int_equal(node_of(f, 2)->env.unfit, 0);
+    }
+    for (unsigned i = 0; i < 25; i++) {
+        pause_last(f, 200);
+        assert_true(i < 4 || node_of(f, 2)->env.unfit == UNFIT_SLOW);
+    }
+}
+
 static void test_an_overloaded_node_is_not_slow(void **state)
 {
     struct fixture *f = *state;
@@ -140,6 +171,7 @@ int main(void)
         TEST(test_a_delay_between_all_zones_is_blamed_on_no_node),
         TEST(test_a_far_node_that_gets_late_is_slow_and_does_not_tell_clients),
         TEST(test_a_steady_delay_becomes_the_distance),
+        TEST(test_frequent_pauses_make_a_node_slow_and_rare_ones_do_not),
         TEST(test_an_overloaded_node_is_not_slow),
         TEST(test_at_most_half_of_the_members_are_avoided),
     };
