@@ -14,6 +14,7 @@
 enum {
     UNREACHED_MS = 1000, /* Gossip usually suspects a crashed member within this time. */
     CUT_OFF_MS = 1000,   /* A lost connection is dialled again much sooner. */
+    ALONE_MS = 3000,     /* It is logged as an error, which a short stall does not deserve. */
     BLAMED_MS = 2000,    /* All members have reported their broken links within this time. */
     STARTING_MS = 2000,  /* A node that has just started is still finding the members. */
 };
@@ -109,11 +110,11 @@ static void list_unreached(struct peers *peers)
     }
 }
 
-/* A node that is cut off and reaches nobody tells its clients to use another one. */
+/* A node that stays cut off and reaches nobody tells its clients to use another one. */
 static void note_alone(struct peers *peers)
 {
-    const bool alone =
-        peers->connectivity.unfit == UNFIT_CUT_OFF && peers->reached && !peers_reach_member(peers);
+    const bool alone = peers->awake_ms >= peers->connectivity.connected_awake_ms + ALONE_MS &&
+                       peers->reached && !peers_reach_member(peers);
 
     if (alone && !peers->alone) {
         effects_log(peers->env->effects, LOG_ERROR,

@@ -127,6 +127,21 @@ static void test_an_overloaded_node_is_not_slow(void **state)
     assert_int_equal(slow_within(f, 10), 1U << 2);
 }
 
+/* A stall of the others looks the same to the node, and has usually passed by then. */
+static void test_a_node_is_alone_only_after_it_has_been_cut_off_for_a_while(void **state)
+{
+    struct fixture *f = *state;
+
+    form_zones(f, 3, 3, 0);
+    f->rig.machines[1].frozen = f->rig.machines[2].frozen = true;
+    (void)node_rig_put(&f->rig, 0, "k", text("v"), NULL);
+    node_rig_run(&f->rig, 3500);
+    assert_int_equal(node_of(f, 0)->env.unfit, UNFIT_CUT_OFF);
+    assert_false(node_of(f, 0)->peers.alone);
+    node_rig_run(&f->rig, 1000);
+    assert_true(node_of(f, 0)->peers.alone);
+}
+
 /* Gives machine 0 these verdicts of five members. Returns the ones that it avoids, by bit. */
 static unsigned avoided_with(struct fixture *f, const unsigned verdicts[static 5])
 {
@@ -173,6 +188,7 @@ int main(void)
         TEST(test_a_steady_delay_becomes_the_distance),
         TEST(test_frequent_pauses_make_a_node_slow_and_rare_ones_do_not),
         TEST(test_an_overloaded_node_is_not_slow),
+        TEST(test_a_node_is_alone_only_after_it_has_been_cut_off_for_a_while),
         TEST(test_at_most_half_of_the_members_are_avoided),
     };
 
