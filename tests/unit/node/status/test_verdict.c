@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 enum { A, B, C, D };
+enum { MINUTE_MS = 60000 };
 enum { SPREAD_MS = 11500, FORGOTTEN_MS = 19000 }; /* until all members know */
 
 static void set_key(struct node_config *config)
@@ -281,6 +282,115 @@ static void test_a_third_region_shows_a_cut_between_two_others(void **state)
     assert_verdict(f, A, "Alarm", "beta in the region b reaches no member of the region c");
 }
 
+static void set_region_and_key(struct node_config *config)
+{
+    set_region(config);
+    set_key(config);
+}
+
+static bool swallow_writes_to_c(void *context, unsigned from, unsigned to,
+                                const struct message *message)
+{
+    return to != C || swallow_relayed_writes(context, from, to, message);
+}
+
+/* The nodes still reach each other, but neither relays nor anti-entropy bring the write across. */
+static void test_a_region_that_lacks_a_write_for_a_minute_needs_attention(void **state)
+{
+    struct fixture *f = form_regions(state, 3, 1, set_region_and_key);
+
+    f->rig.filter = swallow_writes_to_c;
+    f->rig.no_exchange = true;
+    assert_string_equal(code(f, put(f, B, "k", RPC_QUORUM_LOCAL)), "");
+    node_rig_run(&f->rig, 59000);
+    assert_healthy(f);
+    node_rig_run(&f->rig, SPREAD_MS + 2000);
+    for (unsigned machine = A; machine <= C; machine++)
+        assert_verdict(f, machine, "Needs attention", "the region c may lack the writes in b");
+    f->rig.filter = NULL;
+    f->rig.no_exchange = false;
+    node_rig_run(&f->rig, 60000);
+    assert_healthy(f);
+}
+
+static void test_a_link_whose_writes_wait_for_a_second_is_full(void **state)
+{
+    struct fixture *f = form_regions(state, 2, 1, set_region_and_key);
+    char key[NODE_RIG_KEY_SIZE];
+
+    node_rig_run(&f->rig, 3000); /* A node that has just started does not judge its links. */
+    f->rig.bytes_per_ms = 50;
+    set_quorum(f, RPC_OPTION_W, RPC_QUORUM_LOCAL);
+    for (unsigned i = 0; i < 100; i++) {
+        (void)snprintf(key, sizeof(key), "k%u", i);
+        (void)node_rig_put(&f->rig, A, key, bytes_of(f->big, BIG), &f->options);
+    }
+    node_rig_run(&f->rig, 800);
+    assert_in_range(path_figures(&node_of(f, A)->peers, 1).queue_ms, 500, 999);
+    assert_verdict(f, A, "Healthy", "");
+    node_rig_run(&f->rig, 400);
+    assert_verdict(f, A, "Needs attention", "the link from a to b is full");
+    f->rig.bytes_per_ms = 0;
+    node_rig_run(&f->rig, 30000);
+    assert_healthy(f);
+}
+
+/* The clock jumps, because running for so long would take too much time. */
+static void skip_minutes(struct fixture *f, unsigned minutes)
+{
+    f->rig.now_ms += (uint64_t)minutes * MINUTE_MS;
+    node_rig_run(&f->rig, 10000);
+}
+
+static void leave_tombstone(struct fixture *f)
+{
+    const uint32_t stored = put(f, A, "k", RPC_QUORUM_LOCAL);
+
+    f->options.set |= RPC_OPTION_CONTEXT;
+    f->options.context = node_rig_context(&f->rig, stored);
+    assert_string_equal(code(f, node_rig_delete(&f->rig, A, "k", &f->options)), "");
+    node_rig_run(&f->rig, 1000);
+}
+
+static void test_a_purge_that_waits_for_a_member_is_stuck_after_15_minutes(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+
+    node_rig_kill(&f->rig, C);
+    node_rig_run(&f->rig, 15000);
+    leave_tombstone(f);
+    skip_minutes(f, 14);
+    assert_verdict(f, A, "Degraded", "gamma does not answer");
+    skip_minutes(f, 2);
+    assert_verdict(f, A, "Stuck", "to purge deleted keys. It waits for gamma");
+}
+
+static void hold(struct fixture *f, uint64_t ms)
+{
+    CLEANUP(buffer_fini) struct buffer duration = {0};
+    uint32_t request;
+
+    pack_uint(&duration, ms);
+    request = node_rig_command(&f->rig, A, RPC_HOLD, buffer_bytes(&duration), NULL);
+    node_rig_run(&f->rig, 3000);
+    assert_string_equal(code(f, request), "");
+}
+
+static void test_a_purge_that_waits_for_no_member_is_stuck_after_six_hours(void **state)
+{
+    struct fixture *f = formed(state, 1, set_key);
+
+    hold(f, UINT64_C(600) * MINUTE_MS);
+    leave_tombstone(f);
+    skip_minutes(f, 359);
+    assert_healthy(f);
+    skip_minutes(f, 2);
+    assert_verdict(f, A, "Stuck", "to purge deleted keys. Look for a forgotten hold");
+    hold(f, 0);
+    node_rig_run(&f->rig, 2 * MINUTE_MS);
+    assert_healthy(f);
+}
+
 static void test_a_change_that_waits_for_an_absent_member_is_stuck(void **state)
 {
     struct fixture *f = formed(state, 3, set_key);
@@ -377,6 +487,10 @@ int main(void)
         TEST(test_a_cluster_without_a_key_needs_attention),
         TEST(test_a_members_own_trouble_shows_at_the_others),
         TEST(test_a_third_region_shows_a_cut_between_two_others),
+        TEST(test_a_region_that_lacks_a_write_for_a_minute_needs_attention),
+        TEST(test_a_link_whose_writes_wait_for_a_second_is_full),
+        TEST(test_a_purge_that_waits_for_a_member_is_stuck_after_15_minutes),
+        TEST(test_a_purge_that_waits_for_no_member_is_stuck_after_six_hours),
         TEST(test_a_change_that_waits_for_an_absent_member_is_stuck),
         TEST(test_a_member_that_was_given_up_while_it_runs_is_shown_with_the_cause),
         TEST(test_a_bucket_is_named_only_to_those_who_may_see_it),
