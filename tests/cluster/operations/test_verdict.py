@@ -111,6 +111,23 @@ def test_the_dashboard_shows_a_cut_between_two_other_regions(cluster):
         assert verdict_on_page(eu)[0] == 'Alarm'
 
 
+def test_the_colours_of_links_and_members_follow_the_advice_and_not_the_figures():
+    def states(*advice):
+        return evaluated({'advice': [{'about': about, 'name': name, 'alarm': about == 'memory'}
+                                     for about, name in advice]}, '''(() => {
+            const to = { name: 'us' };
+            const links = [[9e3, 9e4], [8e3, 9e5]].map(([queue, lag]) => (
+              { to, reported: true, whole: true, queue_ms: queue, lag_ms: lag }));
+            const member = { name: 'b', state: 'alive', unfit: ['memory_full'] };
+            return [...links.map((link) => linkState(real, links, link)[1]), stateOf(real, member)[0]];
+        })()''')
+
+    if not shutil.which('node'):
+        raise Skipped('needs Node.js')
+    assert states(('wan', 'eu'), ('memory', 'c')) == ['up', 'up', 'warn']
+    assert states(('wan', 'us'), ('lag', 'us'), ('memory', 'b')) == ['full', 'lags', 'bad']
+
+
 def test_a_link_leads_only_to_where_the_browser_can_go():
     for page, admin, machine, link in (('127.0.0.1', '127.0.0.1:7602', '127.0.0.1', 'http://127.0.0.1:7602/'),
                                        ('10.0.0.1', '0.0.0.0:7601', '10.0.0.2', 'http://10.0.0.2:7601/'),

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The members, and the node's verdict with its advice. The page judges nothing: see node/status/advice.h.
 
-const LAG_MS = 60_000; // a longer lag is shown in colour
-
 /** Leaves out former members. Gossip remembers a replaced node as a dead stray. @param {Status} status */
 const membersOf = (status) => status.members
   .filter(({ state, stray }) => state !== 'removed' && (!stray || state === 'alive'))
@@ -12,19 +10,27 @@ const membersOf = (status) => status.members
 /** @param {Member} member */
 const isAway = (member) => !member.stray && (member.state !== 'alive' || member.routed_around);
 
-/** It calls itself unfit, and misses writes. @param {Member} member */
-const isAiling = (member) => member.unfit.some((reason) => !['slow', 'disk_slow'].includes(reason));
+/** The colour of the gravest advice on these topics, or '' if there is none.
+ * @param {Status} status @param {string[]} topics @param {string} [name] a member or region; by default any */
+function toneOf({ advice }, topics, name) {
+  const found = advice.filter((each) => topics.includes(each.about) && each.name === (name ?? each.name));
+  if (found.length === 0) return '';
+  return found.some(({ alarm }) => alarm) ? 'bad' : 'warn';
+}
 
 /** Undefined if the member sends none, or they are old. @param {Answer} answer @param {Member} member */
 const figuresOf = (answer, member) => answer.cluster.figures.find(({ id, present }) => present && id === member.id);
 
-/** @param {Member} member @returns {[Tone, string]} */
-function stateOf(member) {
+/** @param {Status} status @param {Member} member @returns {[Tone, string]} */
+function stateOf(status, member) {
   if (member.stray) return ['warn', 'not added'];
   if (member.state === 'left') return ['bad', 'stopped'];
   if (member.state !== 'alive') return ['bad', member.state];
   if (member.routed_around) return ['bad', 'unreachable'];
-  if (member.unfit.length > 0) return [isAiling(member) ? 'bad' : 'warn', `unfit: ${member.unfit[0].replace('_', ' ')}`];
+  if (member.unfit.length > 0) {
+    const tone = toneOf(status, ['disk', 'memory', 'link'], member.name) || 'warn';
+    return [tone, `unfit: ${member.unfit[0].replace('_', ' ')}`];
+  }
   if (member.repair?.stalled_loops) return ['bad', 'unable to write'];
   if (member.catching_up) return ['warn', 'catching up'];
   if (member.repair?.behind) return ['warn', 'behind'];
@@ -40,16 +46,12 @@ const command = (words, member) => [
   member?.address && `--node ${shellWord(member.address)}`,
 ].filter(Boolean).join(' ');
 
-/** @param {Status} status @param {string} name @param {...string} topics */
-const isAdvisedOn = ({ advice }, name, ...topics) => advice
-  .some((each) => each.name === name && topics.includes(each.about));
-
 /** The advice on a silent member comes before its outlook, which then need not say again that it is silent.
  * @param {Status} status */
 const inReadingOrder = (status) => [
   ...status.advice.filter(({ about }) => about !== 'give_up'),
   ...status.advice.filter(({ about }) => about === 'give_up').map((outlook) => (
-    isAdvisedOn(status, outlook.name, 'member') ? {
+    toneOf(status, ['member'], outlook.name) ? {
       ...outlook,
       text: outlook.text.replace(' does not answer, and ', ' ').replace(' does not answer. ', ' stays a member. '),
     } : outlook)),

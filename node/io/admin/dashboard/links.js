@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The links between regions, from the figures of the members at both ends.
 
-const QUEUE_MS = 1000; // a link with a longer queue is shown as full
-
 /**
  * What each member of a region reports about the region with this index. Undefined for a member without figures,
  * and for one that has another layout, in which the index may name another region.
@@ -39,25 +37,28 @@ function linksOf(answer) {
 
 /** @param {{ lag_ms: number, lag_known: boolean }} of */
 function lagText({ lag_ms: lag, lag_known: known }) {
-  const time = lag < LAG_MS ? scaled(lag, { ms: 1, s: 1e3 }) : elapsed(lag);
+  const time = lag < 60_000 ? scaled(lag, { ms: 1, s: 1e3 }) : elapsed(lag);
   if (known) return time;
   return lag >= 1000 ? `unknown, over ${time}` : 'unknown';
 }
 
-/** @param {Link} link @returns {[Tone, string]} */
-function linkState({ reported, cut, whole, queue_ms: queue, lag_ms: lag }) {
-  if (!reported) return ['warn', 'no figures'];
-  if (cut) return ['bad', 'cut'];
-  if (queue >= QUEUE_MS) return ['warn', 'full'];
-  if (!whole) return ['warn', 'partly up'];
-  return lag > LAG_MS ? ['warn', 'lags'] : ['good', 'up'];
+/** The node's advice names only the region that a link leads to, so it marks the worst link to that region.
+ * @param {Status} status @param {Link[]} links @param {Link} link @returns {[Tone, string]} */
+function linkState(status, links, link) {
+  const isMeant = (/** @type {string} */ topic, /** @type {'queue_ms' | 'lag_ms'} */ field) => (
+    toneOf(status, [topic], link.to.name) && links.every((other) => other.to !== link.to || other[field] <= link[field]));
+  if (!link.reported) return ['warn', 'no figures'];
+  if (link.cut) return ['bad', 'cut'];
+  if (isMeant('wan', 'queue_ms')) return ['warn', 'full'];
+  if (!link.whole) return ['warn', 'partly up'];
+  return isMeant('lag', 'lag_ms') ? ['warn', 'lags'] : ['good', 'up'];
 }
 
 /** @param {Answer} answer */
 function showLinks(answer) {
   const headings = ['link', 'state', 'round trip', 'rate', 'queue', 'lag'];
-  const rows = linksOf(answer).map((link) => {
-    const [tone, state] = linkState(link);
+  const rows = linksOf(answer).map((link, _, links) => {
+    const [tone, state] = linkState(answer.status, links, link);
     const measured = [timeOrDash(1000 * link.round_trip_ms), `${bytes(link.bytes_per_s)}/s`,
       `${rounded(link.queue_ms)}\u00a0ms`].map((text) => (link.reported && !link.cut ? text : '–'));
     return element('tr', element('td', element('b', `${link.from.name} → ${link.to.name}`)),

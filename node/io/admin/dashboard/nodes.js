@@ -61,21 +61,22 @@ function showCluster(answer) {
     tile('Requests per second', frequency(gets + writes),
       facts(`${frequency(gets)} reads`, `${frequency(writes)} writes`)),
     tile('Errors per second', frequency(perSecond(recent, 'errors')),
-      `${percent(recent.errors / Math.max(requestsOf(recent), recent.errors, 1))} of requests`, recent.errors ? 'bad' : ''),
+      `${percent(recent.errors / Math.max(requestsOf(recent), recent.errors, 1))} of requests`,
+      toneOf(status, ['requests'])),
     tile('Read p99', timeOrDash(recent.get_p99_us), `median ${timeOrDash(recent.get_p50_us)}`),
     tile('Write p99', timeOrDash(recent.write_p99_us), `median ${timeOrDash(recent.write_p50_us)}`),
     keysTile(status, known),
     tile('Fullest disk', percent(diskUsed(fullest)), `${name} · ${bytes(fullest.disk_free_bytes)} free`,
-      diskUsed(fullest) > 0.8 ? 'warn' : ''));
+      toneOf(status, ['disk'], name)));
 }
 
 /** @param {Answer} answer */
 function showRegions({ status }) {
   byId('regions-section').hidden = status.regions.length < 2;
   show('regions', ...status.regions.map((region) => {
-    const { name, state, copies, members, members_up: up, lag_ms: lag } = region;
+    const { name, state, copies, members, members_up: up } = region;
     const behind = region.lag_known ? `${lagText(region)} lag` : `lag ${lagText(region)}`;
-    const tone = up < members || lag > LAG_MS ? 'warn' : '';
+    const tone = up < members ? 'warn' : toneOf(status, ['lag'], name);
     return tile(name, name === status.region ? 'this region' : behind,
       facts(state, `${copies} ${copies === 1 ? 'copy' : 'copies'}`, `${up} of ${counted(members, 'node')} up`),
       up ? tone : 'bad');
@@ -107,7 +108,7 @@ function whyNoFigures({ cluster }, member) {
 
 /** @param {Answer} answer @param {Member} member */
 function nodeRow(answer, member) {
-  const [{ status }, [tone, state], has] = [answer, stateOf(member), figuresOf(answer, member)];
+  const [{ status }, [tone, state], has] = [answer, stateOf(answer.status, member), figuresOf(answer, member)];
   const href = member.id === status.id ? '' : dashboardOf(answer, member);
   const cells = has ? [
     frequency(1000 * requestsOf(has) / has.ms), frequency(perSecond(has, 'errors')),

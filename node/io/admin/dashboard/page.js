@@ -32,8 +32,8 @@ const charts = [
 ];
 
 /** @param {string} title @param {number} used @param {number} size @param {string} detail */
-function gauge(title, used, size, detail, warnAt = 0.8) {
-  return element(size && used > size * warnAt ? 'div.card.warn' : 'div.card',
+function gauge(title, used, size, detail, tone = '') {
+  return element(`div.card.${tone}`,
     element('div.spread', element('h3', title), size ? `${bytes(used)} of ${bytes(size)}` : bytes(used)),
     bar(size && used / size), element('small', detail));
 }
@@ -41,9 +41,10 @@ function gauge(title, used, size, detail, warnAt = 0.8) {
 /** @param {Answer} answer */
 function showResources({ status, disk_free_bytes: free, disk_bytes: size }) {
   show('resources',
-    gauge('Disk', size - free, size, `${bytes(free)} free`),
-    gauge('Live data in the log', status.bytes, status.log_bytes, counted(status.keys, 'key'), Infinity),
-    gauge('Memory', status.memory_bytes, status.memory_max, 'index and buffers'));
+    gauge('Disk', size - free, size, `${bytes(free)} free`, toneOf(status, ['disk'], status.node)),
+    gauge('Live data in the log', status.bytes, status.log_bytes, counted(status.keys, 'key')),
+    gauge('Memory', status.memory_bytes, status.memory_max, 'index and buffers',
+      toneOf(status, ['memory'], status.node)));
 }
 
 /** @param {Answer} answer */
