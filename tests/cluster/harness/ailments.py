@@ -252,6 +252,7 @@ AILMENTS = {
     'heavy_loss': Ailment('loses 30 % of its packets', lambda ward: ward.shape(loss_ppm=300_000),
                           worse='unknown stale'),
     'long_pauses': Ailment('is paused for 900 ms of each second', lambda ward: stutter(ward, 0.9, 0.1)),
+    'pauses': Ailment('is paused for 400 ms in 600', lambda ward: stutter(ward, 0.4, 0.2)),
     'short_pauses': Ailment('is paused for 80 ms in 100', lambda ward: stutter(ward, 0.08, 0.02)),
     'crashes': Ailment('crashes every 3 s', lambda ward: [(0, ward.victim.kill), (0, ward.victim.start),
                                                           (3, lambda: None)], worse='unknown'),

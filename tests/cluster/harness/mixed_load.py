@@ -31,7 +31,7 @@ CROWDS = {1: range(1), 30: range(1, 31)}  # the numbers of their clients
 CLIENTS = sum(CROWDS)
 MIX = ('put default', 'get one', 'add default', 'put one', 'get default', 'register default', 'get one',
        'put quorum', 'get quorum', 'scan default')
-RATE = 25  # turns a second
+RATE = 20  # turns a second
 PER_TURN = {1: 1, 30: 4}  # requests of each way, by crowd
 STALE_S = 2  # a get must show a write that was acknowledged so long before
 OLD_KEYS = 200  # for each stream. Every second put goes to such a key, and the others make new keys.
