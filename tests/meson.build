@@ -24,7 +24,10 @@ foreach path, dep : unit_tests
   # Optimising a test's own code would take longer than running it does.
   program = executable('test_' + name, source, dependencies: [dep, dep_cmocka],
     link_whole: one_case_lib, include_directories: root, override_options: ['optimization=0'])
-  test(name, program, suite: name in slow_unit_tests ? ['unit', 'slow'] : 'unit')
+  suites = name in slow_unit_tests ? ['unit', 'slow'] : ['unit']
+  # These wait for real sockets, threads and disks, so tests/run must not let them starve.
+  suites += path.startswith('node/io/') ? ['io'] : []
+  test(name, program, suite: suites)
   unit_programs += program
 endforeach
 alias_target('unit_programs', unit_programs)

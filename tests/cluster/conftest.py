@@ -20,11 +20,11 @@ import threading
 import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# These files take much longer than their size suggests, mostly because they run compilers or linters.
+# These files take much longer than their size suggests, mostly because they run compilers or wait.
 LONGEST = {'test_node_client', 'test_python_client', 'test_examples', 'test_node_registers',
            'test_foreign_clients', 'test_tls_clients', 'test_throwaway', 'test_backup_history',
            'test_http_generated', 'test_dashboard', 'test_local_cluster', 'test_build_scripts',
-           'test_levels_table'}
+           'test_levels_table', 'test_client_choices', 'test_go_client', 'test_slow_start'}
 
 
 def describe_build():

@@ -16,8 +16,14 @@ meson_test=(env "ASAN_OPTIONS=quarantine_size_mb=16:malloc_context_size=8:${ASAN
 fast_part=(-C "$out" --no-suite slow)
 [[ -z $coverage || -n $quick ]] || fast_part=(-C "$out")
 
-# Such a test may wait long for a processor, so tests/yielding limits its processor time instead.
-# Meson splits the wrapper at spaces that are not quoted.
+# For the same reason, the suite `sim` runs only the first seeds of each series, as --quick does. The
+# suite `slow` runs all of them.
+slow_part=(--suite slow --suite series)
+# shellcheck disable=SC2034  # tests/run uses it.
+first_seeds=(env "TESTS_QUICK=$([[ -n $coverage && -z $quick ]] || echo 1)")
+
+# A test in the background may wait long for a processor, so tests/yielding limits its processor time
+# instead. Meson splits the wrapper at spaces that are not quoted.
 # shellcheck disable=SC2034  # tests/run uses it.
 yielding=(--timeout-multiplier 0 --wrapper "\"$PWD/tests/yielding\"")
 
@@ -59,7 +65,10 @@ meson_counted()
 
 suite_unit()
 {
-    meson_counted "$out/meson-logs/unit.json" "${meson_test[@]}" "${fast_part[@]}" --suite unit --logbase unit
+    local status=0
+    meson_counted "$out/meson-logs/unit-io.json" "${meson_test[@]}" "${fast_part[@]}" --suite io \
+        --logbase unit-io || status=1
+    meson_counted "$out/meson-logs/unit-yielding.json" end_beside unit && return "$status"
 }
 
 suite_sim()
@@ -75,7 +84,7 @@ suite_slow()
 suite_slow_sanitized()
 {
     local status=0
-    meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test --suite slow \
+    meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test "${slow_part[@]}" \
         --logbase slow || status=1
     BUILD=build/test pytest_marked slow -m "$slow_cases" --numprocesses "$jobs" --dist loadfile || status=1
     BUILD=build/test pytest_marked memory -m 'memory and not timed' && return "$status"
