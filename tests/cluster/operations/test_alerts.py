@@ -2,12 +2,15 @@
 """promtool shows for each rule of deploy/alerts.yml when it fires and when it does not.
 A rule's cases are in CASES, or in a file *_alerts.yml beside this one."""
 import copy
+import functools
 import json
 import os
 import pathlib
 import re
 import shutil
 import subprocess
+
+import yaml
 
 from harness.cluster import Skipped
 
@@ -255,12 +258,32 @@ def test_each_rule_has_a_case_that_fires_and_one_that_does_not():
     assert covered == wanted, sorted(covered ^ wanted)
 
 
+@functools.cache
+def rule_groups():
+    return yaml.safe_load(RULES.read_text())['groups']
+
+
+def write_alone(path, test):
+    """promtool evaluates every rule in every minute of a case, so the case gets only the rules that it
+    checks. That is sound while no rule reads the result of another."""
+    names = {check['alertname'] for check in test['alert_rule_test']}
+    rules = path.with_suffix('.rules')
+    rules.write_text(json.dumps({'groups': [
+        {**group, 'rules': [rule for rule in group['rules'] if rule['alert'] in names]}
+        for group in rule_groups()]}))
+    path.write_text(json.dumps({'rule_files': [str(rules)], 'tests': [test]}))
+    return path
+
+
 def test_the_rules_fire_as_their_cases_say_whatever_labels_the_targets_have(cluster):
     if not shutil.which('promtool'):
         raise Skipped('needs promtool')
-    cases = cluster.directory / 'cases.yml'
+    assert 'ALERTS' not in RULES.read_text()
+    subprocess.run(['promtool', 'check', 'rules', RULES], check=True)
     tests = CASES + [with_target_labels(each) for each in CASES
                      if any(f',{name}=' in str(each['input_series']) for name in TARGET)]
-    cases.write_text(json.dumps({'rule_files': [str(RULES)], 'tests': tests}))
-    subprocess.run(['promtool', 'test', 'rules', cases, *HERE.glob('*_alerts.yml')], check=True,
+    for path in HERE.glob('*_alerts.yml'):
+        tests += yaml.safe_load(path.read_text())['tests']
+    files = [write_alone(cluster.directory / f'{number}.yml', test) for number, test in enumerate(tests)]
+    subprocess.run(['promtool', 'test', 'rules', *files], check=True,
                    env={**os.environ, 'GOGC': '800'})  # collecting garbage less often saves a third
