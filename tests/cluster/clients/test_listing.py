@@ -90,7 +90,7 @@ def test_listings_are_whole_while_members_join_and_leave(cluster):
     def members_are(names):
         assert sorted(tool(nodes[1], 'list', 'b').stdout.split()) == keys
         members = nodes[1].call('layout')['members']
-        return {each['name'] for each in members} == set(names) and not nodes[1].status()['epoch']['changing']
+        return {each['name'] for each in members} == set(names) and not nodes[1].epoch()['changing']
 
     new = cluster.add('d', join='true', seed=nodes[0].settings['seed'], partitions=32).start()
     wait_until('d has joined', lambda: members_are('abcd'))

@@ -279,7 +279,7 @@ def test_a_node_that_can_save_nothing_serves_reads_until_it_can(cluster):
     assert b.call('get', BUCKET, 'missed')['values'] == [b'v']
     assert 'b cannot save a change' in command(b, 'weight a=3 --force', code=2)
     wait_until('the change names the cause', lambda: any(
-        each['name'] == 'b' and 'read-only' in each['advice'] for each in a.status()['epoch']['waits_for']))
+        each['name'] == 'b' and 'read-only' in each['advice'] for each in a.epoch()['waits_for']))
 
     b.stop()
     faults.no_space = errno.EDQUOT

@@ -106,7 +106,7 @@ def test_a_node_stops_starts_and_records_a_change_without_any_space(node, kind):
             end()
             exhaust(disk)
             serve(node)
-            wait_until('it knows the change', lambda: node.status()['epoch']['wanted'] or
+            wait_until('it knows the change', lambda: node.epoch()['wanted'] or
                        node.call('layout')['members'][0]['weight'] == weight)
             assert all(node.call('get', 'b', key)['values'] == [key.encode()] for key in KEYS)
         node.stop()

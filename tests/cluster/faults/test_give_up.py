@@ -200,7 +200,7 @@ def test_a_removal_that_only_a_removed_member_wants_does_not_happen(cluster):
     lost.faults.only_port = 0
     wait_until('it has learnt of its removal', lambda: lost.status()['epoch'] is None)
     assert sorted(each['name'] for each in second.call('layout')['members']) == ['b', 'c']
-    assert not second.status()['epoch']['wanted']
+    assert not second.epoch()['wanted']
     assert third.call('get', 'b', 'k', READ_ALL)['values'] == [b'v']
 
 

@@ -150,4 +150,4 @@ def test_status_and_metrics_name_the_member_that_is_away(cluster):
     nodes[1].stop()
     wait_until('the metric', lambda: metrics(nodes[0])['shoal_epoch_wait_seconds{member="b"}'] > 0)
     wait_until('the status', lambda: [('b', 'away')] == [
-        (each['name'], each['reason']) for each in nodes[0].status()['epoch']['waits_for']])
+        (each['name'], each['reason']) for each in nodes[0].epoch()['waits_for']])

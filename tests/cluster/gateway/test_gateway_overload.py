@@ -9,7 +9,7 @@ from harness.proxy import Proxy
 from harness.redis_port import Connection
 
 WINDOW = 512  # libshoal sends a node so many requests at a time
-PATIENCE_S = 0.6  # a client that closes after so long has given up, and has not merely half-closed
+HALF_CLOSE_S = 0.25  # a client that closes later than this has given up, and has not merely half-closed
 PUT = b'PUT /v1/keys/b/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nv'
 
 
@@ -27,6 +27,11 @@ class Blocked:
         self.batch = self.gateway.http().send('POST', '/v1/batch/b?timeout_ms=60000',
                                               {'get': [{'key': str(key)} for key in range(WINDOW)]})
         wait_until('the window is full', lambda: len(self.proxy.heard('get')) == WINDOW)
+
+    def wait_queued(self):
+        """The gateway has one thread, so it has queued what it has read when it answers a later request."""
+        wait_until('all is read', lambda: not self.gateway.unread() + self.gateway.unread(self.redis_port))
+        assert Connection(self.redis_port)('ping') == 'PONG'
 
     def unblock(self):
         del self.proxy.faults['get']
@@ -53,9 +58,11 @@ def test_it_drops_what_a_client_has_given_up_except_a_redis_write(cluster):
     with blocked.gateway.dial() as http:
         http.sendall(PUT)
         reader.send(['get', 'other'])
-        time.sleep(PATIENCE_S)
+        blocked.wait_queued()  # Otherwise, the get and the set could share a request.
         writer.send(['set', 'k', 'v'])
-        time.sleep(PATIENCE_S)
+        blocked.wait_queued()
+        queued = time.monotonic()
+        wait_until('a close counts as giving up', lambda: time.monotonic() > queued + HALF_CLOSE_S + 0.01)
         for each in http, reader.socket, writer.socket:
             each.shutdown(socket.SHUT_WR)
         assert http.recv(100).startswith(b'HTTP/1.1 503') and reader.receive().code == 'UNAVAILABLE'

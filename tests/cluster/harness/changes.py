@@ -39,7 +39,7 @@ def reload_all(nodes, **settings):
 
 def wait_away(node, name):
     wait_until(f'{name} is away', lambda: any(
-        (each['name'], each['reason']) == (name, 'away') for each in node.status()['epoch']['waits_for']))
+        (each['name'], each['reason']) == (name, 'away') for each in node.epoch()['waits_for']))
 
 
 def filled(node, count):
@@ -133,7 +133,7 @@ def grow_and_shrink(cluster, nodes):
     stays, *leave = newcomers(cluster, first, 'def')
     assert command(first, 'add d e f --wait --json', seconds=4 * SLOW_S)['done']
     command(first, 'remove e f')
-    wait_until('the removal has begun', lambda: not first.status()['epoch']['wanted'], steady=True)
+    wait_until('the removal has begun', lambda: not first.epoch()['wanted'], steady=True)
     killed.kill()
     wait_away(first, killed.name)
     killed.start()

@@ -418,9 +418,9 @@ class Node:
     def descriptors(self):
         return len(os.listdir(f'/proc/{self.pid}/fd'))
 
-    def unread(self):
-        """Bytes that were sent to its client port, and connections made, that it has yet to take."""
-        port, bytes_left = f'{self.client_port:04X}', 0
+    def unread(self, port=None):
+        """Bytes sent to its client port or to `port`, and connections made, that it has yet to take."""
+        port, bytes_left = f'{port or self.client_port:04X}', 0
         for line in pathlib.Path('/proc/net/tcp').read_text().splitlines()[1:]:
             _, local, remote, _, queues = line.split()[:5]
             sent, received = (int(queue, 16) for queue in queues.split(':'))
@@ -456,6 +456,10 @@ class Node:
 
     def status(self):
         return self.call('status')
+
+    def epoch(self):
+        """That part of the status. A node that has just started may serve for a moment before it has it."""
+        return self.status()['epoch'] or wait_until('it shows its epoch', lambda: self.status()['epoch'])
 
     def serves(self):
         return self.running() and self.status()['state'] == 'serving'

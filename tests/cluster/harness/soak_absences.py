@@ -28,7 +28,7 @@ HANG_MS = 35000
 
 def given_up(node):
     """The members that were given up and whose return is not complete, as this node knows them."""
-    return {each['name']: each for each in node.status()['epoch']['given_up']}
+    return {each['name']: each for each in node.epoch()['given_up']}
 
 
 def is_given_up(victim, others):
@@ -43,7 +43,7 @@ def wait_returned(victim, nodes, kept=0):
     def is_back(node):
         status = node.status()
         epoch = status['epoch']
-        return status['state'] == 'serving' and not epoch['given_up'] and not epoch['changing']
+        return status['state'] == 'serving' and epoch and not epoch['given_up'] and not epoch['changing']
     wait_until(f'{victim.name} has returned', lambda: all(map(is_back, nodes)), PATIENCE_S)
     wait_recovered(nodes)
     data = pathlib.Path(victim.settings['data_dir'])

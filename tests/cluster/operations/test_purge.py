@@ -51,7 +51,7 @@ def test_purging_waits_for_a_member_that_is_away_and_says_so(cluster):
 def test_a_large_portion_of_stripped_keys_keeps_its_values(cluster):
     nodes = cluster.start('abc', **FAST)
     nodes[0].call('hold', 600000)
-    wait_until('the hold has begun', lambda: all(node.status()['epoch']['held_ms'] for node in nodes))
+    wait_until('the hold has begun', lambda: all(node.epoch()['held_ms'] for node in nodes))
     keys = [str(number) for number in range(300)]
     for node in nodes[:2]:
         with node.connect() as client:
@@ -94,7 +94,7 @@ def test_a_late_retry_fails_only_if_its_key_may_be_purged(cluster):
     assert retry(a, 'cleared by peers', early)['siblings'] == 1
 
     def epochs():
-        return [node.status()['epoch']['number'] for node in nodes]
+        return [node.epoch()['number'] for node in nodes]
     before = None
     while before != epochs():  # after a restart, a retry from before the present epoch is rightly refused
         before, recent = epochs(), new_id()

@@ -42,12 +42,12 @@ def test_a_move_is_taken_back_when_tombstones_leave_it_no_room(cluster, words):
     reload_all(added or [first], memory_max=LEAST_MEMORY)
     reload_all(nodes, repair_bytes_per_second=0)
     if added:  # a full new node harms nobody, so it keeps waiting
-        due_ms = first.status()['epoch']['age_ms'] + TAKEN_BACK_MS
-        wait_until('it has waited', lambda: first.status()['epoch']['age_ms'] > due_ms)
+        due_ms = first.epoch()['age_ms'] + TAKEN_BACK_MS
+        wait_until('it has waited', lambda: first.epoch()['age_ms'] > due_ms)
         assert 'd, which has no room' in command(first, 'status')
         reload_all([first], memory_max=LEAST_MEMORY)
 
-    wait_until('the change has ended', lambda: not first.status()['epoch']['changing'], 2 * SLOW_S)
+    wait_until('the change has ended', lambda: not first.epoch()['changing'], 2 * SLOW_S)
     assert 'change-taken-back' in (added or nodes)[0].log()
     assert weights(first) == {'a': 100, 'b': 100, 'c': 100, 'd': 0 if added else 100}
     wait_until('the tombstones are purged',
@@ -65,14 +65,14 @@ def test_a_slow_copy_among_tombstones_is_not_taken_for_a_lack_of_room(cluster):
     first, *_ = nodes = cluster.start('abcd', **CRAWLING, memory_max=LEAST_MEMORY, loops=1)
     assert failures(first, 'data', 200, VALUE, 'all') == 0
     command(first, 'remove d --force')
-    wait_until('all are copying', lambda: all(node.status()['epoch']['stage'] == 'copying' for node in nodes))
+    wait_until('all are copying', lambda: all(node.epoch()['stage'] == 'copying' for node in nodes))
     # Keys with a TTL would not do: until they have expired, a node that they fill does lack room.
     while not any(failures(node, random.randbytes(4), 2, b'', 'all') for node in nodes[:3]):
         keys = [random.randbytes(8) for _ in range(200)]
         first.call('put_many', 'sessions', [[key, ''] for key in keys], {'w': 'all'})
         first.call('delete_many', 'sessions', keys, {'w': 'all'})
     wait_until('it advises on the limit', lambda: 'repair_bytes_per_second' in command(first, 'status'))
-    due_ms = first.status()['epoch']['age_ms'] + ANNOUNCED_MS
+    due_ms = first.epoch()['age_ms'] + ANNOUNCED_MS
 
     def has_heard():
         epoch = first.status()['epoch']
@@ -80,7 +80,7 @@ def test_a_slow_copy_among_tombstones_is_not_taken_for_a_lack_of_room(cluster):
         return epoch['age_ms'] > due_ms
     wait_until('the members have announced that their memory is full', has_heard)
     reload_all(nodes, repair_bytes_per_second=0)
-    wait_until('the copy has ended', lambda: first.status()['epoch']['stage'] != 'copying')
+    wait_until('the copy has ended', lambda: first.epoch()['stage'] != 'copying')
 
 
 def test_a_returning_member_delivers_its_writes_to_owners_that_tombstones_have_filled(cluster):
