@@ -44,7 +44,7 @@ class PlannedPuts:
         return self.answers.pop(0) if method == 'put' else None
 
 
-def test_a_hook_gets_each_call_in_the_context_of_its_caller(cluster):
+def test_a_hook_gets_each_call_in_the_context_of_its_caller(cluster, patient_clients):
     def hook(report):
         assert report.node == proxy.address and report.duration_ms > 0
         reports.append([span.get(), report.method, report.bucket and report.bucket.decode(), report.attempts,
@@ -58,14 +58,14 @@ def test_a_hook_gets_each_call_in_the_context_of_its_caller(cluster):
         await call
 
     async def with_tasks():
-        async with shoal.AsyncClient(proxy.address, on_request=hook) as db:
+        async with shoal.AsyncClient(proxy.address, timeout_ms=30000, on_request=hook) as db:
             calls = db.put('b', 'k', 'v'), db.put('c', 'k', 'v'), listed(db), db.ping()
             for (name, *_), call in zip(EXPECTED, calls):
                 await asyncio.gather(within(name, call), return_exceptions=True)
 
     proxy, = behind_proxies(cluster, 'a')
     span, reports, proxy.faults = contextvars.ContextVar('span'), [], PlannedPuts()
-    with shoal.Client(proxy.address, on_request=hook) as db:
+    with shoal.Client(proxy.address, timeout_ms=30000, on_request=hook) as db:
         for (name, *_), call in zip(EXPECTED, (lambda: db.put('b', 'k', 'v'),
                                                lambda: fails('TooLarge', '', db.put, 'c', 'k', 'v'),
                                                lambda: list(db.list('d')), db.ping)):

@@ -55,9 +55,10 @@ def test_everybody_hears_of_a_full_memory_until_it_is_cured(cluster):
 
     set_memory(c, '1 GiB')
     wait_until('all have caught up', lambda: all(ask(node, '/caught-up')[0] == 200 for node in nodes))
-    assert 'unfit' not in c.call('ping') and reasons(a, c) == []
+    assert {*reasons(a, c)} <= {'slow', 'disk_slow'}  # A busy machine can cause these two for a while.
     assert c.status()['keys'] == a.status()['keys']
-    assert 'member-fit name=c' in b.log()
+    wait_until('it is fit', lambda: 'unfit' not in c.call('ping') and reasons(a, c) == [] and
+               'member-fit name=c' in b.log())
 
 
 @pytest.mark.slow
@@ -70,12 +71,14 @@ def test_a_node_that_keeps_pausing_is_slow_in_the_log_and_the_metrics(cluster):
             node.call('put', 'b', 'k', 'v', {'lww': True})
         time.sleep(0.4)
         c.resume()
-        return 'member-unfit name=c reason=slow' in a.log()
+        return 'member-unfit name=c reason=slow' in a.log() and is_only_slow()
 
-    wait_until('it is slow', pause_until_slow, steady=True)
-    assert [metrics(node)['shoal_node_unfit{reason="slow"}'] for node in nodes] == [0, 0, 1]
-    assert reasons(a, c) == ['slow'] and 'unfit' not in c.call('ping')
-    assert ask(c, '/readyz')[0] == 200
+    def is_only_slow():
+        """A busy machine can add other reasons for a while, and the slowness ends soon after the pauses."""
+        return (reasons(a, c) == ['slow'] and 'unfit' not in c.call('ping') and ask(c, '/readyz')[0] == 200
+                and [metrics(node)['shoal_node_unfit{reason="slow"}'] for node in nodes] == [0, 0, 1])
+
+    wait_until('only c is slow, and its clients are not told', pause_until_slow, steady=True)
 
 
 @pytest.mark.slow

@@ -95,7 +95,7 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
     assert 'the fullest member, b, gets' in command(first, 'weight b=10 --plan')
     wait_until('d says what it needs', lambda: re.search(
         'not serving +this node is not a member yet: run `shoal add d`', command(new, 'status')))
-    assert not first.status()['epoch']['changing']
+    assert not first.epoch()['changing']
 
     away.stop()
     wait_away(first, 'c')
@@ -108,9 +108,9 @@ def test_a_change_is_planned_shown_and_cancelled(cluster):
     def copying():
         shown = command(first, 'status')
         return re.search(r'd has [\d.]+ KiB of about.*d, which has no room to copy', shown, re.S) and (
-            not re.search('ALARM|degraded|catching up', shown))
-    wait_until('status shows that d copies and has no room', copying)
-    assert re.match(r'Stuck\. .*\n  change +copying for .* copies fetched', command(first, 'status'), re.S)
+            not re.search('ALARM|degraded|catching up', shown)) and shown
+    shown = wait_until('status shows that d copies and has no room', copying)
+    assert re.match(r'Stuck\. .*\n  change +copying for .* copies fetched', shown, re.S)
     numbers = metrics(new)
     assert numbers['shoal_partitions_incoming'] == copies >= numbers['shoal_partitions_uncopied'] > 0
     assert numbers['shoal_partitions_behind'] == numbers['shoal_store_catching_up'] == 0
@@ -130,7 +130,7 @@ def test_status_advises_a_cancel_for_a_new_node_that_is_away(cluster):
     keys, ballast = filled(first, 20), overfill(first)
     new, = newcomers(cluster, first, 'c', memory_max=LEAST_MEMORY)
     command(first, 'add c --force')
-    wait_until('c copies', lambda: first.status()['epoch']['stage'] == 'copying', steady=True)
+    wait_until('c copies', lambda: first.epoch()['stage'] == 'copying', steady=True)
     new.stop()
     wait_away(first, 'c')
     assert 'give it up with: shoal cancel' in command(first, 'status')
@@ -170,9 +170,9 @@ def test_a_command_that_waits_fails_if_its_change_is_cancelled(cluster):
                    'weight a=7': 'a has weight 100', 'zone a=east': "a is in zone 'zone-a'"}
     with ThreadPoolExecutor(len(differences) + 1) as pool:
         def begin(words):
-            before = first.status()['epoch']['wanted']
+            before = first.epoch()['wanted']
             waiting = pool.submit(command, first, f'{words} --wait', code=2)
-            wait_until(f'{words} is accepted', lambda: first.status()['epoch']['wanted'] > before)
+            wait_until(f'{words} is accepted', lambda: first.epoch()['wanted'] > before)
             return waiting
         said = {words: begin(words) for words in differences}
         partly = begin('weight a=100 c=9 --json')

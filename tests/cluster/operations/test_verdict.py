@@ -13,6 +13,14 @@ from harness.verdict import answer_of, evaluated, verdict_on_page
 ARRIVES = 4
 
 
+def wait_on_page(node, *phrases):
+    """Returns the title of the first verdict that has all these phrases."""
+    def title():
+        title, text = verdict_on_page(node)
+        return all(each in text for each in phrases) and title
+    return wait_until(f'the page of {node.name} says {phrases}', title)
+
+
 def check_figures(nodes):
     first = nodes[0]
     wait_until('all have figures', lambda: all(node.status()['uptime_ms'] > 4500 for node in nodes))
@@ -64,12 +72,10 @@ def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stu
     small = cluster.add('d', seed=first.settings['seed'], memory_max=LEAST_MEMORY,
                         listen_admin=f'127.0.0.1:{port}').start()
     small.admin_port = port
-    wait_until('d is seen', lambda: 'shoal add d --wait' in verdict_on_page(first)[1])
+    wait_on_page(first, 'shoal add d --wait')
     assert shoal('add', 'd', '--force', '--node', first.address).returncode == 0
     for node in first, small:
-        wait_until('d cannot store its share', lambda: 'd cannot store' in verdict_on_page(node)[1])
-        title, text = verdict_on_page(node)
-        assert title in ('Stuck', 'Alarm') and 'shoal cancel' in text, text
+        assert wait_on_page(node, 'd cannot store', 'shoal cancel') in ('Stuck', 'Alarm')
     check_ring(first, small)
 
     assert shoal('cancel', '--wait', '--node', first.address).returncode == 0
@@ -107,8 +113,7 @@ def test_the_dashboard_shows_a_cut_between_two_other_regions(cluster):
         wait_until('eu shows the cut', lambda: {('us', 'ap'), ('ap', 'us')} == {
             ends for ends, link in links_of(eu).items() if link['cut']})
         wait_until('eu shows the lag of us', lambda: links_of(eu)['us', 'ap']['lag_ms'] > 0)
-        wait_until('eu raises the alarm', lambda: 'no member of the region ap' in verdict_on_page(eu)[1])
-        assert verdict_on_page(eu)[0] == 'Alarm'
+        assert wait_on_page(eu, 'no member of the region ap') == 'Alarm'
 
 
 def test_the_colours_of_links_and_members_follow_the_advice_and_not_the_figures():
