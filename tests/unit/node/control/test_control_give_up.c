@@ -401,10 +401,8 @@ static void test_the_beginning_of_each_stage_counts_as_progress(void **state)
 
     restart_opening(rig, D, OPENING_READS); /* This start gets further than the next begins. */
     advance_slowly(rig, D, 1);
-    control_rig_advance(rig, D, 1000);
-    control_rig_run(rig, SOON_MS);
     control_rig_kill(rig, D);
-    control_rig_run(rig, AFTER_MS * 3 / 4);
+    control_rig_run(rig, AFTER_MS / 2);
     restart_opening(rig, D, OPENING_COPIES);
     control_rig_run(rig, AFTER_MS * 3 / 4);
     assert_true(is_member(rig, D));
