@@ -98,7 +98,7 @@ static void add_send(struct effects *effects, uint64_t to, struct bytes answer, 
 /* Whether answers go to this client as they were packed. */
 static bool sends_unchanged(const struct clients *clients, const struct client *to)
 {
-    return !to->string_errors && !(clients->env->unfit & UNFIT_TOLD_TO_CLIENTS);
+    return !to->string_errors && !clients->env->unfit;
 }
 
 /* An unfit node says so in each answer, because gossip cannot leave a node that is cut off. */
@@ -107,7 +107,7 @@ static void send_changed(struct clients *clients, const struct client *to, struc
 {
     CLEANUP(buffer_fini) struct buffer extended = {0}, worded = {0};
 
-    if (clients->env->unfit & UNFIT_TOLD_TO_CLIENTS)
+    if (clients->env->unfit)
         answer = rpc_with_unfit(answer, unfit_text_of(clients->env->unfit)->word, &extended);
     if (to->string_errors)
         answer = rpc_with_string_error(answer, &worded);

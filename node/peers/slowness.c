@@ -100,7 +100,7 @@ static void judge_self(struct peers *peers, bool is_blamed)
 void slowness_tick(struct peers *peers)
 {
     struct peer *quickest = NULL;
-    unsigned compared = 0, complaints = 0, late = 0;
+    unsigned compared = 0, complaints = 0, late = 0, worse = 0;
     bool measures = false;
 
     MAP_FOR_EACH (struct peer, peer, &peers->table) {
@@ -118,6 +118,7 @@ void slowness_tick(struct peers *peers)
         compared++;
         complaints += peers->awake_ms < slowness->complains_until_ms;
         late += seems_late;
+        worse += peer->unfit > UNFIT_SLOW;
         if (slowness->suspected || seems_late || owes_late_reply(peers, peer)) {
             (void)lane_ping(peers, &peer->interactive, 0);
             measures = true;
@@ -125,6 +126,7 @@ void slowness_tick(struct peers *peers)
     }
     if (measures)
         (void)lane_ping(peers, &quickest->interactive, 0);
-    /* If most peers seem late from here although one is quick, the cause lies between the zones. */
-    judge_self(peers, 2 * complaints > compared && 2 * late <= compared);
+    /* If most peers seem late from here although one is quick, the cause lies between the zones.
+     * And if this node made the unfit ones a majority, clients would return to the worse ones. */
+    judge_self(peers, 2 * complaints > compared && 2 * late <= compared && 2 * worse < compared);
 }

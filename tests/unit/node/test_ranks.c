@@ -60,7 +60,7 @@ static void test_a_delay_between_all_zones_is_blamed_on_no_node(void **state)
     assert_int_equal(slow_within(f, 12), 0);
 }
 
-static void test_a_far_node_that_gets_late_is_slow_and_does_not_tell_clients(void **state)
+static void test_a_far_node_that_gets_late_is_slow_and_tells_its_clients(void **state)
 {
     struct fixture *f = *state;
     const struct buffer *answer;
@@ -70,7 +70,28 @@ static void test_a_far_node_that_gets_late_is_slow_and_does_not_tell_clients(voi
     assert_int_equal(slow_within(f, 6), 1U << 4);
     assert_int_equal(peer_of(&node_of(f, 0)->peers, node_rig_id(4))->verdict_rank, RANK_LATE);
     answer = &f->rig.answers[node_rig_ask(&f->rig, 4, RPC_PING, NULL)].bytes;
-    assert_true(answer->size > 0 && !memmem(answer->data, answer->size, "unfit", 5));
+    assert_non_null(memmem(answer->data, answer->size, "\xa5unfit\xa4slow", 11));
+}
+
+static void make_first_read_only(struct node_config *config)
+{
+    config->read_only = config->node_id == node_rig_id(0) ? "the disk is full" : NULL;
+}
+
+/* Clients avoid at most half of the nodes, so they would go back to the one that misses writes. */
+static void test_no_node_is_slow_if_most_nodes_would_then_be_unfit(void **state)
+{
+    struct fixture *f = *state;
+
+    form_zones(f, 3, 2, 0);
+    node_rig_kill(&f->rig, 0);
+    f->rig.configure = make_first_read_only;
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, 3000);
+    f->rig.delay_ms = FAR_MS;
+    assert_int_equal(slow_within(f, 6), 0);
+    assert_true(peer_of(&node_of(f, 0)->peers, node_rig_id(2))->slowness.late);
+    assert_true(peer_of(&node_of(f, 1)->peers, node_rig_id(2))->slowness.late);
 }
 
 static void test_a_steady_delay_becomes_the_distance(void **state)
@@ -184,7 +205,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_distance_makes_no_node_slow),
         TEST(test_a_delay_between_all_zones_is_blamed_on_no_node),
-        TEST(test_a_far_node_that_gets_late_is_slow_and_does_not_tell_clients),
+        TEST(test_a_far_node_that_gets_late_is_slow_and_tells_its_clients),
+        TEST(test_no_node_is_slow_if_most_nodes_would_then_be_unfit),
         TEST(test_a_steady_delay_becomes_the_distance),
         TEST(test_frequent_pauses_make_a_node_slow_and_rare_ones_do_not),
         TEST(test_an_overloaded_node_is_not_slow),
