@@ -7,16 +7,7 @@
 #
 #   docker build -f deploy/Dockerfile -t shoal .
 
-# Finds the commit for --version. That is a stage of its own, so that other changes in .git, such as
-# a fetch, cause no new build. Without git's objects, it cannot tell whether files have been edited.
-FROM debian:bookworm-slim AS source
-COPY . /src
-RUN cd /src && head=$(cat .git/HEAD 2>/dev/null); branch=${head#ref: }; \
-    { cat ".git/$branch" || sed -n "s| $branch\$||p" .git/packed-refs; echo "$head"; } 2>/dev/null | \
-        grep -m 1 -x '[0-9a-f]*' >commit; \
-    rm -rf .git
-
-FROM debian:bookworm-slim AS build
+FROM debian:bookworm-slim AS compiler
 # BUILD_PGO=no builds sooner, and gives slower programs. With BUILD_TYPE=plain as well, the compiler
 # does not optimise at all, which is meant for tests. docker-compose 1.29 passes an unset variable as
 # an empty one, so the default of BUILD_TYPE stands below.
@@ -25,12 +16,30 @@ ARG BUILD_TYPE
 COPY deploy/install-packages /src/deploy/
 RUN /src/deploy/install-packages image
 
+# Keeps only what the two programs are built from, so that Docker compiles them again only when that has
+# changed. For the same reason, --version names the last commit that changed one of these files. If git
+# lacks the history, it names the commit that is checked out.
+FROM compiler AS source
+COPY . /src
+RUN cd /src && mv .git /git 2>/dev/null; \
+    rm -r deploy/cart deploy/image deploy/portable-shoald deploy/shoal-on-host proto/client/python && \
+    mkdir -p /git/refs /git/objects && export GIT_DIR=/git && \
+    files=$(find * -type f) && \
+    { git log -1 --format=%H -- $files || git rev-parse --verify HEAD || true; } >commit 2>/dev/null
+
+FROM compiler AS build
+ARG BUILD_PGO=yes
+ARG BUILD_TYPE
 COPY --from=source /src /src
 # To mark edited files in --version, too: --build-arg SOURCE_COMMIT=$(proto/commit.sh)
 ARG SOURCE_COMMIT
 RUN SOURCE_COMMIT=${SOURCE_COMMIT:-$(cat /src/commit)} CC=$(command -v clang || echo gcc) \
         /src/deploy/build /build --buildtype="${BUILD_TYPE:-release}" --auto-features=disabled && \
     install --strip /build/node/io/shoald /build/proto/client/shoal /usr/bin/
+
+COPY deploy/image /scripts/usr/bin/
+COPY deploy/shoal-on-host /scripts/host/shoal
+COPY deploy/portable-shoald /scripts/
 
 # Everything goes to /image under the name that the programs look for. The file PARTS lists the Debian
 # packages that it comes from, with their versions and sources. Their copyright files refer to the texts
@@ -40,11 +49,7 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/nc 
     libraries=$(ldd $programs | grep -o '/[^ ]*\.so[^ ]*' | sort -u) && \
     mkdir -p /image/etc /image/usr/share/doc/shoal && \
     cp --parents --dereference $programs $libraries /image && \
-    for script in check-settings health-check secrets wait-ready; do \
-        install -m 755 /src/deploy/shoal-$script /image/usr/bin/ || exit; \
-    done && \
-    install -D -m 755 /src/deploy/shoal-on-host /image/host/shoal && \
-    install -m 755 /src/deploy/portable-shoald /image/ && \
+    chmod -R 755 /scripts && cp -R /scripts/. /image && \
     ln -s dash /image/bin/sh && \
     install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/usr/lib/ssl/cert.pem && \
     mkdir -p /image/etc/ssl/certs && \

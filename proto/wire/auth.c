@@ -357,8 +357,7 @@ bool auth_has_role(const struct auth_token *token, enum auth_role needed)
     return token->role >= MIN(needed, (enum auth_role)AUTH_ADMIN);
 }
 
-/* deploy/shoal-secrets of 0.3 and before gave its operator's token a bucket to keep it from data.
- */
+/* In 0.3 and before, shoal-secrets gave its operator's token a bucket to keep it from data. */
 bool auth_is_for_cluster(const struct auth_token *token)
 {
     return token->prefix_count == 0 ||

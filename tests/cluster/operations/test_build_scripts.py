@@ -112,7 +112,7 @@ def test_man_pages_and_completion_follow_the_help(cluster):
         return execute('bash', '-c', script, cluster.directory / 'bash-completion/completions' / words[0],
                        *words).split()
 
-    execute(ROOT / 'deploy/manuals.py', SHOAL, SHOALD, cluster.directory)
+    execute(ROOT / 'deploy/build-helpers/manuals.py', SHOAL, SHOALD, cluster.directory)
     commands = complete('shoal ')
     assert {'get', 'key', 'repair'} < set(commands)
     assert re.findall(r'shoal-(\S+)\(1\)', page('shoal.1')) == commands

@@ -173,7 +173,7 @@ def test_a_node_dumps_no_core_unless_it_is_allowed_to(cluster):
 
 def test_the_secrets_of_compose_serve_health_checks_and_key_changes(cluster):
     def secrets(*words):  # with no other programs than the image has
-        return subprocess.run([ROOT / 'deploy/shoal-secrets', cluster.directory, *words], text=True,
+        return subprocess.run([ROOT / 'deploy/image/shoal-secrets', cluster.directory, *words], text=True,
                               env={'PATH': os.path.dirname(SHOALD)}, capture_output=True)
     clients = cluster.directory / 'clients'
     assert secrets('init').returncode == 0

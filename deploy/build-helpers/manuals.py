@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Writes man pages and bash completion from the programs' --help and the sample configuration.
 
-    deploy/manuals.py SHOAL SHOALD DIRECTORY      for example /usr/local/share
+    deploy/build-helpers/manuals.py SHOAL SHOALD DIRECTORY      for example /usr/local/share
 """
 import os
 import pathlib
@@ -97,7 +97,7 @@ def from_configuration(text: str) -> dict[str, str]:
 def pages(tool: str, commands: dict[str, str], daemon: str) -> dict[str, tuple[str, dict[str, str]]]:
     """The summary and the sections of each page, by file name."""
     summaries = dict(COMMAND.findall(tool))
-    sample = pathlib.Path(__file__).with_name('shoald.conf').read_text()
+    sample = (pathlib.Path(__file__).resolve().parents[1] / 'shoald.conf').read_text()
     return {
         'shoal.1': ('reads, writes and manages a Shoal cluster', {
             'SYNOPSIS': from_help(tool)['SYNOPSIS'],
