@@ -6,6 +6,7 @@
 BUILD_PGO=no and BUILD_TYPE=plain shorten the build. TESTS_DOWNLOADS names a folder that deploy/release
 has made, which is then tested instead. The suite `debian` installs the Debian packages."""
 import contextlib
+import hashlib
 import os
 import pathlib
 import re
@@ -138,6 +139,18 @@ def test_the_portable_programs_have_their_licences(programs):
     for notice in notices:
         for text in re.findall(r'/(usr/share/common-licenses/[\w.-]*\w)', notice.read_text()):
             assert (programs / text).exists(), (notice, text)
+
+
+def test_the_sources_of_the_copyleft_parts_lie_beside_the_programs(downloads, programs, tmp_path):
+    run('tar', '-xzf', only(downloads, 'shoal-third-party-sources-*'), '--strip-components=1', cwd=tmp_path)
+    parts = (programs / 'usr/share/doc/shoal/PARTS').read_text()
+    for name in 'glibc', 'libcsv', 'coreutils', 'dash', 'ca-certificates':
+        version = re.search(f' {name}=(.*)', parts)[1]
+        description = (tmp_path / f'{name}_{version.split(":")[-1]}.dsc').read_text()  # without the epoch
+        files = re.findall(r'^ ([0-9a-f]{64}) \d+ (\S+)$', description, re.M)
+        assert files, description
+        for digest, file in files:
+            assert hashlib.sha256((tmp_path / file).read_bytes()).hexdigest() == digest, file
 
 
 def test_the_image_loads_and_serves(downloads):
