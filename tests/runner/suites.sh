@@ -32,7 +32,7 @@ side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 6 ? 3 * jobs : 16))}" -
 
 # The marks of the files that have suites of their own, also for their slow and timed tests.
 elsewhere='ailments or long_use or soak or upgrade or compose or kubernetes or manifests or debian or redis or java'
-elsewhere+=' or downloads'
+elsewhere+=' or downloads or compose_projects'
 slow_cases="slow and not (timed or $elsewhere)"
 
 # The nightly suites draw from this seed. It follows from the date, so no two nights share one.
@@ -154,6 +154,11 @@ suite_ailments()
 suite_long_use()
 {
     BUILD=build/quick pytest_marked long_use --numprocesses "$jobs"
+}
+
+suite_compose_projects()
+{
+    BUILD=build/quick pytest_marked compose_projects
 }
 
 suite_java()

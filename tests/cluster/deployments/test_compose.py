@@ -7,22 +7,16 @@ tutorial, and then the six containers are stopped, killed and changed while writ
 Each test goes on where the one before it ended. Where an engine, compose or the base image is missing
 they are skipped; with TESTS_ENGINE=install that is installed, and if it is not enough they fail.
 Takes the ports that deploy/compose.yaml publishes, 7401 to 7407, 7411 to 7413, 7470, 7479, 7480 and
-7601. With TESTS_IMAGE, that image is used instead of a new one."""
+7601. With TESTS_IMAGE, that image is used instead of a new one. test_compose_projects.py has the rarer
+tasks, which are tested at night."""
 import concurrent.futures
-import datetime
 import http.client
-import io
-import ipaddress
 import json
 import os
 import re
 import shlex
-import shutil
 import socket
 import ssl
-import subprocess
-import tarfile
-import sys
 import tempfile
 import threading
 import time
@@ -30,193 +24,28 @@ import time
 import pytest
 import yaml
 
-from harness.cluster import (Client, Node, environment, free_port, is_free, refused, shoal, shoald,
-                             wait_delivered, wait_until, wait_whole)
-from harness.engine import BASE, ROOT, compose_command, engine_or_skip, run
+from harness.cluster import (Client, free_port, is_free, refused, shoal, shoald, wait_delivered, wait_until,
+                             wait_whole)
+from harness.compose import (FILE, IMAGE, LABEL, NAMES, PROJECT, SECOND_PAGE, TOOL, ComposeReader,
+                             Container, compose_project, stamp)
+from harness.engine import ROOT, compose_command, run
 from harness.manual import read, snippet
 from harness.memory_load import MEMORY_MAX, bear_crowds, load
-from harness.reader import ALIAS, TUTORIAL, Reader
+from harness.reader import ALIAS, TUTORIAL
 from harness.soak_absences import given_up, wait_given_up
-from harness.writers import WRITERS, Writer, check_present
 
 pytestmark = [pytest.mark.compose, pytest.mark.timeout(3600)]
 
-PROJECT = 'shoal-test'
-LABEL = f'label=com.docker.compose.project={PROJECT}'
-IMAGE = f'shoal:for-{PROJECT}'
-SHARED_IMAGE = 'shoal:local'  # for files that were written for 0.7 or before
-FILE = ROOT / 'deploy/compose.yaml'
-TOOL = ROOT / 'deploy/shoal'  # where the tutorial puts it
-PAGE = 'deploy/manual/operate/compose.md'
-SECOND_PAGE = 'deploy/manual/operate/compose-cluster.md'
-NUMBERS = range(1, 7)
-NAMES = [f'node{number}' for number in NUMBERS]
 VICTIMS = ['node2', 'node6']  # of different zones, so that every key keeps an owner
 USER = 7400
 IMAGE_BYTES_MAX = 16_000_000  # OpenSSL takes 6.4 MB, zstd 0.8, and the texts of the licences 0.3
 UNOPTIMISED_BYTES = 500_000  # what SHOAL_BUILD_TYPE=plain may add
-ACKS_PER_STEP = 300
-# Stands in for `docker compose` where there is only docker-compose 1.29. That has no `cp`, and takes a
-# second to start, so the question that comes before each call of the tool goes straight to the engine.
-OLD_COMPOSE = '''#!/bin/sh
-[ "$1" = compose ] || exec {docker} "$@"
-shift
-cluster="$COMPOSE_PROJECT_NAME"_cluster_1
-case $* in
-version) ;;
-"cp cluster:"*) exec {docker} cp "$cluster:${{2#*:}}" "$3" ;;
-"ps -q cluster") exec {docker} inspect --format '{{{{.Id}}}}' "$cluster" ;;
-*) exec docker-compose "$@" ;;
-esac
-'''
-
-
-def stamp(text):
-    """Seconds since the epoch, from what the engine prints; no finer than microseconds."""
-    return datetime.datetime.fromisoformat(text[:26].rstrip('Z') + '+00:00').timestamp()
-
-
-class Container(Node):
-    """A node in a container, at the port that is published for it."""
-
-    def __init__(self, number):  # pylint: disable=super-init-not-called
-        self.name = f'node{number}'
-        self.client_port = 7400 + number
-        self.client = None
-
-    def running(self):
-        """Whether it answers shows; that it ended would be the engine's to say."""
-        return True
-
-
-class ComposeReader(Reader):
-    """Types into the folder deploy/."""
-    seconds = 600
-    interactive = True  # Compose gives a container a terminal only if it has one as its input
-
-    def __init__(self, directory):
-        variables = {**os.environ, 'XDG_CACHE_HOME': str(directory / 'cache')}
-        variables['PATH'] = f'{directory}:{variables["PATH"]}'
-        super().__init__(directory, variables, FILE.parent)
-        if compose_command() == ['docker-compose']:
-            self.pretend('docker', OLD_COMPOSE.format(docker=shutil.which('docker')))
-
-    def pretend(self, program, script):
-        (self.directory / program).write_text(script)
-        (self.directory / program).chmod(0o755)
-
-    def adapt(self, text):
-        return text.replace(' --build', '') if os.environ.get('TESTS_IMAGE') else text
-
-
-class Composed:
-    """What the tests share."""
-
-    def __init__(self):
-        self.command = [*compose_command(), '-p', PROJECT, '-f', FILE]
-        self.nodes = [Container(number) for number in NUMBERS]
-        self.writers = []
-        self.key = None
-
-    def compose(self, *arguments, check=True):
-        return run(*self.command, *arguments, check=check).stdout
-
-    def tool(self, *arguments):
-        return self.compose('exec', '-T', 'cluster', 'shoal', *arguments)
-
-    def start_over(self):
-        command = re.search(r'^ +docker compose (.* down)$', read(PAGE), re.M)[1]
-        self.compose(*shlex.split(command), '-v')
-
-    def ids_of(self, names):
-        """Container ids; quicker than compose tells them."""
-        format_ = '{{.Label "com.docker.compose.service"}} {{.ID}}'
-        told = run('docker', 'ps', '-a', '--filter', LABEL, '--format', format_).stdout
-        ids = dict(line.split() for line in told.splitlines())
-        return [ids[name] for name in names]
-
-    def inspect(self, *names):
-        return json.loads(run('docker', 'inspect', *self.ids_of(names)).stdout)
-
-    def health_of(self, name):
-        return self.inspect(name)[0]['State']['Health']['Status']
-
-    def wait_healthy(self, names=tuple(NAMES)):
-        """Returns how long it took from when the first of them was started."""
-        states = self.inspect(*names)
-        ids = [state['Id'] for state in states]
-        begun = min(stamp(state['State']['StartedAt']) for state in states)
-
-        def healthy():
-            said = run('docker', 'inspect', '--format', '{{.State.Health.Status}}', *ids).stdout
-            return said.split() == ['healthy'] * len(ids)
-        wait_until(f'{", ".join(names)} are healthy', healthy)
-        took = time.time() - begun
-        wait_whole(self.nodes)
-        return took
-
-    def read_key(self, name):
-        """The key file as one container has it: what tar says of it, and what it holds."""
-        packed = subprocess.run(
-            ['docker', 'cp', f'{self.ids_of([name])[0]}:/etc/shoal/cluster.key', '-'],
-            capture_output=True, check=True).stdout
-        with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
-            entry = archive.getmembers()[0]
-            return entry, archive.extractfile(entry).read()
-
-    def address_of(self, container):
-        networks = json.loads(run('docker', 'inspect', container).stdout)[0]['NetworkSettings']
-        return ipaddress.ip_address(networks['Networks'][f'{PROJECT}_default']['IPAddress'])
-
-    # --- writers on the host ---
-
-    def start_writers(self):
-        first = len(self.writers)
-        for number in range(first, first + WRITERS):
-            writer = Writer(self.nodes, number)
-            self.writers.append(writer)
-            writer.start()
-
-    def acks(self):
-        for writer in self.writers:
-            assert writer.fault is None, writer.fault
-        return sum(len(writer.acked) for writer in self.writers)
-
-    def wait_acks(self, what):
-        goal = self.acks() + ACKS_PER_STEP
-        wait_until(what, lambda: self.acks() >= goal)
-
-    def stop_writers(self):
-        for writer in self.writers:
-            writer.over = True
-        for writer in self.writers:
-            if writer.is_alive():
-                writer.join()
-        self.acks()
-
-    def check_nothing_lost(self):
-        """Returns how many acknowledged writes were looked for."""
-        check_present(self.nodes, self.writers, {'r': 'all'})
-        wait_delivered(self.nodes)
-        return check_present(self.nodes, self.writers, {'r': 'quorum'})
 
 
 @pytest.fixture(scope='module')
 def project():
-    build_type = os.environ.get('SHOAL_BUILD_TYPE', 'plain')
-    # The caller's variables would change what compose.yaml says.
-    for variable in [name for name in os.environ if name.startswith(('SHOAL_', 'COMPOSE_'))]:
-        del os.environ[variable]
-    # Optimising takes minutes, and the suite `release` builds with it.
-    os.environ.setdefault('BUILD_PGO', 'no')
-    os.environ.update(SHOAL_BUILD_TYPE=build_type, COMPOSE_PROJECT_NAME=PROJECT)
-    with engine_or_skip():
-        composed = Composed()
+    with compose_project() as composed:
         yield composed
-        for writer in composed.writers:
-            writer.over = True
-        composed.compose('--profile', '*', 'down', '-v', '--remove-orphans', check=False)
-        TOOL.unlink(missing_ok=True)
 
 
 @pytest.fixture
@@ -227,8 +56,13 @@ def composed(project, request):
         print(project.compose('logs', '--tail=8', check=False))
 
 
+def test_the_file_is_short_and_begins_with_the_nodes():
+    assert len(FILE.read_text().splitlines()) <= 150
+    assert list(yaml.safe_load(FILE.read_text())['services'])[:6] == NAMES
+
+
 def test_every_setting_is_passed_on_from_the_variables_or_named_as_fixed():
-    variables = yaml.safe_load(FILE.read_text())['services']['node1']['environment']
+    variables = yaml.safe_load(read('deploy/compose/settings.yaml'))['services']['settings']['environment']
     fixed = re.search(r'belong to `compose.yaml`:(.*?)\. ', read(SECOND_PAGE), re.S)[1]
     settings = re.findall(r'^(?:; )?(\w+) (?:=|is) ', shoald('--print-config').stdout, re.M)
     assert len(settings) > 50, settings
@@ -247,9 +81,6 @@ def test_the_page_lists_the_names_that_a_project_must_avoid():
 def test_the_tutorial_works_as_printed_with_an_image_built_from_source(composed, tmp_path):
     for node in composed.nodes:
         assert is_free(node.client_port), f'something listens on 127.0.0.1:{node.client_port}'
-    if given := os.environ.get('TESTS_IMAGE'):
-        run('docker', 'tag', given, IMAGE)
-        run('docker', 'tag', given, SHARED_IMAGE)
     reader = ComposeReader(tmp_path)
     with concurrent.futures.ThreadPoolExecutor() as pool:  # both builds begin with a wait for apt
         cart = pool.submit(composed.compose, '--profile', 'cart', 'build', 'cart')
@@ -298,8 +129,10 @@ def test_a_healthy_node_is_seldom_checked(composed):
 def test_the_image_knows_its_commit(composed):
     if os.environ.get('TESTS_IMAGE') or not (ROOT / '.git').is_dir():
         pytest.skip('the image was not built from a clone')
-    commit = run('git', 'rev-parse', '--short=12', 'HEAD', cwd=ROOT).stdout.strip()
-    assert commit in run('docker', 'run', '--rm', IMAGE, 'shoald', '--version').stdout
+    said = run('docker', 'run', '--rm', IMAGE, 'shoald', '--version').stdout
+    commit = re.search(r'\b[0-9a-f]{12}\b', said)[0]
+    # Later commits may have changed other files.
+    run('git', 'diff', '--exit-code', commit, 'HEAD', '--', 'node/*.[ch]', 'deploy/tool/*.[ch]', cwd=ROOT)
 
 
 def test_one_variable_moves_every_port_of_the_host(composed):
@@ -450,7 +283,7 @@ def test_an_application_starts_without_a_node_that_has_lost_its_volume(composed,
     run('docker', 'volume', 'rm', f'{PROJECT}_data3')
     run('docker', 'rm', '-f', *composed.ids_of(['cluster']))
     composed.compose('up', '-d', 'cart')
-    assert 'node3' in composed.compose('logs', 'shoal-ready')
+    assert 'node3' in composed.log_of('shoal-ready')
     assert wait_until('the application serves', lambda: fetch(7470, 'GET', '/carts/ann?consistency=quorum'))
     run('docker', 'rm', '-f', *composed.ids_of(['cart']))
     reader = ComposeReader(tmp_path)
@@ -476,22 +309,6 @@ def test_a_seventh_container_joins_and_leaves_under_load(composed):
     run('docker', 'volume', 'rm', f'{PROJECT}_data7')
     composed.stop_writers()
     print(f'# {composed.check_nothing_lost()} acknowledged writes')
-
-
-def test_the_profile_regions_adds_a_second_region(composed):
-    """The commands are those of deploy/manual/operate/compose-cluster.md."""
-    names = ['west1', 'west2', 'west3']
-    composed.compose('--profile', 'regions', 'up', '-d', *names)
-    wait_until('all know them', lambda: all(
-        {member['name'] for member in node.status()['members']} >= set(names) for node in composed.nodes))
-    composed.tool('region', 'add', 'west', '--copies', '3', *names, '--wait')
-    answer = composed.nodes[0].call('put', 'compose', 'far', 'value', {'w': 'each_quorum'})
-    assert answer['regions'].keys() == {'west'}, answer
-    get = shoal('get', 'compose', 'far', '--node', '127.0.0.1:7411')
-    assert (get.returncode, get.stdout) == (0, 'value'), get
-    composed.tool('region', 'remove', 'west', '--wait')
-    composed.compose('--profile', 'regions', 'rm', '-sf', *names)
-    run('docker', 'volume', 'rm', *(f'{PROJECT}_{name}' for name in names))
 
 
 def test_stopping_under_load_drains(composed):
@@ -613,8 +430,7 @@ def test_the_profile_backup_saves_what_the_service_restore_brings_back(composed)
     node = composed.nodes[0]
     node.call('put', 'dropped', 'k', 'v')
     composed.compose('--profile', 'backup', 'up', '-d', 'backup')
-    wait_until('a backup follows that of the tutorial',
-               lambda: 'backup 2:' in composed.compose('logs', 'backup'))
+    wait_until('a backup follows that of the tutorial', lambda: 'backup 2:' in composed.log_of('backup'))
     composed.compose('--profile', 'backup', 'rm', '-sf', 'backup')
     node.call('delete', 'dropped', 'k')
     composed.compose('run', '-T', '--rm', 'restore', '--bucket', 'dropped', '--exact')
@@ -698,74 +514,6 @@ def test_the_profile_tls_makes_certificates_that_clients_verify(composed, tmp_pa
     assert 'node6' in composed.compose('run', '-T', '--rm', '--entrypoint', 'shoal', 'keys', 'status')
     assert 'node6' in ComposeReader(tmp_path).must(f'{shlex.quote(str(TOOL))} status')
     composed.start_over()
-
-
-def test_one_container_survives_being_recreated_and_explains_a_folder_of_root(composed, tmp_path):
-    def compose(*arguments, check=True):
-        return run(*compose_command(), '-p', f'{PROJECT}-one', *arguments, cwd=tmp_path, check=check).stdout
-
-    def recreate_and_ask(command):
-        compose('up', '-d', '--no-build', '--force-recreate')
-        return run('docker', 'run', '--rm', '--network', f'{PROJECT}-one_default', '-e',
-                   'SHOAL_NODES=shoal:7401', IMAGE, 'sh', '-c',
-                   f'shoal health --seconds 120 && shoal {command} --consistency quorum').stdout
-    (tmp_path / '.vendor').mkdir()
-    (tmp_path / '.vendor/shoal').symlink_to(ROOT)
-    service = snippet(SECOND_PAGE, 'yaml', '## One container, for small uses')
-    service = service.replace('    build:', f'    image: {IMAGE}\n    build:')  # spares a second build
-    (tmp_path / 'compose.yaml').write_text(service)
-    try:
-        recreate_and_ask('put fruit apple red')
-        assert recreate_and_ask('get fruit apple').endswith('red')
-        (tmp_path / 'compose.yaml').write_text(service.replace('[shoal-data:', '[./shoal-data:'))
-        assert 'chown -R 7400:7400' in compose('run', '-T', '--rm', 'shoal', check=False)
-    finally:
-        compose('down', '-v', check=False)
-
-
-def test_a_project_of_an_older_release_is_not_upgraded_by_our_build(composed, tmp_path):
-    old = run('git', 'show', '4287676:deploy/compose.yaml', cwd=ROOT, check=False)
-    if old.returncode != 0 or os.environ.get('TESTS_IMAGE'):
-        pytest.skip("this needs git's history, and our own build")
-    (tmp_path / 'compose.yaml').write_text(old.stdout)
-
-    def compose(*arguments, check=True):
-        return run(*compose_command(), '-p', f'{PROJECT}-old', *arguments, cwd=tmp_path, env=environment(),
-                   check=check)
-    ours = run('docker', 'inspect', '--format', '{{.Id}}', SHARED_IMAGE).stdout.strip()
-    run('docker', 'tag', IMAGE, SHARED_IMAGE)  # stands for the image that the old project has built
-    try:
-        compose('up', '-d', 'node1')
-        running = run('docker', 'ps', '-q', '--filter', f'{LABEL}-old').stdout
-        run('docker', 'tag', ours, SHARED_IMAGE)
-        said = compose('up', '-d', 'node1', check=False)
-        assert said.returncode != 0 and 'docker compose build keygen' in said.stdout, said.stdout
-        assert running and run('docker', 'ps', '-q', '--filter', f'{LABEL}-old').stdout == running
-    finally:
-        run('docker', 'tag', ours, SHARED_IMAGE)
-        compose('down', '-v', '-t', '0', check=False)
-
-
-def test_the_fixture_for_pytest_runs_a_throwaway_cluster_from_the_image(composed, tmp_path):
-    (tmp_path / 'test_app.py').write_text(snippet('deploy/manual/use/testing.md', 'python'))
-    run(sys.executable, '-Bm', 'pytest', '-p', 'shoal.pytest_plugin', cwd=tmp_path,
-        env={**environment(), 'SHOALD_IMAGE': SHARED_IMAGE,
-             'PYTHONPATH': str(ROOT / 'proto/client/python')})
-
-
-@pytest.mark.parametrize('name', [IMAGE, SHARED_IMAGE])
-def test_a_throwaway_cluster_runs_inside_the_image_of_an_application(composed, tmp_path, name):
-    recipe = snippet('deploy/manual/use/testing.md', 'dockerfile').replace('--from=shoal', f'--from={name}')
-    (tmp_path / 'Dockerfile').write_text(
-        f'FROM {BASE}\n{recipe}RUN ln -s $SHOALD /usr/local/bin/shoald\nUSER nobody\n')
-    image = run('docker', 'build', '--quiet', tmp_path).stdout.split()[-1]
-    try:
-        with subprocess.Popen(['docker', 'run', '--rm', '--interactive', '--network=none', image,
-                               'shoald', '--throwaway', '--until-eof'],
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
-            assert server.stdout.readline() == b'127.0.0.1:7401\n'
-    finally:
-        run('docker', 'rmi', '--force', image, check=False)
 
 
 def test_a_node_serves_in_a_container_of_128_mib(composed):

@@ -17,7 +17,7 @@ import sys
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 INSTALL_PACKAGES = TESTS.parents[1] / 'deploy/install-packages'
 # These suites use programs from elsewhere too, such as a Docker engine, or install more while they run.
-UNCHECKED_MARKS = {'compose', 'kubernetes', 'manifests', 'debian', 'downloads', 'redis'}
+UNCHECKED_MARKS = {'compose', 'compose_projects', 'kubernetes', 'manifests', 'debian', 'downloads', 'redis'}
 # For the list `cluster`, tests/run unpacks these servers unless the machine has them.
 UNPACKED = {'nginx', 'haproxy', 'prometheus', 'promtool'}
 

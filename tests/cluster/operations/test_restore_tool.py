@@ -333,7 +333,7 @@ def jobs():
     cron = next(yaml.safe_load_all((DEPLOY / 'kubernetes/backup.yaml').read_text()))
     container, = cron['spec']['jobTemplate']['spec']['template']['spec']['containers']
     yield {each['name']: each['value'] for each in container['env']}, container['command'][-1]
-    service = yaml.safe_load((DEPLOY / 'compose.yaml').read_text())['services']['backup']
+    service = yaml.safe_load((DEPLOY / 'compose/backup.yaml').read_text())['services']['backup']
     yield ({name: re.sub(r'\$\{\w+:-(.*?)\}', r'\1', text) for name, text in service['environment'].items()},
            'sleep() { exit; }\n' + service['command'][-1].replace('$$', '$'))
 

@@ -1,0 +1,21 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# A node, apart from its name, its zone, its addresses and its data, which ../compose.yaml adds.
+#
+# A container that starts again may have another address. Its name is looked up when it starts, and
+# gossip tells the others.
+services:
+  node:
+    extends: {file: settings.yaml, service: settings}
+    # The user's folder is mounted, and not the file, because editors save by replacing a file, and a
+    # container would keep the old one.
+    command: [sh, -c, "exec shoald $${SETTINGS_DIR:+--config /settings/shoald.conf}"]
+    restart: unless-stopped
+    stop_grace_period: 20s      # more than stop_timeout, within which a node drains
+    healthcheck:
+      test: [CMD, shoal-health-check, node]
+      interval: 2s              # while the container is healthy, each check waits 40 s by itself
+      timeout: 45s
+      retries: 3
+      start_period: 1m
+    volumes: ["key:/etc/shoal:ro"]

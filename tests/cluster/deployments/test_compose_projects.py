@@ -1,0 +1,323 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rarer tasks under Docker Compose: the manual's other files, the runbooks, and upgrades.
+
+    tests/run compose-projects
+
+The tests need what those of test_compose.py need, and take the same ports. Some share one cluster, but
+none depends on another."""
+import contextlib
+import os
+import re
+import subprocess
+import sys
+
+import pytest
+
+from harness.cluster import environment, shoal, wait_until
+from harness.compose import (IMAGE, LABEL, NAMES, PROJECT, SECOND_PAGE, SHARED_IMAGE, ComposeReader,
+                             compose_project)
+from harness.engine import BASE, ROOT, compose_command, last_line, run
+from harness.last_release import GIT, V0_8
+from harness.manual import read, snippet
+from harness.reader import ALIAS
+
+pytestmark = [pytest.mark.compose_projects, pytest.mark.timeout(3600)]
+
+SMALL_PAGE = 'deploy/manual/operate/compose-small.md'
+RESTORE_PAGE = 'deploy/manual/operate/restore.md'
+# What a user of 0.8 may have added: a node that is removed, and services that wait for ours.
+OVERRIDES = '''services:
+  node4:
+    scale: 0
+  node2:
+    environment: {SHOAL_LOG_LEVEL: debug}
+  tests:
+    image: shoal:for-${COMPOSE_PROJECT_NAME}
+    pull_policy: never
+    environment: {SHOAL_NODES: "node1:7401"}
+    command: [sh, -c, "shoal get orders first --consistency quorum && exit 7"]
+    depends_on:
+      shoal-setup: {condition: service_completed_successfully}
+      shoal-ready: {condition: service_completed_successfully}
+      keygen: {condition: service_started}
+'''
+
+
+@pytest.fixture(scope='module')
+def composed():
+    with compose_project() as project:
+        if not os.environ.get('TESTS_IMAGE'):
+            project.compose('build')
+        yield project
+
+
+@pytest.fixture(scope='class')
+def cluster(composed):
+    composed.compose('up', '-d')
+    composed.wait_healthy()
+    yield
+    composed.start_over()
+
+
+@contextlib.contextmanager
+def own_project(folder, name):
+    """Gives a reader in the folder of a new project, and afterwards removes that project and its image."""
+    reader = ComposeReader(folder)
+    reader.cwd = folder / name
+    reader.cwd.mkdir()
+    reader.environment['COMPOSE_PROJECT_NAME'] = f'{PROJECT}-{name}'
+    try:
+        yield reader
+    finally:
+        reader.type("docker compose --profile '*' down -v -t 0")
+        run('docker', 'rmi', '--no-prune', f'{IMAGE}-{name}', check=False)
+
+
+def runbook(title):
+    """The commands of that section, changed for Compose as the page's table says."""
+    section = re.search(rf'^## {title}\n(.*?)^## ', read(RESTORE_PAGE), re.M | re.S)[1]
+    restore, other = re.findall(r'^\| .* \| `(docker compose run [^`]*)`', read(RESTORE_PAGE), re.M)
+    for line in ''.join(re.findall(r'```sh\n(.*?)```', section, re.S)).splitlines():
+        line = line.replace('shoal restore /var/lib/shoal-backup', restore).replace('--at 41', '--at 1')
+        if line.startswith('shoal ') and '/var/lib/shoal-backup' in line:
+            line = line.replace('shoal', other, 1).replace('/var/lib/shoal-backup', '/var/lib/shoal/backups')
+        yield line
+
+
+@pytest.mark.usefixtures('cluster')
+class TestTheSixNodes:
+    def test_the_profile_regions_adds_a_second_region(self, composed):
+        """The commands are those of deploy/manual/operate/compose-cluster.md."""
+        names = ['west1', 'west2', 'west3']
+        composed.compose('--profile', 'regions', 'up', '-d', *names)
+        wait_until('all know them', lambda: all(
+            {member['name'] for member in node.status()['members']} >= set(names)
+            for node in composed.nodes))
+        composed.tool('region', 'add', 'west', '--copies', '3', *names, '--wait')
+        answer = composed.nodes[0].call('put', 'compose', 'far', 'value', {'w': 'each_quorum'})
+        assert answer['regions'].keys() == {'west'}, answer
+        get = shoal('get', 'compose', 'far', '--node', '127.0.0.1:7411')
+        assert (get.returncode, get.stdout) == (0, 'value'), get
+        composed.tool('region', 'remove', 'west', '--wait')
+        composed.compose('--profile', 'regions', 'rm', '-sf', *names)
+        run('docker', 'volume', 'rm', *(f'{PROJECT}_{name}' for name in names))
+
+    def test_a_node_starts_after_a_prune_and_without_the_shared_image(self, composed):
+        run('docker', 'container', 'prune', '--force', '--filter', LABEL)
+        run('docker', 'stop', *composed.ids_of(['node2']))
+        composed.compose('up', '-d', 'node2')
+        composed.wait_healthy(['node2'])
+        shared = last_line(run('docker', 'inspect', '--format', '{{.Id}}', SHARED_IMAGE).stdout)
+        run('docker', 'tag', shared, f'{IMAGE}-kept')
+        run('docker', 'rmi', SHARED_IMAGE)
+        try:
+            composed.compose('up', '-d', '--no-build')
+            assert run('docker', 'inspect', SHARED_IMAGE, check=False).returncode
+        finally:
+            run('docker', 'tag', shared, SHARED_IMAGE)
+            run('docker', 'rmi', f'{IMAGE}-kept')
+
+    def test_the_runbooks_bring_the_keys_back_and_up_never_does(self, composed, tmp_path):
+        def follow(lines):
+            return [reader.must(line) for line in lines]
+        reader = ComposeReader(tmp_path)
+        reader.interactive = False  # At a terminal, --overwrite would ask.
+        reader.must(ALIAS)
+        composed.tool('put', 'carts', 'ann', 'tea', '--consistency', 'all')
+        composed.tool('put', 'orders', 'acme/1', 'nails', '--consistency', 'all')
+        reader.must('docker compose run --rm backup shoal backup /var/lib/shoal/backups')
+        composed.tool('put', 'carts', 'ann', 'spoilt', '--consistency', 'all')
+        follow(runbook('A bad deployment'))
+        assert composed.tool('get', 'carts', 'ann') == 'tea'
+
+        composed.tool('drop', 'orders', '--prefix', 'acme/')
+        composed.compose('--profile', 'restore', 'up', '-d')
+        assert 'restore' not in run('docker', 'ps', '-a', '--filter', LABEL, '--format', '{{.Names}}').stdout
+        follow(runbook("One customer's keys were dropped"))
+        assert composed.tool('get', 'orders', 'acme/1') == 'nails'
+
+        composed.compose('down')
+        run('docker', 'volume', 'rm', *(f'{PROJECT}_data{name[-1]}' for name in NAMES))
+        composed.compose('up', '-d')
+        follow(list(runbook('The whole cluster is lost'))[:3])  # The page replaces its `mv` for Compose.
+        assert composed.tool('get', 'orders', 'acme/1') == 'nails'
+        variable = re.search(r'`(SHOAL_BACKUP_DIR=\S+)`', read(RESTORE_PAGE))[1]
+        reader.must(f'{variable} docker compose up -d backup')
+        wait_until('the new cluster has a backup', lambda: 'backup 1:' in composed.log_of('backup'))
+
+        # The copy is fetched to the host, where the script `shoal` sees it.
+        run('docker', 'cp', f'{composed.ids_of(["backup"])[0]}:/var/lib/shoal/backups-2', tmp_path / 'copy')
+        composed.tool('del', 'orders', 'acme/1', '--consistency', 'all')
+        follow(line.replace('/var/tmp/shoal-copy', str(tmp_path / 'copy'))
+               for line in runbook('Only the off-site copy is left') if line.startswith('shoal '))
+        assert composed.tool('get', 'orders', 'acme/1') == 'nails'
+
+
+@pytest.mark.parametrize('refusal', ['--client-auth-file /tmp/clients',
+                                     '--tls required --tls-certificate-file /tmp/node.pem'])
+def test_an_application_starts_if_the_nodes_refuse_the_service_that_waits(composed, refusal):
+    said = run('docker', 'run', '--rm', '--network=none', '-e', 'SHOAL_NODES=127.0.0.1:7401', IMAGE, 'sh',
+               '-ec', f'''shoal-secrets /tmp init && shoal-secrets /tmp tls >/dev/null
+        shoald --insecure --name node1 {refusal} >/dev/null 2>&1 &
+        shoal-wait-ready''').stdout
+    assert 'the nodes run, but this service cannot ask them' in said, said
+
+
+def test_the_file_with_three_nodes_works_as_printed(composed, tmp_path):
+    assert run('docker', 'image', 'inspect', 'shoal', check=False).returncode, 'this would replace your image'
+    run('docker', 'tag', IMAGE, 'shoal')
+    try:
+        with own_project(tmp_path, 'three') as reader:
+            (reader.cwd / 'compose.yaml').write_text(snippet(SMALL_PAGE, 'yaml'))
+            said = [reader.must(line) for line in snippet(SMALL_PAGE, 'sh').splitlines()]
+            assert said[-1] == 'red', said
+            assert '<title>' in reader.must('curl http://127.0.0.1:7601/')
+            reader.must('docker compose stop node1')
+            assert reader.must('curl http://127.0.0.1:7480/v1/keys/fruit/apple?consistency=quorum') == 'red'
+    finally:
+        run('docker', 'rmi', 'shoal')
+
+
+def test_a_project_of_0_8_runs_on_with_its_overrides_and_its_data(composed, tmp_path):
+    if run(*GIT, 'cat-file', '-e', V0_8, check=False).returncode:
+        pytest.skip("this needs git's history")
+    names = [name for name in NAMES if name != 'node4']
+    with own_project(tmp_path, 'shop') as reader:
+        def compose(words):
+            return reader.must(f'docker compose {words}')
+        shop, clone = reader.cwd, reader.cwd / '.vendor/shoal'
+        (tmp_path / 'old').mkdir()
+        run(*GIT, 'archive', '--output', tmp_path / 'old.tar', V0_8)
+        run('tar', '-xf', tmp_path / 'old.tar', '-C', tmp_path / 'old')
+        clone.parent.mkdir()
+        clone.symlink_to(tmp_path / 'old')
+        (shop / 'shoal-settings').mkdir()
+        (shop / 'shoal-settings/shoald.conf').write_text(snippet(SECOND_PAGE, 'ini'))
+        (shop / 'compose.yaml').write_text('include: [.vendor/shoal/deploy/compose.yaml]\n')
+        (shop / '.env').write_text('SHOAL_SETTINGS_DIR=../../../shoal-settings\nSHOAL_PORT_PREFIX=1\n')
+        if compose_command() == ['docker-compose']:  # It lacks `include`.
+            reader.environment.update(line.split('=') for line in (shop / '.env').read_text().split())
+            reader.environment['COMPOSE_FILE'] = '.vendor/shoal/deploy/compose.yaml'
+        reader.seconds = 3000  # 0.8 is compiled.
+        compose('up -d')
+        assert '0.8.0' in compose('exec node1 shoald --version')
+        compose('exec cluster shoal put orders first nails --consistency all')
+        compose('exec cluster shoal remove node4 --wait')
+        (shop / 'compose.override.yaml').write_text(OVERRIDES)
+        if 'COMPOSE_FILE' in reader.environment:
+            reader.environment['COMPOSE_FILE'] += ':compose.override.yaml'
+        compose('up -d')
+
+        clone.unlink()
+        clone.symlink_to(ROOT)
+        if os.environ.get('TESTS_IMAGE'):
+            run('docker', 'tag', IMAGE, f'{IMAGE}-shop')
+        else:
+            compose('build')
+        compose('run --rm shoal-check')
+        steps = re.search(r'for each node:\n\n(.*?)\n\n', read(SECOND_PAGE), re.S)[1]
+        for name in names:
+            for line in steps.replace('node1', name).splitlines():
+                reader.must(line)
+        compose('up -d')
+        assert '0.8.0' not in compose('exec cluster shoal status')
+        assert 'orders' in compose('exec cluster shoal buckets')
+        assert 'debug' in compose("exec node2 sh -c 'echo $SHOAL_LOG_LEVEL'")
+        running = run('docker', 'ps', '--filter', f'{LABEL}-shop', '--format', '{{.Names}}').stdout
+        assert sorted(re.findall(r'node\d', running)) == names
+        assert shoal('get', 'orders', 'first', '--node', '127.0.0.1:17401').stdout == 'nails'
+        status, said = reader.type('docker compose run --rm tests')
+        assert status == 7 and 'nails' in said, said
+
+
+def test_only_a_change_of_the_source_reaches_the_compiler(composed, tmp_path):
+    """Docker compiles again if any file differs that the stage `source` keeps."""
+    def commit_and_list(*names):
+        for name in names:
+            with open(clone / name, 'a') as file:
+                file.write('\n')
+        run('git', '-c', 'user.name=Ann', '-c', 'user.email=ann@example.com', 'commit', '--all', '-m', 'Edit',
+            cwd=clone)
+        image = last_line(run('docker', 'build', '--quiet', '--target=source', '-f', 'deploy/Dockerfile',
+                              f'--build-arg=BUILD_PGO={os.environ["BUILD_PGO"]}',
+                              f'--build-arg=BUILD_TYPE={os.environ["SHOAL_BUILD_TYPE"]}', '.',
+                              cwd=clone, timeout=3000).stdout)
+        return run('docker', 'run', '--rm', image, 'sh', '-c',
+                   'cat /src/commit; find /src -type f | sort | xargs sha256sum').stdout
+    if not (ROOT / '.git').exists():
+        pytest.skip('this needs a clone')
+    clone = tmp_path / 'clone'
+    run('git', '-c', 'safe.directory=*', 'clone', '--quiet', '--no-local', '--depth=5', ROOT, clone)
+    before = commit_and_list('node/io/start/main.c')
+    assert before.startswith(run('git', 'rev-parse', 'HEAD', cwd=clone).stdout)
+    assert commit_and_list('README.md', 'node/DESIGN.md', 'deploy/compose.yaml', 'deploy/image/shoal-secrets',
+                           'proto/client/python/shoal/__init__.py', 'tests/cluster/harness/compose.py',
+                           'tests/run') == before
+
+
+def test_one_container_survives_being_recreated_and_explains_a_folder_of_root(composed, tmp_path):
+    def compose(*arguments, check=True):
+        return run(*compose_command(), '-p', f'{PROJECT}-one', *arguments, cwd=tmp_path, check=check).stdout
+
+    def recreate_and_ask(command):
+        compose('up', '-d', '--no-build', '--force-recreate')
+        return run('docker', 'run', '--rm', '--network', f'{PROJECT}-one_default', '-e',
+                   'SHOAL_NODES=shoal:7401', IMAGE, 'sh', '-c',
+                   f'shoal health --seconds 120 && shoal {command} --consistency quorum').stdout
+    (tmp_path / '.vendor').mkdir()
+    (tmp_path / '.vendor/shoal').symlink_to(ROOT)
+    service = snippet(SMALL_PAGE, 'yaml', '## One container, for small uses')
+    service = service.replace('    build:', f'    image: {IMAGE}\n    build:')  # spares a second build
+    (tmp_path / 'compose.yaml').write_text(service)
+    try:
+        recreate_and_ask('put fruit apple red')
+        assert recreate_and_ask('get fruit apple').endswith('red')
+        (tmp_path / 'compose.yaml').write_text(service.replace('[shoal-data:', '[./shoal-data:'))
+        assert 'chown -R 7400:7400' in compose('run', '-T', '--rm', 'shoal', check=False)
+    finally:
+        compose('down', '-v', check=False)
+
+
+def test_a_project_of_an_older_release_is_not_upgraded_by_our_build(composed, tmp_path):
+    old = run('git', 'show', '4287676:deploy/compose.yaml', cwd=ROOT, check=False)
+    if old.returncode != 0 or os.environ.get('TESTS_IMAGE'):
+        pytest.skip("this needs git's history, and our own build")
+    (tmp_path / 'compose.yaml').write_text(old.stdout)
+
+    def compose(*arguments, check=True):
+        return run(*compose_command(), '-p', f'{PROJECT}-old', *arguments, cwd=tmp_path, env=environment(),
+                   check=check)
+    ours = run('docker', 'inspect', '--format', '{{.Id}}', SHARED_IMAGE).stdout.strip()
+    run('docker', 'tag', IMAGE, SHARED_IMAGE)  # stands for the image that the old project has built
+    try:
+        compose('up', '-d', 'node1')
+        running = run('docker', 'ps', '-q', '--filter', f'{LABEL}-old').stdout
+        run('docker', 'tag', ours, SHARED_IMAGE)
+        said = compose('up', '-d', 'node1', check=False)
+        assert said.returncode != 0 and 'docker compose build keygen' in said.stdout, said.stdout
+        assert running and run('docker', 'ps', '-q', '--filter', f'{LABEL}-old').stdout == running
+    finally:
+        run('docker', 'tag', ours, SHARED_IMAGE)
+        compose('down', '-v', '-t', '0', check=False)
+
+
+def test_the_fixture_for_pytest_runs_a_throwaway_cluster_from_the_image(composed, tmp_path):
+    (tmp_path / 'test_app.py').write_text(snippet('deploy/manual/use/testing.md', 'python'))
+    run(sys.executable, '-Bm', 'pytest', '-p', 'shoal.pytest_plugin', cwd=tmp_path,
+        env={**environment(), 'SHOALD_IMAGE': SHARED_IMAGE,
+             'PYTHONPATH': str(ROOT / 'proto/client/python')})
+
+
+@pytest.mark.parametrize('name', [IMAGE, SHARED_IMAGE])
+def test_a_throwaway_cluster_runs_inside_the_image_of_an_application(composed, tmp_path, name):
+    recipe = snippet('deploy/manual/use/testing.md', 'dockerfile').replace('--from=shoal', f'--from={name}')
+    (tmp_path / 'Dockerfile').write_text(
+        f'FROM {BASE}\n{recipe}RUN ln -s $SHOALD /usr/local/bin/shoald\nUSER nobody\n')
+    image = run('docker', 'build', '--quiet', tmp_path).stdout.split()[-1]
+    try:
+        with subprocess.Popen(['docker', 'run', '--rm', '--interactive', '--network=none', image,
+                               'shoald', '--throwaway', '--until-eof'],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
+            assert server.stdout.readline() == b'127.0.0.1:7401\n'
+    finally:
+        run('docker', 'rmi', '--force', image, check=False)
