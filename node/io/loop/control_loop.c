@@ -14,7 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { LEAVE_S = 15 }; /* more than a loop's helper gets to finish (disk_fini) */
+/* The time that the process gets to end. It is longer than disk_fini waits for a helper thread. */
+enum { LEAVE_S = 15 };
 
 enum { ASIDE_S = 1, ROOM_S = 1 };
 
@@ -170,8 +171,10 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
         feed_control(loop, EVENT_TICK);
 }
 
-/* Only a start or the end of a rescue sets a store aside. The rescue renames its directory on
- * another thread, so the old name is looked for first. */
+/* Tells the control whether an old store is set aside on this node. A new one can appear only at a
+ * start or at the end of a rescue, so the check is repeated only while there is such a store or a
+ * rescue. A rescue renames its directory on another thread. Looking for the old name first ensures
+ * that one of the two names is seen. */
 static void look_for_aside(struct control_loop *loop)
 {
     const bool rescues = store_dirs_have(loop->data->store, STORE_GIVEN_UP_PREFIX);
@@ -218,8 +221,8 @@ static void on_last_signal(int number)
     _Exit(EXIT_FAILURE);
 }
 
-/* From now on any thread may hang in a system call, this one too. A second signal or a timeout
- * still ends the process. With 0 seconds there is no timeout. */
+/* Arranges that a second signal, or a timeout of `seconds`, kills the process. That works even if
+ * every thread hangs in a system call. With 0 seconds there is no timeout. */
 static void end_by_force(struct control_loop *loop, unsigned seconds)
 {
     ev_signal_stop(loop->ev, &loop->terminate);
@@ -344,7 +347,8 @@ int control_loop_run(struct control_loop *loop, struct control *control)
     ev_signal_start(loop->ev, &loop->hangup);
     control_loop_hold_hangup(false);
     (void)ev_run(loop->ev, 0);
-    /* A restart waits for a disk that hangs, because the node may have no supervisor. */
+    /* A restart gets no timeout, even if the disk hangs. The node may have no supervisor that would
+     * start a killed process again. */
     end_by_force(loop, loop->exit_code == CONTROL_LOOP_RESTART && !loop->signalled ? 0 : LEAVE_S);
     if (loop->ended)
         control_loop_tell(loop, &(struct mail){.kind = MAIL_END});

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The libev driver of a node's control (node/control/control.h), on the process's first thread:
- * gossip's datagrams, the seeds' names, the `cluster` file, signals. It handles no data.
+ * Runs a node's control (node/control/control.h) in a libev loop on the process's first thread. It
+ * sends and receives gossip, resolves the seeds' names, saves the file `cluster` and handles
+ * signals. It never touches keys or values.
  *
- * SIGTERM and SIGINT stop the node. A second one ends it at once, even if a thread hangs. SIGHUP
- * reads the settings, the keys, the tokens and the certificate again. */
+ * SIGTERM and SIGINT stop the node. A second such signal ends the process at once, even if a thread
+ * hangs. On SIGHUP the node reads the settings, the keys, the tokens and the certificate again. */
 #pragma once
 
 #include "node/control/control.h"
@@ -18,27 +19,30 @@
 struct control_loop;
 
 struct settings_reloader {
-    /* Reads the settings and applies them. Not 0: nothing has changed, for this reason. */
+    /* Reads the settings again and applies them. If it returns an error, nothing has changed, and
+     * `ret_error` has the reason. */
     int (*reload)(struct settings_reloader *reloader, struct control_loop *loop, char *ret_error);
 };
 
+/* The caller keeps ownership of everything that these options point to. */
 struct control_loop_options {
-    struct settings_reloader *settings; /* the caller's; NULL: none */
-    struct address node_address;        /* to listen on, UDP */
+    struct settings_reloader *settings; /* NULL if the settings cannot be reloaded */
+    struct address node_address;        /* the UDP address to listen on */
     uint32_t stop_timeout_ms;
-    const struct config_list *seeds;   /* the caller's */
-    struct data_dir *data;             /* the caller's */
-    struct sealing *sealing;           /* the caller's */
-    const char *auth_path;             /* of client_auth_file, the caller's; NULL: none */
-    struct certificates *certificates; /* the caller's; NULL: TLS is off */
-    const struct post *post;           /* the caller's */
-    /* For a read-only run: the failed save that ended the last run, and the directory of its file,
-     * which the caller owns. */
+    const struct config_list *seeds;
+    struct data_dir *data;
+    struct sealing *sealing;
+    const char *auth_path;             /* the path of client_auth_file, or NULL */
+    struct certificates *certificates; /* NULL if TLS is off */
+    const struct post *post;
+    /* These two are for a read-only run. `failed_save` describes the save that found no space and
+     * so ended the previous run. `full_data` is the directory in which that save failed. */
     struct failed_save failed_save;
     const struct data_dir *full_data;
 };
 
-/* Fields are private, but for `mailbox`, `signalled` and what a reload renews. */
+/* Other files use `mailbox` and `signalled`, and the code for reloads uses the settings, keys and
+ * certificates. The remaining fields are private. */
 struct control_loop {
     struct settings_reloader *settings;
     struct feed feed;
@@ -56,10 +60,10 @@ struct control_loop {
     const struct config_list *seeds;
     struct effects effects;
     struct event_queue queue;
-    bool busy;      /* the core is at work: events queue up */
+    bool busy;      /* the core is handling an event, so new events are queued */
     bool stopped;   /* the core has stopped */
-    bool ended;     /* nothing is carried out any more */
-    bool signalled; /* the operator stops the node, so no restart may follow */
+    bool ended;     /* the run is over, and no further effects are carried out */
+    bool signalled; /* SIGTERM or SIGINT has arrived, so the node must not restart */
     int exit_code;
     struct datagram datagram;
     struct resolver resolver;
@@ -68,26 +72,29 @@ struct control_loop {
     ev_signal terminate, interrupt, hangup;
 };
 
-/* Blocks SIGHUP while the process reads its first files, until control_loop_run handles it. */
+/* Blocks or unblocks SIGHUP. A starting process blocks it, because nothing handles that signal
+ * until control_loop_run, which unblocks it. */
 void control_loop_hold_hangup(bool hold);
 
-/* Binds the socket. On failure it returns LOOP_E_FAILED (loop.h), with a sentence in
+/* Binds the UDP socket for gossip. On failure it returns LOOP_E_FAILED (loop.h), with a message in
  * `ret_error`. */
 MUST_CHECK int control_loop_init(struct control_loop *loop,
                                  const struct control_loop_options *options,
                                  char ret_error[static NODE_ERROR_SIZE]);
 
-enum { CONTROL_LOOP_RESTART = 75 }; /* in place of an exit code: start the node again */
+/* A run returns this instead of an exit code if the process should start the node again. */
+enum { CONTROL_LOOP_RESTART = 75 };
 
-/* Runs until the control has stopped or a loop has failed. Then tells all loops to end, and returns
- * the process's exit code. */
+/* Runs until the control has stopped or a data loop has failed, and returns the process's exit
+ * code. Unless the stop was orderly, it first tells all data loops to end. */
 int control_loop_run(struct control_loop *loop, struct control *control);
 
-/* Ends the run at once, with CONTROL_LOOP_RESTART. It is for a control that has no loops. */
+/* Ends the run at once with CONTROL_LOOP_RESTART. Only a control without data loops may call it. */
 void control_loop_restart(struct control_loop *loop);
 
-void control_loop_tell(struct control_loop *loop, const struct mail *mail); /* all loops */
+/* Posts a copy of the mail to every data loop. */
+void control_loop_tell(struct control_loop *loop, const struct mail *mail);
 
-/* Call it after the threads of the loops have ended. False: a helper thread hangs in a system call,
- * so the memory must stay until the process ends. */
+/* Frees the control loop. Call it after the threads of the data loops have ended. Returns false if
+ * a helper thread hangs in a system call, and then the caller must not free `loop`. */
 MUST_CHECK bool control_loop_fini(struct control_loop *loop);

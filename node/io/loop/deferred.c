@@ -88,7 +88,7 @@ static unsigned count_ready(const struct deferred_list *list, uint64_t reached)
     return count;
 }
 
-/* Moves the ready effects to the end of held->ready, and closes the gaps. */
+/* Moves the effects of `list` that are ready to the end of `deferred->ready`. */
 static void take_ready(struct deferred *deferred, struct deferred_list *list, uint64_t reached)
 {
     const unsigned count = count_ready(list, reached);

@@ -1,20 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Events that arose while the core was at work, with copies of their bytes. First in, first out.
- * Pure. */
+ * A first-in, first-out queue for the events that arise while the core is handling another event.
+ * It keeps copies of their bytes. */
 #pragma once
 
 #include "node/base/effect.h"
 
-/* All zeroes is empty. Fields are private. */
+/* A zeroed struct is an empty queue. Its fields are private. */
 struct event_queue {
-    struct event *at; /* bytes.data is not valid in here: the bytes follow each other below */
-    unsigned first, count, capacity; /* a ring */
+    /* The events in `at` have no valid `bytes.data`. Their bytes lie one after the other in
+     * `bytes`. */
+    struct event *at;
+    unsigned first, count, capacity; /* `at` is a ring buffer */
     struct buffer bytes;
     size_t bytes_first; /* where the first event's bytes begin */
 };
 
 void event_queue_push(struct event_queue *queue, const struct event *event);
-/* ret_event->bytes are borrowed until the next event is pushed. */
+/* Takes the oldest event, or returns false if the queue is empty. The event's bytes are valid until
+ * the next push. */
 MUST_CHECK bool event_queue_pop(struct event_queue *queue, struct event *ret_event);
 void event_queue_fini(struct event_queue *queue);

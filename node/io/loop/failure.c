@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Says why a port or a thread could not be opened, and what helps. */
+ * The error message, with a remedy, for a port or a thread that could not be opened. */
 #include "node/io/loop/loop.h"
 
 #include <errno.h>

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How the parts of the driver hand an event to the core. The receiver sets the event's clocks.
- * The core may be at work already: then the event, with a copy of its bytes, waits until it is
- * done. So after feeding, anything may have changed. */
+ * The callback through which the parts of the driver hand an event to the core. The callback fills
+ * in the event's time. If the core is already handling an event, the new one is copied and queued.
+ * Otherwise the core runs at once and its effects are carried out, so the caller must expect that
+ * any state has changed, for example that its connection has ended. */
 #pragma once
 
 #include "node/base/effect.h"

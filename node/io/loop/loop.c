@@ -14,7 +14,7 @@
 enum {
     TURN_ROUNDS_MAX = 16,
     EFFECT_BYTES_KEPT_MAX = 4 << 20, /* a larger list is freed after use */
-    CLOCK_EVENTS = 64,               /* the clocks are read once for so many events */
+    CLOCK_EVENTS = 64,               /* the clocks are read again after this many events */
     REST_US = 200,                   /* shorter waits do not count as idle */
     SLOW_TURN_US = 500000,           /* slower turns are logged */
 };
@@ -39,8 +39,8 @@ int loop_replace_file(struct data_dir *data, const struct effect *effect, struct
     return CONTROL_LOOP_RESTART;
 }
 
-/* The following effects depend on the file, so a failure ends the run. After the disk has
- * failed nothing depends on it, and the loop goes on serving. */
+/* Later effects depend on the file, so a failure ends the run. The exception is a disk that has
+ * already failed. Then nothing depends on the file, and the loop goes on serving. */
 static void replace_or_end(struct loop *loop, const struct effect *effect, struct bytes bytes)
 {
     const int exit_code = loop_replace_file(loop->data, effect, bytes);
@@ -69,7 +69,8 @@ static void send_on_link(struct loop *loop, const struct effect *effect, struct 
         links_tell(&loop->links, effect->to, effect->size);
 }
 
-/* The close follows all sends to the same client, also those that wait for the disk. */
+/* Closes the connection only after all answers to this client, including those that still wait for
+ * the disk. */
 static void close_client(struct loop *loop, const struct effect *effect)
 {
     struct effect later = *effect;
@@ -212,8 +213,8 @@ static void step(struct loop *loop, struct event *event)
     carry_out_deferred(loop);
 }
 
-/* Feeds the events that the last step caused, and those of disk reads. Without `all`, reads may
- * wait for others to join them. */
+/* Feeds the queued events and the results of disk reads to the core. Unless `all` is set, a few
+ * reads may stay queued, so that they can be done together with later ones. */
 static void work_off_events(struct loop *loop, bool all)
 {
     struct event event;
@@ -282,7 +283,8 @@ static void set_wake(struct loop *loop)
     uint64_t wake_ms = node_wake_ms(loop->node);
     uint64_t now;
 
-    /* A timer that is set too early is set again when it fires. */
+    /* If the timer is already set to an earlier time, leave it. It is set again after it has
+     * fired. */
     if (ev_is_active(&loop->wake) && wake_ms >= loop->wake_ms)
         return;
     ev_timer_stop(loop->ev, &loop->wake);
@@ -349,7 +351,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *watcher, int events)
     note_turn(loop);
     loop->waited_from_us = clock_us();
     __atomic_store_n(&loop->turned_us, loop->waited_from_us, __ATOMIC_RELAXED);
-    if (!settled || node_has_work(loop->node)) /* the next turn goes on, without waiting */
+    if (!settled || node_has_work(loop->node)) /* do not block before the next turn */
         ev_idle_start(ev, &loop->again);
 }
 
@@ -389,9 +391,10 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
         feed_event(&loop->feed, (struct event){.kind = EVENT_TICK, .worked_us = loop->turn_us.sum});
 }
 
-/* A disk that is full or hangs may hold up a write for hours. Clients whose answers wait for it
- * should ask again. Closing a connection leaves all its requests in doubt, so a disk that is only
- * slow is no reason for that: a write hangs only if the previous sweep has already seen it. */
+/* Closes the clients whose answers wait for a write that has failed or hangs. Such a write may take
+ * hours, so they should ask another node. But closing a connection leaves all its requests in
+ * doubt, which is too much for a disk that is merely slow. So a write counts as hanging only if it
+ * was already pending at the previous sweep. */
 static void close_stalled_clients(struct loop *loop, uint64_t now_ms)
 {
     const struct disk *disk = &loop->disk;

@@ -66,8 +66,9 @@ static void log_hung_loop(unsigned loop)
     log_write(LOG_ERROR, "loop-hangs loop=%u hint=\"it probably waits for the disk\"", loop);
 }
 
-/* A loop that hangs in a write cannot say so, and gossip would call its node well for ever. This
- * counts checks instead of seconds, so that a pause of the whole process is no hang. */
+/* Detects a loop that hangs, for example in a write. That loop cannot report it, and gossip would
+ * go on calling the node healthy. The function counts its own calls instead of seconds, so that a
+ * pause of the whole process does not look like a hang. */
 static void on_hang_check(struct ev_loop *ev, ev_timer *timer, int events)
 {
     struct threads *threads = CONTAINER_OF(timer, struct threads, hang_check);
@@ -99,7 +100,8 @@ static int run_control(struct threads *threads)
     return r;
 }
 
-/* The control has ended, so on_hang_check no longer reports a loop that hangs. */
+/* Waits for a loop's thread, and logs if that takes long. The control has ended, so on_hang_check
+ * can no longer report the hang. */
 static void join_loop(const struct thread *thread, unsigned loop)
 {
     const struct timespec until = {.tv_sec = time(NULL) + HANG_CHECK_S};
@@ -155,7 +157,7 @@ int threads_run(const struct threads_options *options, const struct threads_hook
     if (r == 0)
         r = start_all(threads, ret_error);
     if (r != 0)
-        return -EINVAL; /* the process ends: its sockets and threads with it */
+        return -EINVAL; /* the process ends now, which frees its sockets and threads */
     r = run_control(threads);
     loops_code = join_all(threads);
     r = r ? r : loops_code;

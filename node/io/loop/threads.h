@@ -8,7 +8,7 @@
 
 struct thread_options {
     struct loop_options loop;
-    struct node_config *node; /* the caller's */
+    struct node_config *node; /* owned by the caller */
 };
 
 struct threads_options {
@@ -22,7 +22,7 @@ struct thread {
     struct loop loop;
     struct node *node;
     int exit_code;
-    uint64_t seen_turned_us; /* loop_turned_us at the last check, by the control's thread */
+    uint64_t seen_turned_us; /* the result of loop_turned_us at the last check for hangs */
     unsigned still_checks;   /* how many checks in a row have seen that value */
 };
 
@@ -35,14 +35,18 @@ struct threads {
     struct thread *all[LOOPS_MAX];
 };
 
-/* Hooks for other work on the control's loop. */
+/* Callbacks with which the caller adds its own work, such as the admin port, to the control's
+ * loop. */
 struct threads_hooks {
-    /* Runs before the threads start. A result other than 0, with a sentence, refuses the start. */
+    /* Runs before the threads start. To refuse the start, it writes a message to `ret_error` and
+     * returns a value other than 0. */
     int (*prepare)(void *context, struct threads *threads, char *ret_error);
-    void (*end)(void *context); /* when no thread runs any more; only after `prepare` gave 0 */
+    /* Runs after all threads have ended, but only if `prepare` has succeeded. */
+    void (*end)(void *context);
     void *context;
 };
 
-/* Runs the node until it has stopped: its exit code, or a negative value and a sentence. */
+/* Runs the node until it has stopped, and returns its exit code. If the node cannot start, it
+ * returns a negative value, with a message in `ret_error`. */
 MUST_CHECK int threads_run(const struct threads_options *options, const struct threads_hooks *hooks,
                            char ret_error[static NODE_ERROR_SIZE]);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A helper thread that carries out jobs one after the other, for calls that may block: sync, cold
- * reads, name resolution. Jobs come back to the loop through ev_async. */
+ * A helper thread for calls that may block, such as syncs, reads from the disk and name lookups. It
+ * runs its jobs one after the other, and hands each finished job back to the event loop. */
 #pragma once
 
 #include "proto/base/base.h"
@@ -10,11 +10,14 @@
 
 #include <ev.h>
 
-/* Embed it in the job's own struct. The worker owns it from worker_add until `done`. */
+/* The caller embeds this in a struct that has the job's data. The job belongs to the worker from
+ * worker_add until `done` is called. */
 struct job {
     struct job *next;
-    void (*run)(struct job *job);  /* on the helper thread: touches only the job's own data */
-    void (*done)(struct job *job); /* on the loop */
+    /* Runs on the helper thread, so it may touch only the job's own data. */
+    void (*run)(struct job *job);
+    /* Runs afterwards, on the thread of the event loop. */
+    void (*done)(struct job *job);
 };
 
 struct job_list {
@@ -32,17 +35,18 @@ struct worker {
     bool stopping;
 };
 
-/* Starts a thread that leaves signals to the main thread. Only its own faults stay unblocked: the
- * kernel ends a process whose thread blocks them, and calls no handler (mapped_segment.h). 0 or
- * -errno. */
+/* Starts a thread that blocks signals, so that they go to the main thread. Returns 0 or -errno.
+ * Signals for faults, such as SIGBUS, stay unblocked. Otherwise the kernel would end the process
+ * instead of calling the handler that mapped_segment.h needs. */
 MUST_CHECK int thread_start(pthread_t *ret_thread, void *(*run)(void *), void *argument);
 
 MUST_CHECK int worker_start(struct worker *worker, struct ev_loop *loop);
 void worker_add(struct worker *worker, struct job *job);
-void worker_add_all(struct worker *worker, struct job_list jobs); /* wakes the thread once */
+/* Queues several jobs, and wakes the thread only once. */
+void worker_add_all(struct worker *worker, struct job_list jobs);
 void job_list_add(struct job_list *list, struct job *job);
-/* Waits up to `seconds` for the queued jobs, and calls their `done`. False: a call still blocks, so
- * the worker's memory must stay. */
+/* Stops the thread. It waits up to `seconds` for the queued jobs, and calls their `done`. Returns
+ * false if a job is still blocked, and then the caller must not free `worker`. */
 MUST_CHECK bool worker_stop(struct worker *worker, unsigned seconds);
 
 void mutex_lock(pthread_mutex_t *mutex);
