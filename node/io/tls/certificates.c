@@ -20,7 +20,8 @@ static int64_t now_s(void)
     return (int64_t)(clock_wall_ms() / 1000);
 }
 
-/* Clients are sent to this name, so it counts as used before the first one has come. */
+/* The node advertises these names to clients. So they count as names that the certificate must
+ * have, even before any client has used them. */
 static void note_advertised_name(struct certificates *certificates)
 {
     struct tls_served *served = &certificates->served;
@@ -227,7 +228,7 @@ void certificates_metrics_text(struct certificates *certificates, struct buffer 
                    report.lifetime_ms / 1000);
     exposition_family(text, days, EXPOSITION_GAUGE,
                       "shoal_tls_certificate_remaining_seconds in days, for older dashboards.");
-    /* In millionths, which are shown as a fraction. */
+    /* The value is in millionths of a day. The unit for microseconds prints it as a fraction. */
     exposition_sample(text, days, NULL, 0, left_ms * 1000 / DAY_S, EXPOSITION_MICROSECONDS);
     exposition_one(text, "shoal_tls_certificate_unusable", EXPOSITION_GAUGE,
                    "1: the files of the certificate cannot be used; status says why.",

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The node's certificate, its key and the clients' authorities. The control's thread reads the
- * files: at the start, on a reload, and when one of them has changed. Unusable files leave the old
- * ones in use. Any thread may ask for the result.
- * proto/io/tls.h says which files count as unusable. */
+ * Holds the node's TLS certificate, its private key, and the authorities that sign the clients'
+ * certificates. The control's thread reads their files at the start, on a reload, and whenever one
+ * of them has changed. If the new files are unusable by the rules of proto/io/tls.h, the old ones
+ * stay in use. Any thread may use the certificate. */
 #pragma once
 
 #include "node/node.h"
@@ -13,33 +13,38 @@
 
 #include <ev.h>
 
-/* Fields are private, but for `config`. */
+/* Only `config` is public. */
 struct certificates {
-    const struct node_config *config; /* the caller's */
+    const struct node_config *config; /* owned by the caller */
     ev_timer watch;
-    pthread_mutex_t mutex; /* guards what follows */
+    pthread_mutex_t mutex; /* protects the fields below */
     struct tls_served served;
     bool wanted; /* TLS is required, or a client has tried it */
 };
 
-/* Reads the files. Not 0: `ret_error` is a sentence. certificates_fini is due either way. */
+/* Reads the files. On failure it returns NODE_E_CONFIG, with a message in `ret_error`. Call
+ * certificates_fini even after a failure. */
 MUST_CHECK int certificates_init(struct certificates *certificates,
                                  const struct node_config *config,
                                  char ret_error[static NODE_ERROR_SIZE]);
-/* Logs what is in use, and looks at the files twice a second from now on. */
+/* Logs which certificate is in use, and begins to check its files for changes twice a second. */
 void certificates_start(struct certificates *certificates, struct ev_loop *loop);
 void certificates_stop(struct certificates *certificates, struct ev_loop *loop);
-/* Reads the files again, and logs the result. Not 0: `ret_error` is a sentence. */
+/* Reads the files again, and logs the result. On failure it returns NODE_E_CONFIG, with a message
+ * in `ret_error`. */
 MUST_CHECK int certificates_reload(struct certificates *certificates,
                                    char ret_error[static NODE_ERROR_SIZE]);
 
-/* As tls_accept, with the newest certificate. */
+/* Begins the server's side of a TLS connection, with the current certificate. With `anonymous`, the
+ * client need not show a certificate. Returns NULL if there is no memory. */
 struct tls_stream *certificates_accept(struct certificates *certificates, bool anonymous);
-/* As tls_names_note. */
+/* Records the name or address under which a client has reached this node, so that later
+ * certificates can be checked for it. Call it after the handshake on the socket `fd`. */
 void certificates_reached(struct certificates *certificates, const struct tls_stream *stream,
                           int fd);
-/* Fills in all but the connections and their memory. */
+/* Fills in the report's fields about the certificate. It leaves those about connections alone. */
 void certificates_report(struct certificates *certificates, struct tls_report *report);
 void certificates_metrics_text(struct certificates *certificates, struct buffer *text);
 
-void certificates_fini(struct certificates *certificates); /* may be all zeroes */
+/* It is safe to call this on a zeroed struct. */
+void certificates_fini(struct certificates *certificates);

@@ -15,14 +15,14 @@ enum {
     PATIENCE_MS = 1000,
     HANDSHAKES_MIN = 8,
     HANDSHAKES_MAX = 256,
-    /* The most opening messages that the helper thread gets at once. Further ones wait on the loop,
-     * where they can still be reordered or dropped. So the second messages of other handshakes do
-     * not queue behind them. */
+    /* The helper thread gets at most this many first messages of handshakes at once. Further ones
+     * wait on the loop, where they can still be reordered or dropped. That keeps the helper's queue
+     * short for handshakes that have already begun. */
     COMPUTING_MAX = 4,
     WAITING_TIMES = 16,
     SURPLUS_MAX = 32,
-    /* What OpenSSL keeps for a connection that is in the middle of a record, and for a handshake
-     * with the largest first message. */
+    /* The memory that OpenSSL needs for a connection in the middle of a record, and for a handshake
+     * whose first message has the largest size. */
     CONNECTION_BYTES = 48 << 10,
     HANDSHAKE_BYTES = 256 << 10,
     STOP_S = 10,
@@ -33,8 +33,8 @@ struct handshake {
     struct job job;
     struct client_tls *tls;
     bool running;
-    bool opens;                /* it runs for the first time, and counts in `computing` */
-    struct tls_client *client; /* NULL: it has ended */
+    bool opens;                /* the job has the first message, and counts in `computing` */
+    struct tls_client *client; /* NULL if the connection has ended */
     struct tls_stream *stream;
     struct buffer arrived, wire;
     struct bytes rest; /* the part of `arrived` that follows the handshake */
@@ -162,9 +162,10 @@ static void hand_to_helper(struct client_tls *tls, struct tls_client *client)
     worker_add(&tls->worker, &client->handshake->job);
 }
 
-/* The oldest and the newest take turns. So none starves, and a crowd that never completes its
- * handshakes does not hold up a client that comes after it. Once the oldest has used half of its
- * time, it might give up before it has an answer, so only the newest go. */
+/* Chooses the next handshake, alternating between the oldest and the newest that wait. So none
+ * starves, and a flood of clients that never finish does not hold up a later client. Once the
+ * oldest has used half of its time, only the newest are chosen, because the oldest might give up
+ * before it gets an answer. */
 static struct tls_client *next_waiting(struct client_tls *tls)
 {
     struct tls_client *oldest = TAILQ_FIRST(&tls->waiting);
@@ -333,7 +334,8 @@ void client_tls_ended(struct client_tls *tls, struct tls_client *client)
 
 /* --- limits --- */
 
-/* With `tls = optional` a silent connection may be a plain one, which may stay idle. */
+/* Returns true if the client is subject to the timeout for handshakes. With `tls = optional` a
+ * silent client is not, because it may be a plain one that is idle. */
 static bool is_opening(const struct client_tls *tls, const struct tls_client *client)
 {
     if (client->kind == CLIENT_SILENT)
@@ -385,7 +387,7 @@ int client_tls_init(struct client_tls *tls, struct certificates *certificates,
 
 void client_tls_fini(struct client_tls *tls)
 {
-    /* Handshakes only compute, so they end. */
+    /* A handshake never blocks, so this loop ends. */
     while (!worker_stop(&tls->worker, STOP_S))
         continue;
     buffer_fini(&tls->content);

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * TLS on the client port of one loop. The first byte of a connection tells TLS from plain text.
- * Handshakes run on a helper thread; records are sealed and opened on the loop.
+ * Handshakes run on a helper thread, while records are encrypted and decrypted on the loop.
  *
  * - A connection has 10 s to complete its handshake.
- * - At most 256 handshakes are under way, fewer when memory is short. Sixteen times as many wait
- *   for their turn. While any wait, a client that is silent for a second loses its place.
- * - The helper thread gets only a few new handshakes at a time, and none whose client has left.
- * - Connections take their share of `memory_max`. One beyond it gets `overloaded`, unless a
- *   connection without a token can be closed instead. */
+ * - At most 256 handshakes are in progress, and fewer when memory is short. Sixteen times as many
+ *   may wait in a queue. While that queue is not empty, a client that is silent for a second in its
+ *   handshake is closed.
+ * - The helper thread gets only a few new handshakes at a time. It gets none whose client has
+ *   already disconnected.
+ * - TLS connections may use a fixed share of `memory_max`. When that is used up, a new connection
+ *   gets the error `overloaded`, unless a connection without a token can be closed instead. */
 #pragma once
 
 #include "node/io/loop/feed.h"
@@ -22,15 +24,16 @@ enum client_kind {
     CLIENT_PLAIN,
     CLIENT_SILENT,   /* has sent nothing yet */
     CLIENT_UNWANTED, /* sends plain text, although TLS is required */
-    CLIENT_WAITING,  /* waits for its turn to shake hands */
+    CLIENT_WAITING,  /* waits in the queue for its handshake to begin */
     CLIENT_HANDSHAKE,
     CLIENT_TLS,
-    CLIENT_SURPLUS, /* has shaken hands, but there is no memory for it to stay */
-    CLIENT_CLOSING, /* its handshake has failed, or it has ended */
+    CLIENT_SURPLUS, /* has completed its handshake, but exceeds the memory for TLS */
+    CLIENT_CLOSING, /* its handshake has failed, or its connection has ended */
     CLIENT_KINDS,
 };
 
-/* The beginning of a client's struct. Without TLS only `connection` and `kind` are used. */
+/* The TLS state of one client. It is the first member of struct client_connection (client_port.c).
+ * If TLS is off, only `connection` and `kind` are used. */
 struct tls_client {
     struct connection connection;
     enum client_kind kind;
@@ -43,39 +46,42 @@ struct tls_client {
 
 TAILQ_HEAD(tls_clients, tls_client);
 
-/* Fields are private, but for `certificates`, `counts` and `failures`. */
+/* Only `certificates`, `counts` and `failures` are public. */
 struct client_tls {
-    struct certificates *certificates; /* the caller's; NULL: TLS is off */
+    struct certificates *certificates; /* owned by the caller; NULL if TLS is off */
     struct connections *set;
     struct feed *feed;
     struct worker worker;
     struct tls_clients waiting; /* oldest first */
     unsigned counts[CLIENT_KINDS];
     unsigned orphans;   /* handshakes on the helper thread whose connections have ended */
-    unsigned computing; /* first messages on the helper thread */
+    unsigned computing; /* handshakes whose first message the helper thread is processing */
     unsigned handshakes_max, connections_max, turns;
     uint64_t failures;     /* failed handshakes since the start */
-    struct buffer content; /* of the records that are being opened */
+    struct buffer content; /* scratch space for decrypted bytes */
+    /* The report that the core got last. */
     struct tls_report told;
 };
 
-/* Starts the helper thread. 0 or -errno. */
+/* Starts the helper thread. Returns 0 or -errno. */
 MUST_CHECK int client_tls_init(struct client_tls *tls, struct certificates *certificates,
                                struct connections *set, struct feed *feed);
 void client_tls_limit(struct client_tls *tls, const struct buffer_limits *limits);
 /* Ends overdue handshakes, and tells the core of a new certificate. Call it twice a second. */
 void client_tls_sweep(struct client_tls *tls, uint64_t now_ms);
-void client_tls_fini(struct client_tls *tls); /* after all connections have ended */
+/* Call it after all connections have ended. */
+void client_tls_fini(struct client_tls *tls);
 
 void client_tls_accepted(struct client_tls *tls, struct tls_client *client);
-/* Takes the bytes of a connection that has no stream yet. */
+/* Handles bytes that arrive before the TLS handshake is complete. If the connection's first byte
+ * does not begin a handshake, the connection becomes a plain one. */
 void client_tls_greet(struct client_tls *tls, struct tls_client *client, struct bytes arrived);
-/* Decrypts the records and hands on their content. Before that, it adds the content's size to
- * `*content_size`, unless that pointer is NULL. */
+/* Decrypts the records that have arrived, and passes their content to connection_receive. If
+ * `content_size` is not NULL, the content's size is first added to it. */
 void client_tls_open(struct client_tls *tls, struct tls_client *client, struct bytes arrived,
                      size_t *content_size);
 void client_tls_ended(struct client_tls *tls, struct tls_client *client);
 
-/* For struct connection_type. */
+/* These two are the callbacks `seal` and `seal_end` of struct connection_type. */
 void client_tls_seal(struct connection *connection, struct bytes content, struct buffer *wire);
 void client_tls_seal_end(struct connection *connection, struct buffer *wire);
