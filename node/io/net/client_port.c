@@ -25,8 +25,9 @@ struct client_connection {
     struct tls_client base;
     TAILQ_ENTRY(client_connection) in_strangers; /* while connection.stranger is set */
     bool surplus;                                /* accepted when there were too many already */
-    /* The next `stale_bytes` of its input lay unread through a stall of `stall_ms`. The kernel
-     * knows the age of the last message only. */
+    /* The next `stale_bytes` of the client's input lay unread while the loop stalled for
+     * `stall_ms`. The kernel knows only when the last of those bytes arrived, and `last_age_ms` is
+     * their age. */
     size_t stale_bytes;
     size_t stale_records; /* With TLS: how many bytes from that stall are still in the socket. */
     uint64_t stall_ms, last_age_ms;
@@ -85,7 +86,7 @@ static void refuse_surplus(struct connection *connection, struct bytes message)
     refuse(connection, message, RPC_OVERLOADED, REASON_NONE, "connections_max", words);
 }
 
-/* How long the client's next message may have lain unread in a stall. */
+/* Returns how long the client's next message may have lain unread while the loop stalled. */
 static uint64_t take_waited_ms(struct client_connection *client, size_t message_size)
 {
     if (client->stale_bytes == 0)
@@ -165,7 +166,7 @@ static void on_tls_bytes(struct connection *connection, struct bytes arrived)
 
     if (!client->base.stream) {
         if (client->base.kind != CLIENT_SILENT || tls_begins(arrived))
-            client->stale_bytes = 0; /* they were no requests */
+            client->stale_bytes = 0; /* they belong to the handshake, not to requests */
         client_tls_greet(tls, &client->base, arrived);
         return;
     }
@@ -193,8 +194,8 @@ static const struct connection_type client_type = {
     .on_ended = on_ended,
 };
 
-/* Silent and unauthenticated connections must not lock clients out. A hello takes no time, so the
- * oldest of them is closed. */
+/* Silent and unauthenticated connections must not lock clients out. A real client authenticates
+ * within moments, so the oldest such connection is closed. */
 static void evict_oldest_stranger(struct client_port *clients)
 {
     struct connection *connection;
@@ -342,7 +343,8 @@ void client_port_stop(struct client_port *clients)
     each_listener(clients, listener_stop);
 }
 
-/* The machine was suspended for `suspended_ms` of the stall, which TCP's ages do not count. */
+/* Notes how much of the client's input lay unread during a stall of the loop. The machine was
+ * suspended for `suspended_ms` of that stall. TCP's clock omits that time, so it is added here. */
 static void note_stall(struct connection *connection, uint64_t stall_ms, uint64_t suspended_ms)
 {
     struct client_connection *client = client_of(connection);

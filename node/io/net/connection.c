@@ -13,7 +13,7 @@
 enum {
     /* From this size on, copying a message costs more than a separate send. */
     LARGE_SIZE = 32 << 10,
-    CROWDED_PAUSE = 16, /* divides output_pause while much output waits */
+    CROWDED_PAUSE = 16, /* output_pause is divided by this while the set has much unsent output */
     SHARE_US = 20000,   /* The time that one connection's messages may take in a turn. */
     CLOCK_MESSAGES = 8, /* That time is checked after every this many messages. */
 };
@@ -150,7 +150,8 @@ static void note_partial(struct connection *connection, bool progress)
         connection->partial_since_ms = now_ms();
 }
 
-/* A few messages may take long. The rest then waits for the next turn, behind other connections. */
+/* Limits the time that one connection's messages take in a turn. Once that time is used up, its
+ * remaining messages wait for the next turn, behind the other connections. */
 static void check_share(struct connection *connection, unsigned handed, uint64_t *began_us)
 {
     uint64_t now_us;
@@ -208,7 +209,8 @@ void connection_receive(struct connection *connection, struct bytes content)
 {
     const size_t kept = connection->input.kept.size, need = connection->input.need;
 
-    /* A begun message is completed first, so that much content behind it is not copied. */
+    /* Complete the buffered message first. The rest of `content` can then be parsed in place,
+     * instead of being copied into the buffer. */
     if (connection->state == CONNECTION_OPEN && kept > 0 && need > kept &&
         content.size >= need - kept + LARGE_SIZE) {
         (void)hand_on(connection, bytes_of(content.data, need - kept));
@@ -218,7 +220,7 @@ void connection_receive(struct connection *connection, struct bytes content)
         (void)hand_on(connection, content);
 }
 
-/* All complete messages were handed on, because a blocked connection is not read. */
+/* No complete message can be left in the input buffer, because a blocked connection is not read. */
 static void on_half_close(struct connection *connection)
 {
     connection->finished = true;
@@ -387,7 +389,8 @@ static void note_dirty(struct connection *connection)
     id_list_add(&connection->set->dirty, connection->id);
 }
 
-/* True when there is room for `more` bytes; else the connection has ended. */
+/* Returns true if `more` bytes may be queued, and false if the connection is not open. It ends a
+ * connection whose output would exceed the limit. */
 static bool reserve_output(struct connection *connection, size_t more)
 {
     struct connections *set = connection->set;

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * TCP connections that carry messages: what clients and links have in common. A set of them is
- * found by id, read with one read per turn and connection, and flushed with one write per turn
- * and connection, except for large messages; EV_WRITE is armed only when the socket is full.
+ * The code that clients' connections and links between nodes share: TCP connections that carry
+ * messages. Each connection belongs to a set, in which it is found by its id. The set's *owner* is
+ * client_port.c or links.c.
  *
- * Nothing is freed while callbacks run: connections that ended are freed by connections_reap, at
- * the end of the turn. */
+ * In one turn of the loop, each connection gets one read and one write. Only large messages are
+ * sent separately. The loop waits for EV_WRITE only while a socket is full.
+ *
+ * A connection that ends is not freed at once, because a callback may still use it.
+ * connections_reap frees it at the end of the turn. */
 #pragma once
 
 #include "node/io/net/stream.h"
@@ -17,57 +20,63 @@
 enum connection_state {
     CONNECTION_DIALLING = 1, /* nothing can be sent yet */
     CONNECTION_OPEN,
-    CONNECTION_FLUSHING, /* closes as soon as what is queued is gone; reads nothing */
-    /* All is sent and the socket is half-closed. Input is discarded until the peer closes. */
+    CONNECTION_FLUSHING, /* reads nothing, and closes once its queued output is sent */
+    /* All output is sent, and the socket is half-closed. Input is discarded until the peer
+     * closes. */
     CONNECTION_LINGERING,
     CONNECTION_ENDED,
 };
 
-/* The most that is encrypted at a time. More would only wait for the socket. */
+/* At most this many bytes are encrypted at a time. The socket could not take more at once. */
 enum { SEAL_SIZE = 256 << 10 };
 
 struct connections;
 
 struct connection {
     struct connections *set;
-    uint64_t id; /* generation and slot: never 0, never used again */
+    uint64_t id; /* its index in `slots` and a generation count; never 0, never reused */
     int fd;
     enum connection_state state;
     bool paused;  /* the core has paused reading */
     bool held;    /* the owner has paused reading while another thread works */
-    bool opening; /* set by the owner: in a handshake, so little is read at a time */
-    /* The type's functions encrypt the traffic. The owner may clear this at the start. */
+    bool opening; /* set by the owner during a handshake, to keep reads small */
+    /* The callbacks of the connection's type encrypt its traffic. The owner may clear this flag
+     * before any message has passed. */
     bool sealed;
-    bool choked;               /* reading stops until the peer takes its answers */
-    bool reads_on;             /* never choked, because it waits for the peer's answers */
-    bool finished;             /* the peer sends no more, and may still read */
+    bool choked;               /* reading is paused until the peer has read its answers */
+    bool reads_on;             /* never set `choked`, because it needs the peer's answers */
+    bool finished;             /* the peer has half-closed, but may still read */
     bool dirty;                /* is in the set's list `dirty`, to be flushed */
-    bool resumed;              /* is in `resumed`: its buffered input is to be handed on */
+    bool resumed;              /* is in the set's list `resumed`, to have its input processed */
     bool late;                 /* its input waits for a later turn */
-    bool stranger;             /* set by the owner: unauthenticated, so it is ended first */
+    bool stranger;             /* set by the owner while the peer is unauthenticated */
     bool taking;               /* the socket has taken some output since the last sweep */
     bool stalled;              /* the socket took no output between the last two sweeps */
-    uint64_t partial_since_ms; /* when the message that is incomplete began; 0: none is */
+    uint64_t partial_since_ms; /* when the incomplete message began to arrive; 0 if none */
     uint64_t closing_since_ms;
     struct address address;
     struct input input;
     struct output content; /* queued plain text that `seal` has not encrypted yet */
     struct output output;  /* bytes that are ready for the socket */
-    size_t promised;       /* bytes that are coming, but wait for the disk */
-    size_t counted;        /* the sum of those three, as counted in the set's `unsent` */
-    size_t kept;           /* the size of the input buffer, as counted in the set's `kept` */
-    size_t granted;        /* the size of its grant, as counted in the set's `granted` */
-    size_t progress_size;  /* with a grant: what `input` kept at `progress_ms` */
+    size_t promised;       /* the size of the answers that still wait for the disk */
+    /* `counted` is this connection's part of the set's `unsent`. It is the sum of `content`,
+     * `output` and `promised`. */
+    size_t counted;
+    size_t kept; /* the size of the input buffer, as counted in the set's `kept` */
+    /* `granted` is the memory that is reserved for the large message that is arriving (grants.c),
+     * or 0. */
+    size_t granted;
+    size_t progress_size; /* how much of that message had arrived at `progress_ms` */
     uint64_t progress_ms;
-    ssize_t send_result; /* of the last send: bytes, or -errno */
+    ssize_t send_result; /* the bytes that the last send took, or -errno */
     ev_io reader, writer;
 };
 
-/* The limits and callbacks that a set's connections share. The callbacks run outside node_step, or
- * while effects are carried out. */
+/* The limits and callbacks that a set's connections share. No callback runs inside node_step, but
+ * one may run while the core's effects are carried out. */
 struct connection_type {
-    const char *name; /* in the log */
-    size_t size;      /* of the struct that embeds the connection as its first member */
+    const char *name; /* names this kind of connection in the log */
+    size_t size;      /* the size of the struct whose first member is the connection */
     measure_function *measure;
     /* Reading pauses while more bytes than this are unsent. 0: it never pauses. */
     size_t output_pause;
@@ -82,10 +91,11 @@ struct connection_type {
     void (*seal_end)(struct connection *connection, struct buffer *wire);
     void (*on_message)(struct connection *connection, struct bytes message);
     void (*on_refused)(struct connection *connection, const char *why);
-    /* The peer has half-closed. The owner closes the connection when all is answered. NULL: the end
-     * of the input ends the connection. */
+    /* Called when the peer has half-closed. The owner must then close the connection once it has
+     * sent all answers. If this is NULL, a half-close ends the connection. */
     void (*on_finished)(struct connection *connection);
-    void (*on_ended)(struct connection *connection, int error); /* 0: the peer closed */
+    /* Called when the connection has ended. `error` is an errno, or 0 after an ordinary close. */
+    void (*on_ended)(struct connection *connection, int error);
 };
 
 struct id_list {
@@ -93,79 +103,88 @@ struct id_list {
     unsigned count, capacity;
 };
 
-/* Since the start. */
+/* The totals of a set's connections since the node started. */
 struct traffic {
     uint64_t opened, received_bytes, sent_bytes, sends;
 };
 
-/* Fields are private, but for `count`, `traffic` and `slots`. */
+/* A set of connections. Its fields are private, except for `count`, `traffic`, `slots` and those
+ * that the owner sets. */
 struct connections {
     struct traffic traffic;
     const struct connection_type *type;
     struct ev_loop *loop;
     struct transfer_queue *transfers;
-    void *owner; /* for the type's functions */
+    void *owner; /* the type's callbacks find their own state through this */
     unsigned count;
-    /* Bytes that wait for the peers of all connections, or for the disk. Past half of the bound, a
-     * connection is read only while it has little unsent output. Past the bound, the connection
-     * with the most is ended. */
-    size_t unsent, unsent_max; /* unsent_max 0: no bound */
-    /* the part of `unsent` that stalled connections held at the last sweep */
+    /* `unsent` is the output of all connections that waits for a socket or for the disk. Above half
+     * of `unsent_max`, a connection is read only while it has little unsent output. Above
+     * `unsent_max`, the connection with the most is ended. */
+    size_t unsent, unsent_max; /* an `unsent_max` of 0 means no limit */
+    /* The part of `unsent` that belonged to stalled connections at the last sweep. */
     size_t stalled;
-    /* One message that is larger than half of the bound is exempt from it, as long as its peer
-     * keeps reading. */
+    /* One message that is larger than half of `unsent_max` does not count against that limit, as
+     * long as its peer keeps reading. These are the id of its connection, and its size. */
     uint64_t oversized_id;
     size_t oversized;
-    /* Bytes of messages that are not complete. Past the bound, the connection that has held the
-     * most for longest is ended, strangers first. */
-    size_t kept, kept_max; /* kept_max 0: no bound */
-    /* While `kept` is high or `intake` low, a large message is read only with a grant of its size.
-     */
-    size_t granted, granted_max; /* granted_max 0: no message needs a grant */
-    uint64_t intake;             /* set by the owner: its room for large messages, in bytes */
-    struct id_list waiting;      /* connections that wait for a grant; they are `late` */
+    /* `kept` is the memory of all incomplete messages. Above `kept_max`, the connection that has
+     * held the most for the longest time is ended. Unauthenticated connections go first. */
+    size_t kept, kept_max; /* a `kept_max` of 0 means no limit */
+    /* While memory is short, a large message is read only after its whole size has been reserved.
+     * Such a reservation is a *grant* (grants.c), and `granted` is the sum of all grants. */
+    size_t granted, granted_max; /* with a `granted_max` of 0, no message needs a grant */
+    uint64_t intake;        /* set by the owner: how many bytes of large messages the core takes */
+    struct id_list waiting; /* connections that wait for a grant; they are `late` */
     uint64_t grants, grants_checked_ms;
-    /* How often the time for which a connection with a grant may be silent has been halved. */
+    /* A connection loses its grant if it is silent for too long. That time has been halved this
+     * many times. */
     unsigned halvings;
-    /* The capacity that the empty buffers of all connections may keep together. 0: no bound. */
+    /* The empty buffers of all connections together may keep this much memory. 0 means no limit. */
     size_t spare_max;
     struct connection_slot {
         struct connection *connection; /* NULL: free */
         uint32_t generation;
-        uint32_t next_free; /* index + 1; 0: none */
+        uint32_t next_free; /* the index of the next free slot plus 1, or 0 */
     } * slots;
     uint32_t slot_count, first_free;
     struct id_list dirty, resumed, late, ended;
     uint64_t share_us; /* roughly how long one connection's messages may take in a turn */
     /* How many connections were read in this turn, and in the one before. */
     unsigned readers, readers_before;
-    bool curbed; /* set by the owner: read little from each in a turn */
+    bool curbed; /* the owner sets this under overload, to keep all reads small */
 };
 
 void connections_init(struct connections *set, const struct connection_type *type,
                       struct transfer_queue *transfers, void *owner);
 
-/* Takes the descriptor. State CONNECTION_DIALLING calls on_dialled or on_ended later. */
+/* Adds a connection to the set, and takes ownership of `fd`. If `state` is CONNECTION_DIALLING, the
+ * callback on_dialled or on_ended later reports whether it could connect. */
 struct connection *connection_new(struct connections *set, int fd, const struct address *address,
                                   enum connection_state state);
-struct connection *connection_find(struct connections *set, uint64_t id); /* NULL: ended */
+/* Returns NULL if the connection has ended and been freed. */
+struct connection *connection_find(struct connections *set, uint64_t id);
 
 void connection_send(struct connection *connection, struct bytes bytes);
-/* Counts bytes that will be sent later as unsent. Nothing else bounds a turn that keeps reading
- * meanwhile. */
+/* Counts an answer that still waits for the disk as unsent output. Otherwise the loop could go on
+ * reading requests, and such answers would pile up without a limit. */
 void connection_promise(struct connection *connection, size_t size);
-void connection_promised(struct connection *connection, size_t size); /* takes the promise back */
+/* Undoes connection_promise. Call it just before the answer is sent. */
+void connection_promised(struct connection *connection, size_t size);
 void connection_send_frame(struct connection *connection, struct bytes content);
-/* Cuts messages off what arrived and hands them on. Only for a type's on_bytes. */
+/* Splits decrypted input into messages, and calls on_message for each. The callback on_bytes calls
+ * this. */
 void connection_receive(struct connection *connection, struct bytes content);
-/* Returns the buffer for bytes that need no sealing. They leave ahead of any content that is not
- * sealed yet. */
+/* Returns the buffer for bytes that go to the socket as they are, such as those of a handshake.
+ * They are sent before any queued content that is not encrypted yet. */
 struct buffer *connection_wire(struct connection *connection);
 void connection_pause(struct connection *connection);
 void connection_resume(struct connection *connection);
-void connection_hold(struct connection *connection, bool held); /* reads nothing meanwhile */
-void connection_close(struct connection *connection);           /* after what is queued */
-void connection_end(struct connection *connection, int error);  /* at once; calls on_ended */
+/* Pauses or resumes reading for the owner, independently of the core's pauses. */
+void connection_hold(struct connection *connection, bool held);
+/* Closes the connection after its queued output has been sent. */
+void connection_close(struct connection *connection);
+/* Closes the connection at once, drops its output, and calls on_ended. */
+void connection_end(struct connection *connection, int error);
 
 /* The other end's address, for the log. */
 struct connection_name {
@@ -179,30 +198,32 @@ static inline struct connection_name connection_name(const struct connection *co
     return name;
 }
 
-/* Call it whenever the size of an incomplete message has changed. It may end any connection, to
- * free memory. Only for connection.c. */
+/* Updates the set's `kept`. Call it whenever the size of an incomplete message has changed. It may
+ * end any connection, to free memory. The owner of the set does not call it. */
 void connection_count_kept(struct connection *connection);
-/* The following are internal too. connection.c shares them with grants.c, large_messages.c and
- * unread_answers.c. */
+/* The following functions are internal too. connection.c shares them with grants.c,
+ * large_messages.c and unread_answers.c. */
 /* Tries to send `bytes` at once. Returns the part that must still be queued. */
 struct bytes connection_send_large(struct connection *connection, struct bytes bytes);
 void connection_ask_grant(struct connection *connection, bool blocked);
 void connection_return_grant(struct connection *connection);
-void connection_used_grant(struct connection *connection); /* its message is complete */
+/* Releases the grant of a connection whose message is complete. */
+void connection_used_grant(struct connection *connection);
 void connections_give_grants(struct connections *set);
 void connections_limit_unsent(struct connections *set);
 void connection_note_oversized(struct connection *connection, size_t size);
 void id_list_add(struct id_list *list, uint64_t id);
 size_t connection_queued(const struct connection *connection);
 
-/* Whether incomplete messages use so much memory that each connection should be read only a
- * little. */
+/* Returns true if incomplete messages, with `more` bytes added, take over a quarter of their limit.
+ * Reads are then kept small, and large messages need a grant. */
 static inline bool connections_keep_much(const struct connections *set, size_t more)
 {
     return set->granted_max > 0 && set->kept + more > set->kept_max / 4;
 }
 
-/* Whether many answers wait for peers that do read them. */
+/* Returns true if unsent output fills over half of its limit, without counting the output for peers
+ * that have stopped reading. */
 static inline bool connections_pile_up(const struct connections *set)
 {
     return set->unsent > set->stalled + set->unsent_max / 2;
@@ -221,7 +242,8 @@ static inline void connections_shrink(const struct connections *set, struct buff
         buffer_fini(buffer);
 }
 
-/* Only for transfer_queue.c. All but the first may run callbacks. */
+/* Only the transfer queue and the connections' own code call these four. All but the first may run
+ * the type's callbacks. */
 void connection_count_unsent(struct connection *connection);
 void connection_seal(struct connection *connection);
 void connection_after_send(struct connection *connection);
@@ -229,16 +251,18 @@ void connection_after_receive(struct connection *connection, const void *data, s
 
 void connections_close_all(struct connections *set);
 
-/* The next three functions end a turn, in this order. The first hands on the buffered input of
- * resumed connections. */
-bool connections_hand_on(struct connections *set); /* true: some was handed on */
+/* The loop ends a turn with the next three functions, in this order. The first one processes the
+ * buffered input of the connections that were resumed, and returns true if it found a message. */
+bool connections_hand_on(struct connections *set);
 /* Gives the connections with queued output to the transfer queue. */
 void connections_flush(struct connections *set);
 /* Frees the connections that have ended. Call it after transfer_queue_send. */
 void connections_reap(struct connections *set);
-/* True: a connection has used up its share of this turn, so the next turn must not wait. */
+/* Resumes the connections that had used up their time in this turn, or have just got a grant.
+ * Returns true if there are any, and then the loop must not block before its next turn. */
 bool connections_next_turn(struct connections *set);
 
-/* Every second or so: ends connections that are overdue, and finds those that are stalled. */
+/* Ends the connections that have timed out, marks those whose peers have stopped reading, and frees
+ * large empty buffers. The loop calls it twice a second. */
 void connections_sweep(struct connections *set, uint64_t now);
 void connections_fini(struct connections *set);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The node port's UDP side: sealed gossip (proto/crypto/datagram_cipher.h). A datagram that cannot
- * be sent at once is lost. One that cannot be opened is logged and dropped. Its sender is told why,
- * at a bounded rate and in fewer bytes than it sent. */
+ * The UDP socket of the node port, which carries encrypted gossip (proto/crypto/datagram_cipher.h).
+ * A datagram that cannot be sent at once is lost. One that cannot be decrypted is logged and
+ * dropped, and its sender gets a refusal with the reason. Refusals have a rate limit, and are never
+ * larger than the datagram that caused them. */
 #pragma once
 
 #include "node/io/loop/feed.h"
@@ -14,14 +15,14 @@
 struct datagram {
     struct ev_loop *loop;
     struct feed *feed;
-    const struct sealing *sealing; /* the caller's */
+    const struct sealing *sealing; /* owned by the caller */
     struct seal seal;
     struct buffer sealed, opened; /* scratch space for the current datagram */
     int fd, family;
     ev_io reader;
-    uint64_t sent, sent_bytes, received, received_bytes; /* as sealed */
-    uint64_t unsent;                                     /* could not be sent */
-    uint64_t unopened;                                   /* could not be decrypted */
+    uint64_t sent, sent_bytes, received, received_bytes; /* sizes are those after encryption */
+    uint64_t unsent;                                     /* datagrams that could not be sent */
+    uint64_t unopened;                                   /* datagrams that could not be decrypted */
     uint64_t second;                                     /* the second that `refusals` counts */
     unsigned refusals;                                   /* refusals sent in that second */
 };

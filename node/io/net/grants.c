@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lets large messages arrive a few at a time when memory is short. The others wait in their
- * sockets, so a crowd of healthy senders is slowed down instead of closed.
+ * Lets only a few large messages arrive at a time when memory is short. Such a message is read only
+ * after its whole size has been reserved, and that reservation is called a *grant*. The other
+ * messages wait in their sockets, so many healthy senders are slowed down instead of closed.
  *
  * A connection with a grant has a buffer for its whole message, which counts in `granted` instead
  * of `kept`. One that falls silent loses its grant, and partial_messages.c may then end it. */
@@ -12,18 +13,20 @@
 #include <string.h>
 
 enum {
-    SMALL_SIZE = 16 << 10, /* such messages need no grant */
-    /* Room for the options behind a large value, and for the rest of the last read. */
+    SMALL_SIZE = 16 << 10, /* a message that lacks at most this much needs no grant */
+    /* A message's buffer gets this much extra room, for the options that follow a large value and
+     * for any further bytes of the last read. */
     TAIL_SIZE = 8 << 10,
     /* A connection keeps its grant while it sends this many bytes within PATIENCE_MS. */
     PROGRESS_SIZE = 4 << 10,
-    /* This time halves with each revoked grant, and doubles again with each completed message. */
+    /* This timeout halves with each revoked grant, and doubles again with each completed
+     * message. */
     PATIENCE_MS = 1024,
     HALVINGS_MAX = 4, /* the limit on those halvings */
     CHECK_MS = 10,
 };
 
-/* One message alone may be larger than the bound. */
+/* The first grant may exceed the limit, so that a message of any size can arrive. */
 static bool has_room(const struct connections *set, const struct connection *connection)
 {
     if (set->granted == 0)
@@ -72,7 +75,8 @@ void connection_ask_grant(struct connection *connection, bool blocked)
     id_list_add(&set->waiting, connection->id);
 }
 
-/* The beginning of the next message must not keep the large buffer. */
+/* Releases the connection's grant. Any bytes of the next message move into a small buffer, so that
+ * the large one can be freed. */
 void connection_return_grant(struct connection *connection)
 {
     struct buffer *kept = &connection->input.kept, rest = {0};
@@ -96,7 +100,8 @@ void connection_used_grant(struct connection *connection)
     connection_return_grant(connection);
 }
 
-/* Bytes that wait in the socket show that this node was slow, not the sender. */
+/* Takes the grants away from senders that have fallen silent. A sender whose bytes wait in the
+ * socket keeps its grant, because then it is this node that was slow. */
 static void revoke_idle_grants(struct connections *set, uint64_t now_ms)
 {
     const unsigned patience_ms = PATIENCE_MS >> set->halvings;
@@ -114,8 +119,8 @@ static void revoke_idle_grants(struct connections *set, uint64_t now_ms)
     }
 }
 
-/* The oldest and the newest take turns. So none starves, and a crowd that never completes its
- * messages does not hold up a client that comes after it. */
+/* Alternates between the oldest and the newest waiting connection. So none starves, and a flood of
+ * clients that never complete their messages does not hold up a later client. */
 void connections_give_grants(struct connections *set)
 {
     struct id_list *waiting = &set->waiting;

@@ -33,8 +33,8 @@ enum {
 };
 static const double dial_s = 1., shake_s = 2., timer_step_s = 0.25;
 
-/* After a key was removed, the links that this node dialled with it end `retire_s` apart, and all
- * within `retire_all_s`. Accepted links wait longer than that, so that the dialling side closes
+/* After a key was removed, the links that this node dialled with it end at most `retire_s` apart,
+ * and all within `retire_all_s`. Accepted links wait longer, so that the dialling side closes
  * first. */
 static const double retire_s = 0.25, retire_all_s = 5., retire_accepted_s = 10.;
 
@@ -42,7 +42,7 @@ enum link_phase {
     LINK_DIALLING, /* the connection is not made */
     LINK_SHAKING,  /* the channel is not open */
     LINK_UP,
-    LINK_OVER, /* the core was told of the end, or never knew the link */
+    LINK_OVER, /* the link has ended, and the core needs no further event */
 };
 
 struct link {
@@ -51,12 +51,13 @@ struct link {
     uint64_t peer;        /* the peer's id if this node dialled, otherwise 0 */
     unsigned lane;        /* if dialled: the lane that the core named */
     double slack_s;       /* if dialled: added to the timeouts */
-    struct key_ring keys; /* those that the handshake began with; wiped at its end */
+    struct key_ring keys; /* the cluster's keys when the handshake began; wiped at its end */
     struct channel channel;
-    bool begun;             /* the handshake has begun; if accepted, at the first byte */
+    /* `begun` says that the handshake has begun. On an accepted link, the first byte begins it. */
+    bool begun;
     uint64_t shaking_since; /* the handshake's serial number, to find the oldest */
     ev_timer timer;         /* the phase's timeout, or the time to retire */
-    double timer_left_s;    /* what remains after the step that `timer` is set to */
+    double timer_left_s;    /* how much of the timeout is left when `timer` next fires */
     uint64_t tell;          /* bytes to report in the next EVENT_LINK_SENT */
 };
 
@@ -83,8 +84,8 @@ static void feed_link(struct link *link, struct event event)
     feed_event(links_of(&link->connection)->feed, event);
 }
 
-/* The time passes in steps, and a turn of the loop counts as one step however long it takes. So a
- * peer is not blamed for time in which this node neither sent nor read. */
+/* Runs a timeout in short steps. A turn of the loop counts as at most one step, however long it
+ * takes. So a peer is not blamed for time in which this node neither sent nor read. */
 static void set_timer(struct link *link, double seconds)
 {
     const double step_s = MIN(seconds, timer_step_s);
@@ -99,7 +100,8 @@ static void forget_stranger(struct link *link)
     link->connection.stranger = false;
 }
 
-/* Tells the core once. The core does not know of an accepted link that was never up. */
+/* Marks the link as ended, and sends EVENT_LINK_DOWN at most once. An accepted link that was never
+ * up causes no event, because the core does not know of it. */
 static void end_link(struct link *link, int error, const char *why)
 {
     struct event event = {.kind = EVENT_LINK_DOWN, .bytes = bytes_of_string(why), .error = error};
@@ -460,7 +462,7 @@ void links_tell_sent(struct links *links)
         }
         event.from = connection->id;
         event.write = link->tell;
-        link->tell = 0; /* first: the core may send more */
+        link->tell = 0; /* cleared before the event, in which the core may send more */
         feed_link(link, event);
     }
 }

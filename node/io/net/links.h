@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The node port's TCP side: links between nodes, dialled and accepted, that carry frames
- * (node/PROTOCOL.md) inside a sealed channel (proto/crypto/channel.h). The core hears of a link
- * when the channel is open: then both sides have proven their identities. Calls for a link that is
- * gone do nothing. */
+ * The TCP side of the node port. A *link* is a connection to another node, which this node has
+ * dialled or accepted. It carries frames (node/PROTOCOL.md) inside an encrypted channel
+ * (proto/crypto/channel.h). The core learns of a link only after the handshake, in which both sides
+ * prove their identities. A call for a link that has ended does nothing. */
 #pragma once
 
 #include "node/io/loop/feed.h"
@@ -13,33 +13,39 @@
 
 struct links {
     struct connections connections;
-    unsigned strangers;     /* accepted connections that are not authenticated yet */
-    unsigned strangers_max; /* the caller may lower it before links_start, not to 0 */
+    unsigned strangers; /* accepted connections that are not authenticated yet */
+    /* The limit on `strangers`. The caller may lower it before links_start, but not to 0. */
+    unsigned strangers_max;
     struct listener listener;
-    struct address address; /* of the listener */
+    struct address address; /* the address that `listener` is bound to */
     struct feed *feed;
-    const struct sealing *sealing; /* the caller's */
+    const struct sealing *sealing; /* owned by the caller */
     struct buffer content;         /* the bytes that have just arrived, decrypted */
-    uint64_t shakes;               /* handshakes so far */
-    bool telling;                  /* some link owes an EVENT_LINK_SENT */
+    uint64_t shakes;               /* how many handshakes have begun */
+    bool telling;                  /* the core is waiting for an EVENT_LINK_SENT from some link */
 };
 
-/* Binds and listens; accepts from links_start on. After a failure, do not call links_fini. */
+/* Binds the port and listens. Connections are accepted only after links_start. If this fails, do
+ * not call links_fini. */
 MUST_CHECK int links_init(struct links *links, const struct address *address,
                           struct transfer_queue *transfers, struct feed *feed,
                           const struct sealing *sealing);
 void links_start(struct links *links);
 
-/* Feeds EVENT_LINK_UP or EVENT_LINK_DOWN, later or at once. `slack_ms` is added to the timeouts. */
+/* Dials a peer. The core gets EVENT_LINK_UP or EVENT_LINK_DOWN, possibly before this returns.
+ * `slack_ms` is added to the timeouts for connecting and for the handshake. */
 void links_open(struct links *links, uint64_t peer, unsigned lane, const struct address *address,
                 unsigned slack_ms);
 void links_send(struct links *links, uint64_t id, struct bytes content);
-/* Asks for an EVENT_LINK_SENT when nearly all of the link's output has left. */
+/* Requests an EVENT_LINK_SENT for the time when nearly all of the link's output has been sent. That
+ * event reports the sum of the `size` of all such requests. */
 void links_tell(struct links *links, uint64_t id, uint64_t size);
-/* Feeds those events. Call it after a flush. */
+/* Feeds the requested EVENT_LINK_SENT for each link that has sent nearly all of its output. Call it
+ * after a flush. */
 void links_tell_sent(struct links *links);
 void links_prefer_aes(struct links *links, uint64_t id);
-void links_close(struct links *links, uint64_t id); /* after what was sent before */
+/* Closes the link after its queued output has been sent. */
+void links_close(struct links *links, uint64_t id);
 
 /* Call it when the keys in `sealing` have changed. It ends the links whose key is gone, one after
  * the other, so that the peers are never all out of reach at once. The core dials again. */

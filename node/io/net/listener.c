@@ -20,7 +20,7 @@ static void rest(struct listener *listener, const char *why)
     timer_start(listener->loop, &listener->rest, rest_s);
 }
 
-/* True: another may be waiting. */
+/* Returns true if it has accepted a connection, so that another one may be waiting. */
 static bool accept_one(struct listener *listener)
 {
     struct sockaddr_storage socket = {0};

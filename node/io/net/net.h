@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Addresses in text and in the socket API's form, and sockets that listen. */
+ * Helpers for sockets: they parse, resolve and convert addresses, open ports and set TCP
+ * options. */
 #pragma once
 
 #include "proto/base/address.h"
@@ -9,12 +10,14 @@
 
 enum { NET_HOST_SIZE = 254 };
 
-/* Splits "host:port" ("[ipv6]:port", "*:port"); true when both are there and well-formed. */
+/* Splits "host:port", "[ipv6]:port" or "*:port". Returns false if a part is missing or
+ * malformed. */
 MUST_CHECK bool net_split(const char *text, char ret_host[static NET_HOST_SIZE],
                           uint16_t *ret_port);
 
-/* Asks the system's resolver: may take long. Returns how many addresses "host:port" has, at most
- * `max`; 0: none; negative: an EAI_ code (gai_strerror). "*" is every local address. */
+/* Resolves "host:port" with the system's resolver, which may block for a long time. Returns how
+ * many addresses it has stored, which is at most `max` and may be 0. A negative result is an EAI_
+ * code for gai_strerror. The host "*" stands for all local addresses. */
 MUST_CHECK int net_resolve(const char *text, struct address *ret_addresses, unsigned max);
 
 bool net_is_any(const struct address *address);
@@ -24,21 +27,23 @@ socklen_t net_to_socket(const struct address *address, int family,
                         struct sockaddr_storage *ret_socket);
 struct address net_from_socket(const struct sockaddr_storage *socket);
 
-/* A bound, non-blocking socket (`type` SOCK_STREAM: listening); its descriptor or -errno. */
+/* Returns a non-blocking socket that is bound to the address, or -errno. If `type` is SOCK_STREAM,
+ * the socket also listens. */
 MUST_CHECK int net_listen(const struct address *address, int type);
 
-/* Binds a socket to any port of this address, and closes it: 0 or -errno. -EADDRNOTAVAIL: no
- * interface has the address now. */
+/* Tests whether this machine can bind the IP address, on any free port. Returns 0 or -errno.
+ * -EADDRNOTAVAIL means that no interface has the address now. */
 int net_try_address(const struct address *address);
 
-/* Sets what every TCP connection here has: no delay, keep-alive. */
+/* Switches on TCP_NODELAY and keep-alive, which all of a node's connections use. */
 void net_tune(int fd);
 /* Shrinks the socket's buffers. By default the kernel keeps megabytes for each direction, and a
  * control group may count them. */
 void net_keep_little(int fd);
 
-/* These return how many bytes of a TCP connection wait to be read, and how long ago the last one
- * arrived (UINT64_MAX: not known). */
+/* Returns how many received bytes wait in the socket. */
 size_t net_unread(int fd);
+/* Returns how long ago the socket last received data, or UINT64_MAX if that is unknown. */
 uint64_t net_silent_ms(int fd);
-bool net_peer_has_closed(int fd); /* even if bytes before the end are unread */
+/* Returns true if the peer has closed its side, even if some of its bytes are still unread. */
+bool net_peer_has_closed(int fd);

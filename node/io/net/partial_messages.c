@@ -15,7 +15,7 @@ enum {
     /* A closing connection ends if its peer takes no output for this long. */
     FLUSHING_MS = 30000,
     LINGERING_MS = 1000,
-    STRANGER_TIMES = 1 << 16, /* A stranger's bytes count this many times. */
+    STRANGER_TIMES = 1 << 16, /* An unauthenticated peer's bytes count this many times. */
 };
 
 static uint64_t age_ms(const struct connection *connection, uint64_t now_ms)
@@ -25,8 +25,8 @@ static uint64_t age_ms(const struct connection *connection, uint64_t now_ms)
     return since_ms > 0 && now_ms > since_ms ? now_ms - since_ms : 0;
 }
 
-/* The connection that has held the most bytes for longest. A healthy sender completes its message
- * soon. */
+/* Returns the connection whose incomplete message has the largest product of size and age. Age
+ * counts because a healthy sender completes its message soon. */
 static struct connection *idlest(const struct connections *set)
 {
     uint64_t now_ms = clock_us() / 1000, most = 0;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Looks up the seeds' names on a helper thread and feeds what they resolve to (EVENT_SEEDS): soon
- * again in the first minute and while a name fails, else every minute, because names move. */
+ * Resolves the names of the seeds on a helper thread, and gives their addresses to the core as
+ * EVENT_SEEDS. Addresses can change, so the lookup is repeated every minute. During the first
+ * minute, and while any name fails, it is repeated every two seconds. */
 #pragma once
 
 #include "node/io/config/config.h"
@@ -14,26 +15,27 @@ enum { RESOLVER_ADDRESSES_MAX = 256 };
 struct resolver {
     struct ev_loop *loop;
     struct feed *feed;
-    const struct config_list *seeds; /* the caller's; resolver_renew follows each change */
+    const struct config_list *seeds; /* owned by the caller; see resolver_renew */
     bool has_worker, busy;
     bool outdated; /* the seeds have changed since the job under way began */
     struct worker worker;
     ev_timer again;
     uint64_t lookups;
     struct job job;
-    /* These belong to the job while it runs. */
+    /* The helper thread owns the remaining fields while the job runs. */
     struct buffer names; /* a copy of the seeds, each ended by a zero */
     unsigned failed;
-    int failure; /* EAI_..., of `failed_name` */
+    int failure; /* the EAI_ code with which `failed_name` failed */
     const char *failed_name;
     unsigned count;
     struct address addresses[RESOLVER_ADDRESSES_MAX];
 };
 
-/* The helper thread begins with the first seed. */
+/* Begins the first lookup. The helper thread is started only once there is a seed. */
 MUST_CHECK int resolver_start(struct resolver *resolver, const struct config_list *seeds,
                               struct ev_loop *loop, struct feed *feed);
-/* Looks the changed seeds up at once, and often again, as after a start. */
+/* Call it when the seeds have changed. It looks them up at once, and then as often as after a
+ * start. */
 void resolver_renew(struct resolver *resolver);
-/* False: a lookup hangs, so the memory must stay. */
+/* Returns false if a lookup hangs, and then the caller must not free `resolver`. */
 MUST_CHECK bool resolver_fini(struct resolver *resolver);

@@ -26,7 +26,8 @@ static const char *key_error_text(int outcome)
     return "holds something that is no key";
 }
 
-/* The length reveals faults that are hard to see: a missing digit, a blank, a byte order mark. */
+/* Returns the length of a line, for an error message. The length reveals faults that are hard to
+ * see, such as a missing digit, a blank or a byte order mark. */
 static unsigned line_size(struct bytes text, unsigned line)
 {
     const uint8_t *end = memchr(text.data, '\n', text.size);

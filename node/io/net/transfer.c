@@ -75,8 +75,9 @@ static void make_empty(struct io_uring_sqe *entry)
     io_uring_sqe_set_data(entry, NULL);
 }
 
-/* Returns how many are done. A kernel that is short of memory leaves entries in the queue. They are
- * made empty, because the caller does these transfers without the ring. */
+/* Carries out the transfers with io_uring, and returns how many are done. A kernel that is short of
+ * memory leaves some entries in the queue. Those are turned into no-ops, because the caller repeats
+ * their transfers with plain system calls. */
 static unsigned through_ring(struct io_uring *ring, enum transfer_direction direction,
                              struct transfer *transfers, unsigned count)
 {
@@ -107,7 +108,7 @@ int transfer_ring_new(struct io_uring **ret_ring)
         mem_free(ring);
         return r;
     }
-    make_empty(io_uring_get_sqe(ring)); /* a filter may allow rings and forbid their use */
+    make_empty(io_uring_get_sqe(ring)); /* a seccomp filter may let a ring be made, but not used */
     r = submit(ring);
     if (r < 0) {
         transfer_ring_free(ring);

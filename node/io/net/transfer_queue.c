@@ -9,14 +9,15 @@ enum {
     READ_SIZE = 256 << 10,
     /* Each gets at least this, or the rest of a message that it has begun. */
     READ_SIZE_MIN = 4 << 10,
-    READ_CURBED = 1 << 10,  /* Replaces that share while the set is `curbed` or short of memory. */
+    READ_CURBED = 1 << 10,  /* Each gets only this much under overload, or if memory is short. */
     READ_OPENING = 2 << 10, /* the first message of a TLS client fits */
     ARRIVED_SIZE = TRANSFERS_MAX * READ_SIZE_MIN,
 };
 
 static_assert(ARRIVED_SIZE >= READ_SIZE, "each round of receives makes progress");
 
-/* Turns stay short, so that a crowd of clients does not delay the answers of other nodes. */
+/* Returns how many bytes to read from the connection. The limit keeps turns short, so that many
+ * clients cannot delay the answers from other nodes. */
 static size_t read_size(const struct connection *connection)
 {
     const struct connections *set = connection->set;

@@ -49,8 +49,9 @@ static struct connection *greediest(const struct connections *set)
     return most;
 }
 
-/* A turn may be long, so this does not wait for its end. It sends to clients that read, and closes
- * those that hold the most unread answers. */
+/* Brings the unsent output back below its limit at once, because the end of the turn may be far
+ * off. It first tries to send to the connection that holds the most, and closes it if its socket is
+ * full. */
 void connections_limit_unsent(struct connections *set)
 {
     while (set->unsent > set->unsent_max && set->unsent - oversized_rest(set) > set->unsent_max) {
