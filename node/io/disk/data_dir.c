@@ -56,7 +56,7 @@ static int open_directory(int at, const char *path, bool create)
     return fd;
 }
 
-/* What to do about a directory, or a file in it, that cannot be opened. */
+/* Returns the remedy for a directory, or a file in it, that cannot be opened. */
 static const char *open_advice(int error, bool create)
 {
     switch (error) {
@@ -128,8 +128,10 @@ static uid_t owner_of_new_files(int directory)
     return owner;
 }
 
-/* Every start writes `cluster`, so its owner is the user that the node last ran as. Without that
- * file, root may be meant to run the node, as in a container with a directory of the host. */
+/* Refuses a start as root if the node has run as another user, who could not read root's files
+ * afterwards. Every start writes the file `cluster`, so its owner is the user that the node last
+ * ran as. Without that file there is only a warning, because root may be meant to run the node, as
+ * in a container with a directory of the host. */
 static int check_root(const struct data_dir *data, char *ret_error)
 {
     struct stat status;
@@ -330,8 +332,9 @@ int data_dir_save(struct data_dir *data, enum node_file file, struct bytes bytes
     if (!data_dir_lacks_space(r))
         return data_dir_replace(data, file, bytes);
 
-    /* The slots cannot be made anew, so the file itself may be one of them. An ordinary replacement
-     * might just fit, but would give that slot's blocks away. So it comes second. */
+    /* There is no room for new slots, so the file itself may be a former slot. An ordinary
+     * replacement might just fit, but it would free that slot's blocks. So the existing slots are
+     * tried first. */
     r = slots_replace(directory, file, bytes);
     if (data_dir_lacks_space(r))
         r = replace(data, file, bytes);
@@ -347,8 +350,9 @@ static bool is_btrfs(int directory)
     return fstatfs(directory, &status) == 0 && status.f_type == BTRFS_SUPER_MAGIC;
 }
 
-/* Only a write shows a quota, or a lack of space for metadata. Random bytes cannot be compressed.
- * The margin keeps a node from restarting again and again for a few blocks. */
+/* The test must really write, because nothing else reveals a quota or a lack of space for metadata.
+ * It writes random bytes, which the file system cannot compress. The margin keeps a node from
+ * restarting again and again when only a few blocks are free. */
 bool data_dir_has_room(const struct data_dir *data, const struct failed_save *save)
 {
     enum { MARGIN = 1 << 20, COPIES = 4 };
@@ -552,7 +556,7 @@ int data_dir_identity(struct data_dir *data, const char *name, struct identity *
     return decode_identity(data, buffer_bytes(&text), name, ret_identity, ret_error);
 }
 
-/* Whether shoald could write to the directory, or make it. 0 or -errno. */
+/* Returns 0 if shoald could write to the data directory or create it, and otherwise -errno. */
 static int could_write(const struct data_dir *data)
 {
     CLEANUP(mem_freep) char *path = mem_string(data->path);

@@ -8,15 +8,19 @@
 #include "proto/base/bytes.h"
 
 MUST_CHECK int directory_open(int parent, const char *name);
-void directory_close(const int *directory);                  /* for CLEANUP; it ignores -errno */
-MUST_CHECK int directory_make(int parent, const char *name); /* It may exist already. */
-int directory_remove(int parent, const char *name);          /* It must be empty. */
+/* Closes the descriptor, unless it is negative. It takes a pointer so that it suits CLEANUP. */
+void directory_close(const int *directory);
+/* Creates a subdirectory. It is no error if that exists already. */
+MUST_CHECK int directory_make(int parent, const char *name);
+/* Removes a subdirectory, which must be empty. */
+int directory_remove(int parent, const char *name);
 int directory_sync(int directory);
 
 /* Appends the names of all entries but "." and "..", each with its terminating zero. */
 MUST_CHECK int directory_list(int directory, struct buffer *names);
 
-/* Returns the listed name that begins at `*at`, and moves `*at` on. NULL marks the end. */
+/* Iterates over the result of directory_list. Returns the name at the offset `*at` and advances
+ * that offset, or returns NULL at the end. */
 static inline const char *directory_next(const struct buffer *names, size_t *at)
 {
     const char *name = *at < names->size ? (const char *)names->data + *at : NULL;
@@ -26,17 +30,20 @@ static inline const char *directory_next(const struct buffer *names, size_t *at)
 }
 
 int64_t directory_entry_size(int directory, const char *path);
-bool directory_is_elsewhere(int parent, const char *name); /* a symbolic link or a mount point */
-bool directory_state_is_copy(int directory);               /* as in originals.h */
+/* Returns true if the entry is a symbolic link or a mount point. */
+bool directory_is_elsewhere(int parent, const char *name);
+/* Returns true if the file `state` is a copy of the one that the node wrote (originals.h). */
+bool directory_state_is_copy(int directory);
 
 MUST_CHECK int directory_rename(int from, const char *name, int to, const char *new_name);
 int directory_unlink(int directory, const char *name);
 
-/* Returns how many bytes it has read. */
+/* Reads up to `size` bytes from the file `name`, and returns how many it has read. */
 MUST_CHECK int64_t directory_read(int directory, const char *name, uint64_t offset, uint64_t size,
                                   uint8_t *ret_bytes);
 MUST_CHECK int directory_read_whole(int directory, const char *name, struct buffer *buffer);
-/* These two make the file if it is missing, and sync it. `marked` asks for originals_mark. */
+/* These two write to the file `name` and sync it. They create it if it is missing. With `marked`,
+ * the file gets the mark that tells it from its copies (originals_mark). */
 MUST_CHECK int directory_write(int directory, const char *name, uint64_t offset,
                                struct bytes bytes);
 MUST_CHECK int directory_write_whole(int directory, const char *name, struct bytes bytes,

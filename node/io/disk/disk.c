@@ -35,7 +35,7 @@ struct unlink_job {
     struct job job;
     struct disk *disk;
     uint64_t id;
-    struct segment *held; /* open until the name is gone; may be NULL */
+    struct segment *held; /* keeps the file open until it is unlinked; may be NULL */
     int slot;             /* the pool's slot if the file becomes a spare, otherwise -1 */
     bool kept;
     int error;
@@ -113,8 +113,10 @@ static void done_unlink(struct job *job)
     mem_free(unlinking);
 }
 
-/* An unlink is fast while the file is open, because only the last close frees its blocks. On a disk
- * that is short of space the unlink does that, so that the space is there before the next sync. */
+/* Opens a file that is about to be unlinked, and leaves closing it to a helper thread. That makes
+ * the unlink fast, because only the last close frees a file's blocks. Returns NULL if the disk is
+ * short of space. The unlink itself then frees the blocks, so that they are available before the
+ * next sync. */
 static struct segment *hold_for_closer(struct disk *disk, uint64_t file)
 {
     struct segment *segment;
@@ -140,8 +142,8 @@ void disk_unlink(struct disk *disk, const struct effect *effect)
                                      .held = held,
                                      .slot = disk_give_up_file(disk, effect->file, sound)};
     worker_add(&disk->syncer, &unlinking->job);
-    /* Compaction drops records because this file is gone. The next sync runs behind this job, and
-     * syncs the directory first. */
+    /* Compaction may drop records that were needed only while this file existed, so the unlink must
+     * be durable first. The next sync runs after this job, and begins with the directory. */
     disk->directory_unsynced = true;
 }
 

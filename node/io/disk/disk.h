@@ -3,12 +3,13 @@
  * Carries out the core's disk effects on the log's segments, and reports the results. The rules are
  * in node/base/effect.h.
  *
- * Writes go to the page cache at once, on the loop, unless they have become slow (write.c). Syncs,
- * unlinks and the making of spare files (segment_pool.h) run one after the other on a helper
- * thread. A read is first tried without waiting, through a mapping if its bytes are known to be in
- * memory. It goes to a second helper thread if it would wait, or if the turn has read its share. A
- * third thread closes removed files, so that neither the loop nor a sync waits while the kernel
- * frees them. */
+ * The loop itself writes to the page cache, unless writes have become slow (write.c). One helper
+ * thread does the syncs and unlinks, and makes the spare files (segment_pool.h).
+ *
+ * The loop first tries each read without blocking, through a memory mapping if the bytes are known
+ * to be in memory. A second helper thread gets the reads that would block, and those beyond the
+ * limit for one turn. A third thread closes removed files, so that neither the loop nor a sync
+ * waits while the kernel frees them. */
 #pragma once
 
 #include "node/io/disk/data_dir.h"
@@ -18,21 +19,22 @@
 #include "node/io/loop/worker.h"
 #include "proto/metrics/histogram.h"
 
-/* The most reads that the loop does itself in one turn. The rest go to the helper. A read takes 1
- * to 2 us, so turns stay short, and handing it to the helper would cost more than that. */
+/* The most reads that the loop does itself in one turn. The rest go to the helper. A cached read
+ * takes 1 to 2 us, which is less than handing it to the helper would cost. So the limit is high,
+ * and turns still stay short. */
 enum { DISK_TURN_READS_MAX = 2048 };
 
 /* This many records are prefetched into the processor's cache together, which takes little longer
  * than prefetching one. */
 enum { DISK_READS_TOGETHER = 8 };
 
-/* Reads that were asked for and are not carried out yet. */
+/* The queue of reads that the core has requested, and that have not been tried yet. */
 struct coming_reads {
     struct coming_read {
-        struct segment *segment; /* NULL: it could not be opened; see `error` */
+        struct segment *segment; /* NULL if the file could not be opened; see `error` */
         uint64_t tag, offset, size;
         int error;
-        bool in_order; /* as in struct effect */
+        bool in_order; /* the records that follow will probably be read soon */
     } * at;
     /* The reads before `next` are done, and those before `fetched` are prefetched. */
     unsigned next, fetched;
@@ -41,54 +43,56 @@ struct coming_reads {
 
 /* Writes that go through the helper thread. */
 struct slow_writes {
-    struct write_job *first, *last; /* the helper has the first one */
-    uint64_t until_us;              /* until then new writes go there too */
+    struct write_job *first, *last; /* a queue, whose first job the helper is working on */
+    uint64_t until_us;              /* until this time, all new writes go to the helper */
     bool last_was_slow;
-    bool has_helper; /* it starts with the first slow write */
+    bool has_helper; /* the helper thread runs; it is started when writes become slow */
 };
 
 struct disk_counters {
     uint64_t write_bytes, writes_failed, syncs_failed;
-    uint64_t reads_here, reads_elsewhere; /* on the loop; by the helper thread */
+    uint64_t reads_here, reads_elsewhere; /* done by the loop, and by the helper thread */
     struct histogram write_us, sync_us;
-    uint64_t free_bytes, total_bytes; /* of the file system, as last seen */
+    uint64_t free_bytes, total_bytes; /* the file system's figures at the last check */
 };
 
 struct disk {
     struct disk_counters counters;
     struct ev_loop *loop;
     struct feed *feed;
-    int store;                   /* descriptor of the store directory, the caller's */
-    const struct data_dir *data; /* leads to the spares of other loops; NULL: there are none */
-    unsigned loops;              /* that share the file system */
+    int store;                   /* the store directory's descriptor, owned by the caller */
+    const struct data_dir *data; /* used to find the spare files of other loops; may be NULL */
+    unsigned loops;              /* how many loops share the file system */
     struct segments segments;
-    uint64_t taken, written, synced; /* write numbers; the helper may lag behind `taken` */
+    /* The numbers of the last write that was accepted from the core, the last that has reached the
+     * page cache, and the last that was synced. */
+    uint64_t taken, written, synced;
     struct slow_writes writes;
     bool syncing;
     bool sync_overdue;
     bool directory_unsynced;
-    bool write_failed; /* until the failed write comes again */
-    bool in_doubt;     /* a sync failed and nothing was written again yet */
-    bool reads_wait;   /* the file system knows no RWF_NOWAIT */
+    bool write_failed; /* a write has failed, and the core has not yet repeated it successfully */
+    bool in_doubt;     /* a sync has failed, and the core has not yet repeated its writes */
+    bool reads_wait;   /* the file system lacks RWF_NOWAIT, so reads may block the loop */
     long waits;        /* this thread's major page faults at the last check */
     double waits_checked;
     struct fault_backoff faults;
-    bool segment_pool_refused; /* the file system cannot allocate */
-    /* The file system's free space at the last check, less what planned spares will take. */
+    bool segment_pool_refused; /* the file system cannot preallocate, so no spares are made */
+    /* The file system's free space at the last check, minus the spare files that are being made. */
     uint64_t free_bytes;
-    uint64_t usable_bytes; /* what the core is told: spares may count as free */
+    uint64_t usable_bytes; /* the free space including any spare files that count as free */
     /* counters.write_bytes when the core was last told the free space. */
     uint64_t told_at_bytes;
     uint64_t log_file, log_end; /* where the last write to the log ended */
     uint64_t closed_bytes;      /* the size of all other segments' files */
-    /* counters.write_bytes and the time, when the store was last busy. */
+    /* The value of counters.write_bytes, and the time, when the store was last found busy. */
     uint64_t busy_at_bytes, busy_at_us;
-    uint64_t reused_above;  /* the files of segments up to this one do not become spares */
+    uint64_t reused_above;  /* only segments with a higher id may become spare files */
     uint64_t unlink_failed; /* the last file that could not be removed */
     int unlink_error;       /* the errno of that failure */
     uint64_t turn_reads, turn_read_bytes;
     struct coming_reads coming;
-    struct read_job *first_read, *last_read; /* waiting for the helper */
+    struct read_job *first_read, *last_read; /* the queue of reads that wait for the helper */
     struct read_job *last_started;           /* the newest read that the helper has */
     unsigned helper_reads;
     uint64_t helper_bytes;
@@ -101,35 +105,45 @@ struct disk {
 
 MUST_CHECK int disk_init(struct disk *disk, int store, uint64_t segment_size, struct ev_loop *loop,
                          struct feed *feed);
-void disk_start(struct disk *disk); /* begins to tell the free space */
+/* Begins to report the free disk space to the core, once a second. */
+void disk_start(struct disk *disk);
 
 void disk_write(struct disk *disk, const struct effect *effect, struct bytes bytes);
 /* Queues a read, which disk_next_read carries out. */
 void disk_read(struct disk *disk, const struct effect *effect);
 /* Carries out queued reads, the oldest first, until one has a result for `ret_event`. Returns false
- * if none has. Without `all`, a few reads may stay queued until others join them. The event's bytes
- * are valid until the next call. */
+ * if none has. Unless `all` is set, a few reads may stay queued, so that they can be prefetched
+ * together with later ones. The event's bytes are valid until the next call. */
 MUST_CHECK bool disk_next_read(struct disk *disk, bool all, struct event *ret_event);
 void disk_unlink(struct disk *disk, const struct effect *effect);
 void disk_inspect(struct disk *disk, const struct effect *effect);
 
-/* These are in space.c, and only disk.c and write.c call them. */
+/* The next five functions are in space.c, and only disk.c and write.c call them. */
 void disk_prepare_file(struct disk *disk); /* Call it before a file's first write. */
-void disk_tell_space(struct disk *disk);   /* and makes spares */
+/* Reports the free space to the core, and makes any missing spare files. */
+void disk_tell_space(struct disk *disk);
+/* Decides how far the next write allocates space ahead of itself. `took_spare_space` says that a
+ * spare file was just deleted to make room for that write. */
 void disk_prepare_write(const struct disk *disk, struct segment *segment, bool took_spare_space);
 void disk_note_log_end(struct disk *disk, uint64_t file, uint64_t end);
-/* Notes that a file is no longer needed. Returns the slot of the spare that it becomes, or -1. */
+/* Notes that a segment's file is no longer needed. Returns the slot of the pool in which the file
+ * is kept as a spare, or -1 if it must be deleted. `sound` is false if a write or sync of the file
+ * has failed. */
 int disk_give_up_file(struct disk *disk, uint64_t file, bool sound);
 
-/* Only for disk.c and write.c. */
+/* Makes a sync due in 100 ms, unless one is scheduled already. Only write.c calls it. */
 void disk_sync_soon(struct disk *disk);
-void disk_drop_writes(struct disk *disk); /* no write that is under way will be reported */
+/* Drops the writes that wait for the helper thread. The one in progress is never reported. */
+void disk_drop_writes(struct disk *disk);
 
-void disk_drop_reads(struct disk *disk); /* only for disk_fini */
-/* Only for read.c: whether the thread has had a major page fault since the last call. */
+/* Drops the reads that have not begun. Only disk_fini calls it. */
+void disk_drop_reads(struct disk *disk);
+/* Returns true if this thread has had a major page fault since the last call. In that case, no
+ * mapped page counts as resident any more. */
 bool disk_has_waited(struct disk *disk);
 
 /* Call it at the end of a turn. It starts a sync if one is due, or if `sync_wanted` is set. */
 void disk_turn_end(struct disk *disk, bool sync_wanted);
-/* Finishes what is under way. False: the disk hangs, so the memory must stay. */
+/* Waits for the helper threads, and frees everything. Returns false if a thread hangs, and then the
+ * caller must not free `disk`. */
 MUST_CHECK bool disk_fini(struct disk *disk);

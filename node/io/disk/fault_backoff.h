@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides for how long an event loop leaves its mappings alone after a major page fault.
+ * Decides for how long an event loop avoids reading through its memory mappings after a major page
+ * fault.
  *
  * A mapped read saves a system call, but stalls the whole loop if the kernel has evicted the page.
  * A single fault says little, because some kernels evict idle pages although memory is free. So the
@@ -11,10 +12,10 @@
 
 #include "proto/base/base.h"
 
-/* All zeroes has seen no fault. Fields are private. */
+/* A zeroed struct means that there has been no fault. The fields are private. */
 struct fault_backoff {
     uint64_t until_us; /* the end of the last pause */
-    unsigned steps;    /* how often that pause had grown */
+    unsigned steps;    /* how many times that pause had been multiplied by four */
 };
 
 static inline bool fault_backoff_pauses(const struct fault_backoff *backoff, uint64_t now_us)
@@ -22,5 +23,6 @@ static inline bool fault_backoff_pauses(const struct fault_backoff *backoff, uin
     return now_us < backoff->until_us;
 }
 
-/* A mapped read has waited for the disk. There is none during a pause. */
+/* Begins a pause, because a mapped read has had to wait for the disk. Do not call it during a
+ * pause. */
 void fault_backoff_note(struct fault_backoff *backoff, uint64_t now_us);

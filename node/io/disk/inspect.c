@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * EFFECT_DISK_INSPECT of disk.h. It runs on the thread that also removes files and makes spares, so
- * it sees the result of all such work that was asked for before it. */
+ * Carries out EFFECT_DISK_INSPECT, which checks after a full compaction that no old file is left.
+ * It runs on the thread that also removes files and makes spares, so it sees the result of all such
+ * work that was requested before it. */
 #include "node/io/disk/disk.h"
 #include "node/io/disk/store_dirs.h"
 #include "proto/base/memory.h"
@@ -18,7 +19,7 @@ struct inspect_job {
     struct disk *disk;
     uint64_t tag, last_segment;
     int error;
-    char file[STORE_FILE_NAME_SIZE]; /* within the data directory */
+    char file[STORE_FILE_NAME_SIZE]; /* names the offending file after an error */
 };
 
 static bool drops_spares(const struct inspect_job *inspection)

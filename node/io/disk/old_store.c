@@ -44,7 +44,8 @@ int old_store_keep(int parent, char name[static STORE_NAME_SIZE], const char *re
     return directory_sync(parent);
 }
 
-/* False: the directory is gone, or stays for a reason that no retry mends. */
+/* Returns true if it has deleted a file. Otherwise it tries to remove the directory itself, and the
+ * caller must not try again. */
 static bool delete_one_file(int parent, const char *name)
 {
     CLEANUP(directory_close) int directory = directory_open(parent, name);
@@ -97,7 +98,7 @@ void old_store_open(struct old_store *old, int parent, struct node_config *confi
     old->all_read = old->state.solo_runs.size == 0;
     if (old->all_read)
         return;
-    /* The original of a copy may have passed its solo writes on already. */
+    /* If this store is a copy, its original may have delivered the solo writes already. */
     if (directory_state_is_copy(old->directory)) {
         old->state.withheld_runs = old->state.solo_runs;
         return;
@@ -105,10 +106,12 @@ void old_store_open(struct old_store *old, int parent, struct node_config *confi
     options.store_id = old->state.store_id;
     options.log_end = old->state.log_end;
     options.machine_crashed = !old->state.clean;
-    (void)!store_reader_open(&old->reader, old->directory, &options); /* `all_read` stays false */
+    /* After a failure, `all_read` stays false. */
+    (void)!store_reader_open(&old->reader, old->directory, &options);
 }
 
-/* Reads from the disk once at most, so that the loop's other work does not wait. False: the end. */
+/* Appends the next solo writes to `portion`. It reads from the disk at most once, so that the
+ * loop's other work does not wait long. Returns false at the end of the store. */
 static bool read_portion(struct old_store *old, size_t portion_bytes, struct buffer *portion)
 {
     const struct store_reader *reader = &old->reader;
@@ -138,7 +141,8 @@ static bool read_portion(struct old_store *old, size_t portion_bytes, struct buf
     return true;
 }
 
-/* Any record that is damaged or missing may have been a solo write. */
+/* Closes the reader. `all_read` becomes true only if no record was damaged or missing, because any
+ * such record may have been a solo write. */
 static void close_reader(struct old_store *old)
 {
     struct store_status status;
@@ -155,7 +159,7 @@ static void close_reader(struct old_store *old)
 
 /* --- the end --------------------------------------------------------------------------------- */
 
-/* Returns NULL if the evidence is that the cluster has everything. */
+/* Returns why the old store must be kept, or NULL if the cluster seems to have all its data. */
 static const char *reason_to_keep(const struct old_store *old, enum member_stores_verdict others)
 {
     if (old->state.withheld_runs.size > 0)
@@ -167,8 +171,9 @@ static const char *reason_to_keep(const struct old_store *old, enum member_store
     return NULL;
 }
 
-/* The new name is synced before the loop hears of it, because epochs then go on, and a second
- * rescue could bring back a write that was deleted since. */
+/* Sets the old store aside, or deletes one more of its files. The directory's new name is synced
+ * before the core is told. The cluster's epochs go on after that, so a second rescue after a crash
+ * could bring back a write that has been deleted in the meantime. */
 static int dispose(struct old_store *old, const struct node *node)
 {
     int r = 0;

@@ -1,23 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store that a loop had before its node was given up. It lies in the subdirectory given-up.N of
- * the loop's new store. The loop's thread reads it in small steps, as the core asks
- * (node/background/rescue.h). Then it renames the directory: to aside.N if it may still hold a last
- * copy, and otherwise to deleted.N. Files are deleted only under that name. */
+ * Reads and disposes of the store that a loop had before the cluster gave its node up. That store
+ * may hold *solo writes*, which no other node has acknowledged, and which the core must deliver to
+ * their owners (node/background/rescue.h).
+ *
+ * The old store lies in the subdirectory given-up.N of the loop's new store. The loop's thread
+ * reads it in small steps, as the core asks. Then it renames the directory to aside.N if it may
+ * still hold the last copy of some key, and otherwise to deleted.N. Files are deleted only under
+ * that last name. */
 #pragma once
 
 #include "node/io/disk/data_dir.h"
 #include "node/io/disk/store_dirs.h"
 #include "node/io/disk/store_reader.h"
 
-/* Fields are private. All zeroes: there is no old store. */
+/* The fields are private. A zeroed struct means that there is no old store. */
 struct old_store {
     char name[STORE_NAME_SIZE];
-    int parent, directory; /* the loop's store, which is the caller's, and the old one */
+    int parent, directory; /* descriptors of the new store (owned by the caller) and the old one */
     struct buffer state_bytes;
     struct state_file state;
 
-    struct store_reader reader; /* open only while there are solo runs to look for */
+    struct store_reader reader; /* open only while the store is searched for solo writes */
     struct store_copy copy;
     unsigned next_segment;
     uint64_t records_read;
@@ -25,12 +29,15 @@ struct old_store {
     bool all_read; /* Every solo write has been given to the loop. */
 };
 
-/* For a start, with an open directory. Deletes what an interrupted deletion has left. */
+/* Removes any directory deleted.N that an interrupted deletion has left in `parent`. A node calls
+ * this when it starts. */
 void old_store_finish_deletion(int parent);
-/* Renames the directory `name`, a given-up.N, to aside.N, and updates `name`. 0 or -errno. */
+/* Keeps an old store for the operator, by renaming its directory from given-up.N to aside.N. It
+ * updates `name`, logs `reason`, and returns 0 or -errno. */
 MUST_CHECK int old_store_keep(int parent, char name[static STORE_NAME_SIZE], const char *reason);
 
-/* Opens the old store in the loop's directory, if there is one, and sets `old_store_bytes`. */
+/* Opens the old store in the loop's directory, if there is one, and sets
+ * `config->old_store_bytes`. */
 void old_store_open(struct old_store *old, int parent, struct node_config *config);
 
 enum old_store_outcome {
@@ -39,9 +46,10 @@ enum old_store_outcome {
     OLD_STORE_E_GONE,
 };
 
-/* Does a little of the work that the node asks for. After a result of 0, the loop must get
- * `*ret_event`, whose bytes lie in `portion`. A portion ends with the record that reaches
- * `portion_bytes`. After -errno, try again later. */
+/* Does one small step of reading or deleting the old store, whichever the core asks for. If it
+ * returns 0, the caller must feed `*ret_event` to the core. That event's bytes lie in `portion`,
+ * which is filled with records until it has at least `portion_bytes`. After -errno, try again
+ * later. */
 MUST_CHECK int old_store_step(struct old_store *old, const struct node *node, size_t portion_bytes,
                               struct buffer *portion, struct event *ret_event);
 void old_store_fini(struct old_store *old);

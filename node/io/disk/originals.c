@@ -28,7 +28,9 @@ static int64_t microseconds(struct statx_timestamp time)
     return time.tv_sec * US_PER_S + time.tv_nsec / NS_PER_US;
 }
 
-/* Inode numbers are reused. The device is left out, because its number can change with a mount. */
+/* Computes a file's mark, as the nanoseconds of a timestamp. The hash includes the creation time,
+ * because inode numbers are reused. It leaves out the device, whose number can change with a
+ * mount. */
 static uint32_t mark_ns(const struct statx *status)
 {
     const uint64_t inode[] = {status->stx_ino, status->stx_mask & STATX_BTIME
@@ -38,8 +40,9 @@ static uint32_t mark_ns(const struct statx *status)
     return (uint32_t)(1 + digest64(bytes_of(inode, sizeof(inode))) % (US_PER_S - 1)) * NS_PER_US;
 }
 
-/* Where times have whole seconds, as in ext4 with small inodes, there is no time of birth either.
- * The inode's generation number then tells two uses of one inode number apart. */
+/* Computes the mark for a file system whose timestamps have only whole seconds, such as ext4 with
+ * small inodes. That has no creation time either, so the inode's generation number tells two uses
+ * of one inode number apart. */
 static int64_t mark_s(int fd, const struct statx *status)
 {
     uint64_t inode[] = {status->stx_ino, 0};
@@ -77,7 +80,7 @@ void originals_mark(int fd)
 }
 
 /* A slot (slots.h) becomes `state` many times, with the same mark each time. So `cp -a` can put
- * earlier contents back into it, mark included. Only the time of change shows that. */
+ * earlier contents back into it, mark included. Only the file's ctime reveals that. */
 static bool is_overwritten_slot(int fd)
 {
     struct statx status;
@@ -97,7 +100,8 @@ bool originals_state_copied(int directory)
     return copied;
 }
 
-/* A write sets the time of change and the time of modification alike. */
+/* A write sets a file's ctime and mtime to the same value. A program that restores an earlier mtime
+ * leaves a later ctime. */
 bool originals_log_copied(int directory, const struct store_segment *segments, unsigned count)
 {
     struct statx status;
@@ -105,7 +109,8 @@ bool originals_log_copied(int directory, const struct store_segment *segments, u
 
     if (!examine(directory, "state", &status))
         return true;
-    /* A slot is born long before it is written. */
+    /* Take the later time, because `state` may be a slot that was created long before it was
+     * written. */
     state_us = MAX(status.stx_mask & STATX_BTIME ? microseconds(status.stx_btime) : 0,
                    microseconds(status.stx_mtime));
     for (unsigned i = 0; i < count; i++) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The reads of disk.h. */
+ * Carries out the reads of disk.h, on the loop if they do not block, and otherwise on a helper
+ * thread. */
 #include "node/io/clock.h"
 #include "node/io/disk/disk.h"
 #include "node/io/log.h"
@@ -13,13 +14,13 @@
 
 enum {
     TURN_READ_BYTES_MAX = 8 << 20,
-    SMALL_READ_SIZE = 16 << 10,  /* a read up to this size is exempt from that limit */
-    HELPER_READS_MAX = 32,       /* each has a buffer; further reads wait without one */
-    HELPER_BYTES_MAX = 16 << 20, /* for those buffers together; a larger read goes alone */
+    SMALL_READ_SIZE = 16 << 10, /* a read up to this size is exempt from that limit */
+    HELPER_READS_MAX = 32,      /* the most reads that the helper has at once, each with a buffer */
+    HELPER_BYTES_MAX = 16 << 20, /* the limit on those buffers; a larger read runs alone */
     SCRATCH_KEPT_MAX = 1 << 20,
     /* A mapped read that is faster than this cannot have waited for a disk. */
     MAPPED_SLOW_US = 10,
-    /* The speed of copying, which adds to that time for a large read. */
+    /* The speed of copying. A large read is allowed this much time on top of MAPPED_SLOW_US. */
     COPIED_BYTES_PER_US = 4096,
     READ_AHEAD_FROM = 1 << 20,
     READ_AHEAD_SIZE = 8 << 20,
@@ -40,8 +41,9 @@ struct read_job {
     bool announced;          /* only the helper uses it */
 };
 
-/* The helper waits for one read at a time, but the disk works on all of them. On older kernels the
- * loop's attempt with RWF_NOWAIT has not begun them. */
+/* Asks the kernel to begin the reads that are queued behind this one. The disk then works on all of
+ * them, although the helper waits for one at a time. On older kernels, the loop's attempt with
+ * RWF_NOWAIT has not begun them. */
 static void announce_later_reads(struct read_job *read)
 {
     while ((read = __atomic_load_n(&read->behind, __ATOMIC_ACQUIRE))) {
@@ -135,8 +137,9 @@ static void read_elsewhere(struct disk *disk, const struct coming_read *coming)
     disk->last_read = read;
 }
 
-/* The kernel evicts pages without notice. The first slow read finds that out, and the loop then
- * makes system calls for a while, because more pages may have gone. */
+/* Tries to read through the mapping. The kernel evicts pages without notice, and only a slow read
+ * reveals that. The loop then uses system calls for a while, because more pages may have been
+ * evicted. */
 static bool read_mapped(struct disk *disk, const struct coming_read *read)
 {
     const uint64_t begun_us = clock_us();
@@ -197,10 +200,11 @@ static void read_ahead(const struct coming_read *read)
     segment->read_to = end;
 }
 
-/* A reader in ring order follows all runs of the log side by side, and needs cache for each. The
- * kernel's read-ahead may take megabytes for a run, and would push out what it has read for the
- * others. So such a reader gets blocks of a fixed size instead. Asking for one that is cached costs
- * only the call, and only a read that reaches a new page makes it. */
+/* Fetches fixed-size blocks for a reader that goes through the keys in ring order. Such a reader
+ * advances through many sorted stretches of the log at once, and needs page cache for each. The
+ * kernel's own read-ahead may take megabytes for one stretch, and would evict what it has read for
+ * the others. Requesting a cached block costs only the system call, and only a read that reaches a
+ * new page makes that call. */
 static void fetch_blocks(const struct coming_read *read)
 {
     struct segment *segment = read->segment;
@@ -287,7 +291,7 @@ bool disk_next_read(struct disk *disk, bool all, struct event *ret_event)
         }
         read_elsewhere(disk, read);
     }
-    if (all && disk->first_read) /* together, so that the helper is woken once */
+    if (all && disk->first_read) /* start them together, to wake the helper only once */
         start_reads(disk);
     return false;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lets another thread watch a long pass over a store's files, and end it. */
+ * Lets another thread watch the progress of a long pass over a store's files, and cancel it. */
 #pragma once
 
 #include "proto/base/base.h"
@@ -9,10 +9,10 @@
 
 struct read_meter {
     _Atomic uint64_t read_bytes, total_bytes;
-    atomic_bool abandoned; /* The pass then ends soon, with ECANCELED. */
+    atomic_bool abandoned; /* When the watcher sets this, the pass soon ends with ECANCELED. */
 };
 
-/* These two take NULL for a pass that nobody watches. */
+/* In these two functions, `meter` is NULL if nobody watches the pass. */
 static inline void read_meter_add(struct read_meter *meter, uint64_t bytes)
 {
     if (meter)

@@ -26,19 +26,19 @@ struct target {
 struct resharding {
     const struct reshard_options *options;
     struct data_dir *data;
-    struct data_dir fresh; /* whose `store` is the copy */
+    struct data_dir fresh; /* its `store` is the directory of the copy */
     struct target targets[LOOPS_MAX];
-    unsigned target_count;   /* those that are open */
+    unsigned target_count;   /* how many targets are open */
     struct buffer adjoining; /* the bytes of one write to a target */
     struct state_file state;
-    uint64_t store_ids[LOOPS_MAX]; /* for each existing part; a wiped part has its own */
+    uint64_t store_ids[LOOPS_MAX]; /* one for each old part; a wiped part's id differs */
     bool crashed[LOOPS_MAX];       /* whether the machine has crashed while the part was open */
     struct store_log_end log_ends[LOOPS_MAX];
     uint64_t purged_below[LOOPS_MAX], outdated_below[LOOPS_MAX];
     struct buffer format, layout, epoch, sorted, solo_runs, withheld_runs, member_stores;
-    uint32_t features; /* of all parts */
-    unsigned part;     /* the one being copied */
-    bool misplaced;    /* it has a record that belongs to another part */
+    uint32_t features; /* the union of the features of all parts */
+    unsigned part;     /* the part that is being copied */
+    bool misplaced;    /* that part has a record that belongs to another part */
     struct copied {
         uint64_t records, unreadable;
     } copied;
@@ -112,8 +112,8 @@ static int copy_segment(struct resharding *resharding, struct store_reader *read
     return r;
 }
 
-/* Whether the copy has all records of the part, as it must to replace it. `before` counts the
- * records from earlier parts. */
+/* Returns true if the copy has all records of the current part. `before` has the counts from before
+ * that part was copied. */
 static bool is_whole(const struct copied *copied, const struct copied *before,
                      const struct store_status *status)
 {
@@ -152,7 +152,8 @@ static int copy_store(struct resharding *resharding, int directory, unsigned ind
 
 /* --- small files ----------------------------------------------------------------------------- */
 
-/* Merges the fields that the node needs to return to its cluster, should it have been given up. */
+/* Merges the fields of `state` that the node needs if the cluster gives it up, and it later
+ * returns. */
 static void merge_return_fields(struct resharding *resharding, const struct state_file *file,
                                 bool is_copy)
 {
@@ -247,7 +248,8 @@ static int write_files(const struct resharding *resharding, struct target *targe
 
 /* --- all of it ------------------------------------------------------------------------------- */
 
-/* The copy lies on the file system of `store`: a part that is elsewhere would change disks. */
+/* Refuses the change if a part is a mount point or a symbolic link. The copy lies on the file
+ * system of `store`, so that part's data would move to another disk. */
 static int check_dirs(const struct resharding *resharding, char *ret_error)
 {
     for (unsigned i = 0; i < LOOPS_MAX; i++) {

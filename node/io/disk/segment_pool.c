@@ -14,7 +14,7 @@ static void spare_name(int slot, char ret_name[static SPARE_NAME_SIZE])
     (void)snprintf(ret_name, SPARE_NAME_SIZE, "spare-%d", slot);
 }
 
-/* 0: the file is missing, or cannot be a spare. */
+/* Returns the file's size, or 0 if it is missing or cannot serve as a spare. */
 static uint64_t usable_size(const struct segment_pool *pool, const char *name)
 {
     struct stat status;
@@ -129,7 +129,7 @@ int segment_pool_make(const struct segment_pool *pool, int slot, uint64_t size)
     return r;
 }
 
-/* -1: no spare is ready. */
+/* Returns the slot of the largest spare that is ready, or -1 if there is none. */
 static int find_largest(const struct segment_pool *pool, uint64_t *ret_size)
 {
     int largest = -1;

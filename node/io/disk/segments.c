@@ -87,7 +87,8 @@ int segments_list(int directory, struct store_segment **ret_segments, unsigned *
     return 0;
 }
 
-/* Up to which segment the log was synced when this one was begun. 0: that is not known. */
+/* Reads from the segment's first header up to which segment the log had been synced when this one
+ * was begun. Returns 0 if that is unknown. */
 static uint64_t synced_before(int fd, uint64_t id)
 {
     uint8_t header[LOG_CHUNK_SIZE];
@@ -165,8 +166,9 @@ static struct segment *add(struct segments *segments, uint64_t id, int fd)
     return segment;
 }
 
-/* A segment with its blocks allocated syncs faster, and still takes deletes when the disk is full.
- * A checkpoint is not preallocated, because its size is unknown. */
+/* Creates the file of a new segment. If space allows, its blocks are preallocated, so that it syncs
+ * faster and still takes deletes when the disk is full. A checkpoint is not preallocated, because
+ * its size is unknown. */
 static int create_file(struct segments *segments, uint64_t id, const char *name,
                        uint64_t *ret_spare_size)
 {
@@ -261,7 +263,8 @@ static ssize_t write_padded(int fd, struct bytes bytes, size_t padding, uint64_t
     return pwritev(fd, parts, ARRAY_SIZE(parts), (off_t)offset);
 }
 
-/* Keeps at least half a step allocated behind `end`. If that fails, a write may still fit. */
+/* Keeps at least half a step preallocated beyond `end`. A failure is ignored, because the write
+ * itself may still fit. */
 static void allocate_ahead(struct segment *segment, uint64_t end)
 {
     const uint64_t from = segment->allocated_to;
@@ -272,8 +275,8 @@ static void allocate_ahead(struct segment *segment, uint64_t end)
     (void)fallocate(segment->fd, 0, (off_t)from, (off_t)(segment->allocated_to - from));
 }
 
-/* All stale bytes go, because a part of them might lack the chunk header that marks them as stale.
- */
+/* The file may have stale bytes of an earlier segment beyond `end`. All of them are cut off,
+ * because a remainder might lack the chunk header that marks it as stale. */
 void segment_trim(struct segment *segment, uint64_t end)
 {
     if (ftruncate(segment->fd, (off_t)end) < 0)

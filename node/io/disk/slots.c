@@ -50,7 +50,8 @@ static size_t slot_size_for(enum node_file file, size_t size)
     return slot_size;
 }
 
-/* A used slot holds former contents, which may name a bucket that has been erased since. */
+/* Returns true if the slot is large enough and unused. A used slot must be replaced, because its
+ * former contents may name a bucket that has been erased since. */
 static bool is_ready(int directory, const char *name, size_t size)
 {
     uint8_t first;
@@ -116,8 +117,9 @@ int slots_prepare(int directory, enum node_file file, size_t size)
 
 /* --- using them --- */
 
-/* Cutting the slot to size would give its blocks away. So zeroes go before the digest, where all
- * releases take them for empty fields or ignore them. FORMAT is text, but fits in one block. */
+/* Pads the contents to the size of the slot, because truncating the slot would free its blocks. The
+ * zeroes go before the final digest, where all releases read them as empty fields or ignore them.
+ * FORMAT is text and cannot be padded, but it fits in one block anyway. */
 static void pad(enum node_file file, struct bytes bytes, size_t size, struct buffer *padded)
 {
     if (file == NODE_FILE_FORMAT) {
@@ -131,7 +133,8 @@ static void pad(enum node_file file, struct bytes bytes, size_t size, struct buf
     small_file_end(padded);
 }
 
-/* A few bytes of padding would look like a field that was cut short, so there must be more. */
+/* The slot must have room for at least PADDING_MIN bytes of padding. Only a few zeroes would look
+ * like a field that was cut short. */
 static int write_slot(int directory, enum node_file file, const char *name, struct bytes bytes)
 {
     enum { PADDING_MIN = 256 };

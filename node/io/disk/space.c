@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The free space of disk.h, which all loops of a node share, and the spares that are made of it.
+ * Measures the free disk space, which all loops of a node share, and decides when to allocate space
+ * in advance and to keep spare files (segment_pool.h).
  *
  *   free segments       a new segment                          a segment that is given up
  *   loops + 7 or more   takes a spare, or is allocated ahead   becomes a spare
@@ -26,7 +27,7 @@
 #include <sys/statvfs.h>
 
 enum {
-    LOG_PER_STEP = 24,    /* a step is the smallest doubling that reaches 1/24 of the log */
+    LOG_PER_STEP = 24,    /* a step is doubled until it reaches 1/24 of the log's size */
     BUSY_BYTES = 1 << 20, /* A store is quiet if it has written less than this for QUIET_US. */
     QUIET_US = 10000000,
 };
@@ -141,7 +142,8 @@ static void make_spares(struct disk *disk, bool quiet)
     }
 }
 
-/* The open segment may have begun in a whole file while the store was busy. */
+/* Shrinks the open segment's file. It may be a full-size spare from a time when the store was
+ * busy. */
 static void trim_open_segment(struct disk *disk)
 {
     struct segment *segment;
@@ -181,8 +183,8 @@ static bool measure(struct disk *disk)
     return true;
 }
 
-/* Other loops may have begun segments just now. Spares that were counted as free must become free
- * before the reserve is touched. */
+/* Measures the free space again, because other loops may just have begun segments. If the store's
+ * reserve exists only because spares were counted as free, one spare is deleted now. */
 void disk_prepare_file(struct disk *disk)
 {
     const uint64_t reserve = reserve_count(disk) * disk->segments.size;
@@ -191,8 +193,9 @@ void disk_prepare_file(struct disk *disk)
         (void)!data_dir_make_room(disk->data, disk->store);
 }
 
-/* Whatever has filled the disk may also take the space of a removed spare. So a segment that was
- * begun in a small file claims that space at once. */
+/* If a spare was deleted for this write, the program that filled the disk might take the freed
+ * space too. So the segment preallocates a step at once, unless steps are as large as whole
+ * segments. */
 void disk_prepare_write(const struct disk *disk, struct segment *segment, bool took_spare_space)
 {
     const struct segments *segments = &disk->segments;
@@ -203,7 +206,8 @@ void disk_prepare_write(const struct disk *disk, struct segment *segment, bool t
     segment->step = claims || segments->space == SEGMENTS_AMPLE ? segments->step : 0;
 }
 
-/* The rest of the open segment, and this loop's spares unless they were counted as free. */
+/* Returns the space that is allocated to this loop's log but unused. That is the rest of the open
+ * segment. On an exhausted disk it includes the loop's spares, which otherwise count as free. */
 static uint64_t allocated_bytes(const struct disk *disk)
 {
     const uint64_t rest = MAX(file_bytes(disk, disk->log_file), disk->log_end) - disk->log_end;
@@ -213,9 +217,10 @@ static uint64_t allocated_bytes(const struct disk *disk)
                : rest;
 }
 
-/* The part of the file system that is this node's to use: its log and spares, as if all loops had
- * as much as this one, and the free space. The store's limits are fractions of it. So they depend
- * on how much the node stores, and not on the files of other programs. */
+/* Estimates how much of the file system this node can use. That is the free space plus the node's
+ * log and spares, assuming that all loops have as much as this one. The store's limits are
+ * fractions of the result. So they depend on how much the node stores, and not on the files of
+ * other programs. */
 static uint64_t own_part_bytes(const struct disk *disk)
 {
     const uint64_t files = disk->closed_bytes + file_bytes(disk, disk->log_file) +
@@ -225,8 +230,8 @@ static uint64_t own_part_bytes(const struct disk *disk)
     return MIN(MAX(bytes, UINT64_C(1)), disk->counters.total_bytes); /* 0 would mean "unknown" */
 }
 
-/* On a disk so small that its spares are used up before copying stops, all of them count as free.
- */
+/* Returns the free space to report to the core. On a very small disk all spares count as free,
+ * because they would be used up before the store stops copying records for lack of space. */
 static uint64_t reported_bytes(const struct disk *disk, uint64_t own_part)
 {
     if (disk->segments.space != SEGMENTS_AMPLE || !disk->data || own_part / 8 >= ample_bytes(disk))
@@ -265,8 +270,8 @@ int disk_give_up_file(struct disk *disk, uint64_t file, bool sound)
     if (!sound || file <= disk->reused_above || size < disk->segments.step ||
         size > disk->segments.size || disk->segments.space == SEGMENTS_SHORT)
         return -1;
-    /* Whatever exhausted the disk may take freed space, too: so a loop keeps one file to go on
-     * with. */
+    /* On an exhausted disk, another program may take any space that is freed. So the loop keeps one
+     * file as a spare, to be able to go on writing. */
     if (disk->segments.space == SEGMENTS_EXHAUSTED && segment_pool_count(pool) > 0)
         return -1;
     slot = segment_pool_reserve(pool);

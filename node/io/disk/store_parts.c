@@ -24,7 +24,8 @@ int store_parts_missing(const struct data_dir *data, unsigned part,
     return NODE_E_CONFIG;
 }
 
-/* 0: not known. The loop that opens the part reports a damaged file. */
+/* Returns the number of loops that the part's `state` records, or 0 if it is unknown. A damaged
+ * file is reported later, by the loop that opens the part. */
 static unsigned stated_count(int directory)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};

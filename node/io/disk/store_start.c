@@ -10,7 +10,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-/* The start of one directory of the store. */
+/* The context for preparing one directory of the store at a start. */
 struct dir_start {
     const struct data_dir *data;
     const struct node_config *config;
@@ -40,8 +40,8 @@ static bool may_have_records(const struct dir_start *start)
     return status.keys + status.hints > 0 || status.lost_keys || reader.error;
 }
 
-/* Only what the file `cluster` knows can be recovered. The boot id
- * is the present one, so that no damage is excused as the result of a crash. */
+/* Writes a new file `state`, with the facts that the file `cluster` has. It records the current
+ * boot id, so that recovery does not excuse any damage as the result of a crash. */
 static int remake_state(const struct dir_start *start, int directory, bool lost_history)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
@@ -59,8 +59,9 @@ static int remake_state(const struct dir_start *start, int directory, bool lost_
     return data_dir_replace(&part, NODE_FILE_STATE, buffer_bytes(&bytes));
 }
 
-/* An export needs the store's id, which the file `cluster` forgets when the node is given up.
- * It runs without peers, so the store must not wait to catch up with any. */
+/* Rebuilds an emptied file `state` in each store that was set aside, so that the store can be
+ * exported. That must happen now, because the file `cluster` forgets the store's id when the node
+ * is given up. An export runs without peers, so the store is marked as not needing to catch up. */
 static int make_asides_readable(const struct dir_start *start)
 {
     CLEANUP(buffer_fini) struct buffer names = {0};
@@ -97,8 +98,9 @@ static int set_aside(const struct dir_start *start, const struct store_facts *fa
     return 0;
 }
 
-/* An earlier old store is from a return that was cut short. Some of its writes may have been
- * delivered, deleted and purged since, so they cannot be rescued a second time. */
+/* Moves the store into a directory given-up.N. If such a directory exists from an earlier,
+ * interrupted return, it is set aside. Some of its writes may have been delivered, deleted and
+ * purged since, so they must not be rescued a second time. */
 static int begin_rescue(const struct dir_start *start)
 {
     char name[STORE_NAME_SIZE], earlier[STORE_NAME_SIZE];
@@ -125,7 +127,8 @@ static int begin_rescue(const struct dir_start *start)
     return 0;
 }
 
-/* Returns 0, -errno, or a positive value with a sentence. */
+/* Checks that any store which awaits its rescue can still be read. Returns 0, -errno, or a positive
+ * value with a message in `ret_error`. */
 static int check_old_store(const struct dir_start *start, char *ret_error)
 {
     CLEANUP(directory_close) int directory = -1;
@@ -148,7 +151,7 @@ static int check_old_store(const struct dir_start *start, char *ret_error)
         start->data->path, state.loops);
 }
 
-/* Returns the same as check_old_store. */
+/* Returns 0, -errno, or a positive value with a message in `ret_error`. */
 static int carry_out_fate(const struct dir_start *start, const struct store_facts *facts,
                           char *ret_error)
 {

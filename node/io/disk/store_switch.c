@@ -50,7 +50,7 @@ static int remove_original(int store)
 
     if (copy < 0)
         return copy == -ENOENT ? 0 : copy;
-    r = directory_sync(store); /* the commit must outlive the original */
+    r = directory_sync(store); /* the commit must be durable before the original is deleted */
     if (r == 0)
         r = clear_store(store);
     return r < 0 ? r : rename_synced(store, COMPLETE, MOVING);
@@ -96,8 +96,8 @@ static bool has_store(int directory)
     return store >= 0 && store_dirs_used(store);
 }
 
-/* Those nodes renamed `store` to `store.old`, and then `store.new` to `store`. So if `store`
- * exists, it is complete. */
+/* Releases before 0.2 renamed `store` to `store.old`, and then `store.new` to `store`. So if
+ * `store` exists, it is complete. */
 int store_switch_recover_beside(int data_directory)
 {
     int r = 0;

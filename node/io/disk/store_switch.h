@@ -15,12 +15,14 @@
 
 #define STORE_SWITCH_PARTIAL "copy.partial"
 
-/* The copy is whole and synced: from now on it counts, and the original does not. */
+/* Makes the copy the valid store, in place of the original. The copy must be complete and
+ * synced. */
 MUST_CHECK int store_switch_commit(int store);
-/* Finishes a switch that was committed; removes a copy that was not. */
+/* Finishes a switch that was committed, or removes a copy that was not committed. */
 MUST_CHECK int store_switch_recover(int store);
-bool store_switch_unfinished(int store); /* committed, and still to be finished */
+/* Returns true if a switch was committed, but is not finished yet. */
+bool store_switch_unfinished(int store);
 
-/* Nodes before 0.2 made the copy beside `store`, as `store.new`. Cleans up after one of them that
- * was interrupted. */
+/* Cleans up after a switch that was interrupted in a release before 0.2. Those releases made the
+ * copy in `store.new`, beside the directory `store`. */
 MUST_CHECK int store_switch_recover_beside(int data_directory);

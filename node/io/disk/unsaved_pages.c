@@ -15,7 +15,7 @@
 /* The kernel drops a huge page only as a whole. */
 enum { PIECE_SIZE = 2 << 20, PAGE_SIZE_MIN = 4096 };
 
-/* True also if that cannot be found out. */
+/* Returns true if any page of the range is in the page cache, or if that cannot be found out. */
 static bool is_partly_cached(int fd, off_t offset, size_t size)
 {
     unsigned char pages[PIECE_SIZE / PAGE_SIZE_MIN] = {0};

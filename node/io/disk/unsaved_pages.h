@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * After a failed write-back, Linux keeps the pages in its cache and calls them clean. A later sync
- * then succeeds without writing them, and their contents are gone after the next mount. */
+ * After a failed write-back, Linux keeps the pages in its cache and marks them as clean. A later
+ * sync then succeeds without writing them, and their contents are gone after the next mount. This
+ * file finds such pages, and writes them again. */
 #pragma once
 
 #include "node/io/disk/read_meter.h"

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The writes of disk.h. A write to the page cache takes microseconds, so the loop does it itself.
- * But the kernel makes a writer wait if the disk is throttled or cannot keep up, and the loop would
- * then answer nobody, not even to forward a request to a healthy node. So while writes are slow, a
- * helper thread does them, and all that arrive meanwhile are joined into one. */
+ * Carries out the writes of disk.h. A write to the page cache takes microseconds, so the loop does
+ * it itself. But the kernel makes a writer wait if the disk is throttled or cannot keep up, and the
+ * loop would then answer nobody, not even to forward a request to a healthy node. So while writes
+ * are slow, a helper thread does them, and all that arrive meanwhile are joined into one. */
 #include "node/io/clock.h"
 #include "node/io/disk/disk.h"
 #include "node/io/log.h"
@@ -14,8 +14,8 @@
 #include <string.h>
 
 enum {
-    LOOKS_PER_SEGMENT = 16, /* checks of the free space, when it is short */
-    SLOW_US = 20000,        /* two such writes in a row are no accident of scheduling */
+    LOOKS_PER_SEGMENT = 16, /* how often the free space is checked when it is short */
+    SLOW_US = 20000,        /* two writes in a row that are this slow mean a slow disk */
     VERY_SLOW_US = 100000,  /* a single write this slow is enough */
     HELPER_US = 10000000,   /* how long the helper keeps writing after a slow write */
     JOINED_SIZE_MAX = 4 << 20,
@@ -38,7 +38,7 @@ struct write_job {
     struct disk *disk;
     struct write_job *next;
     struct write write;
-    struct buffer copy; /* of the bytes */
+    struct buffer copy; /* a copy of the bytes to be written */
     bool dropped;       /* a sync has failed meanwhile, so the core repeats these writes */
 };
 
@@ -114,7 +114,8 @@ static void report_failure(struct disk *disk, const struct write *write)
                (struct event){.kind = EVENT_WRITE_FAILED, .write = write->first, .error = -r});
 }
 
-/* Only now may a sync count as covering these bytes. */
+/* Records a finished write in its segment. A sync may count as covering the bytes only from now
+ * on. */
 static void note_in_segment(struct disk *disk, const struct write *write)
 {
     struct segment *segment = write->segment;
@@ -145,7 +146,8 @@ static void report(struct disk *disk, const struct write *write)
     feed_event(
         disk->feed,
         (struct event){.kind = EVENT_WRITTEN, .write = write->last, .took_us = write->took_us});
-    /* A fast writer fills a small disk between two turns of the timer. */
+    /* Check the free space early, because a fast writer can fill a small disk between two periodic
+     * checks. */
     if (write->created || (disk->segments.space != SEGMENTS_AMPLE &&
                            disk->counters.write_bytes - disk->told_at_bytes >=
                                disk->segments.size / LOOKS_PER_SEGMENT))
@@ -246,7 +248,8 @@ static void hand_to_helper(struct disk *disk, const struct write *write)
         start_job(disk, job);
 }
 
-/* The helper's write cannot be called back. Its file must not be reused while it may still land. */
+/* The write that the helper has begun cannot be cancelled. It may still reach its file, so that
+ * file must not be reused as a spare. */
 void disk_drop_writes(struct disk *disk)
 {
     struct write_job *job = disk->writes.first;
@@ -275,7 +278,8 @@ static void write_at_once(struct disk *disk, struct write *write, uint64_t begun
     report(disk, write);
 }
 
-/* After a failed sync, the writes that are in doubt come again under their old numbers. */
+/* Returns true if this is the number of the write that is expected next. After a failed sync, the
+ * core repeats the unsynced writes under their old numbers. */
 static bool in_order(const struct disk *disk, uint64_t write)
 {
     if (disk->in_doubt)
