@@ -121,7 +121,8 @@ static void append_answer(struct admin_connection *connection, const struct http
         tls_close(connection->tls, &connection->output);
 }
 
-/* With HTTP_OK the body is the requested page. */
+/* Queues the answer. With HTTP_OK its body is the requested page, and otherwise an explanation of
+ * the error. */
 static void send_response(struct admin_connection *connection, enum http_status status)
 {
     CLEANUP(buffer_fini) struct buffer body = {0};
@@ -334,7 +335,7 @@ static void on_deadline(struct ev_loop *loop, ev_timer *watcher, int events)
 
 /* --- connections --- */
 
-/* A free slot, or else that of the oldest connection. */
+/* Returns a free slot. If there is none, it closes the oldest connection and returns that slot. */
 static struct admin_connection *find_slot(struct admin *admin)
 {
     struct admin_connection *oldest = &admin->connections[0];

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The admin port: a read-only HTTP/1.1 server for the dashboard, /metrics, the probes and
- * /status (deploy/manual/operate/monitoring.md). It sees the node only through snapshots from its
- * admin_source. It never blocks on one: after ADMIN_WAIT_MS it shows the previous snapshot.
+ * The admin port is a read-only HTTP/1.1 server for the dashboard, /metrics, the probes and /status
+ * (deploy/manual/operate/monitoring.md). It sees the node only through the snapshots that its
+ * admin_source provides. If a new snapshot takes longer than ADMIN_WAIT_MS, it shows the previous
+ * one.
  *
  * A connection carries one request and lives for five seconds at most. When all slots are taken the
  * oldest connection is closed, so one client cannot lock others out.
  *
- * With TLS, the first byte of a connection tells it from plain text. The probes answer in both, and
- * without a client certificate, because a kubelet has none. */
+ * With TLS, the first byte of a connection tells it from plain text. The probes answer with and
+ * without TLS. They need no client certificate, because a kubelet has none. */
 #pragma once
 
 #include "node/io/admin/host.h"
@@ -22,18 +23,20 @@ enum { ADMIN_CONNECTIONS_MAX = 32, ADMIN_WAIT_MS = 100 };
 
 struct admin;
 
-extern const struct bytes admin_page; /* the dashboard; dashboard/embed.py makes it */
+/* The dashboard's HTML page, which dashboard/embed.py generates. */
+extern const struct bytes admin_page;
 
 /* Flags for what a snapshot holds in addition to the metrics. */
 enum { ADMIN_STATUS = 1, ADMIN_DASHBOARD = 2 };
 
 /* Supplies the pages. Its functions run on the server's loop, and must not block. */
 struct admin_source {
-    struct admin *admin; /* set by admin_init; the receiver of admin_told */
+    struct admin *admin; /* admin_init sets this, so that the source can call admin_told */
     /* Requests a new snapshot, and returns the number with which admin_told will announce it. 0
      * means that there is no need to wait. */
     uint64_t (*ask)(struct admin_source *source, unsigned extras);
-    /* All but the three probes append text. */
+    /* The remaining callbacks each serve one page. The three probes return whether they pass, and
+     * otherwise give a reason. The others append the page's text. */
     void (*metrics)(struct admin_source *source, struct buffer *text);
     bool (*ready)(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE]);
     bool (*caught_up)(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE]);
@@ -47,11 +50,11 @@ struct admin_connection {
     int fd; /* -1: free */
     struct address address;
     uint64_t number;
-    bool asked, finished; /* its request is here; its answer is sent, and the peer was told */
+    bool asked, finished; /* the request has arrived; the answer has been sent completely */
     struct http_request request;
     bool heard, shaken;     /* its first byte has arrived; its handshake is complete */
     struct tls_stream *tls; /* NULL: plain text */
-    uint64_t awaited;       /* snapshot that the answer waits for; 0: none */
+    uint64_t awaited;       /* the number of the snapshot that the answer waits for, or 0 */
     struct buffer input, output;
     size_t sent;
     ev_io reader, writer;
@@ -60,9 +63,9 @@ struct admin_connection {
 
 struct admin {
     struct ev_loop *loop;
-    struct admin_source *source;       /* the caller's */
-    const struct node_config *config;  /* the caller's */
-    struct certificates *certificates; /* the caller's, set before admin_start; NULL: no TLS */
+    struct admin_source *source;       /* owned by the caller */
+    const struct node_config *config;  /* owned by the caller */
+    struct certificates *certificates; /* the caller sets this before admin_start if TLS is on */
     bool loopback;
     struct listener listener;
     uint64_t accepted;

@@ -8,7 +8,9 @@ enum {
     KEPT_STEPS = TIMELINE_POINTS - 1,
     /* Added to the times of the day's slots, which may lie before this machine's boot. */
     DAY_SHIFT_MS = KEPT_STEPS * TIMELINE_DAY_STEP_MS,
-    SETTLED_MS = 60000, /* in a younger slot of the day, the members' delays would show as a dip */
+    /* The newest slot of the day is hidden until it is this long. In a shorter one, the members
+     * whose figures come late would appear as a dip. */
+    SETTLED_MS = 60000,
 };
 
 /* When all entries are taken, the member with the oldest figures is forgotten. */
@@ -28,13 +30,15 @@ static struct known_member *entry_for(struct cluster_figures *cluster, uint64_t 
     return entry;
 }
 
-/* The part of `count` that falls into the last `last_ms` of `ms`, rounded up. */
+/* Of `count` events that are spread evenly over `ms`, returns how many fall into `last_ms`, rounded
+ * up. */
 static uint64_t share(uint64_t count, uint64_t last_ms, uint64_t ms)
 {
     return count / ms * last_ms + (count % ms * last_ms + ms - 1) / ms;
 }
 
-/* The interval ended at `end_ms` of this node's clock. Rounding loses no request. */
+/* Divides the interval's counts among the slots that it overlaps, so that rounding loses no
+ * request. `end_ms` is the interval's end on this node's clock. */
 static void share_out(struct figures_slots *slots, uint64_t step_ms,
                       const struct timeline_interval *interval, uint64_t end_ms, uint64_t now_ms)
 {
@@ -59,8 +63,9 @@ static void share_out(struct figures_slots *slots, uint64_t step_ms,
     }
 }
 
-/* The member's figures end at `end_ms` of this node's clock. A growing interval of its previous run
- * will grow no more. */
+/* Adds the member's finished intervals to the day's slots. `end_ms` is the end of its figures on
+ * this node's clock. If the member has restarted, the unfinished interval of its previous run is
+ * added too, because it will not grow any more. */
 static void take_day(struct cluster_figures *cluster, struct known_member *member,
                      const struct figures_head *head, struct figures_reader reader, uint64_t end_ms,
                      uint64_t now_ms)
@@ -96,7 +101,7 @@ static void take_member(struct cluster_figures *cluster, uint64_t id, uint64_t c
     struct figures_reader reader;
     struct figures_head head;
     struct known_member *member;
-    uint64_t taken_ms; /* on the member's clock: the slots have its intervals up to here */
+    uint64_t taken_ms; /* the slots have its intervals up to this time of its own clock */
 
     if (!figures_decode(bytes, &head, &reader))
         return;

@@ -1,29 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Adds up the members' figures (figures.h) for the dashboard. Percentiles come from the sum of
- * their histograms. Each sum says how many nodes it covers. Pure.
+ * their histograms. Each sum says how many nodes it covers. This file does no I/O.
  *
- * The members' intervals do not line up, so each is shared out among slots of this node's clock.
- * The slots keep the past requests of a member that has failed or restarted since. */
+ * The members' intervals do not line up in time. So each interval's counts are divided among fixed
+ * time slots on this node's clock. The slots keep the past requests of a member even after it has
+ * failed or restarted. */
 #pragma once
 
 #include "node/io/admin/figures.h"
 
 enum {
-    FIGURES_RECENT_MS = 10000, /* present rates are averages over about this time */
-    FIGURES_OLD_MS = 10000,    /* older figures do not count as present ones */
+    FIGURES_RECENT_MS = 10000, /* current rates are averaged over about this time */
+    FIGURES_OLD_MS = 10000,    /* figures older than this are left out of current rates */
 };
 
 struct figures_slots {
     struct figures_slot {
-        uint64_t number;         /* it begins at this multiple of the step */
-        uint64_t covered_ms;     /* summed over the nodes */
-        uint64_t from_ms, to_ms; /* the part of it that any node covers */
+        uint64_t number;         /* the slot begins at this number times the slots' length */
+        uint64_t covered_ms;     /* the time for which it has figures, summed over the nodes */
+        uint64_t from_ms, to_ms; /* the span for which any node has figures */
         struct timeline_counts counts;
-    } at[TIMELINE_POINTS]; /* a ring */
+    } at[TIMELINE_POINTS]; /* a ring buffer */
 };
 
-/* All zeroes is empty. */
+/* A zeroed struct is a valid empty one. */
 struct cluster_figures {
     uint64_t taken_ms;
     bool gathering; /* the dashboard was just opened, so the members have not answered yet */
@@ -33,16 +34,19 @@ struct cluster_figures {
         bool answers, counts_levels;
         struct level_counts levels;
         struct figures_head head;
-        struct timeline_interval recent;  /* its end is on this node's clock */
-        struct timeline_interval growing; /* its day's newest interval, which is not in `day` yet */
-        uint64_t day_taken_ms;            /* on its clock: `day` has its intervals up to here */
-    } members[LAYOUT_MEMBERS_MAX + 1];    /* this node may be no member */
+        struct timeline_interval recent; /* its last 10 s; `end_ms` is on this node's clock */
+        /* `growing` is its newest interval of the day, which has not been added to `day` yet. */
+        struct timeline_interval growing;
+        /* The member's intervals up to this time, on its own clock, have been added to `day`. */
+        uint64_t day_taken_ms;
+    } members[LAYOUT_MEMBERS_MAX + 1]; /* one more, in case this node is not a member */
     struct figures_slots minutes, day;
 };
 
-/* `gathered` is from node_figures (node/node.h). Figures that were taken before add nothing. */
+/* Adds the members' latest figures. `gathered` is the result of node_figures (node/node.h).
+ * Intervals that an earlier call has added are not counted again. */
 void cluster_figures_take(struct cluster_figures *cluster, struct bytes gathered, uint64_t now_ms);
 
-/* The entry `cluster` of dashboard/types.d.ts. */
+/* Packs the sums as the dashboard's entry `cluster`, which dashboard/types.d.ts describes. */
 void cluster_figures_pack(const struct cluster_figures *cluster, uint64_t now_ms,
                           struct buffer *packed);

@@ -12,7 +12,8 @@ enum { FORMAT = 1, LIST_FIELDS_MAX = 64 };
 static_assert((int)TIMELINE_COUNTS <= LIST_FIELDS_MAX && (int)FIGURES_GAUGES <= LIST_FIELDS_MAX,
               "a list has a bit for each");
 
-/* For how long there has been work left, and neither number has changed. */
+/* Returns how long a job has made no progress, which means that work is `left` and neither that
+ * number nor `done` has changed. */
 static uint64_t still_ms(struct figures_job *job, uint64_t left, uint64_t done, uint64_t now_ms)
 {
     if (left == 0 || left != job->left || done != job->done)

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A node's figures: its timelines, how full it is, and what is wrong with it. They hold no name of
- * a key, bucket or client. Pure. Only a dashboard before 0.9 reads what is wrong from them; a later
- * one shows the status (node/status/advice.h).
+ * A node's *figures* are the statistics that it sends to other members for their dashboards. They
+ * have its timelines, how full it is, and its problems. They never contain the name of a key,
+ * bucket or client. Only dashboards before 0.9 read the problems from here, and later ones show the
+ * status instead (node/status/advice.h). This file does no I/O.
  *
- * While its dashboard is open, and for 10 s more, a node pings one loop of each member every 2 s
- * with MESSAGE_FIGURES. The pong brings the figures (node/metrics/repair_report.h). Nodes before
- * 0.3 ignore the flag.
+ * While a node's dashboard is open, and for 10 s more, the node pings one loop of each member every
+ * 2 s with the flag MESSAGE_FIGURES. The pong brings the figures (node/metrics/repair_report.h).
+ * Nodes before 0.3 ignore the flag.
  *
- * A number has 7 bits in each byte, the lowest first; the top bit says that another byte follows. A
- * list is a number whose bit i says that field i is not 0, and then those fields. Readers skip the
- * fields that they do not know. Times are on the sender's monotonic clock.
+ * The encoding is shown below. A number is a varint, with the lowest 7 bits first. A list begins
+ * with a number whose bit i is set if field i is not 0, and only those fields follow. Readers skip
+ * the fields that they do not know. Times are on the sender's monotonic clock.
  *
  *     format u8 (1)        it changes with the bounds of histogram_time
  *     size u8, text        the address of its admin port; empty: it has none
@@ -24,13 +25,15 @@
  *     a number             how many rows of struct level_counts follow
  *     a list for each row  enum level_count, for the last five minutes
  *
- * After a day that is about 4 kB for an idle node, and up to 25 kB for a busy one. */
+ * After a day of running, the figures take about 4 kB for an idle node, and up to 25 kB for a busy
+ * one. */
 #pragma once
 
 #include "node/io/admin/timeline.h"
 #include "proto/base/address.h"
 
-/* What a node says of one region. The number of these is on the wire. */
+/* The gauges that a node reports about its connection to one region. Their count is part of the
+ * wire format, so none can be added. */
 enum figures_link {
     LINK_MEMBERS_UP,
     LINK_ROUND_TRIP_MS,
@@ -42,7 +45,7 @@ enum figures_link {
     FIGURES_LINK_GAUGES,
 };
 
-/* The numbers are on the wire: only append. */
+/* These values are part of the wire format, so add new ones only at the end. */
 enum figures_gauge {
     GAUGE_KEYS,
     GAUGE_DISK_BYTES,
@@ -54,16 +57,17 @@ enum figures_gauge {
     GAUGE_PURGE_WAITING_MS,
     /* How long the node has had data to fetch or hand over without moving any. */
     GAUGE_MOVE_STILL_MS,
-    GAUGE_HINTS_STILL_MS, /* the same for hints whose owners it reaches */
-    GAUGE_DISK_FULL,      /* these four are 0 or 1 */
+    GAUGE_HINTS_STILL_MS, /* how long hints for reachable owners have waited without progress */
+    GAUGE_DISK_FULL,      /* this gauge and the next three are 0 or 1 */
     GAUGE_DISK_FAILED,
     GAUGE_DAMAGED,
     GAUGE_TOKENS_STALE,
     GAUGE_REGISTERS_WAITING, /* partitions that do not vote on registers */
-    GAUGE_LAYOUT_VERSION,    /* which gives the regions their indexes */
-    GAUGE_LINKS,             /* enum figures_link for each region */
-    GAUGE_TROUBLES = GAUGE_LINKS + REGIONS_MAX * FIGURES_LINK_GAUGES, /* enum figures_trouble */
-    GAUGE_PARTITIONS_DEGRADED, /* these six are as in `status` */
+    GAUGE_LAYOUT_VERSION,    /* the version of the layout that numbers the regions below */
+    GAUGE_LINKS, /* the first of the gauges of enum figures_link, repeated for each region */
+    /* A bit mask of enum figures_trouble. */
+    GAUGE_TROUBLES = GAUGE_LINKS + REGIONS_MAX * FIGURES_LINK_GAUGES,
+    GAUGE_PARTITIONS_DEGRADED, /* this gauge and the next five are as in `status` */
     GAUGE_PARTITIONS_BELOW_QUORUM,
     GAUGE_REGISTERS_STOPPED,
     GAUGE_MEMORY_LEFT_MS,
@@ -72,10 +76,11 @@ enum figures_gauge {
     FIGURES_GAUGES,
 };
 
-/* Numbers of bits, which are on the wire: only append. */
+/* The bit positions in GAUGE_TROUBLES. They are part of the wire format, so add new ones only at
+ * the end. */
 enum figures_trouble {
     TROUBLE_ALONE,
-    TROUBLE_NO_MAJORITY, /* at most half of the members answer it */
+    TROUBLE_NO_MAJORITY, /* the node reaches at most half of the members, including itself */
     TROUBLE_TLS_UNUSABLE,
     TROUBLE_TLS_OVERDUE,
     TROUBLE_SETTINGS_STALE,
@@ -85,7 +90,7 @@ enum figures_trouble {
 
 enum { FIGURES_WHY_SIZE = 256, FIGURES_LEVELS_STEP_MS = 30000, FIGURES_LEVELS_STEPS = 10 };
 
-/* This node's own figures. All zeroes is empty. */
+/* This node's own figures. A zeroed struct is a valid empty one. */
 struct figures {
     char admin[ADDRESS_TEXT_SIZE];
     uint64_t started_ms;
@@ -96,21 +101,23 @@ struct figures {
     struct figures_job {
         uint64_t left, done, changed_ms;
     } move, hints;
-    /* A ring with the totals of each FIGURES_LEVELS_STEP_MS. `levels` is the growth since the
-     * oldest of them. */
+    /* `past_levels` is a ring buffer with the counts of requests by consistency level, sampled
+     * every FIGURES_LEVELS_STEP_MS. `levels` is how much they have grown since the oldest
+     * sample. */
     struct level_counts levels, past_levels[FIGURES_LEVELS_STEPS + 1];
     uint64_t level_steps;
 };
 
-/* What only the driver knows. */
+/* The inputs of the figures that come from the driver, because the core's metrics lack them. */
 struct figures_host {
     uint64_t disk_bytes, disk_free_bytes, cpu_us;
-    const char *not_ready; /* NULL: the node is ready */
+    const char *not_ready; /* why the node is not ready, or NULL if it is */
 };
 
 void figures_add(struct figures *figures, const struct metrics *metrics,
                  const struct figures_host *host, uint64_t now_ms);
-/* Appends nothing before the first interval has ended. */
+/* Appends the figures in their wire format. It appends nothing until the first interval has
+ * ended. */
 void figures_encode(const struct figures *figures, struct buffer *buffer);
 
 struct figures_head {
@@ -121,16 +128,20 @@ struct figures_head {
 
 struct figures_reader {
     struct reader bytes;
-    uint64_t end_ms; /* of the next interval */
+    uint64_t end_ms; /* the end of the interval that figures_next returns next */
 };
 
-/* False: the bytes are malformed, or of another format. */
+/* Decodes the beginning of a member's figures, and sets up `ret_reader` for their intervals.
+ * Returns false if the bytes are malformed or have another format. */
 MUST_CHECK bool figures_decode(struct bytes bytes, struct figures_head *ret_head,
                                struct figures_reader *ret_reader);
-/* The next older interval, which is at least 1 ms long. False: there is no more. */
+/* Reads the next interval, going back in time. An interval is at least 1 ms long. Returns false if
+ * none is left. */
 bool figures_next(struct figures_reader *reader, struct timeline_interval *ret_interval);
-/* Skips the intervals of a reader from figures_decode. Nodes before 0.4 give an empty day. */
+/* Takes a reader from figures_decode, and makes one for the intervals of the last day. Nodes before
+ * 0.4 send no such intervals. */
 void figures_decode_day(struct figures_reader reader, struct figures_reader *ret_day);
-/* Skips the intervals of a day from figures_decode_day. False: the node is older than 0.7, or the
- * bytes are malformed, and all counts are 0. */
+/* Takes a reader from figures_decode_day, and decodes the counts by consistency level that follow
+ * the day. If the sender is older than 0.7 or the bytes are malformed, it sets all counts to 0 and
+ * returns false. */
 bool figures_decode_levels(struct figures_reader day, struct level_counts *ret_levels);

@@ -54,7 +54,8 @@ static bool is_configured(const struct node_config *config, const char *name)
                                config->advertise_internal};
     char host[NET_HOST_SIZE];
 
-    /* These are no patterns: listen_admin = *:7601 allows no name. */
+    /* These settings are compared literally, so `listen_admin = *:7601` does not allow every
+     * name. */
     for (unsigned i = 0; i < ARRAY_SIZE(own); i++) {
         if (host_name(bytes_of_string(own[i]), host) && strcasecmp(host, name) == 0)
             return true;

@@ -7,7 +7,7 @@
 
 enum { HEADER_SIZE_MAX = 512, DATE_SIZE = 64 };
 
-/* The head as far as it has been read. */
+/* The state of parsing a request's line and headers. */
 struct head {
     struct bytes rest;
     unsigned headers, hosts;
@@ -51,8 +51,8 @@ static bool name_equals(struct bytes name, const char *text)
     return name.size == strlen(text) && strncasecmp((const char *)name.data, text, name.size) == 0;
 }
 
-/* Takes a line off `rest`, without its CRLF. HTTP_E_MORE: the line is incomplete, and *ret_line has
- * its beginning. HTTP_E_REFUSED: it has a forbidden byte. */
+/* Takes a line off `rest`, and drops its CRLF. Returns HTTP_E_MORE if the line is incomplete, and
+ * then *ret_line has its beginning. Returns HTTP_E_REFUSED if the line has a forbidden byte. */
 static int take_line(struct bytes *rest, bool target, struct bytes *ret_line)
 {
     size_t size = 0;
@@ -151,7 +151,7 @@ static enum http_status parse_header(struct bytes line, struct head *head,
     struct bytes name = take_bytes(&line, token_size(line));
 
     if (name.size == 0 || line.size == 0 || line.data[0] != ':')
-        return HTTP_BAD_REQUEST; /* folded lines too: they are obsolete, and ambiguous */
+        return HTTP_BAD_REQUEST; /* this includes folded lines, which are obsolete and ambiguous */
     (void)take_bytes(&line, 1);
     line = trimmed(line);
     if (name_equals(name, "host")) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * As much of HTTP/1.1 (RFC 9110, 9112) as a scraper or a probe needs: reads the head of a GET or
- * HEAD, writes an answer with a body. No bodies of requests, no keep-alive: every answer says
- * `Connection: close`. Pure. */
+ * The part of HTTP/1.1 (RFC 9110, 9112) that a scraper or a probe needs. It parses GET and HEAD
+ * requests, and formats answers. Requests cannot have a body. There is no keep-alive, so every
+ * answer says `Connection: close`. This file does no I/O. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -25,18 +25,19 @@ enum http_status {
 };
 
 struct http_request {
-    bool head;         /* HEAD: the answer goes without its body */
-    struct bytes path; /* a view, without the query */
-    struct bytes host; /* a view of the Host header; empty: none */
+    bool head;         /* the method is HEAD, so the answer must have no body */
+    struct bytes path; /* points into the request, and omits the query */
+    struct bytes host; /* points to the Host header's value; empty if there is none */
     bool browser;      /* it has a header that browsers send and scrapers do not */
 };
 
 enum http_outcome {
-    HTTP_E_MORE = 1, /* incomplete, and nothing wrong so far */
-    HTTP_E_REFUSED,  /* *ret_status says why; what follows is not worth reading */
+    HTTP_E_MORE = 1, /* the request is incomplete, but valid so far */
+    HTTP_E_REFUSED,  /* the request is invalid, and *ret_status is the status to answer with */
 };
 
-/* `bytes` is all that has arrived on the connection. More bytes never undo a refusal. */
+/* Parses a request, and returns 0 or an enum http_outcome. `bytes` must be everything that has
+ * arrived on the connection. A refusal is final, whatever bytes arrive later. */
 MUST_CHECK int http_parse(struct bytes bytes, struct http_request *ret_request,
                           enum http_status *ret_status);
 
@@ -44,9 +45,9 @@ const char *http_status_text(enum http_status status);
 
 struct http_answer {
     enum http_status status;
-    const char *type; /* of the body, as in Content-Type */
+    const char *type; /* the value of Content-Type */
     struct bytes body;
     uint64_t now_s; /* Unix time */
-    bool head;      /* the body is counted and left out */
+    bool head;      /* for a HEAD request: send the body's length, but not the body */
 };
 void http_answer_append(const struct http_answer *answer, struct buffer *buffer);

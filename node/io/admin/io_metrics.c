@@ -49,11 +49,11 @@ void io_metrics_add(struct io_metrics *sum, const struct io_metrics *part)
 
     for (size_t i = 0; i < sizeof(*sum) / sizeof(uint64_t); i++)
         to[i] += from[i];
-    sum->disk.free_bytes = free_bytes; /* they share one disk */
+    sum->disk.free_bytes = free_bytes; /* all loops share one disk, so its size is not summed */
     sum->disk.total_bytes = total_bytes;
 }
 
-/* Two series, labelled by direction or the like. */
+/* A counter with two series that differ in one label, such as `direction`. */
 struct pair {
     const char *name, *help, *label;
     const char *values[2];
@@ -163,8 +163,8 @@ void io_metrics_text(const struct io_metrics *metrics, struct buffer *text)
 
 /* --- the process ----------------------------------------------------------------------------- */
 
-/* Field `number`, counted from 1, of /proc/self/stat; the second, a name in parentheses, may hold
- * anything. */
+/* Parses the field `number` of /proc/self/stat, counted from 1. It counts on from the last ')',
+ * because the second field is a name in parentheses that may hold any character. */
 static bool stat_field(const char *stat, unsigned number, uint64_t *ret_value)
 {
     const char *at = strrchr(stat, ')');

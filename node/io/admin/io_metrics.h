@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the driver counts and what the system says of the process, in the text of
- * proto/metrics/exposition.h. */
+ * The metrics of the driver and of the process, in Prometheus's text format
+ * (proto/metrics/exposition.h). */
 #pragma once
 
 #include "node/io/loop/control_loop.h"
@@ -22,7 +22,7 @@ struct io_metrics {
 void io_metrics_take(const struct loop *loop, struct io_metrics *ret_metrics);
 /* Fills in the counters of gossip, which the control's thread keeps. */
 void io_metrics_take_gossip(const struct control_loop *loop, struct io_metrics *metrics);
-/* Adds what another loop of the same process has counted. */
+/* Adds the counters of another loop of this process to `sum`. */
 void io_metrics_add(struct io_metrics *sum, const struct io_metrics *part);
 void io_metrics_text(const struct io_metrics *metrics, struct buffer *text);
 

@@ -110,7 +110,8 @@ static void on_timeline_step(struct ev_loop *loop, ev_timer *watcher, int events
     snapshots->timeline_awaits = ask(&snapshots->source, 0);
 }
 
-/* For how long the loop has not turned; 0 if that is not worth showing. */
+/* Returns how long ago the loop finished its last turn, or 0 if that is less than
+ * SHOWN_STILL_MS. */
 static uint64_t stalled_ms(const struct snapshots *snapshots, unsigned loop)
 {
     uint64_t turned_us = loop_turned_us(&snapshots->threads->all[loop]->loop), now_us = clock_us();
@@ -153,7 +154,8 @@ static bool show_ready(struct admin_source *source, char ret_why[static NODE_ERR
     return ready;
 }
 
-/* The loops pass the figures on to other members, and judge the findings. */
+/* Sends this node's figures to the loops, which pass them on to other members. It also sends the
+ * driver's findings, which the loops need to judge the node's status. */
 static void tell_figures(const struct snapshots *snapshots)
 {
     const uint64_t *gauges = snapshots->figures->gauges;
@@ -175,7 +177,8 @@ static void tell_figures(const struct snapshots *snapshots)
         tell_loop(snapshots, i, NOTE_FIGURES, buffer_bytes(&told));
 }
 
-/* The next step begins only now, so questions do not pile up for a loop that stands still. */
+/* Adds a point to the timeline. The timer for the next point starts only now, so that requests for
+ * snapshots do not pile up at a stalled loop. */
 static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
 {
     struct io_metrics io;
@@ -238,8 +241,8 @@ static bool show_caught_up(struct admin_source *source, char ret_why[static NODE
     (void)pthread_mutex_lock(&part->mutex);
     restores = part->sees_restoration;
     can_spare = part->can_spare;
-    if (!can_spare) /* A node often lacks data because of that member, so it is the better reason.
-                     */
+    /* An absent or unfit member is often why this node lacks data, so report that instead. */
+    if (!can_spare)
         memcpy(ret_why, part->cannot_spare, sizeof(part->cannot_spare));
     (void)pthread_mutex_unlock(&part->mutex);
     if (has_data && restores) {
@@ -328,7 +331,7 @@ static void pack_cluster(struct snapshots *snapshots, uint64_t now_ms, struct bu
         append_locked(snapshots->parts[i], &snapshots->parts[i]->ring, packed);
 }
 
-/* dashboard/types.d.ts describes it. */
+/* Appends the dashboard's JSON, which dashboard/types.d.ts describes. */
 static void show_dashboard(struct admin_source *source, struct buffer *json)
 {
     struct snapshots *snapshots = CONTAINER_OF(source, struct snapshots, source);

@@ -3,7 +3,8 @@
 
 #include "proto/msgpack/write.h"
 
-/* The keys of an admitted batch have counted as requests of their own, with their latencies. */
+/* Adds one method's counters to `of`. An admitted batch is not counted, because each of its keys
+ * has been counted as a request, with its own latency. */
 static void add_method(const struct counters *counters, enum rpc_method method, uint64_t *of)
 {
     const bool writes = rpc_methods[method].role == AUTH_WRITE;
@@ -73,7 +74,8 @@ bool timeline_interval(const struct timeline *timeline, unsigned back,
     return true;
 }
 
-/* Interpolates within a bucket, as Prometheus does. 0: there was no request. */
+/* Estimates a percentile of the latency by interpolating within a bucket, as Prometheus does.
+ * Returns 0 if there was no request. */
 static uint64_t percentile(const uint64_t *buckets, unsigned percent)
 {
     uint64_t rank = 0, lower = 0; /* the rank is in hundredths of a request */

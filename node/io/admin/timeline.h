@@ -1,27 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests, errors, latencies, CPU time and moved data of the last five minutes or the last day, so
- * that the dashboard has them when it is opened. Pure. */
+ * Keeps the history of a node's requests, errors, latencies, CPU time and moved data. A timeline
+ * covers either the last five minutes or the last day. So the dashboard can draw its charts as soon
+ * as it is opened. This file does no I/O. */
 #pragma once
 
 #include "node/metrics/metrics.h"
 
 enum { TIMELINE_STEP_MS = 2000, TIMELINE_DAY_STEP_MS = 600000, TIMELINE_POINTS = 151 };
 
-/* The numbers are on the wire (figures.h): only append. */
+/* These values are part of the wire format (figures.h), so add new ones only at the end. */
 enum timeline_count {
-    COUNT_GETS, /* all reads of data: a key, also of a batch, or a page */
+    COUNT_GETS, /* reads of data; each key of a batch counts, and so does each page */
     COUNT_WRITES,
     COUNT_ERRORS,
     COUNT_TIMEOUTS,
     COUNT_OVERLOADED,
-    COUNT_MOVED_BYTES,   /* fetched in comparisons, or sent as a former owner */
-    COUNT_MOVED_RECORDS, /* the same */
+    COUNT_MOVED_BYTES,   /* bytes that anti-entropy fetched, or that were handed to new owners */
+    COUNT_MOVED_RECORDS, /* the number of those records */
     COUNT_MOVE_FAILURES, /* fetched records that could not be stored */
-    COUNT_HANDED_OVER,   /* keys of former partitions that are gone */
-    COUNT_GET_US,        /* the buckets of histogram_time */
+    COUNT_HANDED_OVER,   /* keys that have left this node because it no longer owns them */
+    COUNT_GET_US,        /* the first bucket of the gets' latencies, as in histogram_time */
     COUNT_WRITE_US = COUNT_GET_US + HISTOGRAM_BOUNDS_MAX + 1,
-    COUNT_UNAVAILABLE = COUNT_WRITE_US + HISTOGRAM_BOUNDS_MAX + 1, /* or `incomplete` */
+    /* Requests that failed with `unavailable` or `incomplete`. */
+    COUNT_UNAVAILABLE = COUNT_WRITE_US + HISTOGRAM_BOUNDS_MAX + 1,
     COUNT_OTHERS, /* requests that are not for data */
     COUNT_CPU_US,
     TIMELINE_COUNTS,
@@ -37,19 +39,19 @@ struct timeline_interval {
     struct timeline_counts counts;
 };
 
-/* All zeroes is empty. */
+/* A zeroed struct is an empty timeline. */
 struct timeline {
     uint64_t count;
     struct timeline_point {
         uint64_t at_ms;
         struct timeline_counts totals; /* since the start of the node */
-    } points[TIMELINE_POINTS];         /* a ring */
+    } points[TIMELINE_POINTS];         /* a ring buffer */
 };
 
 void timeline_add(struct timeline *timeline, const struct counters *counters, uint64_t handed_over,
                   uint64_t cpu_us, uint64_t now_ms);
-/* Takes the newest point of `timeline`. The newest interval of `day` grows until it has
- * TIMELINE_DAY_STEP_MS, and then the next one begins. */
+/* Copies the newest point of `timeline` into the coarser timeline `day`. The newest interval of
+ * `day` grows until it is TIMELINE_DAY_STEP_MS long, and then the next one begins. */
 void timeline_follow(struct timeline *day, const struct timeline *timeline);
 
 /* Gives the counts between one point and the next. A `back` of 0 is the newest interval. Returns
@@ -61,5 +63,5 @@ bool timeline_interval(const struct timeline *timeline, unsigned back,
 void timeline_pack_interval(const struct timeline_interval *interval, uint64_t now_ms,
                             struct buffer *packed);
 
-/* An array of all intervals, the newest first. */
+/* Packs all intervals as an array, the newest first. */
 void timeline_pack(const struct timeline *timeline, uint64_t now_ms, struct buffer *packed);
