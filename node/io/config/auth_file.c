@@ -57,7 +57,8 @@ int auth_file_read(const char *path, struct buffer *text, char ret_error[static 
                        auth_error_text(r));
 }
 
-/* False: a name is too long. */
+/* Copies the order's exact bucket names, or else its prefixes, into the token. Returns false if one
+ * is too long. */
 static bool take_buckets(const struct auth_file_order *order, bool exact, struct auth_token *token)
 {
     for (unsigned i = 0; i < order->bucket_count; i++) {

@@ -86,7 +86,8 @@ static struct node_bucket *find_bucket(struct node_config *node, const char *nam
     return added;
 }
 
-/* Returns NULL, or why the section names no bucket. */
+/* Extracts NAME from the section header `bucket NAME`. Returns NULL on success, and otherwise an
+ * error message. */
 static const char *section_bucket(const char *section,
                                   char ret_name[static CONFIG_SECTION_SIZE_MAX + 1])
 {
@@ -107,7 +108,7 @@ static const char *section_bucket(const char *section,
     return lookalike_find(ret_name).at ? "this name only looks like a plain one" : NULL;
 }
 
-/* Returns NULL, or why the value is not taken. */
+/* Returns NULL on success, and otherwise an error message. */
 static const char *set_keep_deletes(struct node_bucket *bucket, const char *value)
 {
     if (bucket->keep_deletes_given)

@@ -28,7 +28,7 @@ static bool is_equal(const struct setting *setting, const struct node_config *a,
     return strcmp(*(char *const *)in_a, *(char *const *)in_b) == 0;
 }
 
-/* The printed form covers every key that a section may have. */
+/* Buckets are compared in their printed form, which covers every key that a section may have. */
 static void print_buckets(const struct node_config *config, struct buffer *text)
 {
     for (unsigned i = 0; i < config->bucket_count; i++) {
@@ -65,7 +65,8 @@ static void take_value(const struct setting *setting, struct node_config *config
         setting_set_number(setting, config, setting_number(setting, fresh));
         return;
     }
-    /* A single text cannot be live, because its copies would keep the old value. */
+    /* A setting that is a single string cannot change at a reload, because other structs keep
+     * copies of it. */
     assert(setting_is_list(setting));
     exchange((char *)config + setting->offset, (char *)fresh + setting->offset,
              sizeof(struct config_list));

@@ -114,7 +114,8 @@ static bool tls_mode_of(const char *text, uint64_t *ret_mode)
     return false;
 }
 
-/* Whether the text is a valid value. For a number, *ret_number gets it. */
+/* Returns true if the text is a valid value of the setting. A numeric value is stored in
+ * *ret_number. */
 static bool parse_setting(const struct setting *setting, const char *text, uint64_t *ret_number)
 {
     bool boolean = false, valid = false;
@@ -240,8 +241,8 @@ static void store(struct config *config, const struct setting *setting, const ch
     }
 }
 
-/* Checks that this source may set the value, and clears a list of a lower rank. *ret_skip: a higher
- * rank has set it. */
+/* Checks that this source may set the value, and clears a list that a source of lower rank has
+ * filled. It sets *ret_skip if a source of higher rank has set the value already. */
 static int make_way(struct config *config, const struct setting *setting, const char *text,
                     const struct source *source, bool *ret_skip, char *ret_error)
 {
@@ -451,8 +452,8 @@ static void warn_of_large_quorums(struct config *config, const struct node_bucke
     }
 }
 
-/* The loops share the connections equally. `shoal reload` alone needs up to three at one loop, and
- * without it a limit that is too low could not be corrected from afar. */
+/* The loops share the connections equally, and `shoal reload` alone needs up to three at one loop.
+ * A limit that locked that command out could not be corrected remotely. */
 static void check_connections(const struct config *config, char *errors)
 {
     enum { LEAST_PER_LOOP = 4 };
@@ -467,8 +468,8 @@ static void check_connections(const struct config *config, char *errors)
     }
 }
 
-/* For these sizes, 0 means automatic or unlimited, so the table cannot have their minimum. A value
- * below it nearly always lacks its unit. */
+/* For these sizes, 0 means automatic or unlimited, so the table of settings cannot state their real
+ * minimum. A value below that minimum nearly always lacks its unit. */
 static void check_least_sizes(const struct config *config, char *errors)
 {
     const struct {

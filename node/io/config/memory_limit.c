@@ -22,7 +22,7 @@ static void read_text(const char *path, char *ret_text, size_t size)
     ret_text[got > 0 ? got : 0] = '\0';
 }
 
-/* Lowers *limit to the number in a file, if it has one: "max" and no file are no limit. */
+/* Lowers *limit to the number in the file. A file that is missing or says "max" sets no limit. */
 static void lower(const char *path, uint64_t *limit)
 {
     char text[64];
@@ -52,7 +52,8 @@ static void lower_upwards(const char *mount, const char *file, const char *inner
     } while (slash);
 }
 
-/* One line: "number:controllers:/group"; version 2 has the number 0 and no controllers. */
+/* Applies the limits for one line of /proc/self/cgroup, which has the form
+ * "number:controllers:/group". In version 2, the number is 0 and there are no controllers. */
 static void lower_line(const char *root, char *line, uint64_t *limit)
 {
     char mount[PATH_SIZE];

@@ -56,8 +56,8 @@ static void print_value(struct buffer *text, const char *key, const char *value,
     print(text, "%*s ; %s\n", size < ORIGIN_COLUMN ? (int)(ORIGIN_COLUMN - size) : 0, "", origin);
 }
 
-/* A renamed setting is printed under its first key, because scripts look for that. A line for each
- * key would set it twice when the output is read as a file. */
+/* A renamed setting is printed under its original name, because scripts look for that. Printing
+ * both names would set it twice when the output is read as a configuration file. */
 static void print_setting(const struct config *config, unsigned index, struct buffer *text)
 {
     const struct setting *setting = setting_at(index);
@@ -129,7 +129,7 @@ static const char *value_name(const struct setting *setting)
                                                                      : " VALUE";
 }
 
-/* Goes on with a line that has reached HELP_COLUMN, and breaks it between words. */
+/* Appends `words` to a line that has reached HELP_COLUMN, and wraps them at HELP_WIDTH. */
 static void help_wrapped(const char *words, struct buffer *text)
 {
     while (strlen(words) > HELP_WIDTH - HELP_COLUMN) {

@@ -5,7 +5,8 @@
 
 #include "node/io/config/config.h"
 
-extern const char *const config_level_names[]; /* by enum log_level */
+/* The names of the log levels, indexed by enum log_level. */
+extern const char *const config_level_names[];
 
 /* Where a value comes from. */
 struct source {
@@ -13,9 +14,12 @@ struct source {
     const char *text;
 };
 
-const char *setting_suggest(const char *key); /* the closest key, or NULL */
+/* Returns the name of the setting that is most similar to a misspelt `key`, or NULL if none is
+ * close. */
+const char *setting_suggest(const char *key);
 
-/* Sets a value, or adds to a list, unless a higher rank has set it. */
+/* Parses a value and stores it, or adds it to a list. A valid value is ignored if a source of
+ * higher rank has set this setting. */
 int config_set(struct config *config, const struct setting *setting, const char *written,
                const struct source *source, char *errors);
 
@@ -28,8 +32,8 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
 /* Warns that a setting or a variable has no effect. */
 void config_warn(struct config *config, const char *what, const char *why);
 
-/* Appends the bucket's lines. */
+/* Appends the bucket's settings as lines of a configuration file. */
 void config_print_bucket(const struct node_bucket *bucket, struct buffer *text);
 
-/* Appends a line to `errors`, if there is room for it. */
+/* Appends a line to `errors` if there is room for it, and returns CONFIG_E_INVALID. */
 __attribute__((format(printf, 2, 3))) int config_invalid(char *errors, const char *format, ...);

@@ -58,9 +58,9 @@ static bool is_blank(char character)
     return character == ' ' || character == '\t';
 }
 
-/* The size of a setting's line without the comment at its end. That begins with `;` or `#` after a
- * blank, outside quotes. Only a path can contain " #1", so there the `#` needs a blank behind it.
- */
+/* Returns the size of a setting's line without its trailing comment. A comment begins with `;` or
+ * `#` after a blank, outside quotes. A path may contain something like " #1", so in a path the `#`
+ * must also be followed by a blank. */
 static size_t size_without_comment(const char *line, size_t size)
 {
     const size_t key_size = strcspn(line, " \t=:\r\n");
@@ -139,7 +139,7 @@ static int on_pair(void *user, const char *section, const char *key, const char 
     const struct source source = {CONFIG_FILE, origin};
 
     written += strspn(written, " \t");
-    if (*written == '"' || *written == '\'') /* libinih sees comments between quotes, too */
+    if (*written == '"' || *written == '\'') /* libinih would cut a quoted value at a `;` */
         value = written;
     (void)snprintf(origin, sizeof(origin), "%s:%u", reader->path, reader->line);
     if (*section)
@@ -203,7 +203,8 @@ static void set_list(struct config *config, const struct setting *setting, const
     CLEANUP(mem_freep) char *values = mem_string(text);
     char *rest = NULL;
 
-    /* The whole list may stand in quotes. If not, it stays as it is, and each value is checked. */
+    /* The whole list may be in quotes. If unquoting fails, the text stays as it is, and config_set
+     * reports the faulty value. */
     (void)!config_unquote(values);
     for (char *value = strtok_r(values, ", \t", &rest); value;
          value = strtok_r(NULL, ", \t", &rest))
@@ -227,9 +228,9 @@ static bool is_empty(const char *written)
     return !config_unquote(text) && *text == '\0';
 }
 
-/* An empty variable counts as unset: Compose passes unset ones so. But deployments close the admin
- * port with an empty SHOAL_LISTEN_ADMIN. That replaces the default only, never a configured value.
- */
+/* An empty variable counts as unset, because Compose passes unset variables as empty ones. The
+ * exception is SHOAL_LISTEN_ADMIN, which deployments leave empty to close the admin port. Even that
+ * replaces only the default, and never a configured value. */
 static void read_empty(struct config *config, const struct setting *setting, const char *name,
                        char *errors)
 {
@@ -291,7 +292,7 @@ static const struct {
     {"until_eof", ACTION_RUN, false},    {"http_port", ACTION_RUN, true},
 };
 
-/* One flag and its value, wherever that is. */
+/* One flag of the command line. Its value follows an `=`, or is the next argument. */
 struct flag {
     char key[SETTING_KEY_SIZE];        /* with underscores */
     char origin[SETTING_KEY_SIZE + 2]; /* "--key" as written */
