@@ -7,8 +7,8 @@
 
 enum {
     HUGE_PAGES_FROM = 256 << 20, /* with a smaller memory_max, huge pages are off */
-    AMPLE_ROOM = 1 << 30,        /* with this much room, the allocator's waste does not matter */
-    LARGE_PART = 256,            /* a block above 1/256 of the room gets pages of its own */
+    AMPLE_ROOM = 1 << 30,        /* with this much memory for buffers, waste does not matter */
+    LARGE_PART = 256,            /* a block above 1/256 of that memory gets pages of its own */
 };
 
 /* Each stack, heap and buffer may leave most of a huge page unused. */

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps the C library's allocator and the system from holding memory that a node with little room
- * has freed, or has never used. */
+ * Limits the memory that the C library's allocator and the kernel keep for this process although it
+ * is not in use. That matters for a node with a small `memory_max`. */
 #pragma once
 
 #include "node/env/buffer_limits.h"
 
-/* Call it before threads start. `memory_max` is that of the whole node. */
+/* Switches transparent huge pages off if `memory_max`, the limit of the whole node, is small. Call
+ * it before threads start. */
 void allocator_start(uint64_t memory_max);
-/* Call it periodically, from one thread, with the limits of that thread's loop. */
+/* Makes the allocator return freed memory to the system sooner if little is left for buffers. Call
+ * it periodically from one loop's thread, with that loop's limits. */
 void allocator_tend(const struct buffer_limits *limits);

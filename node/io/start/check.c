@@ -26,7 +26,7 @@ static int refuse_check(struct check *check, const char *what)
     return NODE_E_CONFIG;
 }
 
-/* The number in the line "partitions N"; cuts the text there. */
+/* Parses the line "partitions N" of the file FORMAT. It truncates `format` after that line. */
 static bool find_partitions(char *format, unsigned *ret_partitions)
 {
     static const char label[] = "\npartitions ";

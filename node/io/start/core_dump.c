@@ -15,6 +15,6 @@ void core_dump_forbid(void)
     (void)setrlimit(RLIMIT_CORE, &limit);
     if (fd < 0)
         return;
-    (void)!write(fd, "0", 1); /* for a pipe under a hard limit of 0: dump no mapping */
+    (void)!write(fd, "0", 1); /* dump no memory, in case a pipe is used and the limit was not set */
     (void)close(fd);
 }

@@ -27,10 +27,12 @@ void mem_refused(size_t size)
     abort();
 }
 
-/* With --make-token, standard error goes into the token's file, where nobody looks for an error. */
+/* With --make-token, standard error may be redirected into the token's file, where nobody looks for
+ * an error. Errors then go to the terminal too. */
 static bool errors_are_hidden;
 
-/* It reads the arguments by itself, so that it also works if they are refused. */
+/* Computes `errors_are_hidden`. It scans the arguments by itself, so that it also works if they are
+ * invalid. */
 static bool hides_errors(int count, char **values)
 {
     bool makes_token = false;
@@ -89,7 +91,8 @@ static int make_key(const char *path)
     return EXIT_SUCCESS;
 }
 
-/* The line is printed only once the token is safe in its file, which is never overwritten. */
+/* Saves the token in a new file. Its line for client_auth_file is printed only if that has
+ * succeeded. */
 static int save_token(const char *path, struct buffer *token, struct buffer *line)
 {
     char error[NODE_ERROR_SIZE];
@@ -105,8 +108,8 @@ static int save_token(const char *path, struct buffer *token, struct buffer *lin
     return fail(error);
 }
 
-/* Without a file of its own, the token goes to standard error, so that it does not end up in the
- * file beside its line. */
+/* Without --token-file, the token goes to standard error. Standard output is usually appended to
+ * client_auth_file, which must get only the token's line and not the token. */
 static int make_token(const struct auth_file_order *order)
 {
     CLEANUP(buffer_fini) struct buffer token = {0};
@@ -123,7 +126,8 @@ static int make_token(const struct auth_file_order *order)
     return ferror(stderr) ? fail("cannot write the token") : print_text(&line);
 }
 
-/* False: the operator has stopped the node meanwhile. */
+/* Waits a second before the next attempt to start on a full disk. Returns false if SIGTERM or
+ * SIGINT has arrived meanwhile. */
 static bool pause_for_room(void)
 {
     const struct timespec pause = {.tv_sec = 1};

@@ -67,7 +67,8 @@ static int reload_tokens(struct control_loop *loop, char *ret_error)
     return 0;
 }
 
-/* Adds its sentence to the one in `error`. */
+/* Reloads the certificate. If that fails, it appends its message to any that `error` already
+ * has. */
 static void reload_certificate(struct control_loop *loop, char *error)
 {
     const size_t before = MIN(strlen(error), (size_t)NODE_ERROR_SIZE / 2);

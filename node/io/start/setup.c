@@ -130,7 +130,8 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
     node->state_copied = originals_state_copied(store->data.store);
     node->log_copied =
         originals_log_copied(store->data.store, store->segments, node->segment_count);
-    store->old.reader.meter = &setup->old_meter; /* so that a stop need not wait for it */
+    /* The meter lets a stop cancel the reading of the old store. */
+    store->old.reader.meter = &setup->old_meter;
     old_store_open(&store->old, store->data.store, node);
     node->segments = store->segments;
     return 0;
@@ -349,8 +350,9 @@ static void log_start_line(const struct setup *setup)
     }
 }
 
-/* Nodes send clients on to each other's client ports. There is no warning if `advertise_client` is
- * set. */
+/* Warns if the client port is on a loopback address although other machines seem meant to reach it.
+ * Nodes send clients on to each other's client ports, so that address would mislead remote clients,
+ * unless `advertise_client` is set. */
 static void warn_local_clients(const struct setup *setup)
 {
     const struct node_config *config = &setup->node;
@@ -371,8 +373,9 @@ static void warn_local_clients(const struct setup *setup)
     }
 }
 
-/* Several nodes of one machine cannot all have the default port, so a node starts without it. If a
- * configured port is taken, the node does not start. */
+/* Opens the admin port. If the default port is taken, the node starts without an admin port,
+ * because several nodes may share one machine. If a configured port is taken, the node does not
+ * start. */
 static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error)
 {
     const char *listen = setup->node.listen_admin;

@@ -2,7 +2,8 @@
  *
  * Turns settings into a running node. This is the main header of node/io, and only main.c calls it.
  * The module owns all threads, sockets, files and clocks. It feeds events to the core and carries
- * out its effects: loop.c for each loop, control_loop.c for the control. */
+ * out the core's effects. loop.c does that for each data loop, and control_loop.c for the
+ * control. */
 #pragma once
 
 #include "node/io/admin/admin.h"
@@ -17,10 +18,10 @@ enum { HOST_NAME_SIZE = 256 };
 /* The files of one loop's store. */
 struct setup_store {
     struct data_dir data;
-    struct buffer format, state; /* the contents of these files */
+    struct buffer format, state; /* the contents of the files FORMAT and state */
     struct store_segment *segments;
     struct old_store old;
-    ev_timer old_timer; /* It drives `old` on the thread of the loop. */
+    ev_timer old_timer; /* Runs the steps of old_store_step on the loop's thread. */
     struct thread *thread;
 };
 
@@ -29,40 +30,43 @@ struct setup_settings {
     struct config config;
     struct reload_report report;
     char host_name[HOST_NAME_SIZE]; /* the default of `name` */
-    const char *file;               /* NULL: none */
-    bool file_is_stream;            /* a pipe or a device, which can be read only once */
+    const char *file;               /* the configuration file's path, or NULL */
+    bool file_is_stream; /* that file is a pipe or a device, so it can be read only once */
     int count;
     char **arguments;
-    /* If a failed save has ended the last run, the next run is read-only. */
+    /* If the previous run ended because a save found no space, this describes that save. The next
+     * run is then read-only. */
     struct failed_save failed_save;
-    unsigned failed_loop; /* whose file that was, unless it was `cluster` */
+    unsigned failed_loop; /* the loop whose save failed; 0 if the file was `cluster` */
 };
 
 enum setup_mode { SETUP_START, SETUP_DRY_RUN, SETUP_DRY_RUN_WITHOUT_ADDRESSES };
 
 /* Fields are private. */
 struct setup {
-    const struct config *config;     /* the caller's */
-    struct setup_settings *settings; /* the caller's, around `config`; NULL in a dry run */
+    const struct config *config;     /* owned by the caller */
+    struct setup_settings *settings; /* the struct that contains `config`; NULL in a dry run */
     struct settings_reloader reloader;
-    bool dry_run; /* only checks: waits for nothing, changes nothing */
+    bool dry_run; /* only check the settings, without waiting or changing anything */
     struct data_dir data;
     struct identity identity;
-    struct buffer cluster, tokens; /* the contents of these files */
+    struct buffer cluster, tokens; /* the contents of `cluster` and of client_auth_file */
     struct reshard_options copy;
-    /* For setup_open_stores, and for its reading of an old store. */
+    /* `meter` shows the progress of setup_open_stores. `old_meter` lets a stop cancel the reading
+     * of an old store. */
     struct read_meter meter, old_meter;
     /* The operator stopped the node before the stores were open. */
     bool stopped;
     struct setup_store stores[LOOPS_MAX];
     struct sealing sealing;
     struct certificates certificates;
-    struct address client_address, internal_address, admin_address; /* port 0: none */
-    struct node_config node;                                        /* common to all loops */
+    /* An address that is not in use has port 0. */
+    struct address client_address, internal_address, admin_address;
+    struct node_config node; /* the configuration that all loops have in common */
     struct node_config nodes[LOOPS_MAX];
     struct threads_options options;
-    int ring_error;      /* errno: why io_uring is wanted and not used */
-    struct admin *admin; /* NULL: none */
+    int ring_error;      /* the errno with which io_uring failed, or 0 */
+    struct admin *admin; /* NULL if there is no admin port */
     struct snapshots snapshots;
 };
 
@@ -70,19 +74,21 @@ struct setup {
 MUST_CHECK int setup_read_config(struct config *config, const char *path,
                                  char ret_error[static CONFIG_ERROR_SIZE]);
 
-/* A node that runs alone and was given no name keeps the one in its identity, because a container
- * gets a new host name whenever it is recreated. In a cluster, a changed host name more likely
- * means a cloned machine, which must not start as its original. */
+/* If a node runs alone and was given no name, this takes the name from its identity instead of the
+ * host name. The reason is that a container gets a new host name whenever it is recreated. A member
+ * of a cluster is left alone. There a changed host name more likely means a cloned machine, which
+ * must not start as its original. */
 void setup_keep_name(struct setup_settings *settings);
 
-/* Refuses misleading names for a new node. A member of a cluster only gets a warning: its names
- * cannot be changed, and its data must stay within reach. */
+/* Refuses names with lookalike characters, as config_check_names finds them, if the node is new. A
+ * node that has run before only gets a warning, because its names cannot be changed and its data
+ * must stay within reach. */
 MUST_CHECK int setup_check_names(const struct config *config,
                                  char ret_error[static CONFIG_ERROR_SIZE]);
 
-/* Opens the data directory and works out what the node must know. Not 0: *ret_error is a
- * sentence; with -ENOSPC, a later attempt succeeds if there is room. Either way setup_fini is
- * due. */
+/* Opens the data directory, and prepares everything that the node needs to run. On failure it
+ * returns a value other than 0, with a message in `ret_error`. After -ENOSPC, the caller may try
+ * again when the disk has room. Call setup_fini even after a failure. */
 MUST_CHECK int setup_init(struct setup *setup, struct setup_settings *settings,
                           char ret_error[static NODE_ERROR_SIZE]);
 
@@ -90,19 +96,21 @@ MUST_CHECK int setup_init(struct setup *setup, struct setup_settings *settings,
  * this neither opens its store nor asks whether its ports are free. */
 MUST_CHECK int setup_dry_run(const struct config *config, char ret_error[static NODE_ERROR_SIZE]);
 
-/* The same for a reload. It checks the addresses only if none of them has a host name. */
+/* Checks during a reload that a restart would accept the new settings, as setup_dry_run does. It
+ * skips the addresses if any of them has a host name, because a lookup could block. */
 MUST_CHECK int setup_check_restart(const struct config *config,
                                    char ret_error[static NODE_ERROR_SIZE]);
 
-/* The steps that setup_init and setup_dry_run share: addresses, keys, tokens and the certificate.
- * Call setup_fini afterwards. */
+/* Does the steps that setup_init and setup_dry_run share. It resolves the addresses, and reads the
+ * keys, the tokens and the certificate. Call setup_fini afterwards. */
 MUST_CHECK int setup_begin(struct setup *setup, const struct config *config, enum setup_mode mode,
                            char ret_error[static NODE_ERROR_SIZE]);
-/* A step of setup_begin. Waits up to a minute for each name that does not resolve yet, and for each
- * listening address that the machine does not have yet. */
+/* Resolves the node's addresses, as a step of setup_begin. It waits up to a minute for each name
+ * that does not resolve yet, and for each listening address that the machine does not have yet. */
 MUST_CHECK int setup_addresses(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 
-/* A step of setup_begin: sets `memory_max`, and notes which limits the operator has set. */
+/* Chooses `memory_max` if it is automatic, and notes which limits on buffers the operator has set.
+ * setup_begin and a reload call it. */
 void setup_memory(struct setup *setup);
 /* Prepares the allocator, and logs the limits. Call it before threads start, and when memory_max
  * has changed. */
@@ -110,23 +118,26 @@ void setup_memory_start(const struct setup *setup);
 
 /* Sets the limits of connections and descriptors in `node` and in the options of each loop. */
 void setup_port_limits(struct setup *setup);
-/* Turns the node's budgets into those of one loop. */
+/* Divides the whole node's limits in `node` by the number of loops, which gives the limits of one
+ * loop. */
 void setup_share_limits(struct node_config *node);
 
-/* For struct settings_reloader. */
+/* Reads the settings again, and applies them. This is the callback of struct settings_reloader. */
 MUST_CHECK int setup_reload(struct settings_reloader *reloader, struct control_loop *loop,
                             char *ret_error);
-void setup_tell_report(const struct setup *setup, struct control_loop *loop); /* to all loops */
+/* Sends the result of the last reading of the settings to all loops. */
+void setup_tell_report(const struct setup *setup, struct control_loop *loop);
 void setup_log_warnings(const struct config *config);
 
-/* The part of a start whose time grows with the store, and that the loops cannot do: it copies the
- * store if `loops` has changed, or else syncs its files. Any thread may call it. */
+/* Does the slow part of a start, whose time grows with the size of the store. It copies the store
+ * if `loops` has changed, and otherwise syncs its files. Any thread may call it. */
 MUST_CHECK int setup_open_stores(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 /* Calls setup_open_stores, and meanwhile gossips its progress to the other members. If the operator
  * stops the node, it returns 0 and sets `stopped`. */
 MUST_CHECK int setup_open_gossiping(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 
-/* Runs the node until it has stopped: its exit code, or a negative value and *ret_error. */
+/* Runs the node until it has stopped, and returns its exit code. If the node cannot start, it
+ * returns a negative value, with a message in `ret_error`. */
 MUST_CHECK int setup_run(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 
 void setup_fini(struct setup *setup);

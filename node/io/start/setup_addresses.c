@@ -11,9 +11,9 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The tries are a second apart. A cluster's DNS may remember for 30 s that a name does not exist. A
- * start that waits so long stays below the start limit of deploy/shoald.service, so systemd repeats
- * it. */
+/* How often a name is tried, a second apart. A cluster's DNS may remember for 30 s that a name does
+ * not exist. A start that fails only after a minute also stays below the limit on restarts in
+ * deploy/shoald.service, so systemd tries again. */
 enum { RESOLVE_TRIES = 60 };
 
 /* The resolver may not be up yet, or may not know the name of a new container yet. */
@@ -22,7 +22,8 @@ static bool may_resolve_later(int error)
     return error == EAI_AGAIN || error == EAI_NONAME || error == EAI_NODATA;
 }
 
-/* `found` is the result of net_resolve. NULL: there is nothing to wait for. */
+/* Returns why the start should wait and try this address again, or NULL if there is nothing to wait
+ * for. `found` is the result of net_resolve. */
 static const char *why_not_yet(const char *setting, int found, const struct address *address)
 {
     if (may_resolve_later(found))
@@ -84,7 +85,8 @@ struct entrance {
     char *host_port;
 };
 
-/* The address for clients: as configured, or else derived from the other addresses. */
+/* Chooses the address that is advertised to clients. If none is configured, it is derived from the
+ * other addresses. */
 static int advertise_client(struct setup *setup, const struct entrance *entrance, char *ret_error)
 {
     const struct node_config *config = &setup->node;

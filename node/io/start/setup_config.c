@@ -51,7 +51,7 @@ void setup_keep_name(struct setup_settings *settings)
     struct node_config *node = &settings->config.node;
     struct identity identity = {0};
     struct data_dir data;
-    char error[NODE_ERROR_SIZE]; /* the start reports it */
+    char error[NODE_ERROR_SIZE]; /* ignored here, because the start reports it later */
 
     if (!config_is_default(&settings->config, "name") || node->seeds.count > 0 ||
         node->expect.count > 0)

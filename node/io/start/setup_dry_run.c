@@ -13,7 +13,8 @@ static int check_local(const char *setting, const struct address *address, char 
     return r < 0 ? loop_failed(ret_error, setting, address, r) : 0;
 }
 
-/* The control knows which settings were fixed when the cluster formed. */
+/* Checks the data directory. It creates a control only to let that compare the settings with those
+ * that were fixed when the cluster formed. */
 static int check_data(struct setup *setup, char *ret_error)
 {
     const struct node_config *config = &setup->node;

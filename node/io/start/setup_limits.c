@@ -13,9 +13,10 @@ enum {
     UNSENT_BYTES_MIN = 32 << 20, /* room for two of the largest answers, and their copies */
 };
 
-/* Raises the limit of open files, and returns how many client connections leave enough descriptors
- * for everything else. Unauthenticated connections at the node port, surplus clients and segments
- * each get a fifth of the rest. If one of them could take all, the disk would seem to fail. */
+/* Raises the limit of open files, and returns how many client connections may be open. *ret_fifth
+ * is a fifth of the remaining descriptors. Unauthenticated connections at the node port, surplus
+ * clients and segment files may each use that many. If one of them could take all descriptors, the
+ * disk would seem to fail. */
 static unsigned raise_descriptors(unsigned connections_max, unsigned *ret_fifth)
 {
     struct rlimit limit;
@@ -67,6 +68,7 @@ void setup_share_limits(struct node_config *node)
     node->store.unsynced_bytes_max /= node->loops;
     node->chosen.inflight /= node->loops;
     node->chosen.unsynced /= node->loops;
-    /* The store takes 0 for the default. No hint fits in one byte. */
+    /* The result must not be 0, which the store would replace by its default. A limit of one byte
+     * admits no hint. */
     node->store.hint_bytes_max = MAX(node->store.hint_bytes_max / node->loops, UINT64_C(1));
 }

@@ -8,7 +8,7 @@
 
 #include <inttypes.h>
 
-/* With less, a loop's smallest buffers do not fit beside the keys that it may have. */
+/* The least memory that a loop needs for its smallest buffers and its share of the keys. */
 enum { LOOP_MEMORY_MIN = 48 << 20 };
 
 static uint64_t if_chosen(const struct config *config, const char *key, uint64_t value)

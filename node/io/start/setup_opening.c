@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Before its loops can begin, a node syncs the files of its store, or copies them if `loops` has
- * changed. With a large store that can take hours, in which the other members would give a silent
- * node up. So a helper thread does that work, while this one runs a control without any loops, only
- * to gossip the progress. */
+ * changed. With a large store that can take hours, and the other members would give up a node that
+ * is silent for so long. So a helper thread does that work, while the main thread runs a control
+ * without any loops, only to gossip the progress. */
 #include "node/io/clock.h"
 #include "node/io/loop/timer.h"
 #include "node/io/loop/worker.h"
@@ -78,7 +78,8 @@ static struct control_loop_options options_for(struct early_run *run)
 {
     struct control_loop_options options = run->setup->options.control;
 
-    /* The control that follows counts its datagrams from 0 again, so it needs another run. */
+    /* The node's real control will number its datagrams from 0 again. So this temporary one must
+     * use a different `run`. */
     run->sealing = run->setup->sealing;
     random_fill(&run->sealing.run, sizeof(run->sealing.run));
     run->post.count = MACHINE_LOOP;
@@ -91,13 +92,14 @@ static struct control_loop_options options_for(struct early_run *run)
     return options;
 }
 
-/* Gossips until the work has ended, or the operator has stopped the node. If no control can run, it
- * only waits, and the start that follows names the cause. False: a thread hangs, so `run` must
- * stay. */
+/* Gossips until the helper thread has finished, or the operator has stopped the node. If no control
+ * can be created, it only waits, and the rest of the start reports the cause. Returns false if a
+ * thread hangs, and then the caller must not free `run`. */
 static bool gossip_and_join(struct early_run *run)
 {
     const struct control_loop_options options = options_for(run);
-    const struct bytes no_states[LOOPS_MAX] = {0}; /* A copy is about to replace those files. */
+    /* A change of `loops` may be replacing `state`. */
+    const struct bytes no_states[LOOPS_MAX] = {0};
     char error[NODE_ERROR_SIZE];
 
     run->config = run->setup->node;

@@ -21,8 +21,9 @@ static int read_config_file(const char *path, struct config *config, char *ret_e
     return CONFIG_E_INVALID;
 }
 
-/* A start takes any directory, and makes a new node in an empty one. Only the running node can tell
- * that the path is mistyped. */
+/* Refuses a changed `data_dir` that does not hold this node's store. A start would accept any
+ * directory, and make a new node in an empty one. So only the running node can notice a mistyped
+ * path. */
 static int check_data_dir(const struct setup *setup, const struct node_config *fresh,
                           char *ret_error)
 {
@@ -76,7 +77,7 @@ static uint64_t bit_of(const char *key)
     return UINT64_C(1) << (setting_find(key) - setting_at(0));
 }
 
-/* `setup->node` borrows its lists and buckets from the settings. */
+/* Updates `setup->node` from the reloaded settings. It borrows their lists and buckets. */
 static void derive_node(struct setup *setup)
 {
     const struct node_config *given = &setup->config->node;

@@ -26,26 +26,27 @@ enum { CLIENT_PORT, NODE_PORT, ADMIN_PORT, PORTS };
 struct throwaway {
     char directory[PATH_MAX];
     uint16_t ports[NODES][PORTS]; /* 0: not chosen yet */
-    pid_t nodes[NODES];           /* 0: it does not run */
-    pid_t gateway;                /* the same */
+    pid_t nodes[NODES];           /* 0 if that node is not running */
+    pid_t gateway;                /* 0 if the gateway is not running */
     uint16_t http_port;
     bool has_gateway;
     unsigned ready; /* how many nodes have answered */
     bool open;      /* the first node serves clients of other machines */
     bool logs;      /* the user has chosen a log level */
 
-    const struct config_arguments *arguments; /* these four start a node */
+    /* The next four fields are for starting a node. */
+    const struct config_arguments *arguments;
     int count;
     char **values;
     throwaway_node_main *node_main;
 
-    char order[sizeof("start 1")]; /* the line of standard input so far, or its beginning */
+    char order[sizeof("start 1")]; /* the beginning of the current line of standard input */
     unsigned order_size;
     bool starting[NODES]; /* told to start, and not confirmed yet */
 };
 
-/* With one of these, a throwaway node could touch real data or meet a real cluster, or the parent
- * could not reach it. */
+/* The settings that --throwaway refuses. With one of them, a node could touch real data or meet a
+ * real cluster, or the parent could not reach it. */
 static const char *const fixed_settings[] = {"name",
                                              "data_dir",
                                              "cluster_name",
@@ -343,8 +344,8 @@ static bool answers_ok(uint16_t port, const char *path)
     return strcmp(answer, "HTTP/1.1 200") == 0;
 }
 
-/* The gateway starts after the nodes, so that it does not complain of their absence. True: all are
- * ready. */
+/* Checks which nodes are ready, and returns true once the whole cluster is. It starts the gateway
+ * after the nodes, so that the gateway does not complain of their absence. */
 static bool advance_start(struct throwaway *cluster)
 {
     while (cluster->ready < NODES &&
@@ -411,7 +412,8 @@ static int take_input(struct throwaway *cluster, const char *input, size_t size,
     return r;
 }
 
-/* While other nodes are stopped, a node may become neither ready nor caught up. */
+/* Returns true if a restarted node can be reported as started. While another node is stopped, it
+ * only has to be alive, because it may never become ready or catch up. */
 static bool is_back(const struct throwaway *cluster, unsigned node)
 {
     for (unsigned i = 0; i < NODES; i++) {
@@ -425,7 +427,7 @@ static bool is_back(const struct throwaway *cluster, unsigned node)
     return true;
 }
 
-/* True: a node is still starting. */
+/* Prints `start N` for each restarted node that is back. Returns true if any is still starting. */
 static bool confirm_starts(struct throwaway *cluster)
 {
     bool starting = false;

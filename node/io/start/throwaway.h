@@ -11,7 +11,8 @@
 /* Runs a node with the settings of the command line and the environment. Returns its exit code. */
 typedef int throwaway_node_main(const struct config_arguments *arguments, int count, char **values);
 
-/* Returns 0 once it was asked to end. Otherwise `ret_error` says what has failed. */
+/* Runs the cluster until a signal or the end of the input stops it, and then returns 0. After any
+ * other result, `ret_error` says what has failed. */
 MUST_CHECK int throwaway_run(const struct config_arguments *arguments, int count, char **values,
                              throwaway_node_main *node_main,
                              char ret_error[static CONFIG_ERROR_SIZE]);
