@@ -194,14 +194,14 @@ static void show_snapshot(struct admin_connection *connection)
     flush_response(connection);
 }
 
-static void on_patience(struct ev_loop *loop, ev_timer *watcher, int events)
+static void on_snapshot_timeout(struct ev_loop *loop, ev_timer *watcher, int events)
 {
     (void)loop;
     (void)events;
     show_snapshot(CONTAINER_OF(watcher, struct admin_connection, patience));
 }
 
-void admin_told(struct admin *admin, uint64_t snapshot)
+void admin_snapshot_ready(struct admin *admin, uint64_t snapshot)
 {
     for (unsigned i = 0; i < ADMIN_CONNECTIONS_MAX; i++) {
         struct admin_connection *connection = &admin->connections[i];
@@ -212,7 +212,7 @@ void admin_told(struct admin *admin, uint64_t snapshot)
 }
 
 /* /healthz only says that the process lives, so it needs no snapshot. */
-static bool needs_snapshot(struct admin_connection *connection)
+static bool request_snapshot(struct admin_connection *connection)
 {
     struct admin_source *source = connection->admin->source;
     const struct bytes path = connection->request.path;
@@ -260,7 +260,7 @@ static void take_request(struct admin_connection *connection, struct bytes arriv
     connection->asked = true;
     if (r == 0 && (tls_refusal(connection) || !check_host(connection))) {
         status = HTTP_FORBIDDEN;
-    } else if (r == 0 && needs_snapshot(connection)) {
+    } else if (r == 0 && request_snapshot(connection)) {
         timer_start(connection->admin->loop, &connection->patience, patience_s);
         return;
     }
@@ -274,7 +274,8 @@ static void take_records(struct admin_connection *connection, struct bytes arriv
     int r = connection->shaken ? 0 : tls_handshake(connection->tls, &arrived, &connection->output);
 
     if (r == 0 && !connection->shaken)
-        certificates_reached(connection->admin->certificates, connection->tls, connection->fd);
+        certificates_note_used_name(connection->admin->certificates, connection->tls,
+                                    connection->fd);
     connection->shaken = r == 0;
     if (r == 0)
         r = tls_open(connection->tls, arrived, &content, &connection->output);
@@ -363,7 +364,7 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
     ev_io_init(&connection->reader, on_readable, fd, EV_READ);
     ev_io_init(&connection->writer, on_writable, fd, EV_WRITE);
     ev_init(&connection->deadline, on_deadline);
-    ev_init(&connection->patience, on_patience);
+    ev_init(&connection->patience, on_snapshot_timeout);
     ev_io_start(admin->loop, &connection->reader);
     timer_start(admin->loop, &connection->deadline, exchange_s);
 }

@@ -31,9 +31,10 @@ enum { ADMIN_STATUS = 1, ADMIN_DASHBOARD = 2 };
 
 /* Supplies the pages. Its functions run on the server's loop, and must not block. */
 struct admin_source {
-    struct admin *admin; /* admin_init sets this, so that the source can call admin_told */
-    /* Requests a new snapshot, and returns the number with which admin_told will announce it. 0
-     * means that there is no need to wait. */
+    struct admin
+        *admin; /* admin_init sets this, so that the source can call admin_snapshot_ready */
+    /* Requests a new snapshot, and returns the number with which admin_snapshot_ready will announce
+     * it. 0 means that there is no need to wait. */
     uint64_t (*ask)(struct admin_source *source, unsigned extras);
     /* The remaining callbacks each serve one page. The three probes return whether they pass, and
      * otherwise give a reason. The others append the page's text. */
@@ -78,5 +79,5 @@ MUST_CHECK int admin_init(struct admin *admin, const struct address *address,
                           struct admin_source *source);
 void admin_start(struct admin *admin);
 /* Announces that all snapshots up to this number are ready. */
-void admin_told(struct admin *admin, uint64_t snapshot);
+void admin_snapshot_ready(struct admin *admin, uint64_t snapshot);
 void admin_fini(struct admin *admin);

@@ -39,8 +39,9 @@ static uint64_t share(uint64_t count, uint64_t last_ms, uint64_t ms)
 
 /* Divides the interval's counts among the slots that it overlaps, so that rounding loses no
  * request. `end_ms` is the interval's end on this node's clock. */
-static void share_out(struct figures_slots *slots, uint64_t step_ms,
-                      const struct timeline_interval *interval, uint64_t end_ms, uint64_t now_ms)
+static void spread_over_slots(struct figures_slots *slots, uint64_t step_ms,
+                              const struct timeline_interval *interval, uint64_t end_ms,
+                              uint64_t now_ms)
 {
     const uint64_t oldest_ms = now_ms - MIN(now_ms, KEPT_STEPS * step_ms);
     const uint64_t begin_ms = MAX(end_ms - MIN(interval->ms, end_ms), oldest_ms);
@@ -74,8 +75,8 @@ static void take_day(struct cluster_figures *cluster, struct known_member *membe
     uint64_t taken_ms = member->day_taken_ms;
 
     if (member->head.started_ms != head->started_ms) {
-        share_out(&cluster->day, TIMELINE_DAY_STEP_MS, &member->growing, member->growing.end_ms,
-                  now_ms + DAY_SHIFT_MS);
+        spread_over_slots(&cluster->day, TIMELINE_DAY_STEP_MS, &member->growing,
+                          member->growing.end_ms, now_ms + DAY_SHIFT_MS);
         taken_ms = 0;
     }
     figures_decode_day(reader, &reader);
@@ -89,8 +90,8 @@ static void take_day(struct cluster_figures *cluster, struct known_member *membe
 
         if (interval.end_ms <= taken_ms || earlier_ms >= member->growing.end_ms)
             break;
-        share_out(&cluster->day, TIMELINE_DAY_STEP_MS, &interval,
-                  member->growing.end_ms - earlier_ms, now_ms + DAY_SHIFT_MS);
+        spread_over_slots(&cluster->day, TIMELINE_DAY_STEP_MS, &interval,
+                          member->growing.end_ms - earlier_ms, now_ms + DAY_SHIFT_MS);
     }
 }
 
@@ -116,8 +117,8 @@ static void take_member(struct cluster_figures *cluster, uint64_t id, uint64_t c
         const uint64_t earlier_ms = head.end_ms - interval.end_ms;
 
         if (interval.end_ms > taken_ms && earlier_ms < recent.end_ms)
-            share_out(&cluster->minutes, TIMELINE_STEP_MS, &interval, recent.end_ms - earlier_ms,
-                      now_ms);
+            spread_over_slots(&cluster->minutes, TIMELINE_STEP_MS, &interval,
+                              recent.end_ms - earlier_ms, now_ms);
         if (recent.ms + TIMELINE_STEP_MS / 2 < FIGURES_RECENT_MS) {
             recent.ms += interval.ms;
             for (unsigned i = 0; i < TIMELINE_COUNTS; i++)
@@ -278,7 +279,7 @@ static void pack_day(const struct cluster_figures *cluster, uint64_t now_ms, str
     for (unsigned i = 0; i < cluster->count; i++) {
         const struct timeline_interval *growing = &cluster->members[i].growing;
 
-        share_out(day, TIMELINE_DAY_STEP_MS, growing, growing->end_ms, now_ms);
+        spread_over_slots(day, TIMELINE_DAY_STEP_MS, growing, growing->end_ms, now_ms);
     }
     for (unsigned back = 0; back < KEPT_STEPS; back++) {
         const struct figures_slot *slot = &day->at[(newest - back) % TIMELINE_POINTS];

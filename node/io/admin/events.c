@@ -62,7 +62,7 @@ static void follow_cluster(struct events *events, const struct metrics *metrics,
         add(events, "change_ended", "", now_ms);
 }
 
-void events_follow(struct events *events, const struct metrics *metrics, uint64_t now_ms)
+void events_record_changes(struct events *events, const struct metrics *metrics, uint64_t now_ms)
 {
     const bool catching_up = metrics->load.catching_up[0] != '\0';
 

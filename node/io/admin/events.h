@@ -26,7 +26,7 @@ struct events {
 };
 
 /* Compares the metrics with those of the previous call, and records the differences as events. */
-void events_follow(struct events *events, const struct metrics *metrics, uint64_t now_ms);
+void events_record_changes(struct events *events, const struct metrics *metrics, uint64_t now_ms);
 
 /* Packs the events as an array, the newest first. */
 void events_pack(const struct events *events, uint64_t now_ms, struct buffer *packed);

@@ -115,7 +115,7 @@ void figures_add(struct figures *figures, const struct metrics *metrics,
     figures->handed_over += figures->handover_keys - MIN(handover_keys, figures->handover_keys);
     figures->handover_keys = handover_keys;
     timeline_add(&figures->timeline, counters, figures->handed_over, host->cpu_us, now_ms);
-    timeline_follow(&figures->day, &figures->timeline);
+    timeline_extend_day(&figures->day, &figures->timeline);
     add_levels(figures, &counters->levels, now_ms);
     (void)snprintf(figures->not_ready, sizeof(figures->not_ready), "%s",
                    host->not_ready ? host->not_ready : "");

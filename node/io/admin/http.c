@@ -40,7 +40,7 @@ static size_t token_size(struct bytes bytes)
     return size;
 }
 
-static bool is(struct bytes bytes, const char *text)
+static bool equals_text(struct bytes bytes, const char *text)
 {
     return bytes_equal(bytes, bytes_of_string(text));
 }
@@ -119,8 +119,8 @@ static enum http_status parse_request_line(struct bytes line, struct head *head,
     if (line.data[5] != '1')
         return HTTP_VERSION_UNKNOWN;
     head->http_1_0 = line.data[7] == '0';
-    request->head = is(method, "HEAD");
-    if (!request->head && !is(method, "GET"))
+    request->head = equals_text(method, "HEAD");
+    if (!request->head && !equals_text(method, "GET"))
         return HTTP_METHOD_NOT_ALLOWED;
     return parse_target(target, &request->path) ? HTTP_OK : HTTP_BAD_REQUEST;
 }
@@ -137,10 +137,10 @@ static struct bytes trimmed(struct bytes value)
 
 /* A page's script can change the value of Accept-Language, but the browser always adds the header.
  */
-static bool is_of_browser(struct bytes name, struct bytes value)
+static bool is_browser_header(struct bytes name, struct bytes value)
 {
     if (name_equals(name, "user-agent"))
-        return is(take_bytes(&value, token_size(value)), "Mozilla");
+        return equals_text(take_bytes(&value, token_size(value)), "Mozilla");
     return name_equals(name, "accept-language") || name_equals(name, "origin") ||
            name_equals(name, "referer");
 }
@@ -158,9 +158,9 @@ static enum http_status parse_header(struct bytes line, struct head *head,
         head->hosts++;
         request->host = line;
     }
-    request->browser = request->browser || is_of_browser(name, line);
+    request->browser = request->browser || is_browser_header(name, line);
     if (name_equals(name, "transfer-encoding") ||
-        (name_equals(name, "content-length") && !is(line, "0")))
+        (name_equals(name, "content-length") && !equals_text(line, "0")))
         return HTTP_BODY_NOT_ALLOWED;
     if (++head->headers > HTTP_HEADERS_MAX)
         return HTTP_TOO_LARGE;

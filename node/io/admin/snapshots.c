@@ -114,7 +114,8 @@ static void on_timeline_step(struct ev_loop *loop, ev_timer *watcher, int events
  * SHOWN_STILL_MS. */
 static uint64_t stalled_ms(const struct snapshots *snapshots, unsigned loop)
 {
-    uint64_t turned_us = loop_turned_us(&snapshots->threads->all[loop]->loop), now_us = clock_us();
+    uint64_t turned_us = loop_last_turn_us(&snapshots->threads->all[loop]->loop),
+             now_us = clock_us();
     uint64_t still_ms = (now_us - MIN(turned_us, now_us)) / 1000;
 
     return turned_us == 0 || still_ms < SHOWN_STILL_MS ? 0 : still_ms;
@@ -192,13 +193,13 @@ static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
                                           show_ready(&snapshots->source, why) ? NULL : why};
 
     figures_add(snapshots->figures, sum, &host, now_ms);
-    events_follow(snapshots->events, sum, now_ms);
+    events_record_changes(snapshots->events, sum, now_ms);
     tell_figures(snapshots);
     snapshots->timeline_awaits = 0;
     timer_start(loop, &snapshots->timeline_step, (double)TIMELINE_STEP_MS / 1e3);
 }
 
-static void on_told(struct ev_loop *loop, ev_async *watcher, int events)
+static void on_snapshot_taken(struct ev_loop *loop, ev_async *watcher, int events)
 {
     struct snapshots *snapshots = CONTAINER_OF(watcher, struct snapshots, told);
     uint64_t all = UINT64_MAX;
@@ -209,7 +210,7 @@ static void on_told(struct ev_loop *loop, ev_async *watcher, int events)
     if (snapshots->timeline_awaits > 0 && snapshots->timeline_awaits <= all)
         extend_timeline(snapshots, loop);
     if (snapshots->source.admin)
-        admin_told(snapshots->source.admin, all);
+        admin_snapshot_ready(snapshots->source.admin, all);
 }
 
 static bool has_own_data(struct admin_source *source, char ret_why[static NODE_ERROR_SIZE])
@@ -394,12 +395,12 @@ void snapshots_init(struct snapshots *snapshots, struct threads *threads)
         snapshots->parts[i] = part;
     }
     ev_init(&snapshots->timeline_step, on_timeline_step);
-    ev_async_init(&snapshots->told, on_told);
+    ev_async_init(&snapshots->told, on_snapshot_taken);
     ev_async_start(threads->control_loop.ev, &snapshots->told);
     extend_timeline(snapshots, threads->control_loop.ev);
 }
 
-void snapshots_name_admin(struct snapshots *snapshots, const struct address *address)
+void snapshots_set_admin_address(struct snapshots *snapshots, const struct address *address)
 {
     address_text(address, snapshots->figures->admin);
 }

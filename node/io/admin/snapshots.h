@@ -57,6 +57,6 @@ struct snapshots {
 void snapshots_init(struct snapshots *snapshots, struct threads *threads);
 /* Adds the admin port's address to this node's figures, so that other members' dashboards can link
  * to it. Call it once that port is open. */
-void snapshots_name_admin(struct snapshots *snapshots, const struct address *address);
+void snapshots_set_admin_address(struct snapshots *snapshots, const struct address *address);
 /* Call it after the loops' threads have ended. */
 void snapshots_fini(struct snapshots *snapshots);

@@ -42,7 +42,7 @@ void timeline_add(struct timeline *timeline, const struct counters *counters, ui
     timeline->points[timeline->count++ % TIMELINE_POINTS] = point;
 }
 
-void timeline_follow(struct timeline *day, const struct timeline *timeline)
+void timeline_extend_day(struct timeline *day, const struct timeline *timeline)
 {
     struct timeline_interval newest;
 

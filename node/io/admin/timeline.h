@@ -52,7 +52,7 @@ void timeline_add(struct timeline *timeline, const struct counters *counters, ui
                   uint64_t cpu_us, uint64_t now_ms);
 /* Copies the newest point of `timeline` into the coarser timeline `day`. The newest interval of
  * `day` grows until it is TIMELINE_DAY_STEP_MS long, and then the next one begins. */
-void timeline_follow(struct timeline *day, const struct timeline *timeline);
+void timeline_extend_day(struct timeline *day, const struct timeline *timeline);
 
 /* Gives the counts between one point and the next. A `back` of 0 is the newest interval. Returns
  * false if there are not that many. */

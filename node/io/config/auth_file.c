@@ -73,8 +73,8 @@ static bool take_buckets(const struct auth_file_order *order, bool exact, struct
     return true;
 }
 
-int auth_file_make(const struct auth_file_order *order, struct buffer *line, struct buffer *token,
-                   char ret_error[static NODE_ERROR_SIZE])
+int auth_file_make_token(const struct auth_file_order *order, struct buffer *line,
+                         struct buffer *token, char ret_error[static NODE_ERROR_SIZE])
 {
     struct auth_token made = {0};
     const char *allow = order->allow ? order->allow : auth_role_text(AUTH_READ);

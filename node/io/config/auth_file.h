@@ -26,5 +26,5 @@ struct auth_file_order {
 /* Makes a random token and appends it to `token`. It appends the matching line for client_auth_file
  * to `line`, which has only the token's digest. On failure it returns NODE_E_CONFIG, with a message
  * in `ret_error`. */
-MUST_CHECK int auth_file_make(const struct auth_file_order *order, struct buffer *line,
-                              struct buffer *token, char ret_error[static NODE_ERROR_SIZE]);
+MUST_CHECK int auth_file_make_token(const struct auth_file_order *order, struct buffer *line,
+                                    struct buffer *token, char ret_error[static NODE_ERROR_SIZE]);

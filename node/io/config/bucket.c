@@ -13,7 +13,7 @@ enum { LIST_SIZE = 256 };
 
 static const char section_word[] = "bucket";
 
-static uint64_t greatest(const struct rpc_option_row *option)
+static uint64_t option_max(const struct rpc_option_row *option)
 {
     return option->type == OPTION_COPIES || option->type == OPTION_QUORUM ? LAYOUT_OWNERS_MAX
                                                                           : option->max;
@@ -32,7 +32,7 @@ static const char *allowed_values(const struct rpc_option_row *option, char text
     if (rpc_option_spans_regions(option))
         words = ", one, quorum, all, local_one, local_quorum, global_quorum or each_quorum";
     (void)snprintf(text, LIST_SIZE, "a number from %" PRIu64 " to %" PRIu64 "%s", option->min,
-                   greatest(option), words);
+                   option_max(option), words);
     return text;
 }
 
@@ -62,13 +62,13 @@ static bool parse_option(const struct rpc_option_row *option, const char *text,
     if (option->type == OPTION_QUORUM &&
         rpc_option_parse_word(option, bytes_of_string(text), field))
         return true;
-    if (!value_number(text, &number) || number < option->min || number > greatest(option))
+    if (!value_number(text, &number) || number < option->min || number > option_max(option))
         return false;
     rpc_option_set_number(option, options, (int64_t)number);
     return true;
 }
 
-static struct node_bucket *find_bucket(struct node_config *node, const char *name)
+static struct node_bucket *find_or_add_bucket(struct node_config *node, const char *name)
 {
     struct node_bucket *buckets = (struct node_bucket *)node->buckets, *added;
 
@@ -121,8 +121,8 @@ static const char *set_keep_deletes(struct node_bucket *bucket, const char *valu
 }
 
 /* Returns an option of the section that conflicts with this one, or NULL. */
-static const struct rpc_option_row *rival_of(const struct rpc_option_row *option,
-                                             const struct rpc_options *given)
+static const struct rpc_option_row *conflicting_option(const struct rpc_option_row *option,
+                                                       const struct rpc_options *given)
 {
     uint64_t rivals = option->bit & RPC_OPTIONS_OF_LEVEL ? RPC_OPTION_CONSISTENCY : 0;
 
@@ -150,42 +150,42 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
     struct node_bucket *bucket;
 
     if (fault)
-        return config_invalid(errors, "%s: section [%s]: %s", source->text, section, fault);
+        return config_add_error(errors, "%s: section [%s]: %s", source->text, section, fault);
     fault = config_unquote(value);
     if (fault) {
-        return config_invalid(errors, "%s: [%s] %s = %s: %s", source->text, section, key, text,
-                              fault);
+        return config_add_error(errors, "%s: [%s] %s = %s: %s", source->text, section, key, text,
+                                fault);
     }
     if (!config_is_bucket_key(key)) {
-        return config_invalid(errors, "%s: unknown key '%s' in [%s]: %s are allowed there",
-                              source->text, key, section, allowed_keys(allowed));
+        return config_add_error(errors, "%s: unknown key '%s' in [%s]: %s are allowed there",
+                                source->text, key, section, allowed_keys(allowed));
     }
-    bucket = find_bucket(&config->node, name);
+    bucket = find_or_add_bucket(&config->node, name);
     if (!bucket) {
-        return config_invalid(errors, "%s: [%s]: more than %d buckets", source->text, section,
-                              NODE_BUCKETS_MAX);
+        return config_add_error(errors, "%s: [%s]: more than %d buckets", source->text, section,
+                                NODE_BUCKETS_MAX);
     }
     if (keeps) {
         fault = set_keep_deletes(bucket, value);
-        return fault ? config_invalid(errors, "%s: [%s] %s = %s: %s", source->text, section, key,
-                                      text, fault)
+        return fault ? config_add_error(errors, "%s: [%s] %s = %s: %s", source->text, section, key,
+                                        text, fault)
                      : 0;
     }
     if (sorts ? bucket->sorted_given : bucket->options.set & option->bit) {
-        return config_invalid(errors, "%s: [%s] %s = %s: given before; once is allowed",
-                              source->text, section, key, text);
+        return config_add_error(errors, "%s: [%s] %s = %s: given before; once is allowed",
+                                source->text, section, key, text);
     }
-    if (!sorts && rival_of(option, &bucket->options)) {
-        return config_invalid(errors,
-                              "%s: [%s] %s = %s: the section has %s too; a consistency level takes "
-                              "the place of n, r, w, pr and pw, so give either it or them",
-                              source->text, section, key, text,
-                              rival_of(option, &bucket->options)->name);
+    if (!sorts && conflicting_option(option, &bucket->options)) {
+        return config_add_error(
+            errors,
+            "%s: [%s] %s = %s: the section has %s too; a consistency level takes "
+            "the place of n, r, w, pr and pw, so give either it or them",
+            source->text, section, key, text, conflicting_option(option, &bucket->options)->name);
     }
     if (sorts ? !value_boolean(value, &bucket->sorted)
               : !parse_option(option, value, &bucket->options)) {
-        return config_invalid(errors, "%s: [%s] %s = %s: must be %s", source->text, section, key,
-                              text, sorts ? "true or false" : allowed_values(option, allowed));
+        return config_add_error(errors, "%s: [%s] %s = %s: must be %s", source->text, section, key,
+                                text, sorts ? "true or false" : allowed_values(option, allowed));
     }
     bucket->sorted_given |= sorts;
     bucket->options.set |= sorts ? 0 : option->bit;

@@ -16,7 +16,7 @@
 
 const char *const config_level_names[] = {NULL, "error", "warning", "info", "debug"};
 
-int config_invalid(char *errors, const char *format, ...)
+int config_add_error(char *errors, const char *format, ...)
 {
     size_t before = strlen(errors), from = before > 0 ? before + 1 : 0;
     va_list arguments;
@@ -71,7 +71,7 @@ static size_t index_of(const struct setting *setting)
     return (size_t)(setting - setting_at(0));
 }
 
-static bool is_plain(const char *text, const struct setting *setting)
+static bool is_valid_text(const char *text, const struct setting *setting)
 {
     size_t size = strlen(text);
 
@@ -124,7 +124,7 @@ static bool parse_setting(const struct setting *setting, const char *text, uint6
     case SETTING_NAME:
     case SETTING_PATH:
     case SETTING_NAMES:
-        return is_plain(text, setting);
+        return is_valid_text(text, setting);
     case SETTING_HOST_PORT:
         return (*text == '\0' && !setting->min) || is_host_port(text);
     case SETTING_HOST_PORTS:
@@ -243,8 +243,8 @@ static void store(struct config *config, const struct setting *setting, const ch
 
 /* Checks that this source may set the value, and clears a list that a source of lower rank has
  * filled. It sets *ret_skip if a source of higher rank has set the value already. */
-static int make_way(struct config *config, const struct setting *setting, const char *text,
-                    const struct source *source, bool *ret_skip, char *ret_error)
+static int check_precedence(struct config *config, const struct setting *setting, const char *text,
+                            const struct source *source, bool *ret_skip, char *ret_error)
 {
     struct config_origin *origin = &config->origins[index_of(setting)];
     struct config_list *list = setting_is_list(setting) ? field_of(config, setting) : NULL;
@@ -253,12 +253,12 @@ static int make_way(struct config *config, const struct setting *setting, const 
     if (list && source->rank > origin->rank)
         list_clear(list);
     if (list && !*ret_skip && list->count == CONFIG_LIST_MAX) {
-        return config_invalid(ret_error, "%s: more than %d values of %s", source->text,
-                              CONFIG_LIST_MAX, setting->key);
+        return config_add_error(ret_error, "%s: more than %d values of %s", source->text,
+                                CONFIG_LIST_MAX, setting->key);
     }
     if (!list && source->rank == origin->rank && source->rank != CONFIG_DEFAULT) {
-        return config_invalid(ret_error, "%s: %s = %s: given before, in %s; once is allowed",
-                              source->text, setting->key, text, origin->text);
+        return config_add_error(ret_error, "%s: %s = %s: given before, in %s; once is allowed",
+                                source->text, setting->key, text, origin->text);
     }
     return 0;
 }
@@ -275,17 +275,17 @@ int config_set(struct config *config, const struct setting *setting, const char 
     int r;
 
     if (fault) {
-        return config_invalid(errors, "%s: %s = %s: %s", source->text, setting->key, written,
-                              fault);
+        return config_add_error(errors, "%s: %s = %s: %s", source->text, setting->key, written,
+                                fault);
     }
     if (setting == setting_find("listen_admin") && strcmp(text, "off") == 0)
         *text = '\0';
     if (!parse_setting(setting, text, &number)) {
         describe(setting, allowed, sizeof(allowed));
-        return config_invalid(errors, "%s: %s = %s: must be %s", source->text, setting->key, text,
-                              allowed);
+        return config_add_error(errors, "%s: %s = %s: must be %s", source->text, setting->key, text,
+                                allowed);
     }
-    r = make_way(config, setting, text, source, &skip, errors);
+    r = check_precedence(config, setting, text, source, &skip, errors);
     if (r != 0 || skip)
         return r;
     store(config, setting, text, number, source->text);
@@ -306,7 +306,7 @@ void config_init(struct config *config, const char *host_name)
             store(config, setting, text ? text : "", setting->by_default.number, NULL);
         config->origins[i] = (struct config_origin){CONFIG_DEFAULT, "default"};
     }
-    if (is_plain(host_name, setting_find("name")))
+    if (is_valid_text(host_name, setting_find("name")))
         store(config, setting_find("name"), host_name, 0, NULL);
 }
 
@@ -315,16 +315,16 @@ static void check_key(const struct node_config *config, char *ret_error)
     bool has_key = *config->cluster_key_file != '\0';
 
     if (has_key && config->insecure) {
-        config_invalid(ret_error,
-                       "insecure = true and cluster_key_file = %s: only one of "
-                       "them is allowed",
-                       config->cluster_key_file);
+        config_add_error(ret_error,
+                         "insecure = true and cluster_key_file = %s: only one of "
+                         "them is allowed",
+                         config->cluster_key_file);
     }
     if (!has_key && !config->insecure) {
-        config_invalid(ret_error,
-                       "no cluster key: make one with 'shoald --make-key FILE' and set "
-                       "cluster_key_file to it on every node, or write insecure = true to "
-                       "run without protection");
+        config_add_error(ret_error,
+                         "no cluster key: make one with 'shoald --make-key FILE' and set "
+                         "cluster_key_file to it on every node, or write insecure = true to "
+                         "run without protection");
     }
 }
 
@@ -339,10 +339,11 @@ static void check_tls(struct config *config, char *ret_error)
     if (node->tls == TLS_OFF || *node->tls_certificate_file)
         return;
     if (node->tls != TLS_AUTO)
-        config_invalid(ret_error, "tls = %s needs tls_certificate_file", tls_mode_name(node->tls));
+        config_add_error(ret_error, "tls = %s needs tls_certificate_file",
+                         tls_mode_name(node->tls));
     else if (*node->tls_key_file || *node->tls_client_ca_file)
-        config_invalid(ret_error, "%s needs tls_certificate_file",
-                       *node->tls_key_file ? "tls_key_file" : "tls_client_ca_file");
+        config_add_error(ret_error, "%s needs tls_certificate_file",
+                         *node->tls_key_file ? "tls_key_file" : "tls_client_ca_file");
 }
 
 bool config_is_default(const struct config *config, const char *key)
@@ -358,7 +359,7 @@ struct listening {
     unsigned ports; /* one for each loop */
 };
 
-static bool ports_meet(const struct listening *a, const struct listening *b, unsigned step)
+static bool ports_overlap(const struct listening *a, const struct listening *b, unsigned step)
 {
     char host_a[NET_HOST_SIZE], host_b[NET_HOST_SIZE];
     uint16_t port_a, port_b;
@@ -389,20 +390,20 @@ static void check_ports(const struct node_config *config, char *ret_error)
     for (unsigned i = 0; i < ARRAY_SIZE(all); i++) {
         if (net_split(all[i].address, host, &port) &&
             port + (all[i].ports - 1) * step > UINT16_MAX) {
-            config_invalid(ret_error,
-                           "%s = %s: with loops = %u and loop_port_step = %u there is no "
-                           "such port for the last loop",
-                           all[i].setting, all[i].address, config->loops, step);
+            config_add_error(ret_error,
+                             "%s = %s: with loops = %u and loop_port_step = %u there is no "
+                             "such port for the last loop",
+                             all[i].setting, all[i].address, config->loops, step);
             return;
         }
         for (unsigned j = 0; j < i; j++) {
-            if (!ports_meet(&all[j], &all[i], step))
+            if (!ports_overlap(&all[j], &all[i], step))
                 continue;
-            config_invalid(ret_error,
-                           "%s = %s and %s = %s take the same port (loops = %u, "
-                           "loop_port_step = %u): give each a port of its own",
-                           all[j].setting, all[j].address, all[i].setting, all[i].address,
-                           config->loops, step);
+            config_add_error(ret_error,
+                             "%s = %s and %s = %s take the same port (loops = %u, "
+                             "loop_port_step = %u): give each a port of its own",
+                             all[j].setting, all[j].address, all[i].setting, all[i].address,
+                             config->loops, step);
             return;
         }
     }
@@ -460,11 +461,12 @@ static void check_connections(const struct config *config, char *errors)
     const unsigned least = LEAST_PER_LOOP * config->node.loops;
 
     if (config->node.connections_max < least) {
-        config_invalid(errors,
-                       "%s: connections_max = %u would lock out even the tool: it must be at least "
-                       "%u, which is %d for each loop",
-                       config->origins[index_of(setting_find("connections_max"))].text,
-                       config->node.connections_max, least, LEAST_PER_LOOP);
+        config_add_error(
+            errors,
+            "%s: connections_max = %u would lock out even the tool: it must be at least "
+            "%u, which is %d for each loop",
+            config->origins[index_of(setting_find("connections_max"))].text,
+            config->node.connections_max, least, LEAST_PER_LOOP);
     }
 }
 
@@ -484,12 +486,12 @@ static void check_least_sizes(const struct config *config, char *errors)
         const uint64_t bytes = setting_number(setting, &config->node);
 
         if (bytes > 0 && bytes / 1024 < sizes[i].least_kib) {
-            config_invalid(errors,
-                           "%s: %s = %" PRIu64
-                           " B: a node cannot work with less than %u KiB; give a "
-                           "unit, as in 512 MiB, or 0 for %s",
-                           config->origins[index_of(setting)].text, setting->key, bytes,
-                           sizes[i].least_kib, sizes[i].zero_means);
+            config_add_error(errors,
+                             "%s: %s = %" PRIu64
+                             " B: a node cannot work with less than %u KiB; give a "
+                             "unit, as in 512 MiB, or 0 for %s",
+                             config->origins[index_of(setting)].text, setting->key, bytes,
+                             sizes[i].least_kib, sizes[i].zero_means);
         }
     }
 }
@@ -498,39 +500,41 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
 {
     ret_error[0] = '\0';
     if (*config->node.data_dir == '\0') {
-        config_invalid(ret_error, "data_dir is not set: name the directory that this node "
-                                  "keeps its data in (--data-dir DIR, SHOAL_DATA_DIR, or "
-                                  "data_dir = DIR in the file)");
+        config_add_error(ret_error, "data_dir is not set: name the directory that this node "
+                                    "keeps its data in (--data-dir DIR, SHOAL_DATA_DIR, or "
+                                    "data_dir = DIR in the file)");
     }
     if (*config->node.name == '\0') {
-        config_invalid(ret_error, "name is not set, and this host's name is none that a "
-                                  "node can have");
+        config_add_error(ret_error, "name is not set, and this host's name is none that a "
+                                    "node can have");
     }
     if ((config->node.partitions & (config->node.partitions - 1)) != 0)
-        config_invalid(ret_error, "partitions = %u: must be a power of two",
-                       config->node.partitions);
+        config_add_error(ret_error, "partitions = %u: must be a power of two",
+                         config->node.partitions);
     if (config->node.object_bytes_max < config->node.value_bytes_max) {
-        config_invalid(ret_error,
-                       "object_bytes_max = %" PRIu64 " is less than "
-                       "value_bytes_max = %" PRIu64 ": an object holds at least "
-                       "one value",
-                       config->node.object_bytes_max, config->node.value_bytes_max);
+        config_add_error(ret_error,
+                         "object_bytes_max = %" PRIu64 " is less than "
+                         "value_bytes_max = %" PRIu64 ": an object holds at least "
+                         "one value",
+                         config->node.object_bytes_max, config->node.value_bytes_max);
     }
     if (config->node.store.unsynced_bytes_max / config->node.loops < config->node.value_bytes_max) {
-        config_invalid(ret_error,
-                       "unsynced_bytes_max = %" PRIu64
-                       " leaves each loop less than value_bytes_max = %" PRIu64
-                       ": large values could never be written to registers",
-                       config->node.store.unsynced_bytes_max, config->node.value_bytes_max);
+        config_add_error(ret_error,
+                         "unsynced_bytes_max = %" PRIu64
+                         " leaves each loop less than value_bytes_max = %" PRIu64
+                         ": large values could never be written to registers",
+                         config->node.store.unsynced_bytes_max, config->node.value_bytes_max);
     }
     if (config->node.stop_timeout_ms == 0) {
-        config_invalid(ret_error, "stop_timeout = 0: a node needs time to finish its requests and "
-                                  "tell the others; the default is 10 s");
+        config_add_error(ret_error,
+                         "stop_timeout = 0: a node needs time to finish its requests and "
+                         "tell the others; the default is 10 s");
     }
     for (unsigned i = 1; i < config->node.expect.count; i++) {
         for (unsigned j = 0; j < i; j++) {
             if (strcmp(config->node.expect.at[i], config->node.expect.at[j]) == 0)
-                config_invalid(ret_error, "expect = %s is there twice", config->node.expect.at[i]);
+                config_add_error(ret_error, "expect = %s is there twice",
+                                 config->node.expect.at[i]);
         }
     }
     check_least_sizes(config, ret_error);
@@ -549,8 +553,8 @@ int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]
 static void check_name(const char *origin, const char *key, const char *name, char *errors)
 {
     if (lookalike_find(name).at) {
-        config_invalid(errors, "%s: %s = %s: this name only looks like a plain one", origin, key,
-                       name);
+        config_add_error(errors, "%s: %s = %s: this name only looks like a plain one", origin, key,
+                         name);
     }
 }
 

@@ -23,7 +23,7 @@ static void read_text(const char *path, char *ret_text, size_t size)
 }
 
 /* Lowers *limit to the number in the file. A file that is missing or says "max" sets no limit. */
-static void lower(const char *path, uint64_t *limit)
+static void apply_limit_file(const char *path, uint64_t *limit)
 {
     char text[64];
     char *end;
@@ -36,8 +36,8 @@ static void lower(const char *path, uint64_t *limit)
 }
 
 /* Applies the limits of the group and of all its ancestors. */
-static void lower_upwards(const char *mount, const char *file, const char *innermost,
-                          uint64_t *limit)
+static void apply_group_limits(const char *mount, const char *file, const char *innermost,
+                               uint64_t *limit)
 {
     char path[2 * PATH_SIZE], group[PATH_SIZE];
     char *slash;
@@ -45,7 +45,7 @@ static void lower_upwards(const char *mount, const char *file, const char *inner
     (void)snprintf(group, sizeof(group), "%s", innermost);
     do {
         (void)snprintf(path, sizeof(path), "%s%s/%s", mount, group, file);
-        lower(path, limit);
+        apply_limit_file(path, limit);
         slash = strrchr(group, '/');
         if (slash)
             *slash = '\0';
@@ -54,7 +54,7 @@ static void lower_upwards(const char *mount, const char *file, const char *inner
 
 /* Applies the limits for one line of /proc/self/cgroup, which has the form
  * "number:controllers:/group". In version 2, the number is 0 and there are no controllers. */
-static void lower_line(const char *root, char *line, uint64_t *limit)
+static void apply_cgroup_line(const char *root, char *line, uint64_t *limit)
 {
     char mount[PATH_SIZE];
     char *controllers = strchr(line, ':');
@@ -65,11 +65,11 @@ static void lower_line(const char *root, char *line, uint64_t *limit)
     *group++ = '\0';
     controllers++;
     if (strcmp(controllers, "") == 0) {
-        lower_upwards(root, "memory.max", group, limit);
-        lower_upwards(root, "memory.high", group, limit); /* past it the kernel throttles */
+        apply_group_limits(root, "memory.max", group, limit);
+        apply_group_limits(root, "memory.high", group, limit); /* past it the kernel throttles */
     } else if (strcmp(controllers, "memory") == 0) {
         (void)snprintf(mount, sizeof(mount), "%.4000s/memory", root);
-        lower_upwards(mount, "memory.limit_in_bytes", group, limit);
+        apply_group_limits(mount, "memory.limit_in_bytes", group, limit);
     }
 }
 
@@ -84,7 +84,7 @@ uint64_t memory_limit_of(const char *root, const char *groups, uint64_t memory_b
         if (size < sizeof(line)) {
             memcpy(line, groups, size);
             line[size] = '\0';
-            lower_line(root, line, &limit);
+            apply_cgroup_line(root, line, &limit);
         }
         groups += size + (groups[size] == '\n');
     }

@@ -36,4 +36,4 @@ void config_warn(struct config *config, const char *what, const char *why);
 void config_print_bucket(const struct node_bucket *bucket, struct buffer *text);
 
 /* Appends a line to `errors` if there is room for it, and returns CONFIG_E_INVALID. */
-__attribute__((format(printf, 2, 3))) int config_invalid(char *errors, const char *format, ...);
+__attribute__((format(printf, 2, 3))) int config_add_error(char *errors, const char *format, ...);

@@ -110,8 +110,8 @@ static char *next_line(char *line, int size, void *stream)
     if (fault) {
         const struct lookalike odd = lookalike_find(reader->text);
 
-        config_invalid(reader->errors, "%s:%u: %s%s%s", reader->path, reader->line, fault,
-                       odd.at ? "; the line holds " : "", odd.at ? odd.name : "");
+        config_add_error(reader->errors, "%s:%u: %s%s%s", reader->path, reader->line, fault,
+                         odd.at ? "; the line holds " : "", odd.at ? odd.name : "");
         length = 0;
         if (*from == '[')
             reader->rest = "";
@@ -125,8 +125,8 @@ static char *next_line(char *line, int size, void *stream)
 static int unknown_key(char *error, const char *where, const char *what, const char *key,
                        const char *close)
 {
-    return config_invalid(error, "%s: unknown %s '%s'%s%s%s", where, what, key,
-                          close ? "; did you mean '" : "", close ? close : "", close ? "'?" : "");
+    return config_add_error(error, "%s: unknown %s '%s'%s%s%s", where, what, key,
+                            close ? "; did you mean '" : "", close ? close : "", close ? "'?" : "");
 }
 
 /* libinih's callback. It notes errors itself and never returns 0, so that parsing goes on. */
@@ -145,7 +145,8 @@ static int on_pair(void *user, const char *section, const char *key, const char 
     if (*section)
         config_set_bucket(reader->config, section, key, value, &source, errors);
     else if (!setting && config_is_bucket_key(key))
-        config_invalid(errors, "%s: '%s' belongs below a line such as [bucket NAME]", origin, key);
+        config_add_error(errors, "%s: '%s' belongs below a line such as [bucket NAME]", origin,
+                         key);
     else if (!setting)
         unknown_key(errors, origin, "key", key, setting_suggest(key));
     else
@@ -163,7 +164,7 @@ int config_read_text(struct config *config, const char *path, const char *text,
     r = ini_parse_stream(next_line, &reader, on_pair, &reader);
     if (ret_error[0])
         return CONFIG_E_INVALID;
-    return r == 0 ? 0 : config_invalid(ret_error, "%s:%d: cannot be parsed", path, MAX(r, 0));
+    return r == 0 ? 0 : config_add_error(ret_error, "%s:%d: cannot be parsed", path, MAX(r, 0));
 }
 
 /* --- the environment --- */
@@ -330,7 +331,7 @@ static int parse_flag(const char *text, struct flag *flag, char *ret_error)
     if (strcmp(text, "-V") == 0)
         text = "--version";
     if (strncmp(text, "--", 2) != 0 || text[2] == '\0') {
-        return config_invalid(
+        return config_add_error(
             ret_error,
             "unexpected argument '%s': a configuration file is named by --config, and "
             "shoald --help lists what there is",
@@ -366,10 +367,10 @@ static int next_flag(int count, char *const *arguments, int *index, struct flag 
         flag->value = "true";
     takes_value = flag->setting || actions[flag->action].has_argument;
     if (!takes_value && flag->value)
-        return config_invalid(ret_error, "%s takes no value", flag->origin);
+        return config_add_error(ret_error, "%s takes no value", flag->origin);
     if (takes_value && !flag->value) {
         if (*index >= count)
-            return config_invalid(ret_error, "%s: its value is missing", flag->origin);
+            return config_add_error(ret_error, "%s: its value is missing", flag->origin);
         flag->value = arguments[(*index)++];
     }
     return 0;
@@ -414,7 +415,7 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
             read.token.per_s[AUTH_BYTES] = flag.value;
         } else if (strcmp(flag.key, "bucket") == 0 || strcmp(flag.key, "exact_bucket") == 0) {
             if (read.token.bucket_count == AUTH_PREFIXES_MAX)
-                return config_invalid(ret_error, "--bucket: more than %d", AUTH_PREFIXES_MAX);
+                return config_add_error(ret_error, "--bucket: more than %d", AUTH_PREFIXES_MAX);
             read.token.exact[read.token.bucket_count] = strcmp(flag.key, "bucket") != 0;
             read.token.buckets[read.token.bucket_count++] = flag.value;
         } else if (strcmp(flag.key, "throwaway") == 0) {
@@ -435,14 +436,14 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
     if ((read.token.allow || read.token.file || read.token.bucket_count > 0 ||
          read.token.per_s[AUTH_REQUESTS] || read.token.per_s[AUTH_BYTES]) &&
         read.action != ACTION_MAKE_TOKEN)
-        return config_invalid(
+        return config_add_error(
             ret_error, "--token-file, --allow, buckets and rates say what --make-token is to make");
     if ((read.throwaway.port || read.throwaway.until_eof) && !read.throwaway.wanted)
-        return config_invalid(ret_error, "--port and --until-eof need --throwaway; to choose the "
-                                         "port of a node, use --listen-client HOST:PORT");
+        return config_add_error(ret_error, "--port and --until-eof need --throwaway; to choose the "
+                                           "port of a node, use --listen-client HOST:PORT");
     if (read.throwaway.http_port && !read.throwaway.wanted)
-        return config_invalid(ret_error, "--http-port needs --throwaway; beside a real node, run "
-                                         "`shoal gateway`");
+        return config_add_error(ret_error, "--http-port needs --throwaway; beside a real node, run "
+                                           "`shoal gateway`");
     read.token.name = read.argument;
     *ret_arguments = read;
     return 0;

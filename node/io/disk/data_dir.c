@@ -445,8 +445,8 @@ static const char *secret_remedy(int error)
     }
 }
 
-static int read_guarded(int directory, const char *path, size_t size_max, bool secret,
-                        struct buffer *buffer, char ret_error[static NODE_ERROR_SIZE])
+static int read_checking_mode(int directory, const char *path, size_t size_max, bool secret,
+                              struct buffer *buffer, char ret_error[static NODE_ERROR_SIZE])
 {
     int fd = openat(directory, path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     struct stat status;
@@ -478,13 +478,13 @@ static int read_guarded(int directory, const char *path, size_t size_max, bool s
 int secret_file_read(int directory, const char *path, size_t size_max, struct buffer *buffer,
                      char ret_error[static NODE_ERROR_SIZE])
 {
-    return read_guarded(directory, path, size_max, true, buffer, ret_error);
+    return read_checking_mode(directory, path, size_max, true, buffer, ret_error);
 }
 
 int access_file_read(const char *path, size_t size_max, struct buffer *buffer,
                      char ret_error[static NODE_ERROR_SIZE])
 {
-    return read_guarded(AT_FDCWD, path, size_max, false, buffer, ret_error);
+    return read_checking_mode(AT_FDCWD, path, size_max, false, buffer, ret_error);
 }
 
 static int make_identity(struct data_dir *data, const char *name, struct identity *ret_identity,

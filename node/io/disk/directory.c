@@ -77,7 +77,7 @@ int64_t directory_entry_size(int directory, const char *path)
     return fstatat(directory, path, &status, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : status.st_size;
 }
 
-bool directory_is_elsewhere(int parent, const char *name)
+bool directory_is_link_or_mount(int parent, const char *name)
 {
     struct statx outer, inner;
 

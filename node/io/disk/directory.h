@@ -31,7 +31,7 @@ static inline const char *directory_next(const struct buffer *names, size_t *at)
 
 int64_t directory_entry_size(int directory, const char *path);
 /* Returns true if the entry is a symbolic link or a mount point. */
-bool directory_is_elsewhere(int parent, const char *name);
+bool directory_is_link_or_mount(int parent, const char *name);
 /* Returns true if the file `state` is a copy of the one that the node wrote (originals.h). */
 bool directory_state_is_copy(int directory);
 

@@ -88,8 +88,9 @@ static void run_unlink(struct job *job)
     char name[SEGMENT_NAME_SIZE];
 
     segment_name(unlinking->id, name);
-    unlinking->kept = unlinking->slot >= 0 && segment_pool_keep(&unlinking->disk->segments.spares,
-                                                                unlinking->slot, name) == 0;
+    unlinking->kept =
+        unlinking->slot >= 0 &&
+        segment_pool_recycle(&unlinking->disk->segments.spares, unlinking->slot, name) == 0;
     if (unlinking->kept)
         return;
     if (unlinkat(unlinking->disk->store, name, 0) < 0 && errno != ENOENT)
@@ -231,7 +232,7 @@ static void start_sync(struct disk *disk)
 }
 
 /* A major page fault means that memory is short, so no mapped page counts as resident any more. */
-bool disk_has_waited(struct disk *disk)
+bool disk_detect_major_fault(struct disk *disk)
 {
     struct rusage usage;
 
@@ -247,7 +248,7 @@ bool disk_has_waited(struct disk *disk)
 void disk_turn_end(struct disk *disk, bool sync_wanted)
 {
     if (ev_now(disk->loop) >= disk->waits_checked + waits_check_s)
-        (void)disk_has_waited(disk);
+        (void)disk_detect_major_fault(disk);
     disk->turn_reads = 0;
     disk->turn_read_bytes = 0;
     if (disk->syncing || disk->in_doubt || disk->synced == disk->written)

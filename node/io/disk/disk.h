@@ -140,7 +140,7 @@ void disk_drop_writes(struct disk *disk);
 void disk_drop_reads(struct disk *disk);
 /* Returns true if this thread has had a major page fault since the last call. In that case, no
  * mapped page counts as resident any more. */
-bool disk_has_waited(struct disk *disk);
+bool disk_detect_major_fault(struct disk *disk);
 
 /* Call it at the end of a turn. It starts a sync if one is due, or if `sync_wanted` is set. */
 void disk_turn_end(struct disk *disk, bool sync_wanted);

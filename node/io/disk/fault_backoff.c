@@ -7,7 +7,7 @@ void fault_backoff_note(struct fault_backoff *backoff, uint64_t now_us)
 {
     const uint64_t calm_periods = (now_us - backoff->until_us) / CALM_US;
 
-    assert(!fault_backoff_pauses(backoff, now_us));
+    assert(!fault_backoff_is_paused(backoff, now_us));
     if (calm_periods == 0 && backoff->until_us > 0)
         backoff->steps = MIN(backoff->steps + 1, (unsigned)STEPS_MAX);
     else

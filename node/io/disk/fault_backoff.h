@@ -18,7 +18,7 @@ struct fault_backoff {
     unsigned steps;    /* how many times that pause had been multiplied by four */
 };
 
-static inline bool fault_backoff_pauses(const struct fault_backoff *backoff, uint64_t now_us)
+static inline bool fault_backoff_is_paused(const struct fault_backoff *backoff, uint64_t now_us)
 {
     return now_us < backoff->until_us;
 }

@@ -57,7 +57,7 @@ static bool within(const struct mapped_segment *mapped, uint64_t offset, uint64_
            size <= mapped->size - offset;
 }
 
-void mapped_segment_note(struct mapped_segment *mapped, uint64_t offset, uint64_t size)
+void mapped_segment_mark_resident(struct mapped_segment *mapped, uint64_t offset, uint64_t size)
 {
     if (offset > mapped->size)
         return;
@@ -77,7 +77,7 @@ static bool is_known(const struct mapped_segment *mapped, uint64_t offset, uint6
     return true;
 }
 
-void mapped_segment_expect(const struct mapped_segment *mapped, uint64_t offset, uint64_t size)
+void mapped_segment_prefetch(const struct mapped_segment *mapped, uint64_t offset, uint64_t size)
 {
     if (!within(mapped, offset, size))
         return;

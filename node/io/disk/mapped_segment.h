@@ -29,9 +29,9 @@ void mapped_segment_start(void);
  * mapped_segment_read returns false. */
 void mapped_segment_open(struct mapped_segment *mapped, int fd, uint64_t size);
 /* Notes that these bytes are in the page cache now. */
-void mapped_segment_note(struct mapped_segment *mapped, uint64_t offset, uint64_t size);
+void mapped_segment_mark_resident(struct mapped_segment *mapped, uint64_t offset, uint64_t size);
 /* Prefetches bytes that will soon be read into the processor's cache. */
-void mapped_segment_expect(const struct mapped_segment *mapped, uint64_t offset, uint64_t size);
+void mapped_segment_prefetch(const struct mapped_segment *mapped, uint64_t offset, uint64_t size);
 /* Copies bytes from the mapping to `into`. Returns false if some of them are not known to be
  * resident, or cannot be read. */
 MUST_CHECK bool mapped_segment_read(const struct mapped_segment *mapped, uint64_t offset,

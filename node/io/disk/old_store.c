@@ -23,7 +23,7 @@ static int change_prefix(int parent, char name[static STORE_NAME_SIZE], const ch
     int r;
 
     assert(has_prefix(name, STORE_GIVEN_UP_PREFIX));
-    store_dir_free_name(parent, prefix, number, ".", new_name);
+    store_dir_choose_name(parent, prefix, number, ".", new_name);
     r = directory_rename(parent, name, parent, new_name);
     if (r < 0 && r != -ENOENT)
         return r;
@@ -31,7 +31,7 @@ static int change_prefix(int parent, char name[static STORE_NAME_SIZE], const ch
     return 0;
 }
 
-int old_store_keep(int parent, char name[static STORE_NAME_SIZE], const char *reason)
+int old_store_set_aside(int parent, char name[static STORE_NAME_SIZE], const char *reason)
 {
     const int r = change_prefix(parent, name, STORE_ASIDE_PREFIX);
 
@@ -174,7 +174,7 @@ static const char *reason_to_keep(const struct old_store *old, enum member_store
 /* Sets the old store aside, or deletes one more of its files. The directory's new name is synced
  * before the core is told. The cluster's epochs go on after that, so a second rescue after a crash
  * could bring back a write that has been deleted in the meantime. */
-static int dispose(struct old_store *old, const struct node *node)
+static int dispose_step(struct old_store *old, const struct node *node)
 {
     int r = 0;
 
@@ -186,7 +186,7 @@ static int dispose(struct old_store *old, const struct node *node)
 
         if (!reason && others == MEMBER_STORES_UNHEARD)
             return OLD_STORE_E_WAIT;
-        r = reason ? old_store_keep(old->parent, old->name, reason)
+        r = reason ? old_store_set_aside(old->parent, old->name, reason)
                    : change_prefix(old->parent, old->name, STORE_DELETED_PREFIX);
     }
     if (r == 0)
@@ -207,7 +207,7 @@ int old_store_step(struct old_store *old, const struct node *node, size_t portio
 
     *ret_event = (struct event){.kind = EVENT_OLD_STORE};
     if (work == OLD_STORE_DELETE) {
-        const int r = dispose(old, node);
+        const int r = dispose_step(old, node);
 
         ret_event->error = has_prefix(old->name, STORE_ASIDE_PREFIX) ? EEXIST : 0;
         return r;

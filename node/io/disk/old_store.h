@@ -34,7 +34,8 @@ struct old_store {
 void old_store_finish_deletion(int parent);
 /* Keeps an old store for the operator, by renaming its directory from given-up.N to aside.N. It
  * updates `name`, logs `reason`, and returns 0 or -errno. */
-MUST_CHECK int old_store_keep(int parent, char name[static STORE_NAME_SIZE], const char *reason);
+MUST_CHECK int old_store_set_aside(int parent, char name[static STORE_NAME_SIZE],
+                                   const char *reason);
 
 /* Opens the old store in the loop's directory, if there is one, and sets
  * `config->old_store_bytes`. */

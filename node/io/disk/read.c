@@ -118,7 +118,7 @@ static void done_read(struct job *job)
     start_reads(disk);
 }
 
-static void read_elsewhere(struct disk *disk, const struct coming_read *coming)
+static void queue_for_helper(struct disk *disk, const struct coming_read *coming)
 {
     struct read_job *read = mem_alloc(sizeof(*read));
 
@@ -145,10 +145,10 @@ static bool read_mapped(struct disk *disk, const struct coming_read *read)
     const uint64_t begun_us = clock_us();
     const uint64_t slow_us = MAPPED_SLOW_US + read->size / COPIED_BYTES_PER_US;
 
-    if (fault_backoff_pauses(&disk->faults, begun_us) ||
+    if (fault_backoff_is_paused(&disk->faults, begun_us) ||
         !mapped_segment_read(&read->segment->window, read->offset, read->size, disk->scratch.data))
         return false;
-    if (clock_us() >= begun_us + slow_us && disk_has_waited(disk))
+    if (clock_us() >= begun_us + slow_us && disk_detect_major_fault(disk))
         fault_backoff_note(&disk->faults, clock_us());
     return true;
 }
@@ -182,7 +182,7 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     if (got < 0 || (uint64_t)got != read->size)
         return false;
     if (!read->in_order)
-        mapped_segment_note(&segment->window, read->offset, read->size);
+        mapped_segment_mark_resident(&segment->window, read->offset, read->size);
     return true;
 }
 
@@ -254,12 +254,12 @@ static void prefetch_reads(struct coming_reads *coming)
         const struct coming_read *read = &coming->at[coming->fetched];
 
         if (read->segment && !read->in_order)
-            mapped_segment_expect(&read->segment->window, read->offset, read->size);
+            mapped_segment_prefetch(&read->segment->window, read->offset, read->size);
     }
 }
 
 /* Returns NULL if no read is queued, or so few that they should wait for more. */
-static const struct coming_read *next_coming(struct coming_reads *coming, bool all)
+static const struct coming_read *next_queued_read(struct coming_reads *coming, bool all)
 {
     unsigned left = coming->count - coming->next;
 
@@ -278,7 +278,7 @@ bool disk_next_read(struct disk *disk, bool all, struct event *ret_event)
 
     if (disk->scratch.capacity > SCRATCH_KEPT_MAX)
         buffer_fini(&disk->scratch);
-    while ((read = next_coming(&disk->coming, all))) {
+    while ((read = next_queued_read(&disk->coming, all))) {
         *ret_event =
             (struct event){.kind = EVENT_DISK_READ, .from = read->tag, .error = read->error};
         if (read->error)
@@ -289,7 +289,7 @@ bool disk_next_read(struct disk *disk, bool all, struct event *ret_event)
             ret_event->bytes = bytes_of(disk->scratch.data, read->size);
             return true;
         }
-        read_elsewhere(disk, read);
+        queue_for_helper(disk, read);
     }
     if (all && disk->first_read) /* start them together, to wake the helper only once */
         start_reads(disk);

@@ -253,7 +253,7 @@ static int write_files(const struct resharding *resharding, struct target *targe
 static int check_dirs(const struct resharding *resharding, char *ret_error)
 {
     for (unsigned i = 0; i < LOOPS_MAX; i++) {
-        if (!directory_is_elsewhere(resharding->data->store, store_dir_name(i).text))
+        if (!directory_is_link_or_mount(resharding->data->store, store_dir_name(i).text))
             continue;
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
                        "loops cannot change while %s/store/loop%u is a mount point or a symbolic "
@@ -403,7 +403,7 @@ static int make_copy(struct data_dir *data, const struct reshard_options *option
               options->to);
     r = copy_all(&resharding);
     if (resharding.misplaced)
-        return store_parts_missing(data, options->from, ret_error);
+        return store_parts_refuse_missing(data, options->from, ret_error);
     if (r == 0)
         r = store_switch_commit(data->store);
     if (r < 0) {

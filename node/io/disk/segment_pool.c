@@ -26,7 +26,7 @@ static uint64_t usable_size(const struct segment_pool *pool, const char *name)
 }
 
 /* Any thread may remove a spare, so only the file system knows whether it is still there. */
-static uint64_t size_in(const struct segment_pool *pool, int slot)
+static uint64_t spare_size(const struct segment_pool *pool, int slot)
 {
     char name[SPARE_NAME_SIZE];
 
@@ -38,7 +38,7 @@ void segment_pool_init(struct segment_pool *pool, int directory, uint64_t size)
 {
     *pool = (struct segment_pool){.directory = directory, .size = size};
     for (int slot = 0; size > 0 && slot < SPARES_MAX; slot++) {
-        const uint64_t found = size_in(pool, slot);
+        const uint64_t found = spare_size(pool, slot);
         char name[SPARE_NAME_SIZE];
 
         spare_name(slot, name);
@@ -54,7 +54,7 @@ unsigned segment_pool_count(struct segment_pool *pool)
     unsigned count = 0;
 
     for (int slot = 0; slot < SPARES_MAX; slot++) {
-        if (pool->at[slot] == SPARE_READY && size_in(pool, slot) == 0)
+        if (pool->at[slot] == SPARE_READY && spare_size(pool, slot) == 0)
             pool->at[slot] = SPARE_NONE;
         count += pool->at[slot] != SPARE_NONE;
     }
@@ -72,10 +72,10 @@ int segment_pool_reserve(struct segment_pool *pool)
     return -1;
 }
 
-int segment_pool_reserve_unfit(struct segment_pool *pool, uint64_t size_min, uint64_t size_max)
+int segment_pool_reserve_wrong_size(struct segment_pool *pool, uint64_t size_min, uint64_t size_max)
 {
     for (int slot = 0; slot < SPARES_MAX; slot++) {
-        const uint64_t size = pool->at[slot] == SPARE_READY ? size_in(pool, slot) : size_min;
+        const uint64_t size = pool->at[slot] == SPARE_READY ? spare_size(pool, slot) : size_min;
 
         if (size < size_min || size > size_max) {
             pool->at[slot] = SPARE_RESERVED;
@@ -91,7 +91,7 @@ void segment_pool_done(struct segment_pool *pool, int slot, bool ready)
     pool->at[slot] = ready ? SPARE_READY : SPARE_NONE;
 }
 
-int segment_pool_keep(const struct segment_pool *pool, int slot, const char *name)
+int segment_pool_recycle(const struct segment_pool *pool, int slot, const char *name)
 {
     char spare[SPARE_NAME_SIZE];
 
@@ -136,7 +136,7 @@ static int find_largest(const struct segment_pool *pool, uint64_t *ret_size)
 
     *ret_size = 0;
     for (int slot = 0; slot < SPARES_MAX; slot++) {
-        const uint64_t size = pool->at[slot] == SPARE_READY ? size_in(pool, slot) : 0;
+        const uint64_t size = pool->at[slot] == SPARE_READY ? spare_size(pool, slot) : 0;
 
         if (size > *ret_size) {
             *ret_size = size;

@@ -10,8 +10,8 @@
  * again, and the segment's id will be reused. So the directory is synced before the contents of a
  * new segment are, and each start empties the spares.
  *
- * segment_pool_keep and segment_pool_make block, so a helper thread calls them. The loop reserves a
- * slot of the pool before that, and calls segment_pool_done afterwards. */
+ * segment_pool_recycle and segment_pool_make block, so a helper thread calls them. The loop
+ * reserves a slot of the pool before that, and calls segment_pool_done afterwards. */
 #pragma once
 
 #include "proto/base/base.h"
@@ -44,14 +44,15 @@ uint64_t segment_pool_bytes(const struct segment_pool *pool);
 int segment_pool_reserve(struct segment_pool *pool);
 /* Reserves the slot of a spare whose size lies outside these bounds, so that it can be replaced.
  * Returns the slot, or -1. */
-int segment_pool_reserve_unfit(struct segment_pool *pool, uint64_t size_min, uint64_t size_max);
+int segment_pool_reserve_wrong_size(struct segment_pool *pool, uint64_t size_min,
+                                    uint64_t size_max);
 void segment_pool_done(struct segment_pool *pool, int slot, bool ready);
 
-/* segment_pool_keep turns the file `name` into the spare of a reserved slot, and syncs the
+/* segment_pool_recycle turns the file `name` into the spare of a reserved slot, and syncs the
  * directory. It returns 0, -errno, or SPARES_E_UNFIT if the file is empty or larger than a
  * segment. */
 enum segment_pool_outcome { SPARES_E_UNFIT = 1 };
-MUST_CHECK int segment_pool_keep(const struct segment_pool *pool, int slot, const char *name);
+MUST_CHECK int segment_pool_recycle(const struct segment_pool *pool, int slot, const char *name);
 /* Allocates a new spare for a reserved slot. Returns 0 or -errno. -EOPNOTSUPP means that the file
  * system cannot allocate space in advance. */
 MUST_CHECK int segment_pool_make(const struct segment_pool *pool, int slot, uint64_t size);

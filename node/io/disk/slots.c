@@ -156,7 +156,7 @@ static int write_slot(int directory, enum node_file file, const char *name, stru
     return whole_file_write(fd, buffer_bytes(&padded), file == NODE_FILE_STATE);
 }
 
-static int give_name(int directory, const char *slot, const char *name, bool exchanges)
+static int rename_slot(int directory, const char *slot, const char *name, bool exchanges)
 {
     if (exchanges && renameat2(directory, slot, directory, name, RENAME_EXCHANGE) == 0)
         return 0;
@@ -175,7 +175,7 @@ int slots_replace(int directory, enum node_file file, struct bytes bytes)
 
         r = write_slot(directory, file, name.text, bytes);
         if (r == 0)
-            r = give_name(directory, name.text, data_dir_file_name(file), slot > 0);
+            r = rename_slot(directory, name.text, data_dir_file_name(file), slot > 0);
     }
     return r < 0 ? r : directory_sync(directory);
 }

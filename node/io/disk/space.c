@@ -125,8 +125,8 @@ static void make_spares(struct disk *disk, bool quiet)
     while (!disk->segment_pool_refused && disk->free_bytes >= ample_bytes(disk)) {
         const int slot = segment_pool_count(pool) < SPARES_READY
                              ? segment_pool_reserve(pool)
-                             : segment_pool_reserve_unfit(pool, segments->step,
-                                                          quiet ? segments->step : segments->size);
+                             : segment_pool_reserve_wrong_size(
+                                   pool, segments->step, quiet ? segments->step : segments->size);
         struct spare_job *spare;
 
         if (slot < 0)
@@ -221,7 +221,7 @@ static uint64_t allocated_bytes(const struct disk *disk)
  * log and spares, assuming that all loops have as much as this one. The store's limits are
  * fractions of the result. So they depend on how much the node stores, and not on the files of
  * other programs. */
-static uint64_t own_part_bytes(const struct disk *disk)
+static uint64_t usable_capacity_bytes(const struct disk *disk)
 {
     const uint64_t files = disk->closed_bytes + file_bytes(disk, disk->log_file) +
                            segment_pool_bytes(&disk->segments.spares);
@@ -249,7 +249,7 @@ void disk_tell_space(struct disk *disk)
         return;
     if (quiet)
         trim_open_segment(disk);
-    own_part = own_part_bytes(disk);
+    own_part = usable_capacity_bytes(disk);
     feed_event(disk->feed, (struct event){.kind = EVENT_DISK_SPACE,
                                           .free_bytes = reported_bytes(disk, own_part),
                                           .total_bytes = own_part,
@@ -275,7 +275,7 @@ int disk_give_up_file(struct disk *disk, uint64_t file, bool sound)
     if (disk->segments.space == SEGMENTS_EXHAUSTED && segment_pool_count(pool) > 0)
         return -1;
     slot = segment_pool_reserve(pool);
-    return slot >= 0 ? slot : segment_pool_reserve_unfit(pool, size / 2, disk->segments.size);
+    return slot >= 0 ? slot : segment_pool_reserve_wrong_size(pool, size / 2, disk->segments.size);
 }
 
 /* If the directory cannot be listed, the log counts as smaller than it is. */

@@ -30,7 +30,7 @@ static bool holds_data(const char *name)
     return strcmp(name, "FORMAT") == 0 || strcmp(name, "state") == 0 || segment_id(name, &id);
 }
 
-static bool is_own(const char *name)
+static bool is_store_file(const char *name)
 {
     return holds_data(name) || strcmp(name, "FORMAT.new") == 0 || strcmp(name, "state.new") == 0 ||
            fnmatch("FORMAT.slot[01]", name, 0) == 0 || fnmatch("state.slot[01]", name, 0) == 0 ||
@@ -45,7 +45,7 @@ static int each_file(int directory, int (*visit)(int directory, const char *name
     const char *name;
 
     for (size_t at = 0; r == 0 && (name = directory_next(&names, &at));)
-        r = is_own(name) ? visit(directory, name, to) : 0;
+        r = is_store_file(name) ? visit(directory, name, to) : 0;
     return r;
 }
 
@@ -73,7 +73,7 @@ bool store_dirs_used(int store)
 }
 
 /* `to` is -1 to remove the file. */
-static int take_file(int directory, const char *name, int to)
+static int move_or_remove_file(int directory, const char *name, int to)
 {
     return to < 0 ? directory_unlink(directory, name) : directory_rename(directory, name, to, name);
 }
@@ -85,14 +85,14 @@ static int sync_both(int directory, int to)
     return r < 0 ? r : directory_sync(directory);
 }
 
-static int take_files(int store, unsigned dir_index, int to)
+static int move_or_remove_files(int store, unsigned dir_index, int to)
 {
     CLEANUP(directory_close) int directory = store_dir_open(store, dir_index);
     int r;
 
     if (directory < 0)
         return directory == -ENOENT ? 0 : directory;
-    r = each_file(directory, take_file, to);
+    r = each_file(directory, move_or_remove_file, to);
     if (r == 0)
         r = sync_both(directory, to);
     if (r == 0 && dir_index != STORE_DIR_SINGLE)
@@ -102,7 +102,7 @@ static int take_files(int store, unsigned dir_index, int to)
 
 int store_dir_clear(int store, unsigned dir_index)
 {
-    return take_files(store, dir_index, -1);
+    return move_or_remove_files(store, dir_index, -1);
 }
 
 int store_dir_move(int store, unsigned dir_index, int to_store)
@@ -117,12 +117,12 @@ int store_dir_move(int store, unsigned dir_index, int to_store)
     if (r == 0)
         r = directory_sync(to_store);
     to = r < 0 ? r : store_dir_open(to_store, dir_index);
-    return to < 0 ? to : take_files(store, dir_index, to);
+    return to < 0 ? to : move_or_remove_files(store, dir_index, to);
 }
 
-static int take_unless_state(int directory, const char *name, int to)
+static int move_unless_state(int directory, const char *name, int to)
 {
-    return strcmp(name, "state") == 0 ? 0 : take_file(directory, name, to);
+    return strcmp(name, "state") == 0 ? 0 : move_or_remove_file(directory, name, to);
 }
 
 int store_dir_set_aside(int directory, const char *name)
@@ -130,10 +130,10 @@ int store_dir_set_aside(int directory, const char *name)
     int r = directory_make(directory, name);
     CLEANUP(directory_close) int to = r < 0 ? r : directory_open(directory, name);
 
-    r = to < 0 ? to : each_file(directory, take_unless_state, to);
+    r = to < 0 ? to : each_file(directory, move_unless_state, to);
     if (r == 0)
         r = sync_both(directory, to);
-    return r < 0 ? r : take_files(directory, STORE_DIR_SINGLE, to);
+    return r < 0 ? r : move_or_remove_files(directory, STORE_DIR_SINGLE, to);
 }
 
 bool store_dir_find(int directory, const char *prefix, char ret_name[static STORE_NAME_SIZE])
@@ -152,7 +152,7 @@ bool store_dir_find(int directory, const char *prefix, char ret_name[static STOR
     return false;
 }
 
-bool store_dirs_have(int store, const char *prefix)
+bool store_dirs_have_prefix(int store, const char *prefix)
 {
     for (unsigned dir_index = 0; dir_index < STORE_DIRS; dir_index++) {
         CLEANUP(directory_close) int directory = store_dir_open(store, dir_index);
@@ -164,8 +164,8 @@ bool store_dirs_have(int store, const char *prefix)
     return false;
 }
 
-void store_dir_free_name(int directory, const char *prefix, uint64_t number, const char *inner,
-                         char ret_name[static STORE_NAME_SIZE])
+void store_dir_choose_name(int directory, const char *prefix, uint64_t number, const char *inner,
+                           char ret_name[static STORE_NAME_SIZE])
 {
     char path[2 * STORE_NAME_SIZE];
 

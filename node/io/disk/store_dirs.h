@@ -44,11 +44,11 @@ enum { STORE_NAME_SIZE = 48 };
 /* Finds an entry of an open directory whose name begins with `prefix`. */
 bool store_dir_find(int directory, const char *prefix, char ret_name[static STORE_NAME_SIZE]);
 /* Returns true if any of the store's directories has an entry whose name begins with `prefix`. */
-bool store_dirs_have(int store, const char *prefix);
+bool store_dirs_have_prefix(int store, const char *prefix);
 
 /* Chooses a name for a subdirectory, made of `prefix` and a number. It takes the lowest number,
  * from `number` on, for which the path NAME/`inner` does not exist. If `inner` is ".", the name is
  * therefore unused. If it is "state", the name may also be that of a directory which an interrupted
  * store_dir_set_aside has left. */
-void store_dir_free_name(int directory, const char *prefix, uint64_t number, const char *inner,
-                         char ret_name[static STORE_NAME_SIZE]);
+void store_dir_choose_name(int directory, const char *prefix, uint64_t number, const char *inner,
+                           char ret_name[static STORE_NAME_SIZE]);

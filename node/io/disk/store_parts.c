@@ -14,8 +14,8 @@ struct parts {
     bool used, disagree;
 };
 
-int store_parts_missing(const struct data_dir *data, unsigned part,
-                        char ret_error[static NODE_ERROR_SIZE])
+int store_parts_refuse_missing(const struct data_dir *data, unsigned part,
+                               char ret_error[static NODE_ERROR_SIZE])
 {
     (void)snprintf(ret_error, NODE_ERROR_SIZE,
                    "%.250s/store/loop%u is missing: restore it; if it is lost, make an empty "
@@ -34,7 +34,7 @@ static unsigned stated_count(int directory)
     return store_reader_state(directory, &bytes, &file) ? file.loops : 0;
 }
 
-static void look_at(const struct data_dir *data, unsigned number, struct parts *parts)
+static void examine_part(const struct data_dir *data, unsigned number, struct parts *parts)
 {
     CLEANUP(directory_close) int directory = store_dir_open(data->store, number);
     unsigned stated;
@@ -56,7 +56,7 @@ int store_parts_count(const struct data_dir *data, unsigned *ret_count,
     struct parts parts = {0};
 
     for (unsigned i = 0; i < LOOPS_MAX; i++)
-        look_at(data, i, &parts);
+        examine_part(data, i, &parts);
     if (!parts.used) { /* an interrupted first start leaves empty directories */
         *ret_count = single;
         return 0;
@@ -71,7 +71,7 @@ int store_parts_count(const struct data_dir *data, unsigned *ret_count,
     *ret_count = MAX(parts.stated ? parts.stated : parts.end, 2U);
     for (unsigned i = 0; i < *ret_count; i++) {
         if (!(parts.present & 1U << i))
-            return store_parts_missing(data, i, ret_error);
+            return store_parts_refuse_missing(data, i, ret_error);
     }
     return 0;
 }

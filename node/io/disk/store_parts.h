@@ -17,5 +17,5 @@ MUST_CHECK int store_parts_count(const struct data_dir *data, unsigned *ret_coun
                                  char ret_error[static NODE_ERROR_SIZE]);
 
 /* Writes the error for a missing part, and returns NODE_E_CONFIG. */
-int store_parts_missing(const struct data_dir *data, unsigned part,
-                        char ret_error[static NODE_ERROR_SIZE]);
+int store_parts_refuse_missing(const struct data_dir *data, unsigned part,
+                               char ret_error[static NODE_ERROR_SIZE]);

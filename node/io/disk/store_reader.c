@@ -103,7 +103,7 @@ void store_reader_fini(struct store_reader *reader)
     *reader = (struct store_reader){0};
 }
 
-bool store_reader_knows(int directory, uint64_t store_id)
+bool store_reader_log_has_id(int directory, uint64_t store_id)
 {
     CLEANUP(mem_freep) struct store_segment *files = NULL;
     struct store_reader reader = {.directory = directory};

@@ -25,7 +25,7 @@ MUST_CHECK int store_reader_open(struct store_reader *reader, int directory,
                                  const struct store_options *options);
 /* Returns true if the log in `directory` was written by the store with this id. That is so if some
  * file begins with a chunk header that is valid for the id. */
-bool store_reader_knows(int directory, uint64_t store_id);
+bool store_reader_log_has_id(int directory, uint64_t store_id);
 /* Reads from one of the store's files. Returns the number of bytes, or -errno. */
 MUST_CHECK ssize_t store_reader_read(struct store_reader *reader, uint64_t segment, uint64_t offset,
                                      uint64_t size, uint8_t *ret_bytes);

@@ -73,7 +73,7 @@ static int make_asides_readable(const struct dir_start *start)
         CLEANUP(directory_close) int aside = is_aside ? directory_open(start->directory, name) : -1;
 
         if (aside >= 0 && directory_entry_size(aside, "state") == 0 &&
-            store_reader_knows(aside, start->cluster->store_id))
+            store_reader_log_has_id(aside, start->cluster->store_id))
             r = remake_state(start, aside, false);
     }
     return r;
@@ -84,8 +84,8 @@ static int set_aside(const struct dir_start *start, const struct store_facts *fa
     char name[STORE_NAME_SIZE];
     int r;
 
-    store_dir_free_name(start->directory, STORE_ASIDE_PREFIX, start->cluster->incarnation, "state",
-                        name);
+    store_dir_choose_name(start->directory, STORE_ASIDE_PREFIX, start->cluster->incarnation,
+                          "state", name);
     r = store_dir_set_aside(start->directory, name);
     if (r < 0)
         return r;
@@ -107,13 +107,13 @@ static int begin_rescue(const struct dir_start *start)
     int r = 0;
 
     for (bool again = true; again && r == 0;) {
-        store_dir_free_name(start->directory, STORE_GIVEN_UP_PREFIX, start->cluster->incarnation,
-                            "state", name);
+        store_dir_choose_name(start->directory, STORE_GIVEN_UP_PREFIX, start->cluster->incarnation,
+                              "state", name);
         again = store_dir_find(start->directory, STORE_GIVEN_UP_PREFIX, earlier) &&
                 strcmp(earlier, name) != 0;
         if (again)
-            r = old_store_keep(start->directory, earlier,
-                               "this node was given up again during its return");
+            r = old_store_set_aside(start->directory, earlier,
+                                    "this node was given up again during its return");
     }
     if (r == 0)
         r = store_dir_set_aside(start->directory, name);
@@ -141,7 +141,7 @@ static int check_old_store(const struct dir_start *start, char *ret_error)
         return 0;
     directory = directory_open(start->directory, name);
     if (!store_reader_state(directory, &bytes, &state))
-        return old_store_keep(start->directory, name, "its file state cannot be read");
+        return old_store_set_aside(start->directory, name, "its file state cannot be read");
     if (state.loops == start->config->loops || state.loops == 0)
         return 0;
     return node_refuse(
@@ -210,8 +210,8 @@ static int prepare_dir(struct dir_start *start, unsigned dir_index, char *ret_er
         return r;
     facts = store_facts_of(start->cluster, exists ? buffer_bytes(&state) : bytes_of(NULL, 0));
     facts.has_records = facts.state == STATE_SERVED || may_have_records(start);
-    facts.log_is_known =
-        facts.state == STATE_EMPTIED && store_reader_knows(directory, start->cluster->store_id);
+    facts.log_is_known = facts.state == STATE_EMPTIED &&
+                         store_reader_log_has_id(directory, start->cluster->store_id);
     r = carry_out_fate(start, &facts, ret_error);
     if (r >= 0)
         return r;

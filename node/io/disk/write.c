@@ -74,7 +74,7 @@ static bool lacks_space(int r)
 }
 
 /* Removes a spare of any loop if the log lacks space. A checkpoint is not worth that. */
-static bool made_room(const struct disk *disk, struct write *write)
+static bool free_spare_for_retry(const struct disk *disk, struct write *write)
 {
     write->took_spare_space = lacks_space(write->result) && write->file < STORE_CHECKPOINT &&
                               disk->data && data_dir_make_room(disk->data, disk->store);
@@ -126,7 +126,7 @@ static void note_in_segment(struct disk *disk, const struct write *write)
     segment->unsound |= write->result < 0 && !lacks_space(write->result);
     if (write->result < 0)
         return;
-    mapped_segment_note(&segment->window, write->offset, write->bytes.size);
+    mapped_segment_mark_resident(&segment->window, write->offset, write->bytes.size);
     if (write->file < STORE_CHECKPOINT)
         disk_note_log_end(disk, write->file, write->offset + write->bytes.size);
 }
@@ -208,7 +208,7 @@ static void done_job(struct job *base)
         note_in_segment(disk, &job->write);
     if (job->write.segment)
         segment_release(TAKE(job->write.segment));
-    if (!job->dropped && made_room(disk, &job->write)) {
+    if (!job->dropped && free_spare_for_retry(disk, &job->write)) {
         start_job(disk, job);
         return;
     }
@@ -271,7 +271,7 @@ static void write_at_once(struct disk *disk, struct write *write, uint64_t begun
     do {
         open_file(disk, write);
         write_bytes(write);
-    } while (made_room(disk, write));
+    } while (free_spare_for_retry(disk, write));
     write->took_us = clock_us() - begun_us;
     note_duration(disk, write->took_us);
     note_in_segment(disk, write);

@@ -112,7 +112,7 @@ static void feed_control(struct control_loop *loop, enum event_kind kind)
 
 /* --- the loops' threads --- */
 
-void control_loop_tell(struct control_loop *loop, const struct mail *mail)
+void control_loop_broadcast(struct control_loop *loop, const struct mail *mail)
 {
     for (unsigned i = MACHINE_LOOP; i < loop->post->count; i++)
         mailbox_post(loop->post->boxes[i], mail);
@@ -175,10 +175,10 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
  * start or at the end of a rescue, so the check is repeated only while there is such a store or a
  * rescue. A rescue renames its directory on another thread. Looking for the old name first ensures
  * that one of the two names is seen. */
-static void look_for_aside(struct control_loop *loop)
+static void check_for_aside_store(struct control_loop *loop)
 {
-    const bool rescues = store_dirs_have(loop->data->store, STORE_GIVEN_UP_PREFIX);
-    const bool found = store_dirs_have(loop->data->store, STORE_ASIDE_PREFIX);
+    const bool rescues = store_dirs_have_prefix(loop->data->store, STORE_GIVEN_UP_PREFIX);
+    const bool found = store_dirs_have_prefix(loop->data->store, STORE_ASIDE_PREFIX);
 
     control_note_aside(loop->control, found);
     if (found || rescues)
@@ -191,11 +191,11 @@ static void on_aside(struct ev_loop *ev, ev_timer *watcher, int events)
 
     (void)ev;
     (void)events;
-    look_for_aside(loop);
+    check_for_aside_store(loop);
     feed_control(loop, EVENT_TICK);
 }
 
-static void on_room(struct ev_loop *ev, ev_timer *watcher, int events)
+static void on_room_check(struct ev_loop *ev, ev_timer *watcher, int events)
 {
     struct control_loop *loop = CONTAINER_OF(watcher, struct control_loop, room);
 
@@ -223,7 +223,7 @@ static void on_last_signal(int number)
 
 /* Arranges that a second signal, or a timeout of `seconds`, kills the process. That works even if
  * every thread hangs in a system call. With 0 seconds there is no timeout. */
-static void end_by_force(struct control_loop *loop, unsigned seconds)
+static void arm_forced_exit(struct control_loop *loop, unsigned seconds)
 {
     ev_signal_stop(loop->ev, &loop->terminate);
     ev_signal_stop(loop->ev, &loop->interrupt);
@@ -249,8 +249,8 @@ static void on_signal(struct control_loop *loop, int number)
 {
     log_write(LOG_INFO, "signal number=%d", number);
     loop->signalled = true;
-    end_by_force(loop, loop->stop_timeout_ms / 1000 + LEAVE_S);
-    control_loop_tell(loop, &(struct mail){.kind = MAIL_CLOSE_PORT});
+    arm_forced_exit(loop, loop->stop_timeout_ms / 1000 + LEAVE_S);
+    control_loop_broadcast(loop, &(struct mail){.kind = MAIL_CLOSE_PORT});
     timer_start(loop->ev, &loop->stop, loop->stop_timeout_ms / 1e3);
     feed_control(loop, EVENT_STOP);
 }
@@ -307,20 +307,20 @@ int control_loop_init(struct control_loop *loop, const struct control_loop_optio
                                   .seeds = options->seeds};
     loop->ev = ev_default_loop(EVBACKEND_EPOLL | EVFLAG_NOENV);
     if (!loop->ev)
-        return loop_failed(ret_error, "epoll", NULL, -errno);
+        return loop_format_error(ret_error, "epoll", NULL, -errno);
     (void)signal(SIGPIPE, SIG_IGN);
     mailbox_init(&loop->mailbox, loop->ev, take_mail);
     ev_prepare_init(&loop->prepare, on_prepare);
     ev_init(&loop->wake, on_wake);
     ev_init(&loop->stop, on_stop_timeout);
     ev_init(&loop->aside, on_aside);
-    ev_init(&loop->room, on_room);
+    ev_init(&loop->room, on_room_check);
     ev_signal_init(&loop->terminate, on_terminate, SIGTERM);
     ev_signal_init(&loop->interrupt, on_interrupt, SIGINT);
     ev_signal_init(&loop->hangup, on_hangup, SIGHUP);
     r = datagram_init(&loop->datagram, &options->node_address, loop->ev, &loop->feed,
                       options->sealing);
-    return r < 0 ? loop_failed(ret_error, "listen_node (UDP)", &options->node_address, r) : 0;
+    return r < 0 ? loop_format_error(ret_error, "listen_node (UDP)", &options->node_address, r) : 0;
 }
 
 int control_loop_run(struct control_loop *loop, struct control *control)
@@ -328,7 +328,7 @@ int control_loop_run(struct control_loop *loop, struct control *control)
     int r;
 
     loop->control = control;
-    look_for_aside(loop);
+    check_for_aside_store(loop);
     feed_control(loop, EVENT_START);
     sealing_feed_keys(loop->sealing, &loop->feed);
     r = resolver_start(&loop->resolver, loop->seeds, loop->ev, &loop->feed);
@@ -349,9 +349,10 @@ int control_loop_run(struct control_loop *loop, struct control *control)
     (void)ev_run(loop->ev, 0);
     /* A restart gets no timeout, even if the disk hangs. The node may have no supervisor that would
      * start a killed process again. */
-    end_by_force(loop, loop->exit_code == CONTROL_LOOP_RESTART && !loop->signalled ? 0 : LEAVE_S);
+    arm_forced_exit(loop,
+                    loop->exit_code == CONTROL_LOOP_RESTART && !loop->signalled ? 0 : LEAVE_S);
     if (loop->ended)
-        control_loop_tell(loop, &(struct mail){.kind = MAIL_END});
+        control_loop_broadcast(loop, &(struct mail){.kind = MAIL_END});
     return loop->exit_code;
 }
 

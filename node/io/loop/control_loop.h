@@ -93,7 +93,7 @@ int control_loop_run(struct control_loop *loop, struct control *control);
 void control_loop_restart(struct control_loop *loop);
 
 /* Posts a copy of the mail to every data loop. */
-void control_loop_tell(struct control_loop *loop, const struct mail *mail);
+void control_loop_broadcast(struct control_loop *loop, const struct mail *mail);
 
 /* Frees the control loop. Call it after the threads of the data loops have ended. Returns false if
  * a helper thread hangs in a system call, and then the caller must not free `loop`. */

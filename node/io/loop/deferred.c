@@ -152,8 +152,8 @@ bool deferred_wants_sync(const struct deferred *deferred, uint64_t written)
     return deferred->synced.count > 0 && deferred->synced.first_write <= written;
 }
 
-static bool last_of(const struct deferred_list *list, enum effect_kind kind, uint64_t to,
-                    struct after *after)
+static bool merge_conditions(const struct deferred_list *list, enum effect_kind kind, uint64_t to,
+                             struct after *after)
 {
     bool found = false;
 
@@ -169,19 +169,19 @@ static bool last_of(const struct deferred_list *list, enum effect_kind kind, uin
     return found;
 }
 
-bool deferred_last(const struct deferred *deferred, enum effect_kind kind, uint64_t to,
-                   struct after *ret_after)
+bool deferred_find_condition(const struct deferred *deferred, enum effect_kind kind, uint64_t to,
+                             struct after *ret_after)
 {
     struct after after = {0};
-    bool written = last_of(&deferred->written, kind, to, &after);
-    bool synced = last_of(&deferred->synced, kind, to, &after);
+    bool written = merge_conditions(&deferred->written, kind, to, &after);
+    bool synced = merge_conditions(&deferred->synced, kind, to, &after);
 
     if (written || synced)
         *ret_after = after;
     return written || synced;
 }
 
-const struct effect *held_at(const struct deferred *deferred, unsigned index)
+const struct effect *deferred_waiting_at(const struct deferred *deferred, unsigned index)
 {
     if (index < deferred->written.count)
         return &deferred->written.at[index].effect;

@@ -46,12 +46,12 @@ bool deferred_wants_sync(const struct deferred *deferred, uint64_t written);
 /* Looks for waiting effects that have this kind and this receiver, and returns false if there are
  * none. Otherwise it sets `*ret_after` so that an effect with that condition is released only after
  * all of them. */
-MUST_CHECK bool deferred_last(const struct deferred *deferred, enum effect_kind kind, uint64_t to,
-                              struct after *ret_after);
+MUST_CHECK bool deferred_find_condition(const struct deferred *deferred, enum effect_kind kind,
+                                        uint64_t to, struct after *ret_after);
 
 /* Returns the waiting effect with this index, or NULL if the index is past the end. The indexes do
  * not follow the order in which the effects were added. */
-const struct effect *held_at(const struct deferred *deferred, unsigned index);
+const struct effect *deferred_waiting_at(const struct deferred *deferred, unsigned index);
 
 /* Drops all waiting effects. Only those that close a client's connection are kept, and become ready
  * at once. */

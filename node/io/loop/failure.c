@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-int loop_failed(char ret_error[static NODE_ERROR_SIZE], const char *what,
-                const struct address *address, int r)
+int loop_format_error(char ret_error[static NODE_ERROR_SIZE], const char *what,
+                      const struct address *address, int r)
 {
     char text[ADDRESS_TEXT_SIZE] = "";
     const char *remedy = "";

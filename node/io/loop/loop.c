@@ -66,7 +66,7 @@ static void send_on_link(struct loop *loop, const struct effect *effect, struct 
 {
     links_send(&loop->links, effect->to, bytes);
     if (effect->size > 0)
-        links_tell(&loop->links, effect->to, effect->size);
+        links_request_sent_event(&loop->links, effect->to, effect->size);
 }
 
 /* Closes the connection only after all answers to this client, including those that still wait for
@@ -75,7 +75,7 @@ static void close_client(struct loop *loop, const struct effect *effect)
 {
     struct effect later = *effect;
 
-    if (deferred_last(&loop->deferred, EFFECT_CLIENT_SEND, effect->to, &later.after))
+    if (deferred_find_condition(&loop->deferred, EFFECT_CLIENT_SEND, effect->to, &later.after))
         deferred_add(&loop->deferred, &later, bytes_of(NULL, 0));
     else
         client_port_close(&loop->clients, effect->to);
@@ -91,7 +91,7 @@ static void carry_out_now(struct loop *loop, const struct effect *effect, struct
         close_client(loop, effect);
         return;
     case EFFECT_CLIENT_KNOWN:
-        client_port_known(&loop->clients, effect->to);
+        client_port_mark_authorised(&loop->clients, effect->to);
         return;
     case EFFECT_CLIENT_PAUSE:
         client_port_pause(&loop->clients, effect->to);
@@ -176,7 +176,7 @@ static void carry_out_deferred(struct loop *loop)
     while (!loop->ended &&
            deferred_next(&loop->deferred, loop->disk.written, loop->disk.synced, &ready, &bytes)) {
         if (ready->kind == EFFECT_CLIENT_SEND)
-            client_port_promised(&loop->clients, ready->to, bytes.size);
+            client_port_release_promise(&loop->clients, ready->to, bytes.size);
         carry_out_now(loop, ready, bytes);
     }
 }
@@ -215,7 +215,7 @@ static void step(struct loop *loop, struct event *event)
 
 /* Feeds the queued events and the results of disk reads to the core. Unless `all` is set, a few
  * reads may stay queued, so that they can be done together with later ones. */
-static void work_off_events(struct loop *loop, bool all)
+static void feed_queued_events(struct loop *loop, bool all)
 {
     struct event event;
 
@@ -239,7 +239,7 @@ static void on_event(struct feed *feed, struct event *event)
     }
     loop->busy = true;
     step(loop, event);
-    work_off_events(loop, false);
+    feed_queued_events(loop, false);
 }
 
 static void feed(struct loop *loop, enum event_kind kind)
@@ -264,14 +264,14 @@ static bool finish_turn(struct loop *loop)
 
     for (unsigned i = 0; i < TURN_ROUNDS_MAX && !settled && !loop->ended && !loop->stopped; i++) {
         loop->stepped = false;
-        work_off_events(loop, true);
+        feed_queued_events(loop, true);
         feed_event(&loop->feed, (struct event){.kind = EVENT_TURN_END, .again = i > 0});
-        (void)connections_hand_on(&loop->clients.connections);
-        (void)connections_hand_on(&loop->links.connections);
+        (void)connections_process_resumed(&loop->clients.connections);
+        (void)connections_process_resumed(&loop->links.connections);
         if (loop->stepped || loop->ended || loop->disk.coming.count > 0)
             continue;
         flush(loop);
-        links_tell_sent(&loop->links);
+        links_feed_sent_events(&loop->links);
         settled = !loop->stepped && loop->clients.connections.resumed.count == 0 &&
                   (!loop->piled_up || connections_pile_up(&loop->clients.connections));
     }
@@ -297,7 +297,7 @@ static void set_wake(struct loop *loop)
 }
 
 /* After the core has stopped, clients get their remaining answers and an orderly close. */
-static void leave(struct loop *loop)
+static void close_clients_and_stop(struct loop *loop)
 {
     if (!loop->leaving) {
         loop->leaving = true;
@@ -337,7 +337,7 @@ static void on_prepare(struct ev_loop *ev, ev_prepare *watcher, int events)
         return;
     }
     if (loop->stopped) {
-        leave(loop);
+        close_clients_and_stop(loop);
         return;
     }
     connections_reap(&loop->clients.connections);
@@ -402,7 +402,7 @@ static void close_stalled_clients(struct loop *loop, uint64_t now_ms)
     const struct effect *effect;
 
     loop->swept_write = disk->taken;
-    for (unsigned i = 0; stalls && (effect = held_at(&loop->deferred, i)); i++) {
+    for (unsigned i = 0; stalls && (effect = deferred_waiting_at(&loop->deferred, i)); i++) {
         if (effect->kind == EFFECT_CLIENT_SEND &&
             (disk->write_failed || after_is_overdue(effect->after, now_ms)))
             client_port_dismiss(&loop->clients, effect->to, "its answer waits for the disk");
@@ -420,7 +420,7 @@ static void limit_buffers(struct loop *loop)
     loop->disk.helper_bytes_max = limits->reads;
     deferred_shrink(&loop->deferred, limits->spare);
     if (loop->machine == MACHINE_LOOP)
-        allocator_tend(limits);
+        allocator_adjust(limits);
 }
 
 static void on_sweep(struct ev_loop *ev, ev_timer *watcher, int events)
@@ -510,17 +510,17 @@ static int open_ports(struct loop *loop, const struct loop_options *options, cha
                        &loop->sealing);
 
     if (r < 0)
-        return loop_failed(ret_error, "listen_node (TCP)", &options->node_address, r);
+        return loop_format_error(ret_error, "listen_node (TCP)", &options->node_address, r);
     if (options->descriptors_max > 0)
         loop->links.strangers_max = MIN(loop->links.strangers_max, options->descriptors_max);
     r = client_port_init(&loop->clients, &options->client_address, &options->clients,
                          &loop->transfers, &loop->feed);
     if (r < 0)
-        return loop_failed(ret_error, "listen_client", &options->client_address, r);
+        return loop_format_error(ret_error, "listen_client", &options->client_address, r);
     if (options->internal_address.port != 0)
         r = client_port_add_internal(&loop->clients, &options->internal_address);
     if (r < 0)
-        return loop_failed(ret_error, "listen_internal", &options->internal_address, r);
+        return loop_format_error(ret_error, "listen_internal", &options->internal_address, r);
     return 0;
 }
 
@@ -547,7 +547,7 @@ int loop_init(struct loop *loop, const struct loop_options *options,
                           .post = options->post};
     loop->ev = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
     if (!loop->ev)
-        return loop_failed(ret_error, "epoll", NULL, -errno);
+        return loop_format_error(ret_error, "epoll", NULL, -errno);
     mailbox_init(&loop->mailbox, loop->ev, take_mail);
     transfer_queue_init(&loop->transfers, loop->ev, options->ring);
     init_watchers(loop);
@@ -558,7 +558,7 @@ int loop_init(struct loop *loop, const struct loop_options *options,
     loop->disk.data = options->data;
     loop->disk.loops = options->post->count - MACHINE_LOOP;
     loop->disk.segments.open_max = options->descriptors_max;
-    return r < 0 ? loop_failed(ret_error, "helper thread", NULL, r) : 0;
+    return r < 0 ? loop_format_error(ret_error, "helper thread", NULL, r) : 0;
 }
 
 int loop_run(struct loop *loop, struct node *node)
@@ -582,7 +582,7 @@ int loop_run(struct loop *loop, struct node *node)
     return loop->exit_code;
 }
 
-uint64_t loop_turned_us(const struct loop *loop)
+uint64_t loop_last_turn_us(const struct loop *loop)
 {
     return __atomic_load_n(&loop->turned_us, __ATOMIC_RELAXED);
 }

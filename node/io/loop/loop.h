@@ -98,7 +98,7 @@ int loop_run(struct loop *loop, struct node *node);
 /* Returns the time, on the clock of clock_us, at which the loop's last turn ended. The result is 0
  * before the first turn. Any thread may call it to detect a hang, because even an idle loop has
  * many turns a second. */
-uint64_t loop_turned_us(const struct loop *loop);
+uint64_t loop_last_turn_us(const struct loop *loop);
 /* Frees the loop. Returns false if a helper thread hangs in a system call, and then the caller must
  * not free `loop`. */
 MUST_CHECK bool loop_fini(struct loop *loop);
@@ -111,5 +111,5 @@ MUST_CHECK int loop_replace_file(struct data_dir *data, const struct effect *eff
 
 /* Writes the error message for a port or a thread that could not be opened, and returns
  * LOOP_E_FAILED. `what` names the port or thread, `address` may be NULL, and `r` is -errno. */
-int loop_failed(char ret_error[static NODE_ERROR_SIZE], const char *what,
-                const struct address *address, int r);
+int loop_format_error(char ret_error[static NODE_ERROR_SIZE], const char *what,
+                      const struct address *address, int r);

@@ -78,7 +78,7 @@ static void on_hang_check(struct ev_loop *ev, ev_timer *timer, int events)
     (void)events;
     for (unsigned i = 0; i < threads->count; i++) {
         struct thread *thread = threads->all[i];
-        const uint64_t turned_us = loop_turned_us(&thread->loop);
+        const uint64_t turned_us = loop_last_turn_us(&thread->loop);
 
         thread->still_checks = turned_us == thread->seen_turned_us ? thread->still_checks + 1 : 0;
         thread->seen_turned_us = turned_us;

@@ -22,7 +22,7 @@ struct thread {
     struct loop loop;
     struct node *node;
     int exit_code;
-    uint64_t seen_turned_us; /* the result of loop_turned_us at the last check for hangs */
+    uint64_t seen_turned_us; /* the result of loop_last_turn_us at the last check for hangs */
     unsigned still_checks;   /* how many checks in a row have seen that value */
 };
 

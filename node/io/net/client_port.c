@@ -167,15 +167,15 @@ static void on_tls_bytes(struct connection *connection, struct bytes arrived)
     if (!client->base.stream) {
         if (client->base.kind != CLIENT_SILENT || tls_begins(arrived))
             client->stale_bytes = 0; /* they belong to the handshake, not to requests */
-        client_tls_greet(tls, &client->base, arrived);
+        client_tls_receive_handshake(tls, &client->base, arrived);
         return;
     }
     client->stale_records -= stale;
     if (stale > 0)
-        client_tls_open(tls, &client->base, bytes_of(arrived.data, stale), &client->stale_bytes);
+        client_tls_decrypt(tls, &client->base, bytes_of(arrived.data, stale), &client->stale_bytes);
     if (stale < arrived.size)
-        client_tls_open(tls, &client->base, bytes_of(arrived.data + stale, arrived.size - stale),
-                        NULL);
+        client_tls_decrypt(tls, &client->base, bytes_of(arrived.data + stale, arrived.size - stale),
+                           NULL);
 }
 
 /* Plain connections are not `sealed`, and so skip the functions for TLS. */
@@ -232,7 +232,7 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
     client->surplus = clients->connections.count > clients->connections_max;
     connection->stranger = true;
     if (clients->connections.unsent_max < SMALL_SOCKETS_BELOW)
-        net_keep_little(fd);
+        net_shrink_buffers(fd);
     TAILQ_INSERT_TAIL(&clients->strangers, client, in_strangers);
     feed_event(clients->feed, (struct event){.kind = EVENT_CLIENT_OPEN,
                                              .from = connection->id,
@@ -393,15 +393,15 @@ void client_port_promise(struct client_port *clients, uint64_t id, size_t size)
         connection_promise(connection, size);
 }
 
-void client_port_promised(struct client_port *clients, uint64_t id, size_t size)
+void client_port_release_promise(struct client_port *clients, uint64_t id, size_t size)
 {
     struct connection *connection = connection_find(&clients->connections, id);
 
     if (connection)
-        connection_promised(connection, size);
+        connection_release_promise(connection, size);
 }
 
-void client_port_known(struct client_port *clients, uint64_t id)
+void client_port_mark_authorised(struct client_port *clients, uint64_t id)
 {
     struct connection *connection = connection_find(&clients->connections, id);
 

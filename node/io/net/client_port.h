@@ -75,11 +75,12 @@ void client_port_stop(struct client_port *clients);
 void client_port_awake(struct client_port *clients, uint64_t now_ms);
 
 void client_port_send(struct client_port *clients, uint64_t id, struct bytes bytes);
-/* These call connection_promise and connection_promised (connection.h) for the client `id`. */
+/* These call connection_promise and connection_release_promise (connection.h) for the client `id`.
+ */
 void client_port_promise(struct client_port *clients, uint64_t id, size_t size);
-void client_port_promised(struct client_port *clients, uint64_t id, size_t size);
+void client_port_release_promise(struct client_port *clients, uint64_t id, size_t size);
 /* Marks the client as authorised. From now on it is never closed to make room for another one. */
-void client_port_known(struct client_port *clients, uint64_t id);
+void client_port_mark_authorised(struct client_port *clients, uint64_t id);
 void client_port_close(struct client_port *clients, uint64_t id);
 /* Closes the connection like client_port_close. It also logs the reason, because the client cannot
  * be told. */

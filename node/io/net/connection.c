@@ -79,7 +79,7 @@ static void slot_give(struct connections *set, uint64_t id)
 }
 
 /* Watches the socket only while its input could be used. */
-static void arm(struct connection *connection)
+static void update_read_watcher(struct connection *connection)
 {
     bool reads =
         connection->state == CONNECTION_LINGERING ||
@@ -152,7 +152,7 @@ static void note_partial(struct connection *connection, bool progress)
 
 /* Limits the time that one connection's messages take in a turn. Once that time is used up, its
  * remaining messages wait for the next turn, behind the other connections. */
-static void check_share(struct connection *connection, unsigned handed, uint64_t *began_us)
+static void check_time_share(struct connection *connection, unsigned handed, uint64_t *began_us)
 {
     uint64_t now_us;
 
@@ -169,7 +169,7 @@ static void check_share(struct connection *connection, unsigned handed, uint64_t
 
 /* Cuts messages off what arrived and hands them on, until none is complete or the core pauses the
  * connection. */
-static bool hand_on(struct connection *connection, struct bytes arrived)
+static bool process_input(struct connection *connection, struct bytes arrived)
 {
     const struct connection_type *type = connection->set->type;
     struct bytes rest = input_add(&connection->input, arrived);
@@ -189,18 +189,18 @@ static bool hand_on(struct connection *connection, struct bytes arrived)
             break;
         }
         type->on_message(connection, message);
-        check_share(connection, ++handed, &began_us);
+        check_time_share(connection, ++handed, &began_us);
     }
     input_keep(&connection->input, rest);
     if (connection->state == CONNECTION_ENDED)
         return handed > 0;
     if (connection->granted > 0 && handed > 0)
-        connection_used_grant(connection);
+        connection_complete_grant(connection);
     if (connection->input.need > 0)
         connection_ask_grant(connection, blocked(connection));
     connections_shrink(connection->set, &connection->input.kept);
     note_partial(connection, handed > 0);
-    arm(connection);
+    update_read_watcher(connection);
     connection_count_kept(connection);
     return handed > 0;
 }
@@ -213,11 +213,11 @@ void connection_receive(struct connection *connection, struct bytes content)
      * instead of being copied into the buffer. */
     if (connection->state == CONNECTION_OPEN && kept > 0 && need > kept &&
         content.size >= need - kept + LARGE_SIZE) {
-        (void)hand_on(connection, bytes_of(content.data, need - kept));
+        (void)process_input(connection, bytes_of(content.data, need - kept));
         content = bytes_of(content.data + (need - kept), content.size - (need - kept));
     }
     if (connection->state == CONNECTION_OPEN)
-        (void)hand_on(connection, content);
+        (void)process_input(connection, content);
 }
 
 /* No complete message can be left in the input buffer, because a blocked connection is not read. */
@@ -228,7 +228,7 @@ static void on_half_close(struct connection *connection)
     connection_return_grant(connection);
     connection_count_kept(connection);
     connection->partial_since_ms = 0;
-    arm(connection);
+    update_read_watcher(connection);
     connection->set->type->on_finished(connection);
 }
 
@@ -270,7 +270,7 @@ static void linger(struct connection *connection)
         connection_end(connection, 0);
         return;
     }
-    arm(connection);
+    update_read_watcher(connection);
 }
 
 static void note_resumed(struct connection *connection)
@@ -295,7 +295,7 @@ void connection_after_send(struct connection *connection)
         connection->closing_since_ms = now_ms();
     if (connection->state == CONNECTION_FLUSHING && connection_queued(connection) == 0 &&
         set->type->seal_end)
-        set->type->seal_end(connection, output_open(&connection->output));
+        set->type->seal_end(connection, output_buffer(&connection->output));
     if (connection_queued(connection) == 0) {
         ev_io_stop(set->loop, &connection->writer);
         connections_shrink(set, &connection->output.queue);
@@ -323,7 +323,7 @@ void connection_seal(struct connection *connection)
         output_pending(&connection->output).size >= SEAL_SIZE)
         return;
     content.size = MIN(content.size, (size_t)SEAL_SIZE);
-    connection->set->type->seal(connection, content, output_open(&connection->output));
+    connection->set->type->seal(connection, content, output_buffer(&connection->output));
     output_sent(&connection->content, content.size);
     connection_count_unsent(connection);
 }
@@ -341,7 +341,7 @@ static void on_dialled(struct connection *connection)
     }
     connection->state = CONNECTION_OPEN;
     ev_io_stop(connection->set->loop, &connection->writer);
-    arm(connection);
+    update_read_watcher(connection);
     connection->set->type->on_dialled(connection);
 }
 
@@ -377,7 +377,7 @@ struct connection *connection_new(struct connections *set, int fd, const struct 
     ev_io_init(&connection->writer, on_writable, fd, EV_WRITE);
     if (state == CONNECTION_DIALLING)
         ev_io_start(set->loop, &connection->writer);
-    arm(connection);
+    update_read_watcher(connection);
     return connection;
 }
 
@@ -410,7 +410,7 @@ static bool reserve_output(struct connection *connection, size_t more)
     return true;
 }
 
-static void note_sent(struct connection *connection)
+static void note_queued(struct connection *connection)
 {
     struct connections *set = connection->set;
 
@@ -421,7 +421,7 @@ static void note_sent(struct connection *connection)
 
 static struct buffer *open_content(struct connection *connection)
 {
-    return output_open(connection->sealed ? &connection->content : &connection->output);
+    return output_buffer(connection->sealed ? &connection->content : &connection->output);
 }
 
 void connection_promise(struct connection *connection, size_t size)
@@ -430,10 +430,10 @@ void connection_promise(struct connection *connection, size_t size)
     if (size > connection->set->unsent_max / 2)
         connection_note_oversized(connection, size);
     if (connection->state != CONNECTION_ENDED)
-        note_sent(connection);
+        note_queued(connection);
 }
 
-void connection_promised(struct connection *connection, size_t size)
+void connection_release_promise(struct connection *connection, size_t size)
 {
     assert(connection->promised >= size);
     connection->promised -= size;
@@ -449,7 +449,7 @@ void connection_send(struct connection *connection, struct bytes bytes)
     buffer_append(open_content(connection), bytes.data, bytes.size);
     if (bytes.size > connection->set->unsent_max / 2)
         connection_note_oversized(connection, bytes.size);
-    note_sent(connection);
+    note_queued(connection);
 }
 
 void connection_send_frame(struct connection *connection, struct bytes content)
@@ -463,20 +463,20 @@ void connection_send_frame(struct connection *connection, struct bytes content)
         content = connection_send_large(connection, content);
         buffer_append(open_content(connection), content.data, content.size);
     }
-    note_sent(connection);
+    note_queued(connection);
 }
 
-struct buffer *connection_wire(struct connection *connection)
+struct buffer *connection_raw_output(struct connection *connection)
 {
     note_dirty(connection);
-    return output_open(&connection->output);
+    return output_buffer(&connection->output);
 }
 
 void connection_pause(struct connection *connection)
 {
     connection->paused = true;
     connection->partial_since_ms = 0;
-    arm(connection);
+    update_read_watcher(connection);
 }
 
 void connection_resume(struct connection *connection)
@@ -488,7 +488,7 @@ void connection_resume(struct connection *connection)
 void connection_hold(struct connection *connection, bool held)
 {
     connection->held = held;
-    arm(connection);
+    update_read_watcher(connection);
 }
 
 void connection_close(struct connection *connection)
@@ -498,7 +498,7 @@ void connection_close(struct connection *connection)
     } else if (connection->state == CONNECTION_OPEN) {
         connection->state = CONNECTION_FLUSHING;
         connection->closing_since_ms = now_ms();
-        arm(connection);
+        update_read_watcher(connection);
         note_dirty(connection);
     }
 }
@@ -512,7 +512,7 @@ void connections_close_all(struct connections *set)
 }
 
 /* The list may grow during the walk. New entries are handled in the same walk. */
-bool connections_hand_on(struct connections *set)
+bool connections_process_resumed(struct connections *set)
 {
     bool any = false;
 
@@ -522,7 +522,7 @@ bool connections_hand_on(struct connections *set)
         if (!connection || connection->state == CONNECTION_ENDED)
             continue;
         connection->resumed = false;
-        any = hand_on(connection, bytes_of(NULL, 0)) || any;
+        any = process_input(connection, bytes_of(NULL, 0)) || any;
     }
     set->resumed.count = 0;
     return any;

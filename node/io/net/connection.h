@@ -169,14 +169,14 @@ void connection_send(struct connection *connection, struct bytes bytes);
  * reading requests, and such answers would pile up without a limit. */
 void connection_promise(struct connection *connection, size_t size);
 /* Undoes connection_promise. Call it just before the answer is sent. */
-void connection_promised(struct connection *connection, size_t size);
+void connection_release_promise(struct connection *connection, size_t size);
 void connection_send_frame(struct connection *connection, struct bytes content);
 /* Splits decrypted input into messages, and calls on_message for each. The callback on_bytes calls
  * this. */
 void connection_receive(struct connection *connection, struct bytes content);
 /* Returns the buffer for bytes that go to the socket as they are, such as those of a handshake.
  * They are sent before any queued content that is not encrypted yet. */
-struct buffer *connection_wire(struct connection *connection);
+struct buffer *connection_raw_output(struct connection *connection);
 void connection_pause(struct connection *connection);
 void connection_resume(struct connection *connection);
 /* Pauses or resumes reading for the owner, independently of the core's pauses. */
@@ -208,7 +208,7 @@ struct bytes connection_send_large(struct connection *connection, struct bytes b
 void connection_ask_grant(struct connection *connection, bool blocked);
 void connection_return_grant(struct connection *connection);
 /* Releases the grant of a connection whose message is complete. */
-void connection_used_grant(struct connection *connection);
+void connection_complete_grant(struct connection *connection);
 void connections_give_grants(struct connections *set);
 void connections_limit_unsent(struct connections *set);
 void connection_note_oversized(struct connection *connection, size_t size);
@@ -217,7 +217,7 @@ size_t connection_queued(const struct connection *connection);
 
 /* Returns true if incomplete messages, with `more` bytes added, take over a quarter of their limit.
  * Reads are then kept small, and large messages need a grant. */
-static inline bool connections_keep_much(const struct connections *set, size_t more)
+static inline bool connections_buffer_much_input(const struct connections *set, size_t more)
 {
     return set->granted_max > 0 && set->kept + more > set->kept_max / 4;
 }
@@ -253,7 +253,7 @@ void connections_close_all(struct connections *set);
 
 /* The loop ends a turn with the next three functions, in this order. The first one processes the
  * buffered input of the connections that were resumed, and returns true if it found a message. */
-bool connections_hand_on(struct connections *set);
+bool connections_process_resumed(struct connections *set);
 /* Gives the connections with queued output to the transfer queue. */
 void connections_flush(struct connections *set);
 /* Frees the connections that have ended. Call it after transfer_queue_send. */

@@ -36,7 +36,8 @@ static bool has_room(const struct connections *set, const struct connection *con
 
 static bool needs_grant(const struct connections *set, size_t size)
 {
-    return connections_keep_much(set, size) || set->granted + set->kept + size > set->intake;
+    return connections_buffer_much_input(set, size) ||
+           set->granted + set->kept + size > set->intake;
 }
 
 static void grant(struct connection *connection)
@@ -94,7 +95,7 @@ void connection_return_grant(struct connection *connection)
     *kept = rest;
 }
 
-void connection_used_grant(struct connection *connection)
+void connection_complete_grant(struct connection *connection)
 {
     connection->set->halvings -= connection->set->halvings > 0;
     connection_return_grant(connection);

@@ -32,7 +32,7 @@ struct bytes connection_send_large(struct connection *connection, struct bytes b
         return bytes;
     connection_seal(connection);
     if (connection->state == CONNECTION_OPEN)
-        connection->set->type->seal(connection, bytes, output_open(&connection->output));
+        connection->set->type->seal(connection, bytes, output_buffer(&connection->output));
     if (connection->state == CONNECTION_OPEN)
         output_sent(&connection->output, send_now(connection, output_pending(&connection->output)));
     return bytes_of(NULL, 0);

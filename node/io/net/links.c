@@ -143,7 +143,7 @@ static void start_handshake(struct link *link)
                                           .keys = &link->keys,
                                           .cluster_name = sealing->cluster_name,
                                           .ephemeral_secret = ephemeral},
-                 connection_wire(&link->connection));
+                 connection_raw_output(&link->connection));
     explicit_bzero(ephemeral, sizeof(ephemeral));
 }
 
@@ -167,7 +167,7 @@ static bool has_key(struct link *link)
     return key_ring_find(ring, channel_key_id(&link->channel)) != NULL;
 }
 
-static void on_open(struct link *link)
+static void on_handshake_done(struct link *link)
 {
     uint64_t proven = channel_peer_id(&link->channel);
     char why[WHY_SIZE];
@@ -198,9 +198,10 @@ static void on_bytes(struct connection *connection, struct bytes arrived)
     if (!link->begun)
         start_handshake(link);
     buffer_clear(&links->content);
-    r = channel_receive(&link->channel, arrived, &links->content, connection_wire(connection));
+    r = channel_receive(&link->channel, arrived, &links->content,
+                        connection_raw_output(connection));
     if (link->phase == LINK_SHAKING && channel_is_open(&link->channel))
-        on_open(link);
+        on_handshake_done(link);
     if (links->content.size > 0 && link->phase == LINK_UP)
         connection_receive(connection, buffer_bytes(&links->content));
     if (connection->input.kept.size > 0 && link->phase == LINK_UP && link->peer)
@@ -433,7 +434,7 @@ void links_send(struct links *links, uint64_t id, struct bytes content)
         connection_send_frame(connection, content);
 }
 
-void links_tell(struct links *links, uint64_t id, uint64_t size)
+void links_request_sent_event(struct links *links, uint64_t id, uint64_t size)
 {
     struct connection *connection = connection_find(&links->connections, id);
 
@@ -443,7 +444,7 @@ void links_tell(struct links *links, uint64_t id, uint64_t size)
     links->telling = true;
 }
 
-void links_tell_sent(struct links *links)
+void links_feed_sent_events(struct links *links)
 {
     struct connections *set = &links->connections;
     bool telling = links->telling;

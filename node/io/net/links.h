@@ -39,10 +39,10 @@ void links_open(struct links *links, uint64_t peer, unsigned lane, const struct 
 void links_send(struct links *links, uint64_t id, struct bytes content);
 /* Requests an EVENT_LINK_SENT for the time when nearly all of the link's output has been sent. That
  * event reports the sum of the `size` of all such requests. */
-void links_tell(struct links *links, uint64_t id, uint64_t size);
+void links_request_sent_event(struct links *links, uint64_t id, uint64_t size);
 /* Feeds the requested EVENT_LINK_SENT for each link that has sent nearly all of its output. Call it
  * after a flush. */
-void links_tell_sent(struct links *links);
+void links_feed_sent_events(struct links *links);
 void links_prefer_aes(struct links *links, uint64_t id);
 /* Closes the link after its queued output has been sent. */
 void links_close(struct links *links, uint64_t id);

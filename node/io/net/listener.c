@@ -13,7 +13,7 @@
 enum { ACCEPTS_PER_TURN = 64 };
 static const double rest_s = 0.5;
 
-static void rest(struct listener *listener, const char *why)
+static void pause_accepting(struct listener *listener, const char *why)
 {
     log_write(LOG_WARNING, "accept-paused port=%s reason=\"%s\"", listener->name, why);
     ev_io_stop(listener->loop, &listener->ready);
@@ -29,7 +29,7 @@ static bool accept_one(struct listener *listener)
     int fd;
 
     if (listener->has_room && !listener->has_room(listener)) {
-        rest(listener, "no room for more connections");
+        pause_accepting(listener, "no room for more connections");
         return false;
     }
     fd = accept4(listener->fd, (struct sockaddr *)&socket, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
@@ -39,7 +39,7 @@ static bool accept_one(struct listener *listener)
         return true;
     }
     if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)
-        rest(listener, strerror(errno));
+        pause_accepting(listener, strerror(errno));
     return false; /* otherwise the backlog is empty */
 }
 

@@ -207,7 +207,7 @@ void net_tune(int fd)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof(count));
 }
 
-void net_keep_little(int fd)
+void net_shrink_buffers(int fd)
 {
     const int size = SMALL_SOCKET_SIZE;
 

@@ -39,7 +39,7 @@ int net_try_address(const struct address *address);
 void net_tune(int fd);
 /* Shrinks the socket's buffers. By default the kernel keeps megabytes for each direction, and a
  * control group may count them. */
-void net_keep_little(int fd);
+void net_shrink_buffers(int fd);
 
 /* Returns how many received bytes wait in the socket. */
 size_t net_unread(int fd);

@@ -27,7 +27,7 @@ static uint64_t age_ms(const struct connection *connection, uint64_t now_ms)
 
 /* Returns the connection whose incomplete message has the largest product of size and age. Age
  * counts because a healthy sender completes its message soon. */
-static struct connection *idlest(const struct connections *set)
+static struct connection *worst_input_holder(const struct connections *set)
 {
     uint64_t now_ms = clock_us() / 1000, most = 0;
     struct connection *found = NULL;
@@ -56,7 +56,7 @@ void connection_count_kept(struct connection *connection)
     set->kept += now - connection->kept;
     connection->kept = now;
     while (!ended && set->kept_max > 0 && set->kept > set->kept_max) {
-        struct connection *other = idlest(set);
+        struct connection *other = worst_input_holder(set);
 
         assert(other != NULL);
         if (other->kept == set->kept)

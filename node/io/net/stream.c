@@ -133,7 +133,7 @@ struct bytes output_pending(const struct output *output)
 }
 
 /* The buffer is compacted only when most of it was sent, so each byte moves once. */
-struct buffer *output_open(struct output *output)
+struct buffer *output_buffer(struct output *output)
 {
     if (output->sent > output->queue.size / 2) {
         buffer_consume(&output->queue, output->sent);

@@ -65,7 +65,7 @@ struct output {
 
 struct bytes output_pending(const struct output *output);
 /* Returns the buffer to append to. This invalidates earlier results of output_pending. */
-struct buffer *output_open(struct output *output);
+struct buffer *output_buffer(struct output *output);
 void output_sent(struct output *output, size_t size);
 /* Moves the unsent bytes into a smaller buffer if they fill less than a third of the current
  * one. */

@@ -10,8 +10,8 @@ enum { SEND_FLAGS = MSG_NOSIGNAL | MSG_DONTWAIT };
 
 #ifdef SHOAL_WITHOUT_LIBURING
 /* No ring can be made, so this is never called. */
-static unsigned through_ring(struct io_uring *ring, enum transfer_direction direction,
-                             struct transfer *transfers, unsigned count)
+static unsigned transfer_with_ring(struct io_uring *ring, enum transfer_direction direction,
+                                   struct transfer *transfers, unsigned count)
 {
     (void)ring;
     (void)direction;
@@ -69,7 +69,7 @@ static int submit(struct io_uring *ring)
     return taken;
 }
 
-static void make_empty(struct io_uring_sqe *entry)
+static void make_no_op(struct io_uring_sqe *entry)
 {
     io_uring_prep_nop(entry);
     io_uring_sqe_set_data(entry, NULL);
@@ -78,8 +78,8 @@ static void make_empty(struct io_uring_sqe *entry)
 /* Carries out the transfers with io_uring, and returns how many are done. A kernel that is short of
  * memory leaves some entries in the queue. Those are turned into no-ops, because the caller repeats
  * their transfers with plain system calls. */
-static unsigned through_ring(struct io_uring *ring, enum transfer_direction direction,
-                             struct transfer *transfers, unsigned count)
+static unsigned transfer_with_ring(struct io_uring *ring, enum transfer_direction direction,
+                                   struct transfer *transfers, unsigned count)
 {
     struct io_uring_sqe *entries[TRANSFERS_MAX];
     unsigned done;
@@ -94,7 +94,7 @@ static unsigned through_ring(struct io_uring *ring, enum transfer_direction dire
     r = submit(ring);
     done = (unsigned)MAX(r, 0);
     for (unsigned i = done; i < count; i++)
-        make_empty(entries[i]);
+        make_no_op(entries[i]);
     return done;
 }
 
@@ -108,7 +108,7 @@ int transfer_ring_new(struct io_uring **ret_ring)
         mem_free(ring);
         return r;
     }
-    make_empty(io_uring_get_sqe(ring)); /* a seccomp filter may let a ring be made, but not used */
+    make_no_op(io_uring_get_sqe(ring)); /* a seccomp filter may let a ring be made, but not used */
     r = submit(ring);
     if (r < 0) {
         transfer_ring_free(ring);
@@ -133,7 +133,7 @@ void transfer_all(struct io_uring *ring, enum transfer_direction direction,
 
     assert(count <= TRANSFERS_MAX);
     if (ring && count > 1) /* for one transfer the plain call is cheaper */
-        done = through_ring(ring, direction, transfers, count);
+        done = transfer_with_ring(ring, direction, transfers, count);
     for (struct transfer *at = transfers + done; at < transfers + count; at++) {
         at->result = direction == TRANSFER_SEND ? send(at->fd, at->data, at->size, SEND_FLAGS)
                                                 : recv(at->fd, at->data, at->size, MSG_DONTWAIT);

@@ -26,7 +26,7 @@ static size_t read_size(const struct connection *connection)
 
     if (connection->opening)
         return READ_OPENING;
-    if (connection->granted > 0 || connections_keep_much(set, 0))
+    if (connection->granted > 0 || connections_buffer_much_input(set, 0))
         share = 0;
     share = set->curbed ? READ_CURBED : MAX(share, (size_t)READ_SIZE_MIN);
     if (set->granted_max > 0 && set->kept > set->kept_max / 2)

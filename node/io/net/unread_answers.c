@@ -35,7 +35,7 @@ void connection_note_oversized(struct connection *connection, size_t size)
     set->oversized = size;
 }
 
-static struct connection *greediest(const struct connections *set)
+static struct connection *worst_output_holder(const struct connections *set)
 {
     struct connection *most = NULL;
 
@@ -55,7 +55,7 @@ static struct connection *greediest(const struct connections *set)
 void connections_limit_unsent(struct connections *set)
 {
     while (set->unsent > set->unsent_max && set->unsent - oversized_rest(set) > set->unsent_max) {
-        struct connection *connection = greediest(set);
+        struct connection *connection = worst_output_holder(set);
 
         if (connection_queued(connection) > 0 && !ev_is_active(&connection->writer)) {
             transfer_queue_send_alone(connection);

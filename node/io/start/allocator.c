@@ -18,7 +18,7 @@ void allocator_start(uint64_t memory_max)
         (void)prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
 }
 
-void allocator_tend(const struct buffer_limits *limits)
+void allocator_adjust(const struct buffer_limits *limits)
 {
     if (limits->room < AMPLE_ROOM)
         mem_keep_little(limits->room / LARGE_PART, 4 * limits->spare);

@@ -11,4 +11,4 @@
 void allocator_start(uint64_t memory_max);
 /* Makes the allocator return freed memory to the system sooner if little is left for buffers. Call
  * it periodically from one loop's thread, with that loop's limits. */
-void allocator_tend(const struct buffer_limits *limits);
+void allocator_adjust(const struct buffer_limits *limits);

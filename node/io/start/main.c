@@ -116,7 +116,7 @@ static int make_token(const struct auth_file_order *order)
     CLEANUP(buffer_fini) struct buffer line = {0};
     char error[NODE_ERROR_SIZE];
 
-    if (auth_file_make(order, &line, &token, error) != 0)
+    if (auth_file_make_token(order, &line, &token, error) != 0)
         return fail(error);
     if (order->file)
         return save_token(order->file, &token, &line);
@@ -181,7 +181,8 @@ static int print_config(struct config *config)
     return usable ? r : fail(error);
 }
 
-static int act(const struct config_arguments *arguments, struct setup_settings *settings)
+static int run_or_print_config(const struct config_arguments *arguments,
+                               struct setup_settings *settings)
 {
     struct config *config = &settings->config;
     char error[CONFIG_ERROR_SIZE];
@@ -230,7 +231,7 @@ static int configure(const struct config_arguments *arguments, int count, char *
     if (setup_check_names(config, error) != 0)
         r = fail(error);
     if (r == EXIT_SUCCESS)
-        r = act(arguments, &settings);
+        r = run_or_print_config(arguments, &settings);
     config_fini(config);
     return r;
 }

@@ -34,9 +34,9 @@ static int reload_keys(struct control_loop *loop, char *ret_error)
     if (r == 0) {
         log_write(LOG_INFO, "keys-changed keys=%s hint=\"the first is used, all are understood\"",
                   ids);
-        control_loop_tell(loop,
-                          &(struct mail){.kind = MAIL_KEYS,
-                                         .bytes = bytes_of(&loop->sealing->ring, sizeof(ring))});
+        control_loop_broadcast(
+            loop, &(struct mail){.kind = MAIL_KEYS,
+                                 .bytes = bytes_of(&loop->sealing->ring, sizeof(ring))});
         sealing_feed_keys(loop->sealing, &loop->feed);
     } else if (r == SEALING_E_SAME) {
         log_write(LOG_INFO, "keys-unchanged keys=%s", ids);
@@ -58,12 +58,12 @@ static int reload_tokens(struct control_loop *loop, char *ret_error)
             LOG_ERROR,
             "tokens-unusable reason=\"%s\" hint=\"the old tokens stay valid, revoked ones too\"",
             ret_error);
-        control_loop_tell(loop, &(struct mail){.kind = MAIL_TOKENS,
-                                               .code = EINVAL,
-                                               .bytes = bytes_of_string(ret_error)});
+        control_loop_broadcast(loop, &(struct mail){.kind = MAIL_TOKENS,
+                                                    .code = EINVAL,
+                                                    .bytes = bytes_of_string(ret_error)});
         return NODE_E_CONFIG;
     }
-    control_loop_tell(loop, &(struct mail){.kind = MAIL_TOKENS, .bytes = buffer_bytes(&text)});
+    control_loop_broadcast(loop, &(struct mail){.kind = MAIL_TOKENS, .bytes = buffer_bytes(&text)});
     return 0;
 }
 

@@ -215,7 +215,7 @@ static int open_data(struct setup *setup, char *ret_error)
     if (read_file(&setup->data, NODE_FILE_CLUSTER, &setup->cluster, &setup->node.cluster_file) != 0)
         return node_refuse(ret_error, "a file in %s cannot be read: see above", config->data_dir);
     r = stores_prepare(&setup->data, &setup->node, &setup->copy, ret_error);
-    return r == 0 ? setup_open_gossiping(setup, ret_error) : r;
+    return r == 0 ? setup_open_stores_with_gossip(setup, ret_error) : r;
 }
 
 static struct address loop_address(const struct setup *setup, struct address address, unsigned loop)
@@ -394,7 +394,7 @@ static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error
     }
     if (r < 0) {
         mem_free(TAKE(setup->admin));
-        return loop_failed(ret_error, "listen_admin", &setup->admin_address, r);
+        return loop_format_error(ret_error, "listen_admin", &setup->admin_address, r);
     }
     if (!address_is_loopback(&setup->admin_address)) {
         log_write(LOG_WARNING,
@@ -404,7 +404,7 @@ static int open_admin(struct setup *setup, struct ev_loop *loop, char *ret_error
     }
     setup->admin->certificates = setup->options.control.certificates;
     admin_start(setup->admin);
-    snapshots_name_admin(&setup->snapshots, &setup->admin_address);
+    snapshots_set_admin_address(&setup->snapshots, &setup->admin_address);
     log_write(LOG_INFO, "admin listen_admin=%s", listen);
     return 0;
 }

@@ -134,7 +134,8 @@ void setup_log_warnings(const struct config *config);
 MUST_CHECK int setup_open_stores(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
 /* Calls setup_open_stores, and meanwhile gossips its progress to the other members. If the operator
  * stops the node, it returns 0 and sets `stopped`. */
-MUST_CHECK int setup_open_gossiping(struct setup *setup, char ret_error[static NODE_ERROR_SIZE]);
+MUST_CHECK int setup_open_stores_with_gossip(struct setup *setup,
+                                             char ret_error[static NODE_ERROR_SIZE]);
 
 /* Runs the node until it has stopped, and returns its exit code. If the node cannot start, it
  * returns a negative value, with a message in `ret_error`. */

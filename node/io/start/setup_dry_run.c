@@ -10,7 +10,7 @@ static int check_local(const char *setting, const struct address *address, char 
 {
     const int r = address->port == 0 ? 0 : net_try_address(address);
 
-    return r < 0 ? loop_failed(ret_error, setting, address, r) : 0;
+    return r < 0 ? loop_format_error(ret_error, setting, address, r) : 0;
 }
 
 /* Checks the data directory. It creates a control only to let that compare the settings with those

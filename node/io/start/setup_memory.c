@@ -11,7 +11,7 @@
 /* The least memory that a loop needs for its smallest buffers and its share of the keys. */
 enum { LOOP_MEMORY_MIN = 48 << 20 };
 
-static uint64_t if_chosen(const struct config *config, const char *key, uint64_t value)
+static uint64_t value_if_configured(const struct config *config, const char *key, uint64_t value)
 {
     return config_is_default(config, key) ? 0 : value;
 }
@@ -24,9 +24,11 @@ void setup_memory(struct setup *setup)
     if (node->memory_max == 0)
         node->memory_max = memory_limit_read(node->nodes_per_machine) / 4 * 3;
     node->store.memory_bytes = memory_limit_read(node->nodes_per_machine);
-    node->chosen.inflight = if_chosen(config, "inflight_bytes_max", node->inflight_bytes_max);
-    node->chosen.client = if_chosen(config, "client_bytes_max", node->client_bytes_max);
-    node->chosen.unsynced = if_chosen(config, "unsynced_bytes_max", node->store.unsynced_bytes_max);
+    node->chosen.inflight =
+        value_if_configured(config, "inflight_bytes_max", node->inflight_bytes_max);
+    node->chosen.client = value_if_configured(config, "client_bytes_max", node->client_bytes_max);
+    node->chosen.unsynced =
+        value_if_configured(config, "unsynced_bytes_max", node->store.unsynced_bytes_max);
 }
 
 static void warn_above_share(const char *key, uint64_t chosen, uint64_t share)

@@ -54,7 +54,7 @@ static void note_progress(struct early_run *run)
                            total ? (unsigned)(1000 * MIN(read, total) / total) : 0);
 }
 
-static void on_look(struct ev_loop *ev, ev_timer *timer, int events)
+static void on_progress_timer(struct ev_loop *ev, ev_timer *timer, int events)
 {
     struct early_run *run = CONTAINER_OF(timer, struct early_run, look);
 
@@ -66,8 +66,8 @@ static void on_look(struct ev_loop *ev, ev_timer *timer, int events)
         timer_start(ev, timer, LOOK_MS / 1e3);
 }
 
-static int put_reload_off(struct settings_reloader *reloader, struct control_loop *loop,
-                          char *ret_error)
+static int postpone_reload(struct settings_reloader *reloader, struct control_loop *loop,
+                           char *ret_error)
 {
     (void)loop;
     CONTAINER_OF(reloader, struct early_run, reloader)->reload_waits = true;
@@ -83,7 +83,7 @@ static struct control_loop_options options_for(struct early_run *run)
     run->sealing = run->setup->sealing;
     random_fill(&run->sealing.run, sizeof(run->sealing.run));
     run->post.count = MACHINE_LOOP;
-    run->reloader.reload = put_reload_off;
+    run->reloader.reload = postpone_reload;
     options.sealing = &run->sealing;
     options.post = &run->post;
     options.settings = &run->reloader;
@@ -107,7 +107,7 @@ static bool gossip_and_join(struct early_run *run)
     if (control_new(&run->config, no_states, &run->control, error) == 0 &&
         control_loop_init(&run->loop, &options, error) == 0) {
         note_progress(run);
-        ev_init(&run->look, on_look);
+        ev_init(&run->look, on_progress_timer);
         timer_start(run->loop.ev, &run->look, LOOK_MS / 1e3);
         (void)control_loop_run(&run->loop, run->control);
         ev_timer_stop(run->loop.ev, &run->look);
@@ -134,7 +134,7 @@ static bool ends_soon(const struct early_run *run)
     return run->ended;
 }
 
-int setup_open_gossiping(struct setup *setup, char ret_error[static NODE_ERROR_SIZE])
+int setup_open_stores_with_gossip(struct setup *setup, char ret_error[static NODE_ERROR_SIZE])
 {
     struct early_run *run = mem_alloc(sizeof(*run));
     bool released = true;

@@ -115,7 +115,8 @@ static void tell_threads(struct setup *setup, struct control_loop *control)
             control->post->boxes[MACHINE_LOOP + i],
             &(struct mail){.kind = MAIL_OPTIONS, .bytes = bytes_of(options, sizeof(*options))});
     }
-    control_loop_tell(control, &(struct mail){.kind = MAIL_SETTINGS, .bytes = buffer_bytes(&live)});
+    control_loop_broadcast(control,
+                           &(struct mail){.kind = MAIL_SETTINGS, .bytes = buffer_bytes(&live)});
     feed_event(&control->feed,
                (struct event){.kind = EVENT_SETTINGS, .bytes = buffer_bytes(&live)});
     control->stop_timeout_ms = share.stop_timeout_ms;
@@ -176,8 +177,8 @@ void setup_tell_report(const struct setup *setup, struct control_loop *loop)
 {
     const struct reload_report *report = &setup->settings->report;
 
-    control_loop_tell(loop, &(struct mail){.kind = MAIL_SETTINGS_READ,
-                                           .bytes = bytes_of(report, sizeof(*report))});
+    control_loop_broadcast(loop, &(struct mail){.kind = MAIL_SETTINGS_READ,
+                                                .bytes = bytes_of(report, sizeof(*report))});
 }
 
 int setup_reload(struct settings_reloader *reloader, struct control_loop *loop, char *ret_error)

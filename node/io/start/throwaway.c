@@ -377,7 +377,7 @@ static bool announce(const struct throwaway *cluster)
 
 /* A test stops and starts a node with a line such as `stop 2` or `start 2`. The line is printed
  * again when the order has been carried out. Other lines are ignored. */
-static int obey(struct throwaway *cluster, struct bytes line, char *ret_error)
+static int run_input_command(struct throwaway *cluster, struct bytes line, char *ret_error)
 {
     for (unsigned i = 0; i < NODES; i++) {
         char stop[32], start[32];
@@ -402,8 +402,9 @@ static int take_input(struct throwaway *cluster, const char *input, size_t size,
 
     for (size_t i = 0; i < size && r == 0; i++) {
         if (input[i] == '\n') {
-            r = obey(cluster, (struct bytes){(const uint8_t *)cluster->order, cluster->order_size},
-                     ret_error);
+            r = run_input_command(
+                cluster, (struct bytes){(const uint8_t *)cluster->order, cluster->order_size},
+                ret_error);
             cluster->order_size = 0;
         } else if (cluster->order_size < sizeof(cluster->order)) {
             cluster->order[cluster->order_size++] = input[i];

@@ -34,8 +34,8 @@ static void note_advertised_name(struct certificates *certificates)
         tls_names_add(&served->names, served->context, host);
 }
 
-void certificates_reached(struct certificates *certificates, const struct tls_stream *stream,
-                          int fd)
+void certificates_note_used_name(struct certificates *certificates, const struct tls_stream *stream,
+                                 int fd)
 {
     mutex_lock(&certificates->mutex);
     tls_names_note(&certificates->served.names, certificates->served.context, stream, fd);

@@ -40,8 +40,8 @@ MUST_CHECK int certificates_reload(struct certificates *certificates,
 struct tls_stream *certificates_accept(struct certificates *certificates, bool anonymous);
 /* Records the name or address under which a client has reached this node, so that later
  * certificates can be checked for it. Call it after the handshake on the socket `fd`. */
-void certificates_reached(struct certificates *certificates, const struct tls_stream *stream,
-                          int fd);
+void certificates_note_used_name(struct certificates *certificates, const struct tls_stream *stream,
+                                 int fd);
 /* Fills in the report's fields about the certificate. It leaves those about connections alone. */
 void certificates_report(struct certificates *certificates, struct tls_report *report);
 void certificates_metrics_text(struct certificates *certificates, struct buffer *text);

@@ -56,7 +56,7 @@ static void report(struct client_tls *tls)
     feed_event(tls->feed, (struct event){.kind = EVENT_TLS, .bytes = bytes_of(&now, sizeof(now))});
 }
 
-static void become(struct client_tls *tls, struct tls_client *client, enum client_kind kind)
+static void set_kind(struct client_tls *tls, struct tls_client *client, enum client_kind kind)
 {
     if (client->kind == CLIENT_WAITING)
         TAILQ_REMOVE(&tls->waiting, client, in_waiting);
@@ -82,17 +82,17 @@ static void turn_away(struct client_tls *tls, struct tls_client *client, const c
 }
 
 /* Sends what OpenSSL has made, such as its part of the handshake or an alert. */
-static void send_wire(struct tls_client *client, struct buffer *wire)
+static void queue_raw_output(struct tls_client *client, struct buffer *wire)
 {
     if (wire->size > 0 && client->connection.state == CONNECTION_OPEN)
-        buffer_append(connection_wire(&client->connection), wire->data, wire->size);
+        buffer_append(connection_raw_output(&client->connection), wire->data, wire->size);
     buffer_fini(wire);
 }
 
 /* --- records --- */
 
-void client_tls_open(struct client_tls *tls, struct tls_client *client, struct bytes arrived,
-                     size_t *content_size)
+void client_tls_decrypt(struct client_tls *tls, struct tls_client *client, struct bytes arrived,
+                        size_t *content_size)
 {
     struct connection *connection = &client->connection;
     struct buffer wire = {0};
@@ -102,7 +102,7 @@ void client_tls_open(struct client_tls *tls, struct tls_client *client, struct b
         return;
     buffer_clear(&tls->content);
     r = tls_open(client->stream, arrived, &tls->content, &wire);
-    send_wire(client, &wire);
+    queue_raw_output(client, &wire);
     if (r == TLS_E_FAILED) {
         log_refusal(client, "tls_record", tls_failure(client->stream));
         connection_close(connection);
@@ -182,12 +182,12 @@ static void admit_waiting(struct client_tls *tls)
         struct tls_client *client = next_waiting(tls);
 
         if (net_peer_has_closed(client->connection.fd)) {
-            become(tls, client, CLIENT_CLOSING);
+            set_kind(tls, client, CLIENT_CLOSING);
             connection_hold(&client->connection, false);
             connection_close(&client->connection);
             continue;
         }
-        become(tls, client, CLIENT_HANDSHAKE);
+        set_kind(tls, client, CLIENT_HANDSHAKE);
         client->handshake->opens = true;
         tls->computing++;
         hand_to_helper(tls, client);
@@ -216,18 +216,18 @@ static void establish(struct client_tls *tls, struct tls_client *client)
     struct handshake *handshake = TAKE(client->handshake);
 
     client->stream = TAKE(handshake->stream);
-    certificates_reached(tls->certificates, client->stream, client->connection.fd);
+    certificates_note_used_name(tls->certificates, client->stream, client->connection.fd);
     client->connection.opening = false;
-    become(tls, client, CLIENT_SURPLUS);
+    set_kind(tls, client, CLIENT_SURPLUS);
     if (tls->counts[CLIENT_TLS] >= tls->connections_max)
         evict_stranger(tls);
     if (client->kind == CLIENT_SURPLUS && tls->counts[CLIENT_TLS] < tls->connections_max)
-        become(tls, client, CLIENT_TLS);
+        set_kind(tls, client, CLIENT_TLS);
     if (client->kind == CLIENT_SURPLUS && tls->counts[CLIENT_SURPLUS] > SURPLUS_MAX)
         turn_away(tls, client, "tls_memory", "came when TLS had used its share of memory_max");
     report(tls);
     if (client->stream)
-        client_tls_open(tls, client, handshake->rest, NULL);
+        client_tls_decrypt(tls, client, handshake->rest, NULL);
     free_handshake(handshake);
 }
 
@@ -237,7 +237,7 @@ static void continue_handshake(struct client_tls *tls, struct tls_client *client
 
     if (handshake->wire.size > 0 || client->asked_ms == 0)
         client->asked_ms = clock_us() / 1000;
-    send_wire(client, &handshake->wire);
+    queue_raw_output(client, &handshake->wire);
     connection_hold(&client->connection, false);
     if (handshake->result == 0) {
         establish(tls, client);
@@ -247,7 +247,7 @@ static void continue_handshake(struct client_tls *tls, struct tls_client *client
         tls->failures++;
         log_refusal(client, "tls",
                     handshake->stream ? tls_failure(handshake->stream) : "found no memory");
-        become(tls, client, CLIENT_CLOSING);
+        set_kind(tls, client, CLIENT_CLOSING);
         free_handshake(TAKE(client->handshake));
         connection_close(&client->connection);
     }
@@ -274,14 +274,15 @@ static void begin_plain(struct client_tls *tls, struct tls_client *client, struc
 {
     const bool wanted = tls->certificates->config->tls == TLS_OPTIONAL;
 
-    become(tls, client, wanted ? CLIENT_PLAIN : CLIENT_UNWANTED);
+    set_kind(tls, client, wanted ? CLIENT_PLAIN : CLIENT_UNWANTED);
     client->connection.opening = false;
     client->connection.sealed = false;
     report(tls);
     connection_receive(&client->connection, arrived);
 }
 
-void client_tls_greet(struct client_tls *tls, struct tls_client *client, struct bytes arrived)
+void client_tls_receive_handshake(struct client_tls *tls, struct tls_client *client,
+                                  struct bytes arrived)
 {
     const bool first = client->kind == CLIENT_SILENT;
 
@@ -293,7 +294,7 @@ void client_tls_greet(struct client_tls *tls, struct tls_client *client, struct 
         client->handshake = mem_alloc(sizeof(*client->handshake));
         *client->handshake = (struct handshake){
             .job = {.run = run_handshake, .done = on_helper_done}, .tls = tls, .client = client};
-        become(tls, client, CLIENT_WAITING);
+        set_kind(tls, client, CLIENT_WAITING);
     }
     assert(client->handshake && !client->handshake->running);
     buffer_append(&client->handshake->arrived, arrived.data, arrived.size);
@@ -326,7 +327,7 @@ void client_tls_ended(struct client_tls *tls, struct tls_client *client)
         free_handshake(handshake);
     }
     tls_free(TAKE(client->stream));
-    become(tls, client, CLIENT_CLOSING);
+    set_kind(tls, client, CLIENT_CLOSING);
     tls->counts[CLIENT_CLOSING]--;
     admit_waiting(tls);
     report(tls);

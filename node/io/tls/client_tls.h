@@ -75,11 +75,12 @@ void client_tls_fini(struct client_tls *tls);
 void client_tls_accepted(struct client_tls *tls, struct tls_client *client);
 /* Handles bytes that arrive before the TLS handshake is complete. If the connection's first byte
  * does not begin a handshake, the connection becomes a plain one. */
-void client_tls_greet(struct client_tls *tls, struct tls_client *client, struct bytes arrived);
+void client_tls_receive_handshake(struct client_tls *tls, struct tls_client *client,
+                                  struct bytes arrived);
 /* Decrypts the records that have arrived, and passes their content to connection_receive. If
  * `content_size` is not NULL, the content's size is first added to it. */
-void client_tls_open(struct client_tls *tls, struct tls_client *client, struct bytes arrived,
-                     size_t *content_size);
+void client_tls_decrypt(struct client_tls *tls, struct tls_client *client, struct bytes arrived,
+                        size_t *content_size);
 void client_tls_ended(struct client_tls *tls, struct tls_client *client);
 
 /* These two are the callbacks `seal` and `seal_end` of struct connection_type. */

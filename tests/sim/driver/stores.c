@@ -121,7 +121,7 @@ int driver_prepare_stores(struct driver *driver, struct machine *machine,
     int r;
 
     /* An operator removes the stores that were set aside. */
-    if (!machine->store || !store_dirs_have(machine->store, STORE_GIVEN_UP_PREFIX)) {
+    if (!machine->store || !store_dirs_have_prefix(machine->store, STORE_GIVEN_UP_PREFIX)) {
         driver_drop_old_stores(machine);
         machine->store = sim_directory_new();
     }

@@ -137,7 +137,8 @@ static bool start_with_harmed_file(struct sim_cluster *cluster, enum node_file f
                      disk_small(&driver->machines[DRIVER_NODES + 1].parts[part].disk, file));
     if (driver_try_start(driver, 1, error)) {
         return expect(cluster,
-                      harm != HARM_DAMAGED || store_dirs_have(machine->store, STORE_ASIDE_PREFIX),
+                      harm != HARM_DAMAGED ||
+                          store_dirs_have_prefix(machine->store, STORE_ASIDE_PREFIX),
                       "a damaged file is refused or set aside");
     }
     if (strstr(error, "put an empty file in its place"))

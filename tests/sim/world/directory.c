@@ -221,7 +221,7 @@ int64_t directory_entry_size(int directory, const char *path)
     return entry ? (int64_t)entry->file.seen.size : -ENOENT;
 }
 
-bool directory_is_elsewhere(int parent, const char *name)
+bool directory_is_link_or_mount(int parent, const char *name)
 {
     (void)parent;
     (void)name;

@@ -228,7 +228,7 @@ static void test_who_waits_for_numbers_keeps_nobody_waiting(void **state)
     send_request(f, first, GET("/metrics"));
     send_request(f, second, GET("/readyz"));
     assert_non_null(strstr(exchange(f, GET("/healthz")), "HTTP/1.1 200 "));
-    admin_told(&f->admin, 1);
+    admin_snapshot_ready(&f->admin, 1);
     assert_non_null(strstr(received(f, first), "mmm"));
     assert_int_equal(recv(second, &byte, 1, MSG_DONTWAIT), -1);
     /* The other numbers do not come: those there are have to do. */

@@ -301,7 +301,7 @@ static void test_the_mapping_is_not_read_during_the_pause_after_a_fault(void **s
     window = &fixture->disk.segments.at[0]->window;
     mapped_segment_close(window);
     mapped_segment_open(window, fixture->disk.segments.at[1]->fd, SEGMENT_SIZE);
-    mapped_segment_note(window, 0, 4);
+    mapped_segment_mark_resident(window, 0, 4);
     read_at(fixture, 3, 0, 4);
     expect_read(fixture, "page");
     fault_backoff_note(&fixture->disk.faults, UINT64_MAX / 2); /* so that the pause lasts */

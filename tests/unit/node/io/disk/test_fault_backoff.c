@@ -17,10 +17,10 @@ static uint64_t pause_ms_after(struct loop *loop, uint64_t calm_ms)
 {
     const uint64_t fault_ms = loop->now_ms + calm_ms;
 
-    assert_false(fault_backoff_pauses(&loop->backoff, 1000 * fault_ms));
+    assert_false(fault_backoff_is_paused(&loop->backoff, 1000 * fault_ms));
     fault_backoff_note(&loop->backoff, 1000 * fault_ms);
     loop->now_ms = fault_ms;
-    while (fault_backoff_pauses(&loop->backoff, 1000 * loop->now_ms))
+    while (fault_backoff_is_paused(&loop->backoff, 1000 * loop->now_ms))
         loop->now_ms++;
     return loop->now_ms - fault_ms;
 }

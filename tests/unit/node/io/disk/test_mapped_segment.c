@@ -59,10 +59,10 @@ static void test_reads_only_what_is_known(void **state)
 
     write_text(fixture, 2 * PAGE - 2, "four");
     assert_false(reads(fixture, 2 * PAGE - 2, "four"));
-    mapped_segment_note(&fixture->mapped, PAGE, 1);
+    mapped_segment_mark_resident(&fixture->mapped, PAGE, 1);
     assert_true(reads(fixture, 2 * PAGE - 2, "fo"));
     assert_false(reads(fixture, 2 * PAGE - 2, "four")); /* its end is in the next page */
-    mapped_segment_note(&fixture->mapped, 2 * PAGE - 2, 4);
+    mapped_segment_mark_resident(&fixture->mapped, 2 * PAGE - 2, 4);
     assert_true(reads(fixture, 2 * PAGE - 2, "four"));
     write_text(fixture, 2 * PAGE - 2, "FOUR");
     assert_true(reads(fixture, 2 * PAGE - 2, "FOUR"));
@@ -77,8 +77,8 @@ static void test_nothing_is_known_beyond_its_end(void **state)
     uint8_t byte;
 
     assert_int_equal(ftruncate(fixture->fd, SIZE + PAGE), 0);
-    mapped_segment_note(&fixture->mapped, SIZE - PAGE, 2 * PAGE);
-    mapped_segment_note(&fixture->mapped, UINT64_MAX - 1, 4);
+    mapped_segment_mark_resident(&fixture->mapped, SIZE - PAGE, 2 * PAGE);
+    mapped_segment_mark_resident(&fixture->mapped, UINT64_MAX - 1, 4);
     assert_true(mapped_segment_read(&fixture->mapped, SIZE - 1, 1, &byte));
     assert_false(mapped_segment_read(&fixture->mapped, SIZE, 1, &byte));
     assert_false(mapped_segment_read(&fixture->mapped, SIZE - 1, 2, &byte));
@@ -92,7 +92,7 @@ static void test_a_file_that_was_cut_off_ends_nothing(void **state)
     mapped_segment_start(); /* cmocka sets handlers of its own before each test */
     write_text(fixture, 9 * PAGE, "here");
     write_text(fixture, 5, "there");
-    mapped_segment_note(&fixture->mapped, 0, SIZE);
+    mapped_segment_mark_resident(&fixture->mapped, 0, SIZE);
     assert_true(reads(fixture, 9 * PAGE, "here"));
     assert_int_equal(ftruncate(fixture->fd, PAGE), 0);
     assert_false(reads(fixture, 9 * PAGE, "here"));
@@ -107,7 +107,7 @@ static void test_what_cannot_be_mapped_is_not_known(void **state)
 
     (void)state;
     mapped_segment_open(&mapped, -1, SIZE);
-    mapped_segment_note(&mapped, 0, SIZE);
+    mapped_segment_mark_resident(&mapped, 0, SIZE);
     assert_false(mapped_segment_read(&mapped, 0, 1, &byte));
     mapped_segment_forget(&mapped);
     mapped_segment_close(&mapped);

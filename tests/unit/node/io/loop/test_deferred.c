@@ -124,11 +124,11 @@ static void test_knows_what_the_last_send_to_a_client_waits_for(void **state)
     add(&deferred, 1, 7, false);
     add(&deferred, 1, 5, true);
     add(&deferred, 2, 9, true);
-    assert_true(deferred_last(&deferred, EFFECT_CLIENT_SEND, 1, &after));
+    assert_true(deferred_find_condition(&deferred, EFFECT_CLIENT_SEND, 1, &after));
     assert_int_equal(after.write, 7);
     assert_true(after.synced);
-    assert_false(deferred_last(&deferred, EFFECT_CLIENT_SEND, 3, &after));
-    assert_false(deferred_last(&deferred, EFFECT_LINK_SEND, 1, &after));
+    assert_false(deferred_find_condition(&deferred, EFFECT_CLIENT_SEND, 3, &after));
+    assert_false(deferred_find_condition(&deferred, EFFECT_LINK_SEND, 1, &after));
     deferred_fini(&deferred);
 }
 

@@ -117,7 +117,7 @@ static int teardown(void **state)
 static void turn(struct fixture *fixture)
 {
     (void)ev_run(fixture->loop, EVRUN_NOWAIT);
-    (void)connections_hand_on(&fixture->set);
+    (void)connections_process_resumed(&fixture->set);
     connections_flush(&fixture->set);
     transfer_queue_send(&fixture->transfers);
     connections_reap(&fixture->set);
@@ -224,7 +224,7 @@ static void test_who_took_its_share_of_a_turn_goes_on_in_the_next(void **state)
     for (unsigned i = 0; i < 40; i++)
         say(fixture, "x");
     (void)ev_run(fixture->loop, EVRUN_NOWAIT);
-    (void)connections_hand_on(&fixture->set);
+    (void)connections_process_resumed(&fixture->set);
     assert_int_equal(fixture->messages, 16);
     assert_false(ev_is_active(&fixture->connection->reader));
     connections_reap(&fixture->set);
@@ -375,7 +375,7 @@ static void test_what_waits_for_the_disk_counts_as_unsent(void **state)
     turn(fixture);
     assert_int_equal(fixture->messages, 0);
     assert_false(ev_is_active(&fixture->connection->writer)); /* there is nothing to write yet */
-    connection_promised(fixture->connection, OUTPUT_PAUSE + 1);
+    connection_release_promise(fixture->connection, OUTPUT_PAUSE + 1);
     connection_send_frame(fixture->connection, bytes_of_string("answer"));
     turn(fixture);
     turn(fixture);

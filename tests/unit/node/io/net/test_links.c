@@ -124,12 +124,12 @@ static void turn(struct fixture *fixture)
 
     (void)ev_run(fixture->loop, EVRUN_ONCE);
     for (unsigned i = 0; i < ARRAY_SIZE(both); i++) {
-        (void)connections_hand_on(both[i]);
+        (void)connections_process_resumed(both[i]);
         connections_flush(both[i]);
         transfer_queue_send(&fixture->transfers);
         connections_reap(both[i]);
     }
-    links_tell_sent(&fixture->a.links);
+    links_feed_sent_events(&fixture->a.links);
 }
 
 #define TURN_UNTIL(fixture, condition)                                                             \
@@ -225,8 +225,8 @@ static void test_the_core_is_told_when_a_large_frame_has_left(void **state)
 
     connect_both(fixture);
     links_send(&fixture->a.links, fixture->a.up, bytes_of(big, BIG));
-    links_tell(&fixture->a.links, fixture->a.up, 3);
-    links_tell(&fixture->a.links, fixture->a.up, 4);
+    links_request_sent_event(&fixture->a.links, fixture->a.up, 3);
+    links_request_sent_event(&fixture->a.links, fixture->a.up, 4);
     turn(fixture);
     assert_int_equal(fixture->a.seen[EVENT_LINK_SENT], 0);
     TURN_UNTIL(fixture, fixture->a.seen[EVENT_LINK_SENT]);

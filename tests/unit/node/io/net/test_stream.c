@@ -174,7 +174,7 @@ static void test_output_keeps_order_over_partial_sends(void **state)
 
     (void)state;
     for (unsigned round = 0; round < 500; round++) {
-        struct buffer *queue = output_open(&output);
+        struct buffer *queue = output_buffer(&output);
         struct bytes pending;
         size_t sent;
 
@@ -206,7 +206,7 @@ static void test_a_large_message_leaves_no_large_buffer(void **state)
     assert_int_equal(run(&input, buffer_bytes(&frame), 1000, &out), INPUT_E_MORE);
     assert_int_equal(out.size, frame.size + 1);
     assert_int_equal(input.kept.capacity, 0);
-    buffer_append(output_open(&output), frame.data, frame.size);
+    buffer_append(output_buffer(&output), frame.data, frame.size);
     output_sent(&output, frame.size);
     assert_int_equal(output.queue.capacity, 0);
     mem_free(content);

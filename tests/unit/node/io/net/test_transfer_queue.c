@@ -88,7 +88,7 @@ static int teardown(void **state)
 static void turn(void)
 {
     (void)ev_run(f.transfers.loop, EVRUN_NOWAIT);
-    (void)connections_hand_on(&f.set);
+    (void)connections_process_resumed(&f.set);
     connections_flush(&f.set);
     transfer_queue_send(&f.transfers);
     connections_reap(&f.set);
