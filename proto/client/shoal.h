@@ -4,11 +4,12 @@
  *
  *     cc program.c $(pkg-config --cflags --libs shoal)
  *
- * A key lives in a bucket; both are bytes. It has no value, one, or several: two writers that did
- * not know of each other leave siblings, and both are kept until somebody who has read them writes
- * one value in their place. What a get showed is named by its `context`, opaque bytes; a put or
- * delete with that context replaces exactly that, and nothing that was written meanwhile. This is
- * the loop in which every change of a shared value is made:
+ * A key lives in a bucket, and both names are byte strings. A key has no value, one value, or
+ * several. Two writers that did not know of each other leave siblings, which are kept until a
+ * client reads them and writes one value in their place. A get returns a `context`, opaque bytes
+ * that stand for the values it has shown. A put or delete with that context replaces exactly those
+ * values, and nothing that was written meanwhile. So every change of a shared value is made in this
+ * loop:
  *
  *     struct shoal_options options = {0};
  *     struct shoal_reply seen, done;
@@ -25,17 +26,18 @@
  *         shoal_reply_fini(&seen);
  *     } while (again);
  *
- * The whole of it, with its errors, is proto/client/examples/blocking.c in the source. For
- * conditional writes, exact counters and locks, see shoal_register.h. For counters, sets and maps
- * that the nodes merge, see shoal_types.h. For many keys at once, see shoal_batch.h. For keys in
- * sorted order, see shoal_scan.h. For waiting until a key changes, see shoal_watch.h.
+ * The complete program, with its error handling, is proto/client/examples/blocking.c in the source.
+ * For conditional writes, exact counters and locks, see shoal_register.h. For counters, sets and
+ * maps that the nodes merge, see shoal_types.h. For many keys at once, see shoal_batch.h. For keys
+ * in sorted order, see shoal_scan.h. For waiting until a key changes, see shoal_watch.h.
  *
- * HOW IT WORKS. A handle is told of a few nodes. It connects when there is work, learns the layout
- * from whoever answers (unless `no_routing`), and sends each request to an owner of its key:
- * writes to the first that answers, reads to the owners in turn. It avoids a node that is unfit or
- * slow, and prefers the zone named with shoal_set_zone (client-protocol.md, "Choosing a node").
- * Answers say when the layout changed; it is asked for again. Connections are dialled, watched and
- * dialled anew by the handle; there is no "connection lost" to handle, only requests that fail.
+ * HOW IT WORKS. You give a handle the addresses of a few nodes. It connects when there is work, and
+ * learns the layout from any node that answers (unless `no_routing` is set). It then sends each
+ * request to an owner of its key: writes to the first that answers, and reads to the owners in
+ * turn. It avoids a node that is unfit or slow, and prefers the zone named with shoal_set_zone
+ * (client-protocol.md, "Choosing a node"). When an answer shows that the layout has changed, the
+ * handle fetches it again. The handle also opens, monitors and reopens its connections, so you
+ * never see a lost connection, only requests that fail.
  *
  * ONE CLUSTER. A handle belongs to the cluster of the first node that answers, or to the one named
  * with shoal_expect_cluster. It checks each new connection, and sends a node of another cluster
@@ -46,21 +48,22 @@
  * REGIONS. A handle uses the nodes of one region: that of the first listed node that answers, or
  * the one named with shoal_set_region. It fails over to other regions only if that call allows it.
  *
- * TWO WAYS TO USE IT, which mix. Call and wait: shoal_get, shoal_put, shoal_delete, shoal_call. Or
- * pipelined: shoal_submit as many as you like, let shoal_step do the work, take what is answered
- * with shoal_next, in whatever order it comes; `tag` is yours to tell them apart. There are no
- * callbacks. In an event loop of your own, watch shoal_fd for reading, and call shoal_step(shoal,
- * 0), then shoal_next until it gives nothing, in three cases: the descriptor is readable;
- * shoal_wait_ms have passed; you submitted something. Ask shoal_wait_ms anew each time before your
- * loop waits. proto/client/examples/event_loop.c does this with poll.
+ * TWO WAYS TO USE IT, which you can mix. The functions shoal_get, shoal_put, shoal_delete and
+ * shoal_call block until the reply is there. To pipeline requests instead, queue them with
+ * shoal_submit, let shoal_step do the work, and take the replies with shoal_next. Replies come in
+ * any order, so give each request a `tag` to tell them apart. There are no callbacks. In an event
+ * loop of your own, watch shoal_fd for reading. Call shoal_step(shoal, 0), and then shoal_next
+ * until it returns false, in three cases: the descriptor is readable, the time from shoal_wait_ms
+ * has passed, or you have submitted something. Call shoal_wait_ms again each time before your loop
+ * waits. proto/client/examples/event_loop.c does this with poll.
  *
  * EVERY REQUEST GETS EXACTLY ONE REPLY, at the latest half a second after its timeout, whatever
  * nodes and networks do, as long as shoal_step is called. A reply is either a result or a failure
- * with a code, a sentence and details. Functions that return int give 0, or why the call did
- * nothing: a positive enum shoal_outcome is a mistake or a limit of the caller's, a negative value
- * an errno of the system
- * (-ENOMEM, -EMFILE, ...). shoal_outcome_text puts either into words, and after SHOAL_E_OPTIONS,
- * shoal_options_mistake names the cause.
+ * with a code, a sentence and details. Functions that return int return 0 on success, and otherwise
+ * the reason why the call did nothing. A positive value (enum shoal_outcome) means that the caller
+ * has made a mistake or reached a limit. A negative value is an errno, such as -ENOMEM or -EMFILE.
+ * shoal_outcome_text puts either into words, and after SHOAL_E_OPTIONS, shoal_options_mistake names
+ * the cause.
  *
  * WHAT IS REPEATED. A get whose connection broke is sent to another node. So is a put or delete,
  * under its request id and with `retry: true`, so that it is not done twice by nodes that know the
@@ -112,18 +115,20 @@
  * layout. A node that fails the check is unreachable, and the reply's message names the cause.
  * OpenSSL, which does the work, has global state of its own.
  *
- * LIMITS. At most SHOAL_REQUESTS_MAX requests and SHOAL_REQUEST_BYTES_MAX bytes of them wait or are
- * under way; past that shoal_submit refuses with SHOAL_E_FULL: take replies first. Answers that
- * nobody takes are bounded too: past SHOAL_REPLY_BYTES_MAX a request fails with `no_room`. A
- * connection that receives keeps at most 64 MiB of an incomplete answer. Descriptors: one for the
- * handle, and `connections` for each node it talks to; a busy handle with locks opens one more.
+ * LIMITS. At most SHOAL_REQUESTS_MAX requests, with SHOAL_REQUEST_BYTES_MAX bytes in all, may be
+ * queued or under way. Beyond that, shoal_submit returns SHOAL_E_FULL until you have taken some
+ * replies. If the replies that you have not taken would exceed SHOAL_REPLY_BYTES_MAX, a request
+ * fails with `no_room`. A connection buffers at most 64 MiB of an incomplete answer. A handle needs
+ * one descriptor for itself, and `connections` descriptors for each node that it talks to. A busy
+ * handle with locks opens one more.
  *
- * MEMORY. Nothing that a caller, a node or a network can do makes the library end the process. Only
- * the system can: requests and answers for which there is no memory are refused (-ENOMEM, or the
- * connection is given up), but where even a few kilobytes are denied the process ends by abort().
+ * MEMORY. Nothing that a caller, a node or a network can do makes the library end the process. If
+ * there is no memory for a request, the call returns -ENOMEM. If there is none for an answer, the
+ * connection is closed. Only if the system denies even a few kilobytes does the library call
+ * abort().
  *
- * VERSIONS. Structs grow with later versions of the library and its soname says so: fill them with
- * {0} (in C++ {}) first, so that what you do not know of is not set. */
+ * VERSIONS. Structs may grow in later versions of the library, which then have a new soname.
+ * Initialise them with {0} (in C++ with {}), so that members unknown to your program stay unset. */
 #pragma once
 
 #include <stdbool.h>
@@ -144,11 +149,13 @@ extern "C" {
 #endif
 
 enum {
-    SHOAL_NODES_MAX = 64,               /* that one handle is told of; it learns of more */
-    SHOAL_CONNECTIONS_MAX = 64,         /* to one node */
-    SHOAL_REQUESTS_MAX = 32768,         /* under way, or answered and not yet taken */
-    SHOAL_REQUEST_BYTES_MAX = 64 << 20, /* of all those; a single one is always taken */
-    SHOAL_REPLY_BYTES_MAX = 256 << 20,  /* answered and not yet taken; a single one always is */
+    SHOAL_NODES_MAX = 64,       /* in struct shoal_config; a handle may learn of more */
+    SHOAL_CONNECTIONS_MAX = 64, /* connections to one node */
+    SHOAL_REQUESTS_MAX = 32768, /* requests that are under way, or whose reply is not taken yet */
+    /* The total size of the requests in a handle. A single request may exceed it. */
+    SHOAL_REQUEST_BYTES_MAX = 64 << 20,
+    /* The total size of the replies that are not taken yet. A single reply may exceed it. */
+    SHOAL_REPLY_BYTES_MAX = 256 << 20,
     SHOAL_BUCKET_SIZE_MAX = 255,
     SHOAL_KEY_SIZE_MAX = 1024,
     SHOAL_VALUE_SIZE_MAX = 8 << 20, /* a cluster may be configured to take less */
@@ -158,7 +165,7 @@ enum {
     SHOAL_CODE_SIZE = 24,
     SHOAL_ERROR_SIZE = 512,
     SHOAL_REGIONS_MAX = 5,
-    SHOAL_REGION_SIZE = 32, /* of a name, with its terminator */
+    SHOAL_REGION_SIZE = 32, /* a region's name, with its terminator */
     SHOAL_NODE_SIZE = 272   /* "host:port" */
 };
 
@@ -174,14 +181,14 @@ enum shoal_outcome {
 };
 
 enum shoal_method {
-    SHOAL_HELLO = 1, /* what a node is and can */
-    SHOAL_PING,      /* nothing */
+    SHOAL_HELLO = 1, /* returns the node's identity and capabilities */
+    SHOAL_PING,      /* only tests that a node answers */
     SHOAL_GET,       /* bucket, key */
     SHOAL_PUT,       /* bucket, key, value */
     SHOAL_DELETE,    /* bucket, key */
-    SHOAL_STATUS,    /* of one node, and of the members that it knows */
-    SHOAL_LOCATE,    /* bucket, key: who owns it */
-    SHOAL_LAYOUT,    /* who owns everything */
+    SHOAL_STATUS,    /* returns the state of one node, and of the members that it knows */
+    SHOAL_LOCATE,    /* bucket, key: returns the key's owners */
+    SHOAL_LAYOUT,    /* returns the owners of all partitions */
     SHOAL_RELOAD,    /* the node reads its files of keys and tokens again */
     SHOAL_REPAIR,    /* all members compare their replicas now */
     SHOAL_LIST,      /* one page of keys: see struct shoal_page */
@@ -194,9 +201,10 @@ enum shoal_method {
     SHOAL_REPLACE, /* [old name, new name] */
     SHOAL_WEIGHT,  /* {name: weight, ...} */
     SHOAL_ZONE,    /* {name: zone, ...} */
-    SHOAL_CANCEL,  /* nothing */
+    SHOAL_CANCEL,  /* takes no parameter */
     SHOAL_HOLD,    /* milliseconds */
-    SHOAL_PACE,    /* of background work on all members: "gentle", "normal" or "fast", likewise */
+    /* Sets the pace of background work on all members: "gentle", "normal" or "fast". */
+    SHOAL_PACE,
     /* These are for struct shoal_register_request only (shoal_register.h). */
     SHOAL_REGISTER_GET,    /* bucket, key */
     SHOAL_REGISTER_PUT,    /* bucket, key, value */
@@ -228,7 +236,7 @@ static inline struct shoal_bytes shoal_view(const void *data, size_t size)
     return view;
 }
 
-/* Of a string, without its terminator; NULL is empty. */
+/* Returns a view of a string, without its terminator. NULL gives an empty view. */
 static inline struct shoal_bytes shoal_text(const char *string)
 {
     size_t size = 0;
@@ -257,7 +265,8 @@ enum shoal_consistency {
     SHOAL_CONSISTENCY_EACH_QUORUM
 };
 
-/* In place of a number in n, r, w, pr, pw, dw. "Quorum" is more than half of n. */
+/* These words may stand in place of a number in n, r, w, pr, pw and dw. A quorum is more than half
+ * of n. */
 enum shoal_quorum {
     SHOAL_ONE = -1,
     SHOAL_QUORUM = -2,
@@ -265,15 +274,15 @@ enum shoal_quorum {
     /* Numbers and the words above count only the handle's region, so these are synonyms. */
     SHOAL_LOCAL_ONE = SHOAL_ONE,
     SHOAL_LOCAL_QUORUM = SHOAL_QUORUM,
-    /* Only for r and w: a quorum in most regions, and in every region
-       (deploy/manual/use/regions.md). */
+    /* Only r and w take these two. The first needs a quorum in most regions, and the second in
+     * every region (deploy/manual/use/regions.md). */
     SHOAL_GLOBAL_QUORUM = -4,
     SHOAL_EACH_QUORUM = -5
 };
 
-/* The options of a request, in two parts: a bit in `set` says that it is given, the member of the
- * same name what it is. What `set` does not name is left to the bucket's or the cluster's default;
- * but for `timeout_ms`, whose default is the library's. */
+/* To give an option, set its bit in `set` of struct shoal_options, and put its value into the
+ * member of the same name. An option whose bit is clear gets the default of the bucket or the
+ * cluster. Only the default of `timeout_ms` comes from the library. */
 enum shoal_option {
     SHOAL_OPTION_N = 1 << 0,
     SHOAL_OPTION_R = 1 << 1,
@@ -293,28 +302,34 @@ enum shoal_option {
     SHOAL_OPTION_REQUEST_ID = 1 << 15,
     SHOAL_OPTION_RETRY = 1 << 16,
     SHOAL_OPTION_TTL_MS = 1 << 17,
-    /* change: in place of SHOAL_OPTION_TTL_MS. The whole key expires `ttl_ms` after its last
-     * change; with 0 it no longer does. */
+    /* A change of a data type may have this in place of SHOAL_OPTION_TTL_MS. The whole key then
+     * expires `ttl_ms` after its last change. A `ttl_ms` of 0 removes that expiry. */
     SHOAL_OPTION_KEY_TTL_MS = 1 << 18,
-    /* These have no member, and serve backup tools (manual/reference/client-protocol.md). put: the
-     * value holds all parts of the key. ping: a backup has just succeeded. */
+    /* These two bits have no member, and serve backup tools (manual/reference/client-protocol.md).
+     * WHOLE says that the value of a put holds all parts of the key. BACKUP_DONE makes a ping
+     * report that a backup has just succeeded. */
     SHOAL_OPTION_WHOLE = 1 << 19,
     SHOAL_OPTION_BACKUP_DONE = 1 << 20,
-    /* list, drop: in place of SHOAL_OPTION_N. A page has at most `n` keys, from 1 to 1,000. */
+    /* A list or drop may have this in place of SHOAL_OPTION_N. The member `n` then limits the keys
+     * of a page, from 1 to 1,000. */
     SHOAL_OPTION_LIMIT = 1 << 21,
-    SHOAL_OPTION_BACKUP_FAILED = 1 << 22, /* as SHOAL_OPTION_BACKUP_DONE, for a failure */
-    /* It takes the place of SHOAL_OPTION_N, _R, _W, _PR and _PW, and excludes them. */
+    SHOAL_OPTION_BACKUP_FAILED = 1 << 22, /* makes a ping report that a backup has failed */
+    /* A consistency level takes the place of SHOAL_OPTION_N, _R, _W, _PR and _PW, and excludes
+     * them. */
     SHOAL_OPTION_CONSISTENCY = 1 << 23,
-    /* For changes of members; the bit alone turns them on. */
-    SHOAL_OPTION_PLAN = 1 << 24,  /* change nothing, only answer with the plan */
-    SHOAL_OPTION_FORCE = 1 << 25, /* accept that data may be lost; put: pass size limits */
-    SHOAL_OPTION_LOST = 1 << 26,  /* remove: give the nodes up; repair: the damaged keys */
-    /* Has no member. list, drop, locate: of registers instead of plain keys. */
+    /* These three bits have no member, and are mainly for changes of the cluster's members. */
+    SHOAL_OPTION_PLAN = 1 << 24, /* change nothing, only answer with the plan */
+    /* Accepts that a change of members may lose data. With a put, it bypasses the size limits. */
+    SHOAL_OPTION_FORCE = 1 << 25,
+    /* Gives up the nodes of a `remove` as lost, or the damaged keys of a `repair`. */
+    SHOAL_OPTION_LOST = 1 << 26,
+    /* Makes a list, drop or locate work on registers instead of plain keys. It has no member. */
     SHOAL_OPTION_REGISTERS = 1 << 27,
-    /* Has no member. A list of registers also has those that were deleted or have expired, until
-     * they are purged. They have a version, and no value. */
+    /* Makes a list of registers include those that were deleted or have expired, until they are
+     * purged. They have a version, and no value. This bit has no member. */
     SHOAL_OPTION_DELETED = 1 << 28,
-    /* Has no member. get: answer for shoal_typed_open (shoal_types.h). Not with `head`. */
+    /* Makes a get return a reply that shoal_typed_open can read (shoal_types.h). This bit has no
+     * member, and excludes `head`. */
     SHOAL_OPTION_TYPED = 1 << 29,
     /* Has no member. The read before an `overwrite` or a delete is left to the node, which saves a
      * round trip. Danger: if the request is repeated, its first attempt may arrive after the reply
@@ -332,72 +347,78 @@ enum shoal_option {
 struct shoal_options {
     uint32_t set; /* enum shoal_option */
 
-    /* How many copies the quorums are counted of; default: all owners of the key (three). Does not
-     * say how many copies are made: a put goes to every owner. */
+    /* The number of copies on which the quorums are based. The default is all owners of the key
+     * (three). It does not limit how many copies are made, because a put goes to every owner. */
     int32_t n;
     SHOAL_EXTENSION union {
-        /* get (and put with `overwrite`, delete without `context`): how many nodes must have
-         * answered; default quorum. With r + w > n a read sees every write that was acknowledged
-         * before it began, if only owners were counted (pr, pw). Danger of 1: old values, and
-         * siblings that are not seen. */
+        /* How many nodes must answer a get, or the read before a put with `overwrite` or a delete
+         * without `context`. The default is a quorum. With r + w > n, a read sees every write that
+         * was acknowledged before it began, provided that only owners were counted (pr, pw). With
+         * 1, a read may return old values and miss siblings. */
         int32_t r;
         /* The level of a read, of a write, and of the read before a write. It shares its place with
          * `r`, so that the struct keeps the size with which older programs were compiled. */
         enum shoal_consistency consistency;
     };
-    /* put, delete: how many nodes must have taken it; default quorum. Danger of 1: acknowledged
-     * when one node has it, lost if that node's disk is. */
+    /* How many nodes must store a put or delete. The default is a quorum. With 1, an acknowledged
+     * write is lost if the disk of that one node is lost. */
     int32_t w;
-    /* How many of r, of w must be owners of the key rather than nodes that stand in for them;
-     * default 1. 0 stays available when all owners are down. */
+    /* How many of the `r` and of the `w` nodes must be owners of the key, and not fallbacks. The
+     * default is 1. With 0, the key stays available when all its owners are down. */
     int32_t pr, pw;
-    /* How many nodes must have synced the write to disk; default 0: an acknowledged write survives
-     * the death of its processes, but not a power failure of all of them in the same 100 ms. */
+    /* How many nodes must have synced the write to disk. With the default of 0, an acknowledged
+     * write survives the crash of all processes that have it, but not a power failure of all their
+     * machines in the same 100 ms. */
     int32_t dw;
-    /* Default true: other nodes stand in for owners that are down. false: what the owners cannot do
-     * fails as `unavailable`, and yet may apply at those that were reached. */
+    /* Whether other nodes stand in for owners that are down; the default is true. With false, a
+     * request that too few owners can serve fails as `unavailable`, although a write may still
+     * apply at the owners that it has reached. */
     bool sloppy;
-    /* Last write wins: the put replaces whatever its coordinator has, a get shows the newest by the
-     * nodes' clocks. Danger: of two concurrent writes one is lost although both were acknowledged.
-     */
+    /* Last write wins. A put replaces all values that its coordinator has, and a get shows the
+     * value that is newest by the nodes' clocks. Danger: one of two concurrent writes is lost,
+     * although both were acknowledged. */
     bool lww;
-    /* get: "not found" needs r answers from anybody, not from owners. Danger: not found may be
-     * answered for what exists. Without it such a get fails as `incomplete`. */
+    /* Lets a get report "not found" after r answers from any nodes, even if they are not owners.
+     * Without this option, such a get fails as `incomplete`. Danger: a key that exists may be
+     * reported as not found. */
     bool notfound_ok;
     bool return_body; /* put, delete, list: the reply has the values that are there now */
     bool head;        /* get: sizes only; values[i].data is NULL, values[i].size is the size */
     bool explain;     /* get, put, delete: the reply says who was asked and what became of it */
-    /* put: reads first (at r) and replaces what it saw. Danger: so values disappear that
-     * *you* have not seen. Not together with `context`. */
+    /* Makes a put read the key first (with `r`), and replace the values that it finds. It excludes
+     * `context`. Danger: it removes values that your program has never seen. */
     bool overwrite;
-    /* put, delete: this may have been done before under the same request_id, which must be given.
-     * The library sets it itself when it repeats a write. */
+    /* Says that a put or delete may have been carried out before under the same `request_id`, which
+     * must be given. The library sets this itself when it repeats a write. */
     bool retry;
     uint32_t timeout_ms; /* 1 to SHOAL_TIMEOUT_MS_MAX; default SHOAL_TIMEOUT_MS_DEFAULT */
-    uint64_t ttl_ms;     /* put: not shown after so many milliseconds; default 0: for ever */
-    /* put, delete: what this replaces, as a get or a put gave it. Without it a put adds a sibling,
-     * and a delete reads first and deletes what it saw. get: answer nothing older than this, else
-     * `stale`. Belongs to one bucket and key. Size 0: as if there were none, so a delete then
-     * removes all that it finds. */
+    /* A put's value expires after this many milliseconds. With the default of 0, it never does. */
+    uint64_t ttl_ms;
+    /* The context from an earlier get or put of the same bucket and key. A put or delete replaces
+     * the values that it covers. A get returns nothing older than it, or fails as `stale`. Without
+     * a context, a put adds a sibling, and a delete reads first and removes all that it finds. A
+     * context of size 0 counts as none. */
     struct shoal_bytes context;
-    /* put, delete: the write's own name, not all zeros; unique: the Unix time in ms, 48 bits, big-
-     * endian, and random bits behind it. The library draws one where none is given. */
+    /* A unique id of a put or delete, which must not be all zeros. It has the Unix time in
+     * milliseconds as 48 big-endian bits, followed by random bits. The library generates one if
+     * none is given. */
     uint8_t request_id[SHOAL_REQUEST_ID_SIZE];
 };
 
 struct shoal_request {
     enum shoal_method method;
-    struct shoal_bytes bucket, key, value; /* as far as the method has them */
+    struct shoal_bytes bucket, key, value; /* used as far as the method takes them */
     struct shoal_options options;
     uint64_t tag; /* comes back in the reply */
     bool once;    /* never repeat it, whatever happens: see "what is repeated" */
 };
 
-/* Counts of an answer: what was asked of whom. -1: this answer does not tell. */
+/* How many nodes had taken part in a request when it was answered. A count is -1 if the answer does
+ * not have it. */
 struct shoal_counts {
-    int owners, fallbacks; /* that answered a get, or took a write, as of the answer */
+    int owners, fallbacks; /* that had answered a get, or stored a write, by then */
     int unknown;           /* get: owners that had not answered */
-    int durable;           /* put, delete: that had synced it */
+    int durable;           /* put, delete: nodes that had synced the write */
 };
 
 /* One node that a request considered, with `explain`. */
@@ -407,7 +428,9 @@ struct shoal_explanation {
     const char
         *verdict; /* get: "answered", "absent", "behind", "catching_up"; put, delete:
                      "written", "synced"; both: "no_answer", "not_asked", "down", "refused" */
-    int64_t us;   /* microseconds until it answered; 0: it had not; -1: not told */
+    /* The microseconds until the node answered. It is 0 if the node had not answered, and -1 if the
+     * reply does not say. */
+    int64_t us;
 };
 
 /* What became of a request. All views and strings live until shoal_reply_fini. */
@@ -417,32 +440,37 @@ struct shoal_reply {
     enum shoal_method method;
     bool failed;
 
-    /* Failed: a word of the table below, a sentence for people, and what is known. */
+    /* A failure has a code from the table below, a message for people, and the details that
+     * follow. */
     char code[SHOAL_CODE_SIZE];
     const char *message;    /* one line, printable */
     int needed, got;        /* the quorum that was not met; -1: not told */
     int may_apply;          /* a write: 1 perhaps applied, 0 surely not, -1 not told */
     int64_t retry_after_ms; /* when it is worth another try; -1: not told */
 
-    /* Done. Of get, and of put and delete with `return_body`: the live values. 0: not found, which
-     * is no failure; more than 1: siblings, in an order that is the same everywhere. */
+    /* The key's live values, after a successful get, or a put or delete with `return_body`. A count
+     * of 0 means "not found", which is no failure. Several values are siblings, and all nodes
+     * return them in the same order. */
     unsigned value_count;
     struct shoal_bytes *values;
-    /* For the next put or delete of this key. A get that found nothing has one, too, except from
-     * a node before 0.3. Size 0 after a put: there are values that you have not seen. Get first,
-     * since a delete with that context would remove them. */
+    /* The context for the next put or delete of this key. A get that found nothing has one too,
+     * except from a node before 0.3. After a put, a size of 0 means that the key has values that
+     * you have not seen. Get the key first then, because a delete with an empty context would
+     * remove them. */
     struct shoal_bytes context;
-    int siblings; /* put, delete, get with `head`: live values that there are now; -1: not told */
+    /* The number of live values after a put, a delete or a get with `head`. It is -1 if the answer
+     * does not say. */
+    int siblings;
     struct shoal_counts counts;
     unsigned explanation_count;
     struct shoal_explanation *explanations;
 
-    /* The packed map of MessagePack that the node answered, of a failure its details: this is how
-     * hello, status, locate and layout are read (manual/reference/client-protocol.md lists their
+    /* The node's result as a MessagePack map, or the details of a failure. Read the answers to
+     * hello, status, locate and layout from here (manual/reference/client-protocol.md lists their
      * keys). */
     struct shoal_bytes result;
     const char *node;                          /* "host:port" that answered; "": nobody did */
-    uint8_t request_id[SHOAL_REQUEST_ID_SIZE]; /* put, delete: under which it was sent */
+    uint8_t request_id[SHOAL_REQUEST_ID_SIZE]; /* the id under which a put or delete was sent */
     unsigned attempts;                         /* how often it was sent */
     uint64_t latency_us;                       /* since it was submitted */
     void *memory;                              /* private */
@@ -472,25 +500,30 @@ struct shoal_reply {
  *
  * Treat a code that you do not know as `unknown`. */
 
-/* A word that tells failures with the same code apart, or "". Decide by it, never by `message`,
- * whose words may change. manual/reference/client-protocol.md lists those of nodes. The library
- * adds `tls`, `certificate` and `region` for nodes that it cannot use, `other_cluster` if most
- * nodes belong to another cluster, `ttl_too_short` for a lock, and `unconfirmed` for a drop. */
+/* Returns a word that tells failures with the same code apart, or "". Programs should test this
+ * word, and never `message`, whose text may change. manual/reference/client-protocol.md lists the
+ * words that nodes send. The library adds `tls`, `certificate` and `region` for nodes that it
+ * cannot use, `other_cluster` if most nodes belong to another cluster, `ttl_too_short` for a lock,
+ * and `unconfirmed` for a drop. */
 const char *shoal_reason_of(const struct shoal_reply *reply);
 
-/* If the node that answered is unfit, its word for the cause, such as `disk_full` or `cut_off`;
- * else size 0. The handle avoids such a node by itself, so this mostly means that it has found no
- * other. */
+/* If the node that answered is unfit, returns the cause, such as `disk_full` or `cut_off`.
+ * Otherwise the view is empty. The handle avoids unfit nodes by itself, so a cause mostly means
+ * that it has found no fit one. */
 struct shoal_bytes shoal_unfit_of(const struct shoal_reply *reply);
 
 struct shoal_config {
-    const char *const *nodes; /* copied; a few of a cluster will do, for it tells the others */
+    /* The addresses are copied. A few nodes of a cluster are enough, because they name the
+     * others. */
+    const char *const *nodes;
     unsigned node_count;
-    unsigned connections; /* to each node, dialled as they are needed; 0: one, which is plenty */
-    bool no_routing;      /* talk to the named nodes only, in turn, and learn no layout */
-    bool numeric_only;    /* never look up a name: see "names" */
-    /* Where nodes ask for one; copied; NULL: none. Danger: without TLS an eavesdropper learns it,
-     * and what is read and written. */
+    /* The most connections to each node, which are opened as needed. 0 means one, which is
+     * plenty. */
+    unsigned connections;
+    bool no_routing;   /* talk to the named nodes only, in turn, and learn no layout */
+    bool numeric_only; /* never look up a name: see "names" */
+    /* The token for nodes that require one, or NULL. It is copied. Danger: without TLS, an
+     * eavesdropper learns the token, and all data that is read and written. */
     const char *token;
 };
 
@@ -499,18 +532,22 @@ struct shoal_tls {
     const char *ca_file;          /* the nodes' authorities; unset: those of the system */
     const char *certificate_file; /* with its chain, for nodes that ask for a client certificate */
     const char *key_file;         /* unset: the key is in `certificate_file` */
-    const char *server_name;      /* that every node's certificate must have; unset: see "TLS" */
+    /* The name that every node's certificate must have. If it is unset, each certificate must be
+     * for the host in the node's address. */
+    const char *server_name;
 };
 
 struct shoal;
 
-/* Makes a handle; connects to nobody yet, so that a cluster that is down is no error here. */
+/* Creates a handle. It does not connect yet, so it succeeds even if the cluster is down. */
 SHOAL_MUST_CHECK int shoal_open(const struct shoal_config *config, struct shoal **ret_shoal);
-/* The same with TLS; `tls` may be NULL for the defaults. `ret_error` is NULL, or has room for
- * SHOAL_ERROR_SIZE bytes. After a failure it holds a sentence with the file and the cause. */
+/* Works like shoal_open, but the handle uses TLS. `tls` may be NULL for the defaults. `ret_error`
+ * is NULL, or has room for SHOAL_ERROR_SIZE bytes. After a failure it holds a sentence with the
+ * file and the cause. */
 SHOAL_MUST_CHECK int shoal_open_tls(const struct shoal_config *config, const struct shoal_tls *tls,
                                     char *ret_error, struct shoal **ret_shoal);
-/* Drops what is under way: those writes may apply or not. `shoal` may be NULL. */
+/* Frees the handle, and abandons its requests. Writes that were under way may or may not take
+ * effect. `shoal` may be NULL. */
 void shoal_close(struct shoal *shoal);
 
 /* Copies the request and queues it; sends nothing before shoal_step. `ret_id` may be NULL. */
@@ -520,27 +557,29 @@ SHOAL_MUST_CHECK int shoal_submit(struct shoal *shoal, const struct shoal_reques
 SHOAL_MUST_CHECK bool shoal_next(struct shoal *shoal, struct shoal_reply *ret_reply);
 /* Takes the reply to this request, if it is there. */
 SHOAL_MUST_CHECK bool shoal_take(struct shoal *shoal, uint64_t id, struct shoal_reply *ret_reply);
-/* `reply` may be NULL, all zeros, or ended before. */
+/* Frees the reply's memory. `reply` may be NULL, all zeros, or freed already. */
 void shoal_reply_fini(struct shoal_reply *reply);
 
-/* Does what can be done, after waiting at most `wait_ms` for something to happen. 0 does not wait;
- * negative waits as long as it takes, which with nothing under way is for ever. A signal ends the
- * wait early. Negative: the system refused to wait; nothing is lost, call again. */
+/* Sends, receives and handles timeouts, after waiting at most `wait_ms` for an event. 0 does not
+ * wait. A negative `wait_ms` waits without limit, so it never returns if nothing is under way. A
+ * signal ends the wait early. A negative result means that epoll_wait has failed; nothing is lost,
+ * and you can call it again. */
 SHOAL_MUST_CHECK int shoal_step(struct shoal *shoal, int wait_ms);
-/* To be watched for reading (level-triggered). Not to be read, written or closed. -1: NULL given.
- */
+/* Returns a descriptor that an event loop should watch for reading (level-triggered). Do not read,
+ * write or close it. Returns -1 if `shoal` is NULL. */
 int shoal_fd(const struct shoal *shoal);
 /* In how many milliseconds shoal_step will have something to do if nothing happens on the
  * descriptor. 0: now. -1: never. */
 int shoal_wait_ms(const struct shoal *shoal);
-unsigned shoal_under_way(const struct shoal *shoal); /* submitted and not answered */
+/* Returns the number of requests that were submitted and have no reply yet. */
+unsigned shoal_under_way(const struct shoal *shoal);
 
-/* Submits and waits for this reply; replies to other requests stay for shoal_next. 0: the reply is
- * there, be it a result or a failure. Negative, other than -ENOMEM: the system refused to wait; the
- * request stays under way, and its reply comes with shoal_next. */
+/* Submits a request and waits for its reply. Replies to other requests stay for shoal_next. Returns
+ * 0 when the reply is there, even if it is a failure. A negative result other than -ENOMEM means
+ * that waiting has failed; the request then stays under way, and shoal_next delivers its reply. */
 SHOAL_MUST_CHECK int shoal_call(struct shoal *shoal, const struct shoal_request *request,
                                 struct shoal_reply *ret_reply);
-/* shoal_call in short; `options` may be NULL. */
+/* These are shorthands for shoal_call. `options` may be NULL. */
 SHOAL_MUST_CHECK int shoal_get(struct shoal *shoal, struct shoal_bytes bucket,
                                struct shoal_bytes key, const struct shoal_options *options,
                                struct shoal_reply *ret_reply);
@@ -581,7 +620,7 @@ struct shoal_page {
     struct shoal_bytes rest; /* private */
 };
 
-/* Its views, and those of its values, live as long as the reply. */
+/* One key of a page. Its views, and those of its values, live as long as the reply. */
 struct shoal_entry {
     struct shoal_bytes bucket, key;
     struct shoal_bytes rest; /* private */
@@ -593,20 +632,23 @@ struct shoal_value {
     bool lww;            /* it was written with `lww`, and is the key's last such write */
 };
 
-/* False: the reply is a failure, or no page; `ret_page` is unchanged. */
+/* Opens the reply to a list or drop. Returns false, and leaves `ret_page` unchanged, if the reply
+ * is a failure or has no page. */
 SHOAL_MUST_CHECK bool shoal_page_open(const struct shoal_reply *reply, struct shoal_page *ret_page);
-/* False: there are no more. An entry has values only with the option `return_body`. */
+/* These take the next entry of a page, and the next value of an entry. They return false at the
+ * end. An entry has values only with the option `return_body`. */
 SHOAL_MUST_CHECK bool shoal_page_next(struct shoal_page *page, struct shoal_entry *ret_entry);
 SHOAL_MUST_CHECK bool shoal_entry_next(struct shoal_entry *entry, struct shoal_value *ret_value);
-/* The version of a listed register, else 0. A node before 0.4 tells it only with `return_body`.
- * Call it before shoal_entry_next. */
+/* Returns the version of a listed register, or 0 for any other entry. A node before 0.4 sends the
+ * version only with `return_body`. Call this before shoal_entry_next. */
 uint64_t shoal_entry_version(const struct shoal_entry *entry);
 
 /* The handle's cluster: 16 hexadecimal digits, or "" until a node has told it. Lives as long as the
  * handle. */
 const char *shoal_cluster_id(const struct shoal *shoal);
-/* Accepts only nodes of this cluster; "": the first that answers. SHOAL_E_OPTIONS: that is no
- * cluster id, or a request was submitted already. */
+/* Makes the handle accept only nodes of this cluster. With "", it adopts the cluster of the first
+ * node that answers. Returns SHOAL_E_OPTIONS if the id is malformed, or if a request was submitted
+ * already. */
 SHOAL_MUST_CHECK int shoal_expect_cluster(struct shoal *shoal, const char *cluster_id);
 
 /* Names the handle's home region, and those that it may fail over to, in order and with commas
@@ -619,8 +661,9 @@ SHOAL_MUST_CHECK int shoal_set_region(struct shoal *shoal, const char *region,
                                       const char *failover);
 /* The region in use; "" until it is known. Valid until the next call with this handle. */
 const char *shoal_region(const struct shoal *shoal);
-/* A sentence with the known regions, if one given to shoal_set_region is not among them; else "".
- * It is known once a node has answered, and valid until the next call with this handle. */
+/* If a region that was given to shoal_set_region does not exist, returns a sentence that lists the
+ * known regions. Otherwise returns "", and also before any node has answered. The text is valid
+ * until the next call with this handle. */
 const char *shoal_region_problem(const struct shoal *shoal);
 
 /* Names the zone in which the program runs, as the nodes' setting `zone` does. A fit and quick
@@ -628,9 +671,9 @@ const char *shoal_region_problem(const struct shoal *shoal);
  * SHOAL_E_OPTIONS: the name has over 63 bytes, or a request was submitted already. */
 SHOAL_MUST_CHECK int shoal_set_zone(struct shoal *shoal, const char *zone);
 
-/* Gives a level to each request for plain keys or data types that names none of `consistency`, `n`,
- * `r`, `w`, `pr` and `pw`. It holds from the next request on. 0: no level. SHOAL_E_OPTIONS: that is
- * no level. */
+/* Sets the default consistency level of later requests for plain keys or data types. It applies to
+ * those that name none of `consistency`, `n`, `r`, `w`, `pr` and `pw`. 0 removes the default.
+ * Returns SHOAL_E_OPTIONS if `level` is not a level. */
 SHOAL_MUST_CHECK int shoal_set_consistency(struct shoal *shoal, enum shoal_consistency level);
 
 struct shoal_region_counts {
@@ -639,7 +682,8 @@ struct shoal_region_counts {
 };
 
 struct shoal_regions {
-    /* With a global or each quorum: the other regions that had answered. */
+    /* After a request with a global quorum or a quorum in each region, these are the other regions
+     * that had answered. */
     unsigned count;
     struct shoal_region_counts at[SHOAL_REGIONS_MAX];
     char cause[SHOAL_REGION_SIZE]; /* the region that has caused a failure; "": none has */
@@ -647,21 +691,25 @@ struct shoal_regions {
 
 struct shoal_regions shoal_regions_of(const struct shoal_reply *reply);
 
-/* An `lww` write gets a higher timestamp than all that the handle had been answered when it was
- * submitted. To keep that order across handles or processes, pass shoal_timestamp_us of one (Unix
- * microseconds; 0: none yet) to shoal_write_after of the other. */
+/* An `lww` write gets a higher timestamp than all writes whose answers the handle had received when
+ * it was submitted. To keep that order across handles or processes, pass the result of
+ * shoal_timestamp_us for one handle to shoal_write_after for the other. Timestamps are Unix
+ * microseconds, and 0 means that there is none yet. */
 uint64_t shoal_timestamp_us(const struct shoal *shoal);
 SHOAL_MUST_CHECK int shoal_write_after(struct shoal *shoal, uint64_t timestamp_us);
 
-const char *shoal_outcome_text(int outcome); /* of any int above: a phrase, never NULL */
-/* Names the mistake for which these options get SHOAL_E_OPTIONS, such as a level that `set` does
- * not name. NULL: they have none, so that outcome was about another argument of the call. */
+/* Returns a phrase for the int that a function of this library has returned. It is never NULL. */
+const char *shoal_outcome_text(int outcome);
+/* Explains why these options are refused with SHOAL_E_OPTIONS, for example because a level is given
+ * without its bit in `set`. Returns NULL if the options are valid; another argument of the call was
+ * wrong then. */
 const char *shoal_options_mistake(const struct shoal_options *options);
 const char *shoal_version(void); /* of the library, such as "0.4.0" */
 /* The clock of timeouts and latencies: microseconds, monotonic. It counts the time in which the
  * machine is suspended. */
 uint64_t shoal_now_us(void);
-/* The cluster's Unix time, by which values expire. Until a node has told it: this machine's. */
+/* Returns the cluster's Unix time, by which values expire. Until a node has reported that time, it
+ * returns this machine's. */
 uint64_t shoal_unix_ms(const struct shoal *shoal);
 
 #ifdef __cplusplus

@@ -38,9 +38,9 @@ SHOAL_MUST_CHECK int shoal_batch_submit(struct shoal *shoal, const struct shoal_
                                         uint64_t *ret_id);
 
 /* Submits any number of gets, puts and deletes, a thousand at a time, and waits for all of them.
- * `ret_replies` has room for `count`. 0: it has the replies, in the order of the requests.
- * Positive: one request is wrong, and none was sent. Negative: the system refused to wait, as in
- * shoal_call.
+ * `ret_replies` must have room for `count` replies. On success it returns 0, and the replies are in
+ * the order of the requests. A positive result means that a request is invalid, and that none was
+ * sent. A negative one is an errno, as for shoal_call.
  *
  * A put with `lww`, or with `overwrite` and no context, wins over the earlier puts of its key:
  * those are not sent, and get a copy of its reply. So does a put in a bucket whose default is
@@ -65,8 +65,9 @@ struct shoal_pairs {
     size_t count;
 };
 
-/* shoal_call_many in short. `options` are for all keys, and may be NULL. SHOAL_E_OPTIONS also: they
- * have a context or a request id, which belong to one key. */
+/* These are shorthands for shoal_call_many. `options` apply to all keys, and may be NULL. They are
+ * refused with SHOAL_E_OPTIONS if they have a context or a request id, because those belong to a
+ * single key. */
 SHOAL_MUST_CHECK int shoal_get_many(struct shoal *shoal, struct shoal_bytes bucket,
                                     struct shoal_keys keys, const struct shoal_options *options,
                                     struct shoal_reply *ret_replies);
@@ -77,7 +78,7 @@ SHOAL_MUST_CHECK int shoal_delete_many(struct shoal *shoal, struct shoal_bytes b
                                        struct shoal_keys keys, const struct shoal_options *options,
                                        struct shoal_reply *ret_replies);
 
-/* REGISTERS. shoal_register.h has these two. */
+/* REGISTERS. These two structs are defined in shoal_register.h. */
 struct shoal_register_request;
 struct shoal_register_options;
 
@@ -94,8 +95,9 @@ SHOAL_MUST_CHECK int shoal_register_call_many(struct shoal *shoal,
                                               const struct shoal_register_request *requests,
                                               size_t count, struct shoal_reply *ret_replies);
 
-/* shoal_register_call_many in short. `options` are for all keys, and may be NULL. SHOAL_E_OPTIONS
- * also: they have SHOAL_IF_MATCH or `retry_of`, which belong to one key. */
+/* These are shorthands for shoal_register_call_many. `options` apply to all keys, and may be NULL.
+ * They are refused with SHOAL_E_OPTIONS if they have SHOAL_IF_MATCH or `retry_of`, because those
+ * belong to a single key. */
 SHOAL_MUST_CHECK int shoal_register_get_many(struct shoal *shoal, struct shoal_bytes bucket,
                                              struct shoal_keys keys,
                                              const struct shoal_register_options *options,

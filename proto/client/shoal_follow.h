@@ -37,16 +37,18 @@ extern "C" {
 
 enum { SHOAL_FOLLOW_CURSOR_SIZE_MAX = 4 << 20 };
 
-/* With shoal_text(SHOAL_FOLLOW_NOW) as its first cursor, a follower gets only later changes. Its
- * resets do not bring the keys again: they only say that it may have missed some changes. */
+/* With shoal_text(SHOAL_FOLLOW_NOW) as its first cursor, a follower gets only later changes. A
+ * reset then does not send the keys again. It only says that the follower may have missed some
+ * changes. */
 #define SHOAL_FOLLOW_NOW "now"
 
 struct shoal_follow_request {
     struct shoal_bytes bucket;
-    struct shoal_bytes prefix;    /* empty: the whole bucket */
-    struct shoal_bytes cursor;    /* of the last page; empty: begin with all keys */
-    uint32_t limit;               /* keys in the page, at most 1,000; 0: that many */
-    uint32_t wait_ms;             /* for a change, at most 60,000; the timeout begins after that */
+    struct shoal_bytes prefix; /* empty: the whole bucket */
+    struct shoal_bytes cursor; /* of the last page; empty: begin with all keys */
+    uint32_t limit;            /* the most keys in the page, up to 1,000; 0 means 1,000 */
+    /* How long to wait for a change, up to 60,000. The timeout begins after this wait. */
+    uint32_t wait_ms;
     struct shoal_options options; /* consistency, return_body, timeout_ms */
     uint64_t tag;                 /* comes back in the reply */
 };
@@ -59,12 +61,12 @@ SHOAL_MUST_CHECK int shoal_follow_call(struct shoal *shoal,
                                        const struct shoal_follow_request *request,
                                        struct shoal_reply *ret_reply);
 
-/* Its views live as long as the reply. */
+/* One page of changes. Its views live as long as the reply. */
 struct shoal_follow_page {
     struct shoal_page keys; /* for shoal_page_next; its own cursor is not used */
     struct shoal_bytes cursor;
-    bool caught_up;           /* The copy now has all changes from before the request. */
-    bool reset_all;           /* The reset names every partition that is followed. */
+    bool caught_up; /* after this page, the follower has all changes from before the request */
+    bool reset_all; /* The reset names every partition that is followed. */
     struct shoal_bytes reset; /* private: for shoal_follow_next_reset */
 };
 
@@ -74,13 +76,14 @@ struct shoal_follow_change {
     uint64_t expires_ms; /* the Unix time at which all of the key is gone; 0: never */
 };
 
-/* False: the reply is a failure, or no page; `ret_page` is unchanged. */
+/* Opens the reply to a follow request. Returns false, and leaves `ret_page` unchanged, if the reply
+ * is a failure or has no page. */
 SHOAL_MUST_CHECK bool shoal_follow_open(const struct shoal_reply *reply,
                                         struct shoal_follow_page *ret_page);
 /* Why a reset is about to come, such as "purge". It is empty in most replies, and from nodes before
  * 0.7. The view lives as long as the reply. */
 struct shoal_bytes shoal_follow_reset_cause(const struct shoal_reply *reply);
-/* Whether the reply's cursor descends from SHOAL_FOLLOW_NOW. */
+/* Returns whether the follower began with the cursor SHOAL_FOLLOW_NOW. */
 bool shoal_follow_is_from_now(const struct shoal_reply *reply);
 /* Takes the next partition whose keys will all be sent again. False: there is no further one. */
 bool shoal_follow_next_reset(struct shoal_follow_page *page, uint32_t *ret_partition);

@@ -38,23 +38,24 @@ extern "C" {
  */
 enum shoal_condition { SHOAL_ALWAYS, SHOAL_IF_ABSENT, SHOAL_IF_EXISTS, SHOAL_IF_MATCH };
 
-/* As the `ttl_ms` of a single put: the new value expires when the old one would have. It needs 0.5
- * on all members; until then the put fails as `refused` or `bad_request`. */
+/* Pass this as the `ttl_ms` of a single put to keep the register's present expiry. All members must
+ * run 0.5 or later; otherwise the put fails as `refused` or `bad_request`. */
 #define SHOAL_TTL_KEEP (UINT64_C(1) << 63)
 
 /* All zeros are the defaults. A node answers `bad_request` to an option that the method lacks. */
 struct shoal_register_options {
-    enum shoal_condition condition; /* of a write; if it does not hold, the reply is `conflict` */
+    enum shoal_condition condition; /* a write fails as `conflict` unless this holds */
     uint64_t version;               /* for SHOAL_IF_MATCH; 0: the register must be absent */
-    /* put, touch: it expires after this time; 0: never. add: the same if it creates the key. */
+    /* After a put or touch, the register expires in this time; 0 means never. An add uses it only
+     * if it creates the register. */
     uint64_t ttl_ms;
     uint32_t timeout_ms;    /* up to SHOAL_TIMEOUT_MS_MAX; 0: SHOAL_TIMEOUT_MS_DEFAULT */
     bool has_min, has_max;  /* add: whether `min` and `max` are given */
-    int64_t min, max;       /* a sum past one of them is a `conflict` */
+    int64_t min, max;       /* an add fails as `conflict` if its sum is outside these bounds */
     uint64_t after_version; /* put, delete: the new version exceeds this; at most 2^52 */
     bool force;             /* put: pass the cluster's size limit; needs an admin token */
-    /* To repeat a write that failed with `may_apply` 1: the `request_id` of that reply. Within a
-     * minute, this gets the write's true outcome. */
+    /* To repeat a write that failed with `may_apply` 1, copy the `request_id` of its reply here. If
+     * the repeat comes within a minute, it gets the true outcome of the write. */
     uint8_t retry_of[SHOAL_REQUEST_ID_SIZE];
 };
 
@@ -67,26 +68,28 @@ struct shoal_register_request {
     bool once;    /* never repeat it */
 };
 
-/* What a reply says of a register. What it does not tell is 0. */
+/* What a reply says about a register. Members that the reply does not have are 0. */
 struct shoal_register {
     bool exists;              /* get */
     struct shoal_bytes value; /* get; lives as long as the reply */
-    uint64_t version;         /* get, `conflict`: the present one, 0 if absent; else the new one */
-    uint64_t expires_ms;      /* get: Unix time; 0: never */
-    int64_t sum;              /* add */
+    /* After a get or a `conflict`, this is the current version, or 0 if the register is absent.
+     * After a write, it is the new version. */
+    uint64_t version;
+    uint64_t expires_ms; /* get: Unix time; 0: never */
+    int64_t sum;         /* add */
 };
 
 struct shoal_register shoal_register_of(const struct shoal_reply *reply);
 
-/* As shoal_submit and shoal_call. SHOAL_E_OPTIONS also: `version`, `min` or `max` is not 0, and
- * `condition`, `has_min` or `has_max` does not ask for it. */
+/* These work like shoal_submit and shoal_call. They also return SHOAL_E_OPTIONS if `version` is set
+ * without SHOAL_IF_MATCH, `min` without `has_min`, or `max` without `has_max`. */
 SHOAL_MUST_CHECK int shoal_register_submit(struct shoal *shoal,
                                            const struct shoal_register_request *request,
                                            uint64_t *ret_id);
 SHOAL_MUST_CHECK int shoal_register_call(struct shoal *shoal,
                                          const struct shoal_register_request *request,
                                          struct shoal_reply *ret_reply);
-/* shoal_register_call in short; `options` may be NULL. */
+/* These are shorthands for shoal_register_call. `options` may be NULL. */
 SHOAL_MUST_CHECK int shoal_register_get(struct shoal *shoal, struct shoal_bytes bucket,
                                         struct shoal_bytes key,
                                         const struct shoal_register_options *options,
@@ -161,8 +164,8 @@ enum { SHOAL_LOCK_TTL_MS_DEFAULT = 10000, SHOAL_LOCK_TTL_MS_MIN = 100 };
 struct shoal_lock_options {
     uint64_t ttl_ms;     /* SHOAL_LOCK_TTL_MS_MIN to a day; 0: SHOAL_LOCK_TTL_MS_DEFAULT */
     uint32_t timeout_ms; /* of each request; 0: SHOAL_TIMEOUT_MS_DEFAULT */
-    /* Begins the register's value; random characters follow. Up to 255 bytes; empty: the host's
-     * name and the process id. */
+    /* Names the holder, in up to 255 bytes. The register's value is this name, followed by random
+     * characters. If it is empty, the host's name and the process id are used. */
     struct shoal_bytes holder;
 };
 
@@ -173,23 +176,26 @@ enum shoal_lock_state {
     /* The others are final. */
     SHOAL_LOCK_RELEASED,
     SHOAL_LOCK_BUSY,  /* another holder had it until the wait was over */
-    SHOAL_LOCK_LOST,  /* it may have had another holder before shoal_lock_release was called */
+    SHOAL_LOCK_LOST,  /* another client may have taken it before shoal_lock_release */
     SHOAL_LOCK_FAILED /* it could not be acquired, or not be released and is left to expire */
 };
 
-/* Begins to acquire the lock, and tries for `wait_ms`: 0 tries once, negative without limit. Once a
- * node has answered, the wait also outlasts temporary failures. `options` may be NULL. */
+/* Begins to acquire the lock, and keeps trying for `wait_ms`. With 0 it tries once, and with a
+ * negative value without limit. Once a node has answered, temporary failures do not end the wait.
+ * `options` may be NULL. */
 SHOAL_MUST_CHECK int shoal_lock_open(struct shoal *shoal, struct shoal_bytes bucket,
                                      struct shoal_bytes key,
                                      const struct shoal_lock_options *options, int64_t wait_ms,
                                      struct shoal_lock **ret_lock);
 /* Calls shoal_step while the lock is SHOAL_LOCK_WAITING or SHOAL_LOCK_RELEASING. */
 SHOAL_MUST_CHECK int shoal_lock_wait(struct shoal_lock *lock);
-/* Reads the clock, so it reports a loss even if shoal_step was not called. */
+/* Returns the lock's state. It reads the clock, so it reports a lost lock even if shoal_step was
+ * not called. */
 enum shoal_lock_state shoal_lock_state(struct shoal_lock *lock);
 /* The fencing token: higher than that of every earlier holder. 0: the lock was never held. */
 uint64_t shoal_lock_token(const struct shoal_lock *lock);
-/* When the lock is lost unless it is renewed, by shoal_now_us. 0: it is not held. */
+/* Returns the time, on the clock of shoal_now_us, at which the lock is lost unless it is renewed.
+ * Returns 0 if the lock is not held. */
 uint64_t shoal_lock_until_us(const struct shoal_lock *lock);
 /* The lock's last reply if that was a failure, else NULL. It lives until the next call with this
  * handle. */

@@ -60,7 +60,8 @@ struct shoal_scan_page {
     size_t cursor_size; /* 0: this is the last page */
 };
 
-/* False: the reply is a failure, or no page; `ret_page` is unchanged. */
+/* Opens the reply to a scan. Returns false, and leaves `ret_page` unchanged, if the reply is a
+ * failure or has no page. */
 SHOAL_MUST_CHECK bool shoal_scan_open(const struct shoal_reply *reply,
                                       struct shoal_scan_page *ret_page);
 

@@ -44,13 +44,13 @@ enum shoal_type {
     SHOAL_TYPE_PLAIN
 };
 
-/* "counter", "set", "map" or "plain"; else "none". */
+/* Returns "counter", "set", "map" or "plain", or "none" for any other value. */
 const char *shoal_type_name(enum shoal_type type);
 
 enum shoal_action {
     SHOAL_EDIT_ADD = 1, /* set: adds the element; map: adds `amount` to the field's counter */
     SHOAL_EDIT_SET,     /* map: gives the field `value` */
-    SHOAL_EDIT_REMOVE   /* the element or field, as far as the context has seen it */
+    SHOAL_EDIT_REMOVE   /* removes the element or field, except for writes that the context lacks */
 };
 
 /* All edits of a change are applied at once, the removes first. */
@@ -72,27 +72,29 @@ struct shoal_change_request {
     int64_t amount;                 /* of a counter */
     const struct shoal_edit *edits; /* of a set or map; up to 8,192 */
     size_t edit_count;
-    /* As for a put, but without lww, overwrite and return_body. With ttl_ms, an element or value
-     * expires after that time, and an increment at the next multiple of it in Unix time. With
-     * SHOAL_OPTION_KEY_TTL_MS, the whole key expires so long after its last change. */
+    /* A change takes the options of a put, except lww, overwrite and return_body. With ttl_ms, an
+     * element or value expires after that time. An increment expires when the Unix time next
+     * reaches a multiple of ttl_ms. With SHOAL_OPTION_KEY_TTL_MS, the whole key expires ttl_ms
+     * after its last change. */
     struct shoal_options options;
-    bool has_expiry;     /* `expires_ms` holds, in place of any ttl_ms */
+    bool has_expiry;     /* use `expires_ms` instead of any ttl_ms */
     uint64_t expires_ms; /* Unix time; 0: never */
     uint64_t tag;        /* comes back in the reply */
     bool once;           /* never repeat it */
 };
 
-/* As shoal_submit and shoal_call; the reply's method is SHOAL_CHANGE. SHOAL_E_ARGUMENT also: the
- * type does not have such an edit, or an amount. SHOAL_E_OPTIONS also: an increment has `retry`, or
- * `expires_ms` lacks `has_expiry`. Call shoal_step just before you submit an increment after a
- * pause, so that it is not sent on a connection that a node has closed. */
+/* These work like shoal_submit and shoal_call, and the reply's method is SHOAL_CHANGE. They return
+ * SHOAL_E_ARGUMENT if an edit or an amount does not suit the type. They return SHOAL_E_OPTIONS if
+ * an increment has `retry`, or if `expires_ms` is set without `has_expiry`. After an idle period,
+ * call shoal_step just before you submit an increment, so that it is not sent on a connection that
+ * a node has closed. */
 SHOAL_MUST_CHECK int shoal_change_submit(struct shoal *shoal,
                                          const struct shoal_change_request *request,
                                          uint64_t *ret_id);
 SHOAL_MUST_CHECK int shoal_change_call(struct shoal *shoal,
                                        const struct shoal_change_request *request,
                                        struct shoal_reply *ret_reply);
-/* shoal_change_call in short; `options` may be NULL. */
+/* These are shorthands for shoal_change_call. `options` may be NULL. */
 SHOAL_MUST_CHECK int shoal_add(struct shoal *shoal, struct shoal_bytes bucket,
                                struct shoal_bytes key, int64_t amount,
                                const struct shoal_options *options, struct shoal_reply *ret_reply);
@@ -109,15 +111,18 @@ SHOAL_MUST_CHECK int shoal_read(struct shoal *shoal, struct shoal_bytes bucket,
                                 struct shoal_bytes key, const struct shoal_options *options,
                                 struct shoal_reply *ret_reply);
 
-/* What a reply says of a key. What it does not tell is 0. The reply to a change shows one node's
- * copy, which may lack concurrent changes. */
+/* What a reply says about a counter, set or map. Members that the reply does not have are 0. The
+ * reply to a change shows one node's copy, which may lack concurrent changes. */
 struct shoal_typed {
-    enum shoal_type type; /* read, list */
-    /* read: 1 << enum shoal_type for each further type, after concurrent first writes */
+    enum shoal_type type; /* set by a read or a list */
+    /* Concurrent first writes can give a key several types. After a read, this has the bit 1 <<
+     * type for each further type. */
     unsigned others;
-    int64_t value;       /* read, change: of a counter */
-    uint64_t expires_ms; /* read: when all of that counter has expired; change: the increment */
-    uint64_t size;       /* read, change: how many elements or fields there are */
+    int64_t value; /* a counter's value, after a read or a change */
+    /* After a read, this is the time at which the whole counter will have expired. After a change,
+     * it is the time at which the increment expires. */
+    uint64_t expires_ms;
+    uint64_t size;              /* read, change: how many elements or fields there are */
     struct shoal_bytes rest[6]; /* private */
 };
 
@@ -136,20 +141,22 @@ struct shoal_item {
     uint64_t expires_ms; /* Unix time; 0: never */
 };
 
-/* Opens the reply to a read or a change. False: it is a failure, or neither; `ret_typed` is
- * unchanged. */
+/* Opens the reply to a read or a change. Returns false, and leaves `ret_typed` unchanged, for a
+ * failure or any other reply. */
 SHOAL_MUST_CHECK bool shoal_typed_open(const struct shoal_reply *reply,
                                        struct shoal_typed *ret_typed);
-/* Takes the next item, sorted by kind and name. False: there are no more. A read has the elements
- * and fields; if a field has both a value and a counter, only the counter. The reply to a change
- * has the map's counters that it added to. */
+/* Takes the next item, in the order of kind and name, or returns false at the end. After a read,
+ * the items are the key's elements and fields. A field that has both a value and a counter appears
+ * only as the counter. After a change, the items are the map's counters that it has added to. */
 SHOAL_MUST_CHECK bool shoal_typed_next(struct shoal_typed *typed, struct shoal_item *ret_item);
 
-/* As shoal_page_next, but the entry has only the plain values. With `return_body`, `ret_typed` has
- * the key's items: a counter has one for each expiry. */
+/* Works like shoal_page_next, but the entry has only the plain values. With `return_body`,
+ * `ret_typed` has the key's items. A counter has one item for each time at which a part of it
+ * expires. */
 SHOAL_MUST_CHECK bool shoal_page_next_typed(struct shoal_page *page, struct shoal_entry *ret_entry,
                                             struct shoal_typed *ret_typed);
-/* With `return_body`: the key_ttl_ms of the page's next entry. 0: it has none. */
+/* Returns the key_ttl_ms of the page's next entry, or 0 if it has none. The page must have been
+ * requested with `return_body`. */
 uint64_t shoal_page_key_ttl_ms(const struct shoal_page *page);
 
 #ifdef __cplusplus

@@ -16,8 +16,8 @@
  *     shoal_reply_fini(&reply);
  *     shoal_watch_close(watch);
  *
- * A watch compares states: several quick changes may show as one, and one that is undone as none.
- */
+ * A watch compares states, so several quick changes may appear as one, and a change that is undone
+ * may not appear at all. */
 #pragma once
 
 #ifndef SHOAL_MUST_CHECK
@@ -36,11 +36,12 @@ enum { SHOAL_WAIT_MS_MAX = 60000 };
 
 struct shoal_watch_request {
     struct shoal_bytes bucket, key;
-    /* Those of a get. With SHOAL_OPTION_TYPED the replies are for shoal_typed_open. With
-     * SHOAL_OPTION_REGISTERS they are for shoal_register_of, and only `timeout_ms` may be added. */
+    /* A watch takes the options of a get. With SHOAL_OPTION_TYPED, read its replies with
+     * shoal_typed_open. With SHOAL_OPTION_REGISTERS, read them with shoal_register_of; the only
+     * other option allowed then is `timeout_ms`. */
     struct shoal_options options;
-    /* The others are for shoal_watch_submit. */
-    uint64_t version; /* that the caller has; 0: the key has no value */
+    /* Only shoal_watch_submit uses the remaining members. */
+    uint64_t version; /* the version that the caller knows; 0: the key has no value */
     uint32_t wait_ms; /* up to SHOAL_WAIT_MS_MAX; the timeout begins after it */
     uint64_t tag;
 };
@@ -51,11 +52,12 @@ struct shoal_watch;
 SHOAL_MUST_CHECK int shoal_watch_open(struct shoal *shoal,
                                       const struct shoal_watch_request *request,
                                       struct shoal_watch **ret_watch);
-/* The first call reads the key. Each further one waits until the key differs from the last reply
- * (`*ret_changed`), but at most `wait_ms`; negative: without limit. Once a read has succeeded, it
- * outlasts temporary failures: its reply is then a failure only if waiting cannot help, or if the
- * time is over. Waiting cannot help if most nodes belong to another cluster: the reason is then
- * `other_cluster`. The watch stays usable after a failure. Nodes before 0.3 are polled. */
+/* The first call reads the key. Each later call waits until the key differs from the last reply,
+ * and sets `*ret_changed` if it does. It waits at most `wait_ms`, or without limit if that is
+ * negative. Once a read has succeeded, the watch retries after temporary failures. The reply is
+ * then a failure only if the time is over, or if retrying cannot help. That is so if most nodes
+ * belong to another cluster (the reason `other_cluster`). The watch stays usable after a failure.
+ * Nodes before 0.3 are polled. */
 SHOAL_MUST_CHECK int shoal_watch_next(struct shoal_watch *watch, int64_t wait_ms,
                                       struct shoal_reply *ret_reply, bool *ret_changed);
 void shoal_watch_close(struct shoal_watch *watch); /* never blocks; `watch` may be NULL */
@@ -65,9 +67,9 @@ void shoal_watch_close(struct shoal_watch *watch); /* never blocks; `watch` may 
 void shoal_watch_on_cut_off(struct shoal_watch *watch,
                             void (*report)(void *context, const struct shoal_reply *failure),
                             void *context);
-/* shoal_watch_next returns -ECANCELED, without a reply, as soon as poll reports `events`, an error
- * or a hang-up for `fd`; -1: none. So another thread or a signal handler can end it, by a write to
- * a pipe. The watch stays usable. */
+/* Makes shoal_watch_next return -ECANCELED, without a reply, as soon as poll reports `events`, an
+ * error or a hang-up for `fd`. So another thread or a signal handler can end the wait by writing to
+ * a pipe. The watch stays usable. An `fd` of -1 turns this off. */
 void shoal_watch_cancel_on(struct shoal_watch *watch, int fd, short events);
 
 /* For event loops: submits one get, which is answered when the key's version differs from
@@ -75,8 +77,9 @@ void shoal_watch_cancel_on(struct shoal_watch *watch, int fd, short events);
 SHOAL_MUST_CHECK int shoal_watch_submit(struct shoal *shoal,
                                         const struct shoal_watch_request *request,
                                         uint64_t *ret_id);
-/* The version in the reply to such a get. False: the reply is a failure, or comes from a node
- * before 0.3, which answers at once. Pause before you ask again. */
+/* Reads the key's version from the reply to shoal_watch_submit. Returns false if the reply is a
+ * failure, or comes from a node before 0.3, which answers without waiting. In both cases, pause
+ * before you ask again. */
 SHOAL_MUST_CHECK bool shoal_watch_version(const struct shoal_reply *reply, uint64_t *ret_version);
 
 #ifdef __cplusplus

@@ -49,7 +49,7 @@ static int add_word(struct set *set, const char *word, size_t size)
     return 0;
 }
 
-/* All words of a stored set: the union of siblings is what none of their writers lost. */
+/* Adds all words of a stored set. Taking the union of siblings loses no writer's words. */
 static int add_words(struct set *set, struct shoal_bytes stored)
 {
     const char *text = stored.data;
@@ -66,7 +66,7 @@ static int add_words(struct set *set, struct shoal_bytes stored)
     return 0;
 }
 
-/* A reply, or why there is none: 1 is a failure that was told. */
+/* Returns whether the call or its reply has failed, and prints the cause if so. */
 static int failed(const char *what, int outcome, const struct shoal_reply *reply)
 {
     if (outcome)
@@ -92,8 +92,9 @@ static int merge(const struct shoal_reply *seen, char **words, int count, struct
     return 0;
 }
 
-/* Reads, merges, writes. 0: done; 1: again, for somebody wrote meanwhile, or nobody knows whether
- * the write happened (which is no harm: a word is in a set once); -1: it failed. */
+/* Reads the set, merges its siblings, and writes it back. Returns 0 on success, and -1 on failure.
+ * Returns 1 if it should be called again, because another client wrote meanwhile or the outcome of
+ * the write is unknown. A repeat does no harm, since a set has each word only once. */
 static int update(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_bytes key,
                   char **words, int count)
 {

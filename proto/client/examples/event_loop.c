@@ -19,12 +19,13 @@ struct program {
     struct shoal *shoal;
     const char *bucket;
     char input[LINE_SIZE_MAX];
-    size_t size; /* of what is in `input` */
+    size_t size; /* the number of bytes in `input` */
     int ended;   /* standard input is over */
     unsigned long line, stored, failed;
 };
 
-/* Submitting only queues: the loop must call shoal_step after it. 0: the handle is full. */
+/* Queues the put for one line; the loop must call shoal_step to send it. Returns 0 if the handle is
+ * full. */
 static int store(struct program *program, const char *line, size_t size)
 {
     const char *space = memchr(line, ' ', size);
@@ -51,7 +52,7 @@ static int store(struct program *program, const char *line, size_t size)
     return 1;
 }
 
-/* Stores the whole lines there are room for. */
+/* Submits the complete lines of the input, as long as there is room for more requests. */
 static void store_lines(struct program *program)
 {
     size_t at = 0;
@@ -139,7 +140,7 @@ int main(int argc, char **argv)
     nodes[0] = argv[1];
     config.nodes = nodes;
     config.node_count = 1;
-    config.numeric_only = 1; /* or a name would be looked up, and all else would wait for that */
+    config.numeric_only = 1; /* looking up a host name would block the loop */
     program.bucket = argv[2];
     r = shoal_open(&config, &program.shoal);
     if (r) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The blocking calls, written with the others. */
+ * The blocking calls, which are built on shoal_submit, shoal_step and shoal_take. */
 #include "proto/client/io/handle.h"
 
 /* The loop ends, because every request gets a reply by its deadline. */
@@ -120,7 +120,8 @@ int shoal_change_call(struct shoal *shoal, const struct shoal_change_request *re
 
     if (!shoal || !ret_reply)
         return SHOAL_E_ARGUMENT;
-    /* Finds connections that were closed since the last call: an increment would be lost on one. */
+    /* This step notices connections that were closed since the last call. An increment that is sent
+     * on such a connection would fail, because it is never repeated. */
     r = shoal_step(shoal, 0);
     if (r == 0)
         r = shoal_change_submit(shoal, request, &id);
@@ -240,7 +241,7 @@ int shoal_register_add(struct shoal *shoal, struct shoal_bytes bucket, struct sh
     return call_register(shoal, &request, options, ret_reply);
 }
 
-/* One get and at most one write. */
+/* Makes one attempt of shoal_register_modify: a get, and at most one write. */
 static int modify_once(struct shoal *shoal, struct shoal_register_request write,
                        const struct shoal_modifier *modifier, struct shoal_reply *ret_reply)
 {

@@ -55,7 +55,7 @@ static int submit(struct shoal *shoal, const struct many *many, size_t index, ui
     return shoal_batch_submit(shoal, &request, ret_id);
 }
 
-/* NULL: the handle has no connection on which a node has greeted it. */
+/* Returns any link whose greeting is complete, or NULL. */
 static const struct link *greeted_link(const struct shoal *shoal)
 {
     const struct endpoints *endpoints = &shoal->client.endpoints;
@@ -69,8 +69,9 @@ static const struct link *greeted_link(const struct shoal *shoal)
     return NULL;
 }
 
-/* Nodes tell the defaults of buckets in their greeting, so a handle without a connection makes one
- * first. If no node answers, the puts find that out for themselves. */
+/* Whether the put has `lww`, by its own option or by its bucket's default. Nodes report such
+ * defaults in their greeting, so a handle without a connection pings a node first. A failure of
+ * that ping is ignored, because the puts will report it too. */
 static bool is_lww(struct many *many, const struct shoal_request *put)
 {
     const struct shoal_request ping = {
@@ -102,8 +103,8 @@ static bool replaces_all(struct many *many, const struct shoal_request *request)
             is_lww(many, request));
 }
 
-/* Concurrent puts of one key would leave siblings, although the later one is to replace all. So the
- * puts before it are not sent. */
+/* Marks the puts of one key that a later put replaces entirely, so that they are not sent. Sent
+ * concurrently, they would leave siblings. */
 static void order(struct many *many, const size_t *indexes, size_t count)
 {
     size_t winner = MANY_NONE;

@@ -21,7 +21,7 @@ struct shoal {
     uint8_t *input;
 };
 
-/* call.c: calls shoal_step until the reply is there. */
+/* Calls shoal_step until the request `id` has its reply (call.c). */
 MUST_CHECK int handle_await(struct shoal *shoal, uint64_t id, struct shoal_reply *ret_reply);
 
 MUST_CHECK int handle_submit_register(struct shoal *shoal,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The calls for locks. proto/client/lib/lock/lease.h has their decisions. */
+ * The public calls for locks. Their logic is in proto/client/lib/lock/lease.h. */
 #include "proto/client/io/handle.h"
 #include "proto/client/lib/watch/waits.h"
 

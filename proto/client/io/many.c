@@ -114,7 +114,7 @@ static bool submit_next(struct shoal *shoal, struct many *many)
     uint64_t id = 0;
     const int r = many->kind->submit(shoal, many, many->begun, &id);
 
-    if (r && many->done == many->begun) /* no reply will make room for it */
+    if (r && many->done == many->begun) /* no request is under way whose reply could free room */
         many->stopped = shoal_outcome_text(r);
     if (r)
         return many->stopped != NULL;

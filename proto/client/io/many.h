@@ -21,10 +21,15 @@ struct many_summary {
 };
 
 struct many_row {
-    size_t earlier;     /* it begins only when that request is done; or MANY_NONE */
-    size_t replaced_by; /* it is not sent, and gets a copy of that request's reply; or MANY_NONE */
+    /* This request begins only when the request with that index is done. MANY_NONE: it need not
+     * wait. */
+    size_t earlier;
+    /* This request is not sent, and gets a copy of the reply to the request with that index.
+     * MANY_NONE: it is sent. */
+    size_t replaced_by;
     bool done;
-    bool in_doubt; /* its write, or that of an `earlier` one, may still apply */
+    /* This write, or an earlier one of the same key, has failed but may still apply. */
+    bool in_doubt;
 };
 
 struct many;
@@ -41,8 +46,8 @@ struct many_kind {
 struct many {
     const struct many_kind *kind;
     size_t count;
-    /* An array of the kind's requests. With `keys` or `pairs` it is one request, which they
-     * complete. */
+    /* An array of `count` requests, whose type depends on `kind`. If `keys` or `pairs` is set, it
+     * is a single request, which serves as the template for all keys. */
     const void *requests;
     const struct shoal_bytes *keys;
     const struct shoal_pair *pairs;
@@ -54,7 +59,7 @@ struct many {
     struct many_row *rows;
     size_t begun, done, failed_in_a_row;
     uint64_t first_id;
-    const char *stopped; /* why no more are submitted */
+    const char *stopped; /* why no more requests are submitted; NULL: the call goes on */
 };
 
 /* Returns the position in `requests` of the request with this index. */
@@ -63,7 +68,7 @@ static inline size_t many_request_index(const struct many *many, size_t index)
     return many->keys || many->pairs ? 0 : index;
 }
 
-/* Puts in the request's key and value, if they come from `keys` or `pairs`. */
+/* Sets the key and value of the request with this index, if they come from `keys` or `pairs`. */
 void many_complete(const struct many *many, size_t index, struct shoal_bytes *key,
                    struct shoal_bytes *value);
 MUST_CHECK int many_call(struct shoal *shoal, struct many *many);

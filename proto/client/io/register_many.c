@@ -59,8 +59,8 @@ static int submit(struct shoal *shoal, const struct many *many, size_t index, ui
     return shoal_register_batch_submit(shoal, &request, ret_id);
 }
 
-/* An attempt of a write could arrive after a later write. So the requests of one register run one
- * after the other. */
+/* Makes the requests for one register run one after the other. Otherwise an attempt of a write
+ * could arrive after a later write. */
 static void order(struct many *many, const size_t *indexes, size_t count)
 {
     for (size_t i = 1; i < count; i++)

@@ -62,7 +62,8 @@ void secure_fini(struct secure *secure)
     buffer_fini(&secure->content);
 }
 
-/* Unusable files may be halfway through a renewal, so the old ones stay in use. */
+/* Reloads the certificate files if they have changed. If they are unusable, a renewal may be half
+ * done, so the old context stays in use. */
 static void renew(struct secure *secure)
 {
     const struct tls_files files = {secure->certificate_file, secure->key_file, secure->ca_file};

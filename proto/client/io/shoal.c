@@ -25,7 +25,7 @@ enum { OPEN_SIZE = 1 << 20 };
 /* A connection is stored at the index link_slot(link), so finding it takes no search. */
 struct connection {
     int fd;        /* -1: this slot is free */
-    uint64_t link; /* the machine's name for it: slots are used again, links are not */
+    uint64_t link; /* the id of its link; unlike a slot, an id is never reused */
     bool connecting;
     uint32_t watched; /* epoll events */
     struct secure_link tls;
@@ -93,7 +93,7 @@ static int open_plain(const struct shoal_config *config, struct shoal **ret_shoa
     return 0;
 }
 
-/* With `tls` NULL, the names of the nodes decide about TLS. */
+/* If `tls` is NULL, the handle uses TLS only if a node's address begins with "shoals://". */
 static int open_handle(const struct shoal_config *config, const struct shoal_tls *tls,
                        char ret_error[static SHOAL_ERROR_SIZE], struct shoal **ret_shoal)
 {
@@ -139,7 +139,8 @@ int shoal_open_tls(const struct shoal_config *config, const struct shoal_tls *tl
     return r;
 }
 
-/* Leaves the epoll set alone: after a fork it is the other process's too. */
+/* The sockets are not removed from the epoll set, because after a fork the other process shares
+ * that set. */
 void shoal_close(struct shoal *shoal)
 {
     if (!shoal)
@@ -179,7 +180,7 @@ static struct connection *slot_for(struct shoal *shoal, uint64_t link)
         while (shoal->count <= slot)
             shoal->connections[shoal->count++] = (struct connection){.fd = -1};
     }
-    assert(shoal->connections[slot].fd < 0); /* it hangs up before it dials again */
+    assert(shoal->connections[slot].fd < 0); /* the slot's old link is closed first */
     return &shoal->connections[slot];
 }
 
@@ -278,7 +279,7 @@ static void send_records(struct shoal *shoal, struct connection *connection)
             break;
         sent = send(connection->fd, tls->wire.data, tls->wire.size, MSG_NOSIGNAL);
         if (sent < 0)
-            break; /* after an error the next read finds it, or the node's alert before it */
+            break; /* the next read reports any error, after any TLS alert from the node */
         buffer_consume(&tls->wire, (size_t)sent);
     }
     if (tls->wire.size)
@@ -345,8 +346,9 @@ static void carry_out_all(struct shoal *shoal)
     shoal->effects.count = 0;
 }
 
-/* Nodes before 0.4 do not tell the time. They refuse a register's request id that is far from
- * theirs, and this machine's clock may be set while the handle is open. */
+/* Follows this machine's clock, which may be set while the handle is open, until a node has
+ * reported the cluster's time. Nodes before 0.4 never report it, but they refuse a register's
+ * request id whose time is far from theirs. */
 static void follow_wall_clock(struct shoal *shoal)
 {
     if (!shoal->client.callers.from_node)
@@ -411,7 +413,8 @@ int shoal_change_submit(struct shoal *shoal, const struct shoal_change_request *
     return r;
 }
 
-/* The machine learns of the connection only when the node's certificate is verified. */
+/* Decrypts the bytes that have arrived, and passes them to the machine. The machine gets
+ * CLIENT_CONNECTED only once the node's certificate is verified. */
 static void take_records(struct shoal *shoal, struct connection *connection, struct bytes arrived)
 {
     const bool was_shaking = connection->tls.shaking;
@@ -423,9 +426,9 @@ static void take_records(struct shoal *shoal, struct connection *connection, str
     event.kind = CLIENT_BYTES;
     event.bytes = buffer_bytes(&shoal->secure.content);
     if (!connection->tls.shaking)
-        step(shoal, event); /* even without content: a part of a record is no silence */
+        step(shoal, event); /* even without plaintext: a partial record shows activity */
     if (failure) {
-        /* The alert tells the node's log why. */
+        /* Send the TLS alert, so that the node can log the cause. */
         (void)send(connection->fd, connection->tls.wire.data, connection->tls.wire.size,
                    MSG_NOSIGNAL);
         give_up(shoal, connection, failure);

@@ -96,7 +96,7 @@ void socket_names_fini(struct socket_names *names)
         forget(&names->at[i]);
 }
 
-/* The entry of this address, or else the one that expires first. */
+/* Returns the cache entry of this address, or else the entry that expires first. */
 static struct socket_name *entry_for(struct socket_names *names, const char *address)
 {
     struct socket_name *first = &names->at[0];
@@ -110,7 +110,7 @@ static struct socket_name *entry_for(struct socket_names *names, const char *add
     return first;
 }
 
-/* Returns how long it has blocked, if that was long; otherwise 0. */
+/* Resolves the address. Returns the duration of the lookup if it was slow, and otherwise 0. */
 static uint64_t look_up(const struct socket_target *target, struct socket_name *ret_name)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Client sockets: connect to "host:port", and errors as phrases for people. */
+ * Connects sockets to "host:port", and describes their errors in words for people. */
 #pragma once
 
 #include "proto/base/base.h"
@@ -32,9 +32,9 @@ struct socket_target {
 
 struct socket_dialled {
     int fd;              /* the socket, if there is one */
-    unsigned addresses;  /* how many the name has; 0: it does not resolve */
+    unsigned addresses;  /* how many addresses the host name has; 0: it does not resolve */
     uint64_t blocked_us; /* the duration of the lookup, if it was slow */
-    const char *reason;  /* of a failure: a static phrase */
+    const char *reason;  /* a static phrase that says why dialling has failed */
 };
 
 /* Begins to connect, without blocking except to resolve a name. 0, or a negative errno. */

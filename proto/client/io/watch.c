@@ -13,7 +13,7 @@ enum { WAIT_MS = 30000 };
 
 struct shoal_watch {
     struct shoal *shoal;
-    struct shoal_watch_request request; /* it looks into the buffers */
+    struct shoal_watch_request request; /* its views point into the buffers below */
     struct buffer bucket, key, context;
     bool has_read, has_version;
     uint64_t digest; /* of the last reply */

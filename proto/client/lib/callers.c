@@ -53,7 +53,8 @@ struct request_id callers_draw(struct callers *callers, struct caller *caller, s
 
     if (caller->last == 0)
         *caller = take_idle(callers, group_of(key));
-    /* After the clock was set back, an old caller's ids would stay ahead of it. */
+    /* After the clock was set back, an old caller's ids would stay ahead of the clock, so a new
+     * caller replaces it. */
     if (caller->last == 0 || caller->last >> SERIAL_BITS > unix_ms + AHEAD_MS_MAX)
         *caller = (struct caller){.name = callers->next_name++, .group = caller->group};
     caller->last = MAX(caller->last + 1, unix_ms << SERIAL_BITS);
@@ -75,7 +76,8 @@ void callers_return(struct callers *callers, struct caller *caller)
     *caller = (struct caller){0};
 }
 
-/* The time moves only as far as the answer demands, so a slow answer changes nothing. */
+/* The estimate moves only if it lies outside the interval that the answer allows. So a slow answer,
+ * whose interval is wide, does not disturb it. */
 void callers_follow_node(struct callers *callers, uint64_t unix_ms, uint64_t asked_us,
                          uint64_t now_us)
 {

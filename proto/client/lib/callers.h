@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The request ids of writes to registers: 48 bits of Unix milliseconds, 16 bits of serial number,
- * and 8 bytes that name a caller. A caller has one write under way at a time, and its ids grow. A
- * register keeps the last outcome of each of its callers, and each one makes its record larger. So
- * the callers form groups, a register's name chooses the group, and the last freed is reused first.
- */
+ * Generates the request ids of writes to registers. An id has 48 bits of Unix milliseconds, 16 bits
+ * of serial number, and 8 bytes that name a caller. A caller has one write under way at a time, and
+ * its ids grow. A register keeps the last outcome of each caller, so each new caller makes its
+ * record larger. To show each register few callers, they are divided into groups. The register's
+ * name chooses the group, and the caller that was freed last is reused first. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -14,14 +14,15 @@
 
 struct caller {
     uint64_t name;
-    uint64_t last; /* the first half of its last id; 0: this is no caller */
+    uint64_t last; /* the time and serial number of its last id; 0: this struct holds no caller */
     uint32_t group;
 };
 
 struct callers {
     uint64_t next_name;
     uint64_t epoch_us; /* the Unix time at which `now_us` was 0 */
-    /* The time in `epoch_us` is the cluster's, and no longer follows this machine's clock. */
+    /* A node has reported the cluster's time, so `epoch_us` no longer follows this machine's
+     * clock. */
     bool from_node;
     /* A lower bound for `epoch_us` in new ids, which registers have demanded (callers_pass). */
     uint64_t told_epoch_us;
@@ -31,17 +32,20 @@ struct callers {
 void callers_init(struct callers *callers, uint64_t entropy, uint64_t epoch_us);
 void callers_fini(struct callers *callers);
 
-/* The next id of `caller`. If that is all zeros, one is taken from the group of `key` first. */
+/* Returns the next request id of `caller`. If `caller` is all zeros, it is first set to an idle or
+ * new caller from the group of `key`. */
 struct request_id callers_draw(struct callers *callers, struct caller *caller, struct bytes key,
                                uint64_t now_us);
-/* Frees a caller for reuse when its write has ended. Leaves `caller` all zeros, which it may be
- * already. */
+/* Frees a caller for reuse when its write has ended, and zeroes `caller`. Does nothing if `caller`
+ * is all zeros already. */
 void callers_return(struct callers *callers, struct caller *caller);
 
-/* A node's time was `unix_ms` at some moment between `asked_us` and `now_us`. */
+/* Adjusts the time of new ids to a node's clock, which showed `unix_ms` at some moment between
+ * `asked_us` and `now_us`. */
 void callers_follow_node(struct callers *callers, uint64_t unix_ms, uint64_t asked_us,
                          uint64_t now_us);
 
-/* Later ids have a time above `after_ms`, and stay that far ahead. */
+/* Moves the clock of new ids forward, so that their time is above `after_ms`. That clock stays
+ * ahead until callers_trust_clock is called. */
 void callers_pass(struct callers *callers, uint64_t after_ms, uint64_t now_us);
 void callers_trust_clock(struct callers *callers); /* undoes callers_pass */

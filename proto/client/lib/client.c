@@ -115,7 +115,7 @@ static void break_link(struct client_turn *turn, unsigned index, struct link *li
     endpoint_failed(&turn->client->endpoints.at[index], reason, turn->now_us);
     turn->client->endpoints.at[index].cause = link->cause;
     if (!link->foreign)
-        turn->client->refresh_us = 0; /* it may have a new address */
+        turn->client->refresh_us = 0; /* the node may have a new address */
     close_link(turn, index, link, reason);
 }
 
@@ -302,12 +302,14 @@ static uint64_t check_link(struct client_turn *turn, unsigned index, struct link
         reason = "fell silent and did not answer a ping for a second";
         break;
     }
-    /* A new connection would only join the end of the node's queue of handshakes. */
+    /* A TLS link gets more time, because a new connection would only join the end of the node's
+     * queue of handshakes. */
     if (link->state != LINK_UP && due_us < link->secure_us) {
         due_us = link->secure_us;
         reason = "accepted the connection but did not answer over TLS within 10 seconds";
     }
-    /* Silent addresses of a name must not use up a request's time. Later rounds are patient. */
+    /* While a host name has untried addresses, a silent one is given up early, so that it does not
+     * use up a request's time. Later rounds allow the full time. */
     if (link->state != LINK_UP && endpoint->failures + 1 < endpoint->addresses) {
         due_us = link->since_us + CLIENT_NEXT_US;
         reason = "did not answer at one of its addresses";
@@ -391,7 +393,8 @@ static void tick(struct client_turn *turn)
         due_us = check_pending(turn, &client->pending.at[i]);
         dispatch_wake(client, due_us);
     }
-    /* Under overload a request expires every moment, and each tick visits the whole table. */
+    /* Under overload, requests expire all the time, and each tick visits the whole table. So the
+     * ticks are spaced out. */
     if (client->pending.used > CROWDED_REQUESTS)
         client->wake_us = MAX(client->wake_us, turn->now_us + client->pending.capacity / 2);
 }
@@ -448,7 +451,8 @@ static int submit(struct client_turn turn, const struct shoal_request *request, 
         return r;
     pending->batched = batched;
     *ret_id = pending->id;
-    /* Fixed now: a repeated attempt must not overtake writes that were submitted later. */
+    /* The timestamp to exceed is fixed at submission, so that a repeated attempt does not overtake
+     * writes that were submitted later. */
     pending->request.options.after_us = client->timestamp_us;
     if (pending->request.options.overwrite || (writes && client->pending.waiting.count > 1))
         overwrites_line_up(&turn, pending);
@@ -572,7 +576,7 @@ void client_step(struct client *client, const struct client_event *event,
         event->kind == CLIENT_TICK ? NULL : endpoints_link(&client->endpoints, event->link, &index);
 
     if (!link && event->kind != CLIENT_TICK)
-        return; /* the driver had not heard yet that it was given up */
+        return; /* the machine has closed this link, and the driver did not know that yet */
     switch (event->kind) {
     case CLIENT_ACCEPTED:
         link->secure_us = turn.now_us + CLIENT_SECURE_US;

@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The client machine: everything of libshoal that decides. Pure: it has no socket and no clock;
- * proto/client/io drives it, and the tests do.
+ * The client machine is the state machine that makes all of libshoal's decisions. It uses no socket
+ * and no clock. Its driver is proto/client/io, or a test.
  *
- * It dials nodes when there is work, greets them with `hello` (a stopped process accepts
- * connections too), asks one for the layout, and sends each request to an owner of its key: writes
- * and registers to the first owner, reads to the owners in turn, unless pick.h knows better. Where
- * no owner answers, any node will do: it hands the request on. A node that is silent while it owes
- * answers is asked with `ping`, and given up a second later.
+ * The machine dials nodes when there is work. It greets each with `hello`, because even a stopped
+ * process accepts connections. It asks one node for the layout, and then sends each request to an
+ * owner of its key. Writes and registers go to the first owner, and reads to the owners in turn,
+ * unless pick.h prefers another node. If no owner answers, any other node gets the request and
+ * forwards it. A node that is silent while it owes answers gets a `ping`, and its link is closed a
+ * second later.
  *
- * What is repeated, unless a request says `once`: reads, when their link breaks; writes, only under
- * their request id and with `retry`, when their link breaks or the coordinator is
- * `unknown`; both, when a node is `not_ready`, or refuses for a reason that another node may not
- * have. Nothing is repeated after its deadline, nor more than PENDING_ATTEMPTS_MAX times unless the
- * node says that a retry will soon help. */
+ * Unless a request has `once`, it is repeated when its link breaks, when a node is `not_ready`, or
+ * when a node refuses it for a reason that another node may not have. A write is also repeated when
+ * its coordinator answers `unknown`, and always under its request id and with `retry`. Nothing is
+ * repeated after its deadline. A request has at most PENDING_ATTEMPTS_MAX attempts, unless the node
+ * says that a retry will soon help. */
 #pragma once
 
 #include "proto/base/map.h"
@@ -26,21 +27,23 @@
 #include "proto/client/shoal_watch.h"
 
 enum {
-    CLIENT_DIAL_US = 2000 * 1000,    /* to connect */
-    CLIENT_GREET_US = 1000 * 1000,   /* to answer the greeting */
-    CLIENT_SECURE_US = 10000 * 1000, /* for the TLS handshake and the greeting, as a node allows */
+    CLIENT_DIAL_US = 2000 * 1000,  /* the time limit for connecting */
+    CLIENT_GREET_US = 1000 * 1000, /* the time limit for a node's answer to the greeting */
+    /* The time limit for the TLS handshake and the greeting together. Nodes allow the same time. */
+    CLIENT_SECURE_US = 10000 * 1000,
     /* A link that owes answers is probed with a ping after this much silence. */
     CLIENT_SILENCE_US = 300 * 1000,
-    CLIENT_PROBE_US = 1000 * 1000, /* to answer the probe */
+    CLIENT_PROBE_US = 1000 * 1000, /* the time limit for the answer to that ping */
     /* Requests for registers try another node when a probe has been unanswered for this long. */
     CLIENT_DIVERT_US = 200 * 1000,
     CLIENT_IDLE_US = 1000 * 1000, /* a link that was idle so long may have been dropped */
-    CLIENT_NEXT_US = 500 * 1000,  /* to connect or greet, while a name has untried addresses */
+    /* The time limit for connecting or greeting, while the host name has addresses left to try. */
+    CLIENT_NEXT_US = 500 * 1000,
     /* The client waits this long past a request's deadline, because the answer may be on its
      * way. */
     CLIENT_GRACE_US = 500 * 1000,
-    CLIENT_PAUSE_US = 20 * 1000,   /* before the first repetition; doubles */
-    CLIENT_LAYOUT_US = 500 * 1000, /* between two questions for the layout */
+    CLIENT_PAUSE_US = 20 * 1000,   /* the pause before the first repeat; later pauses double */
+    CLIENT_LAYOUT_US = 500 * 1000, /* the least time between two requests for the layout */
     /* A request triggers a refresh of a layout that is older than this. */
     CLIENT_REFRESH_US = 30000 * 1000,
     CLIENT_REFRESH_SOON_US = 2000 * 1000, /* the same for a layout that lacks addresses */
@@ -50,22 +53,28 @@ enum {
     CLIENT_PATIENCE_US = 250 * 1000,
     CLIENT_CLUSTER_ID_SIZE = 17,
     CLIENT_ZONE_SIZE = 64,
-    /* A register keeps 128 outcomes, so writes in greater number would push out each other's. */
+    /* The most writes of one register that are under way at a time. A register remembers the
+     * outcomes of 128 writes, so a greater number could push out each other's outcomes. */
     CLIENT_REGISTER_WRITES_MAX = 64,
     CLIENT_GATES = 4096,
-    CLIENT_DIALS_MAX = 3, /* in each CLIENT_SILENCE_US, while no node answers */
+    /* While no node answers, at most this many are dialled in each CLIENT_SILENCE_US. */
+    CLIENT_DIALS_MAX = 3,
 };
 
 enum client_effect_kind {
-    CLIENT_DIAL = 1, /* link, attempt: connect, then CLIENT_CONNECTED or CLIENT_CLOSED */
-    CLIENT_SEND,     /* link: client_output has bytes; stays so until client_sent took them all */
-    CLIENT_HANG_UP,  /* link: close it, say nothing */
+    /* Connect the link, and then report CLIENT_CONNECTED or CLIENT_CLOSED. */
+    CLIENT_DIAL = 1,
+    /* Send the link's client_output. The effect is not repeated until all of that output is
+     * sent. */
+    CLIENT_SEND,
+    /* Close the link, without reporting CLIENT_CLOSED. */
+    CLIENT_HANG_UP,
 };
 
 struct client_effect {
     enum client_effect_kind kind;
     uint64_t link;
-    unsigned attempt; /* which of several addresses of one name to take */
+    unsigned attempt; /* for CLIENT_DIAL: selects one of the host name's addresses */
 };
 
 /* All zeroes is an empty list. */
@@ -75,11 +84,12 @@ struct client_effects {
 };
 
 enum client_event_kind {
-    CLIENT_CONNECTED = 1, /* link */
-    CLIENT_BYTES,         /* link, bytes */
-    CLIENT_CLOSED,        /* link, reason: it could not connect, or the peer or the system closed */
+    CLIENT_CONNECTED = 1, /* the link is connected */
+    CLIENT_BYTES,         /* `bytes` have arrived on the link */
+    CLIENT_CLOSED,        /* the link could not connect or was closed, and `reason` says why */
     CLIENT_TICK,          /* client_wake_us is reached */
-    CLIENT_ACCEPTED,      /* link: TLS begins, and CLIENT_CONNECTED follows the handshake */
+    /* The link's TLS handshake begins. CLIENT_CONNECTED follows when it is complete. */
+    CLIENT_ACCEPTED,
 };
 
 struct client_event {
@@ -87,8 +97,8 @@ struct client_event {
     uint64_t now_us; /* monotonic */
     uint64_t link;
     struct bytes bytes;
-    const char *reason;    /* CLOSED: a phrase: "refused the connection" */
-    enum rpc_reason cause; /* CLOSED: the same for programs, if TLS has failed */
+    const char *reason;    /* for CLIENT_CLOSED: a phrase such as "refused the connection" */
+    enum rpc_reason cause; /* for CLIENT_CLOSED: a code for the reason, if TLS has failed */
 };
 
 struct client_config {
@@ -97,11 +107,11 @@ struct client_config {
     unsigned lanes; /* links to each node, at least 1 */
     bool routing;
     const char *token;                /* shown to each node; copied; NULL: none */
-    uint8_t entropy[REQUEST_ID_SIZE]; /* drawn by the driver: request ids grow from here */
+    uint8_t entropy[REQUEST_ID_SIZE]; /* random bytes, from which request ids are derived */
     uint64_t epoch_us;                /* the Unix time at which `now_us` was 0 */
 };
 
-/* Public so that it can be embedded; its fields are the machine's own. */
+/* The struct is public only so that it can be embedded. Its fields belong to the client machine. */
 struct client {
     bool routing;
     char *token;                             /* NULL: none */
@@ -114,29 +124,38 @@ struct client {
     uint8_t entropy[REQUEST_ID_SIZE];
     uint64_t request_serial;
     struct callers callers;
-    uint8_t gates[CLIENT_GATES]; /* writes under way, by the hash of their register */
-    struct map overwriters;      /* 1 + the last slot in a key's line (overwrites.h) */
-    unsigned turn;               /* whose turn it is, where any node will do */
-    unsigned layout_turn;        /* the endpoint that is asked for the layout next */
-    uint64_t refresh_us;         /* from then on, a request triggers a refresh of the layout */
-    uint64_t layout_us;          /* the layout is not requested before this time */
+    /* Counts the writes to registers that are under way. The index is a hash of the register's
+     * name. */
+    uint8_t gates[CLIENT_GATES];
+    /* Maps the hash of a key to the last request in its line of overwrites, as 1 + the request's
+     * slot (overwrites.h). */
+    struct map overwriters;
+    unsigned turn;        /* rotates the choice among nodes that are equally good */
+    unsigned layout_turn; /* the endpoint that is asked for the layout next */
+    uint64_t refresh_us;  /* a request submitted after this time triggers a refresh of the layout */
+    uint64_t layout_us;   /* the layout is not requested before this time */
     bool layout_wanted;
     /* The layout came from an unfit node, so it is requested again when a fit node is connected. */
     bool layout_is_from_unfit;
-    char zone[CLIENT_ZONE_SIZE];          /* "": none */
-    enum consistency level;               /* for requests that name none; CONSISTENCY_NONE: none */
-    uint64_t round_trip_us;               /* the shortest time in which the region has answered */
-    uint64_t look_us, ping_us;            /* health.h; UINT64_MAX: nothing is due */
-    bool ignores_unfit, ignores_slow;     /* too many nodes ail to avoid them (health.h) */
-    bool has_room;                        /* a link's output is no longer full (queue.h) */
-    uint32_t answers;                     /* the number of answers so far; wraps around */
-    uint64_t patience_us, hurry_until_us; /* see queue_hurry; 0: callers wait for their timeouts */
-    /* Optional. True: the caller of this unsent request has left, so it fails at once. */
+    char zone[CLIENT_ZONE_SIZE]; /* "": none */
+    enum consistency level;      /* for requests that name none; CONSISTENCY_NONE: none */
+    uint64_t round_trip_us;      /* the shortest time in which the region has answered */
+    /* When health_look and health_ping_avoided are due next; UINT64_MAX: never. */
+    uint64_t look_us, ping_us;
+    /* So many nodes are unfit, or slow, that requests do not avoid them (health.h). */
+    bool ignores_unfit, ignores_slow;
+    bool has_room;    /* a link's output is no longer full (queue.h) */
+    uint32_t answers; /* the number of answers so far; wraps around */
+    /* Callers give up after `patience_us`, or wait for their timeouts if that is 0. This holds
+     * until `hurry_until_us` (queue_hurry). */
+    uint64_t patience_us, hurry_until_us;
+    /* An optional callback. If it returns true, the caller of this unsent request has left, and the
+     * request fails at once. */
     bool (*is_unwanted)(uint64_t tag);
-    uint64_t wake_us; /* not later than anything else is due */
+    uint64_t wake_us; /* no timer of the machine is due before this time */
 };
 
-/* SHOAL_E_NODES, or 0. */
+/* Returns 0, SHOAL_E_NODES for a bad list of nodes, or SHOAL_E_OPTIONS for a bad token. */
 MUST_CHECK int client_init(struct client *client, const struct client_config *config);
 void client_fini(struct client *client);
 
@@ -153,7 +172,8 @@ MUST_CHECK int client_submit_batched(struct client *client, const struct shoal_r
                                      uint64_t now_us, struct client_effects *effects,
                                      uint64_t *ret_id);
 
-/* An urgent request goes before all others. A hidden one is urgent too. */
+/* How a request for a register is submitted. An urgent request goes before all others. A hidden one
+ * is urgent too, and its reply is kept for the handle's locks. */
 enum client_manner { CLIENT_ALONE, CLIENT_BATCHED, CLIENT_URGENT, CLIENT_HIDDEN };
 MUST_CHECK int client_submit_register_as(struct client *client,
                                          const struct shoal_register_request *request,
@@ -168,7 +188,8 @@ MUST_CHECK static inline int client_submit_register(struct client *client,
     return client_submit_register_as(client, request, CLIENT_ALONE, now_us, effects, ret_id);
 }
 
-/* The same for a lock. The reply is left in the list `hidden`, where client_take does not look. */
+/* Submits a request for a lock. The reply is left in the list `hidden`, where client_take does not
+ * look. */
 MUST_CHECK static inline int client_submit_hidden(struct client *client,
                                                   const struct shoal_register_request *request,
                                                   uint64_t now_us, struct client_effects *effects,
@@ -212,10 +233,12 @@ void client_sent(struct client *client, uint64_t link, size_t size, uint64_t now
 /* The driver reports that the link's socket is full. */
 void client_clogged(struct client *client, uint64_t link);
 
-/* Takes the reply to one request (`id` 0: to any); false: there is none yet. */
+/* Takes the reply to the request `id`, or to any request if `id` is 0. Returns false if there is
+ * none yet. */
 bool client_take(struct client *client, uint64_t id, struct shoal_reply *ret_reply);
 /* Takes the reply to any request from `id` on. */
 bool client_take_since(struct client *client, uint64_t id, struct shoal_reply *ret_reply);
-unsigned client_under_way(const struct client *client); /* without those that are done */
+/* Returns the number of requests that have no reply yet. */
+unsigned client_under_way(const struct client *client);
 
 void client_effects_fini(struct client_effects *effects);

@@ -178,7 +178,8 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
         overwrites_note_sent(turn, pending);
 }
 
-/* Counts a register's write at its gate. Returns false if too many writes are under way there. */
+/* Counts a write to a register in the client's `gates`. Returns false if too many writes are under
+ * way for that register already. */
 static bool admit(struct client *client, struct pending *pending)
 {
     if (pending->gate == 0 || pending->admitted)
@@ -188,7 +189,8 @@ static bool admit(struct client *client, struct pending *pending)
     return pending->admitted;
 }
 
-/* The oldest or the newest write that waits for this gate; NULL: none. */
+/* Returns the oldest or the newest paused write that waits to be counted in this entry of `gates`,
+ * or NULL. */
 static struct pending *find_at_gate(struct pending_table *table, uint16_t gate, bool newest)
 {
     struct pending *at = pending_at(table, newest ? table->paused.last : table->paused.first);
@@ -198,7 +200,8 @@ static struct pending *find_at_gate(struct pending_table *table, uint16_t gate, 
     return at;
 }
 
-/* A write has ended. One that waits for its register takes its place. */
+/* Call it when a write to a register has ended. It admits one of the writes that wait for the same
+ * entry of `gates`. */
 static void admit_next(struct client_turn *turn, uint16_t gate)
 {
     struct pending_table *table = &turn->client->pending;
@@ -227,7 +230,9 @@ static void finish(struct client_turn *turn, struct pending *pending)
     if (pending_writes(pending))
         memcpy(pending->reply.request_id, pending->request.options.request_id.bytes,
                REQUEST_ID_SIZE);
-    if (pending->reply.may_apply != 1) /* else a later id would bar a retry by hand */
+    /* Reusing the caller would give the register a later id, and it would then refuse the program's
+     * own retry of this write. */
+    if (pending->reply.may_apply != 1)
         callers_return(&turn->client->callers, &pending->caller);
     turn->client->pending.reply_bytes += pending->reply.result.size;
     pending_move(&turn->client->pending, pending, PENDING_DONE);
@@ -263,7 +268,7 @@ __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
     (void)vsnprintf(sentence + size, sizeof(sentence) - size, format, arguments);
     va_end(arguments);
     size = strlen(sentence);
-    if (index < 0 && regions->problem[0]) { /* perhaps the reason for having no node */
+    if (index < 0 && regions->problem[0]) { /* the unknown region may be why there is no node */
         (void)snprintf(sentence + size, sizeof(sentence) - size, "; %s", regions->problem);
     } else if (stranger) {
         (void)snprintf(sentence + size, sizeof(sentence) - size,
@@ -314,7 +319,8 @@ static void fail_hopeless(struct client_turn *turn)
     }
 }
 
-/* The reply is final: it ends the request, or the read before its write. */
+/* Handles a reply after which this attempt is not repeated. It ends the request, or goes on from
+ * the read before a write to the write itself. */
 static void settle(struct client_turn *turn, struct pending *pending, uint64_t layout)
 {
     if (pending->reply.failed && overwrites_read_again(turn, pending))
@@ -330,7 +336,8 @@ static void settle(struct client_turn *turn, struct pending *pending, uint64_t l
     pending_move(&turn->client->pending, pending, PENDING_WAITING);
 }
 
-/* A node refused the request, and no other is ready. It waits briefly for one that is dialled. */
+/* Handles a request that a node has refused while no other node is ready. The request waits briefly
+ * if another node is being dialled. Otherwise the refusal is final. */
 static void await_another(struct client_turn *turn, struct pending *pending)
 {
     if (turn->now_us < pending->refusal_final_us && pick_expects_another(turn, pending))
@@ -344,7 +351,7 @@ void dispatch_waiting(struct client_turn *turn)
     struct pending_table *table = &turn->client->pending;
     struct pending *pending;
 
-    if (turn->client->ping_us != UINT64_MAX) /* some node ails, or did so lately */
+    if (turn->client->ping_us != UINT64_MAX) /* some node is unfit or slow, or was lately */
         health_limit_avoiding(turn->client);
     if (turn->client->patience_us)
         queue_review_hurry(turn);
@@ -352,7 +359,7 @@ void dispatch_waiting(struct client_turn *turn)
     while ((pending = pending_at(table, table->waiting.first))) {
         struct link *link;
 
-        if (pending->submitted_us != turn->now_us) /* else it has only just come */
+        if (pending->submitted_us != turn->now_us) /* a new request keeps its place */
             pending = queue_next(turn, pending);
         if (turn->now_us >= pending->deadline_us) {
             dispatch_expired(turn, pending);
@@ -377,7 +384,8 @@ void dispatch_waiting(struct client_turn *turn)
     fail_hopeless(turn);
 }
 
-/* Puts a request back: the first time at once, then after pauses that grow. */
+/* Queues a request for another attempt, after a pause that doubles each time. With `at_once`, the
+ * first repeat has no pause. */
 static void repeat(struct client_turn *turn, struct pending *pending, unsigned index, bool at_once)
 {
     const unsigned shift = MIN(pending->attempts, (unsigned)REPEATS_SHIFT_MAX);
@@ -433,7 +441,9 @@ static void shun(struct endpoint *endpoint, enum rpc_error error, uint64_t now_u
         endpoint->shunned_us[true] = now_us + CLIENT_SHUN_US;
 }
 
-/* A member's refusal of a change or repair is final. A node that is no member cannot judge it. */
+/* Whether another node might succeed after this error. For an operator's request, such as a change
+ * of members or a repair, a member's refusal is final. Only `not_ready` is retried then, because it
+ * may come from a node that is no member. */
 static bool others_may_help(const struct pending *pending, enum rpc_error error)
 {
     if (rpc_method_is(pending->request.method, RPC_OPERATES))
@@ -441,7 +451,8 @@ static bool others_may_help(const struct pending *pending, enum rpc_error error)
     return rpc_method_is(pending->request.method, RPC_REPEATABLE);
 }
 
-/* Data types are refused until all members are upgraded. An increment is repeated only if the error
+/* Whether this error is final for a change of a data type. All nodes refuse data types until every
+ * member is upgraded, so another node would not help. An increment is repeated only if the error
  * rules out that it was applied. */
 static bool ends_change(const struct pending *pending, enum rpc_error error)
 {
@@ -496,7 +507,9 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
     return true;
 }
 
-/* A first attempt was refused for its old id. The write begins anew under a later one. */
+/* Restarts a write under a later request id, after the register has refused its id as too old.
+ * Returns false if the write cannot be restarted, for example because an attempt may have been
+ * applied. */
 static bool renew_id(struct client_turn *turn, struct pending *pending, uint64_t after_ms)
 {
     if (after_ms == 0 || pending->maybe_applied || !pending_writes(pending))
@@ -518,9 +531,9 @@ static bool try_register_again(struct client_turn *turn, struct pending *pending
 {
     if (error == RPC_STALE)
         return renew_id(turn, pending, after_ms);
-    if (error == RPC_CONFLICT) /* the outcome of all attempts */
+    if (error == RPC_CONFLICT) /* a conflict proves that no attempt was applied */
         pending->maybe_applied = false;
-    if (error == RPC_BAD_REQUEST) /* perhaps for an id that is too far ahead */
+    if (error == RPC_BAD_REQUEST) /* the cause may be a request id whose time is too far ahead */
         callers_trust_clock(&turn->client->callers);
     if (error == RPC_REFUSED || error == RPC_UNKNOWN_METHOD || (error == RPC_UNKNOWN && after_ms))
         return false;
@@ -545,9 +558,10 @@ struct pending *dispatch_answered(struct client_turn *turn, struct link *link, u
     return pending;
 }
 
-/* A node that is cut off reads old values, and the others do not get its writes. So a read or a put
- * is repeated if a fit node can be had. Both attempts of a put count as one. Other writes are not
- * repeated, because a second copy of an item could outlive a delete. */
+/* Repeats a read or a put that a cut-off node has answered, if a fit node is available. Such a node
+ * reads old values, and the others do not get its writes. Both attempts of a put have the same id,
+ * and so count as one. Other writes are not repeated, because a second copy of an item could
+ * outlive a delete. Returns whether the request is repeated. */
 static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
 {
     const enum rpc_method method = pending->request.method;
@@ -568,7 +582,9 @@ static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
     return true;
 }
 
-/* The node was only too busy to begin the request in time, which says nothing against the node. */
+/* Fails the request with `timeout` if the node says `not_ready` only because the deadline has
+ * passed. The node was merely busy, so later requests do not avoid it. Returns whether the request
+ * has ended. */
 static bool end_late(struct client_turn *turn, struct pending *pending, unsigned index,
                      const struct link *link, const struct rpc_response *response)
 {

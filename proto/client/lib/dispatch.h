@@ -20,7 +20,7 @@ void dispatch_emit(struct client_turn *turn, enum client_effect_kind kind, uint6
                    unsigned attempt);
 void dispatch_wake(struct client *client, uint64_t at_us); /* wakes the machine by `at_us` */
 
-/* Asks something on the machine's own behalf. */
+/* Sends a request that the machine needs for itself, such as a ping, and that has no parameters. */
 void dispatch_ask(struct client_turn *turn, struct link *link, enum rpc_method method);
 void dispatch_write(struct client_turn *turn, struct link *link, const struct rpc_request *request);
 void dispatch_pause(struct client_turn *turn, struct pending *pending, uint64_t pause_us);
@@ -29,8 +29,8 @@ void dispatch_pause(struct client_turn *turn, struct pending *pending, uint64_t 
  * the requests if no node can be reached. */
 void dispatch_waiting(struct client_turn *turn);
 
-/* The request that awaits the answer with this msgid, which no longer counts as under way on the
- * link. NULL: it has expired. */
+/* Finds the request that awaits the answer with this msgid, and stops counting it as under way on
+ * the link. Returns NULL if the request has expired. */
 struct pending *dispatch_answered(struct client_turn *turn, struct link *link, uint32_t msgid);
 /* Ends a request with what the node answered, or has it repeated. */
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,

@@ -45,7 +45,8 @@ bool endpoint_address_valid(const char *address)
         if (*at <= ' ' || *at > '~')
             return false;
     }
-    /* A token must reach neither a name server nor a message. */
+    /* An address may contain a token by mistake. Refuse it, so that the token reaches neither a
+     * name server nor an error message. */
     if (strchr(address, '@') || words_hold_secret(address))
         return false;
     if (!colon || colon == address || strlen(address) >= SHOAL_NODE_SIZE)
@@ -55,7 +56,7 @@ bool endpoint_address_valid(const char *address)
     port = strtoul(colon + 1, &end, 10);
     if (*end || port == 0 || port > UINT16_MAX)
         return false;
-    /* More than one colon: only in brackets can the port be told from the address. */
+    /* An IPv6 address must be in brackets, or its port could not be told apart. */
     if (address[0] == '[' || memchr(address, ':', (size_t)(colon - address)))
         return address[0] == '[' && colon[-1] == ']' && colon - address > 2;
     return true;
@@ -239,7 +240,8 @@ uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_in
     return *ret_index < 0 ? 0 : since_us;
 }
 
-/* A few nodes of another cluster may only have taken over the addresses of stopped members. */
+/* It takes a majority, because a few nodes of another cluster may merely have taken over the
+ * addresses of stopped members. */
 const struct endpoint *endpoints_stranger(const struct endpoints *endpoints)
 {
     const struct endpoint *found = NULL;

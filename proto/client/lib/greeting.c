@@ -82,7 +82,8 @@ static void greet_unverified(struct client_turn *turn)
     }
 }
 
-/* The first id that any node tells becomes the handle's. */
+/* Checks that the node's cluster id is the handle's. A handle that has no cluster id yet adopts
+ * this one. */
 static bool verify(struct client_turn *turn, struct link *link, struct bytes id)
 {
     char *own = turn->client->cluster_id;
@@ -237,7 +238,7 @@ static bool take_hello(struct client_turn *turn, struct link *link,
     if (response->failed)
         return refuse_as_told(link, response);
     note_hello(turn, link, hello);
-    if (link->tells_cluster && !link->verified) /* it has not joined, so its region says nothing */
+    if (link->tells_cluster && !link->verified) /* it is in no cluster yet, so in no region */
         return true;
     regions_note_hello(turn, link, hello);
     if (link->verified || !turn->client->cluster_id[0])

@@ -12,7 +12,8 @@
 #include "proto/client/lib/dispatch.h"
 
 void greeting_begin(struct client_turn *turn, struct link *link);
-/* Takes an answer to `hello` or `layout` while the link is LINK_GREETING. True: it is up now. */
+/* Handles an answer to `hello` or `layout` while the link is in LINK_GREETING. Returns true if the
+ * greeting is complete and the link may be used. */
 bool greeting_answer(struct client_turn *turn, struct link *link,
                      const struct rpc_response *response);
 /* Call it when the node's answer names a layout, which shows that it has joined a cluster. It may

@@ -5,14 +5,15 @@
 #include "proto/msgpack/read.h"
 
 enum {
-    LATE_LOOKS = 2,       /* a node is slow if a ping stays unanswered for this many looks */
-    ROUND_TRIPS = 3,      /* each limit grows by so many of the zone's shortest round trip */
-    PING_US = 250 * 1000, /* between two pings that check a node, or that go to a slow one */
+    LATE_LOOKS = 2,  /* a node is slow if a ping is unanswered for this many runs of health_look */
+    ROUND_TRIPS = 3, /* each time limit grows by this multiple of the zone's shortest round trip */
+    PING_US = 250 * 1000, /* the interval between pings to a node that is or may be slow */
     UNFIT_PING_US = 1000 * 1000,
-    QUICK_PINGS = 5,        /* in a row, before a slow node is used again */
-    PAUSE_US = 1000 * 1000, /* before the first of those pings */
+    QUICK_PINGS = 5,        /* a slow node is used again after this many quick pings in a row */
+    PAUSE_US = 1000 * 1000, /* the pause before the first recovery ping */
     PAUSE_US_MAX = 32 * 1000 * 1000,
-    RELAPSE_US = 30 * 1000 * 1000, /* trouble within this time after a recovery doubles the pause */
+    /* If a node is unfit or slow again this soon after its recovery, its pause doubles. */
+    RELAPSE_US = 30 * 1000 * 1000,
     BULK_BYTES_PER_US = 10,
     BULK_US_MAX = 1000 * 1000,
 };
@@ -170,7 +171,8 @@ static void ping(struct client_turn *turn, struct link *link, enum link_ping pur
     dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
 }
 
-/* If most nodes are late, the cluster is busy. Avoiding them would only overload the rest. */
+/* Whether one more node may be marked as slow, without more than half of the nodes being avoided.
+ * If most nodes are late, the cluster is busy, and avoiding them would only overload the rest. */
 static bool may_be_slow(const struct client *client, const struct node_health *health)
 {
     const struct census census = take_census(client);
@@ -178,8 +180,8 @@ static bool may_be_slow(const struct client *client, const struct node_health *h
     return 2 * (census.ailing + !health_avoids_unfit(client, health)) <= census.all;
 }
 
-/* Returns whether to look again. The ping's age is counted in looks, so that a pause of this
- * process is not blamed on the node. */
+/* Checks one link for lateness, and returns whether it must be checked again. The age of a ping is
+ * counted in runs of health_look, so that a pause of this process is not blamed on the node. */
 static bool look_at(struct client_turn *turn, struct endpoint *endpoint, struct link *link)
 {
     struct node_health *health = &endpoint->health;

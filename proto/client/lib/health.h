@@ -10,20 +10,21 @@
 #define HEALTH_MSGID (DISPATCH_OWN_MSGID | 2U << 8 | RPC_PING)
 
 enum {
-    HEALTH_LOOK_US = 20 * 1000, /* between two looks at the links that owe answers */
+    HEALTH_LOOK_US = 20 * 1000, /* the interval of health_look */
     HEALTH_ROUND_TRIP_US_MAX = 500 * 1000,
     HEALTH_BULK_SIZE = 16 << 10,
     HEALTH_BATCH_KEY_SIZE = 10000, /* a key of a batch may keep a node as busy as so many bytes */
 };
 
-/* Why an answer's node is unfit; empty if it is fit. `map` is a packed result, or the details of an
- * error. */
+/* Returns the reason for which an answer's node calls itself unfit, or an empty view if it is fit.
+ * `map` is a packed result, or the details of an error. */
 struct bytes health_told_in(struct bytes map);
-/* The node has said that it is unfit, with this word. */
+/* Records that a node has called itself unfit. `word` is its reason. */
 void health_note_unfit(struct client_turn *turn, unsigned index, struct bytes word);
 
-/* Decides which ailments requests avoid. At most half of the nodes are avoided, or the rest would
- * be overloaded. Only a node that is cut off is always avoided, because its answers are old. */
+/* Decides whether requests avoid unfit nodes, and whether they avoid slow ones. At most half of the
+ * nodes are avoided, or the rest would be overloaded. A node that is cut off is always avoided,
+ * because its answers are old. */
 void health_limit_avoiding(struct client *client);
 
 static inline bool health_avoids_unfit(const struct client *client,
@@ -42,12 +43,13 @@ static inline bool health_avoids(const struct client *client, const struct node_
     return health_avoids_unfit(client, health) || health_avoids_slow(client, health);
 }
 
-/* A request was answered. A late answer proves nothing, because the request may have
- * had much to do, so it only leads to a ping. */
+/* Records how long a node took to answer a request. A late answer only leads to a ping, because the
+ * request itself may have been expensive. */
 void health_note_answer(struct client_turn *turn, unsigned index, struct link *link,
                         uint64_t asked_us);
-/* A node is compared only with those of its zone, because distance is no ailment. These two keep
- * the shortest round trip of each zone: after any answer, and after a new layout. */
+/* A node is compared only with those of its zone, so that a distant node does not count as slow.
+ * These two functions maintain the shortest round trip of each zone. The first is called after an
+ * answer, and the second after a new layout. */
 void health_note_round_trip(struct client *client, struct endpoint *endpoint, uint64_t took_us);
 void health_measure_zones(struct client *client);
 /* Notes that `size` bytes of large messages were sent or received. A ping may have to wait for
@@ -67,6 +69,6 @@ void health_look(struct client_turn *turn);
 /* Pings the avoided nodes to find out whether they have recovered. It runs when a request is
  * submitted at or after `ping_us`. */
 void health_ping_avoided(struct client_turn *turn);
-/* Takes the answer to either ping. */
+/* Handles the answer to a ping from health_look or health_ping_avoided. */
 void health_take_ping(struct client_turn *turn, unsigned index, struct link *link,
                       const struct rpc_response *response);

@@ -21,7 +21,8 @@ static const char *naming_mistake(const struct shoal_options *options)
     return NULL;
 }
 
-/* For options that name a level. `consistency` and `r` share their place. */
+/* Checks options that have SHOAL_OPTION_CONSISTENCY. Note that `consistency` and `r` are the same
+ * member of a union. */
 static const char *level_mistake(const struct shoal_options *options)
 {
     if (level_has_rival(options))

@@ -6,11 +6,14 @@
 #include "proto/client/lib/answers/wanted.h"
 
 enum {
-    PAUSE_US_MAX = 50 * 1000, /* before it reads again */
-    ROUND_US = 200 * 1000,    /* With less time left, the refusal would only become a timeout. */
+    PAUSE_US_MAX = 50 * 1000, /* the longest pause before an overwrite reads again */
+    /* An overwrite reads again only if this much time is left after the pause. With less, its
+     * refusal would only turn into a timeout. */
+    ROUND_US = 200 * 1000,
 };
 
-/* Two keys with the same hash would merely share their turns. */
+/* Returns the hash that names a key's line. Two keys with the same hash would merely share a
+ * line. */
 static uint64_t line_of(const struct client *client, const struct rpc_request *request)
 {
     static_assert(sizeof(client->entropy) == HASH_KEY_SIZE, "it is the key of the hash");
@@ -44,8 +47,9 @@ void overwrites_note_sent(struct client_turn *turn, struct pending *pending)
         overwrites_leave_line(turn, pending);
 }
 
-/* The line keeps its order under overload, so each overwrite would get its turn too late to end in
- * time. One that has little time left therefore gives way, if the last in line has much. */
+/* Whether an overwrite that has reached the front of its line should time out at once. A line keeps
+ * its order under overload, so each overwrite would otherwise begin too late to finish. One that
+ * has little time left therefore gives way, if the last in the line has much. */
 static bool is_too_late(const struct client_turn *turn, const struct pending *pending)
 {
     const struct client *client = turn->client;
@@ -82,13 +86,16 @@ void overwrites_leave_line(struct client_turn *turn, struct pending *pending)
     pending_move(&client->pending, behind, PENDING_WAITING);
     if (!behind->link && is_too_late(turn, behind))
         behind->deadline_us = turn->now_us;
-    if (pending->reply.failed) /* If no node can be reached, no event would come to end the next. */
+    /* If no node can be reached, no event would arrive to fail the next request, so set a timer. */
+    if (pending->reply.failed)
         dispatch_wake(client, turn->now_us);
 }
 
-/* An attempt with another context could replace other values than one that is still under way. A
- * caller that passes `retry`, as the gateway does for an Idempotency-Key, has accepted that for its
- * own earlier calls. The node then says `outright` if this attempt has done nothing. */
+/* Whether no attempt of the write can have been applied. Only then may it read again, because an
+ * attempt with a new context could replace other values than an attempt that is still under way. A
+ * caller that passes `retry`, as the gateway does for an Idempotency-Key, has accepted that risk
+ * for its own earlier calls. The node's error then has the detail `outright` if this attempt has
+ * done nothing. */
 static bool is_surely_not_applied(const struct pending *pending)
 {
     struct wanted outright = {.name = "outright", .type = PACKED_UINT};

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Overwrites of a busy key. An overwrite replaces only what its own read has found (read_first.h).
- * So concurrent ones leave siblings, each write carries all of these to every owner, and at the
- * nodes' limit the write is refused. Two rules prevent that:
+ * Keeps overwrites of a busy key from piling up siblings. An overwrite replaces only the values
+ * that its own read has found (read_first.h), so concurrent overwrites leave siblings. Each write
+ * then carries all siblings to every owner, and is refused once they reach the nodes' limit. Two
+ * rules prevent that:
  *
  * - The overwrites of one key wait in a line, and each begins when the one before it has ended. So
  *   they also take effect in the order of their submission. A write that does not read first, such

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The client machine's requests: a table of slots that are used again, and lists of those that
- * wait, that pause before they are repeated, and that are answered. Bookkeeping only. */
+ * Holds the client machine's requests in a table of reusable slots. Lists link the requests that
+ * wait for a link, those that pause before a repeat, and those that are answered. This is only
+ * bookkeeping. */
 #pragma once
 
 #include "proto/client/lib/callers.h"
@@ -29,61 +30,66 @@ enum pending_state {
 
 /* The read before an overwrite or a delete (read_first.h). */
 enum pending_read {
-    READ_NONE, /* it needs none, or has its context now */
+    READ_NONE, /* the request needs no read, or has its context already */
     READ_UNDECIDED,
     READ_QUORUM,
-    READ_ANY, /* the quorum failed: one answer will do */
+    READ_ANY, /* the read has missed its quorum, and is repeated with r = 1 */
 };
 
 struct pending {
     enum pending_state state;
-    uint16_t generation; /* of this slot: tells late answers from those that are awaited */
+    /* It grows with each attempt in this slot, so that a late answer to an earlier one is
+     * ignored. */
+    uint16_t generation;
     uint16_t next, previous;
     uint64_t id, tag;
-    struct rpc_request request; /* its views look into `memory` */
+    struct rpc_request request; /* its views point into `memory` */
     uint8_t *memory;
     uint64_t submitted_us;
-    uint64_t deadline_us; /* the request's own; the answer may take a little longer */
+    uint64_t deadline_us; /* its answer is awaited for CLIENT_GRACE_US beyond this time */
     uint64_t resume_us, sent_us;
     unsigned load;           /* the requests on its link when it was sent, including itself */
     uint32_t answers_before; /* the client's count of answers at its submission */
-    uint64_t link;           /* that it was last given to; 0: none yet */
+    uint64_t link;           /* the id of the link that it was last given to; 0: none yet */
     uint64_t size;           /* what it adds to its link's bytes under way */
-    int avoid;               /* endpoint that failed it last; -1: none */
-    bool maybe_applied;      /* a write that was sent and got no answer, or `unknown` */
-    bool asked_again;        /* after an answer from a node that is cut off */
-    uint64_t patient_us;     /* since then it has waited for a better node; 0: it has not */
+    int avoid;               /* the endpoint at which its last attempt has failed; -1: none */
+    bool maybe_applied;      /* an attempt of this write may have taken effect */
+    bool asked_again;        /* it is repeated because the answering node was cut off */
+    uint64_t patient_us;     /* when it began to wait for a better node; 0: it has not waited */
     bool once;               /* never to be repeated */
-    bool hidden;             /* a lock's: its reply goes to the list `hidden` instead of `done` */
+    bool hidden;  /* its reply goes to the list `hidden` instead of `done`, as for a lock */
     bool urgent;  /* it acquires, renews or releases a lock, and must not wait behind others */
     bool batched; /* its attempts may share a batch with others */
     bool reads_at_level;  /* an overwrite that fails if its read does (read_first.h) */
     bool doubt_ends_drop; /* a repeat could not prove the drop's quorum (drops.h) */
     unsigned attempts;
-    unsigned clock_waits; /* for the clock of `link`, since the last attempt (timing.h) */
-    bool waits;           /* for a change, until `wait_until_us` (watch/waits.h) */
+    /* How often it has waited for a reading of the node's clock since its last attempt
+     * (timing.h). */
+    unsigned clock_waits;
+    bool waits; /* it waits for a change of its key until `wait_until_us` (watch/waits.h) */
     uint64_t wait_until_us;
 
-    struct caller caller; /* of a register's write, from its first attempt to its end */
-    uint16_t gate;        /* of a register's write: its index in `gates`; else 0 */
-    bool admitted;        /* it is counted there */
-    unsigned stale_ids;   /* attempts under earlier ids; they are not in `attempts` */
+    /* A write to a register keeps this caller from its first attempt to its end (callers.h). */
+    struct caller caller;
+    uint16_t gate;      /* for a write to a register: its index in the client's `gates`; else 0 */
+    bool admitted;      /* the write is counted in `gates` */
+    unsigned stale_ids; /* attempts under earlier ids; they are not in `attempts` */
 
     enum pending_read read;
-    /* Repeats of the read, and attempts that only waited for the cluster. They are not in
-     * `attempts`. */
+    /* Counts the attempts that do not count toward PENDING_ATTEMPTS_MAX: repeats of the read before
+     * a write, and attempts that only waited for the cluster. */
     unsigned read_repeats;
-    struct buffer context;     /* that was read */
+    struct buffer context;     /* the context that the read before the write has returned */
     struct {                   /* overwrites.h */
         uint64_t line;         /* a hash of its key */
-        uint64_t read_options; /* the bits of `set` that its context has replaced */
+        uint64_t read_options; /* the option bits that were cleared after its read */
         bool in_line;
-        uint16_t before, behind; /* its neighbours there */
+        uint16_t before, behind; /* the slots of its neighbours in the line */
     } overwrite;
 
-    int refused_by[PENDING_REFUSALS_MAX]; /* endpoints */
+    int refused_by[PENDING_REFUSALS_MAX]; /* the endpoints that have refused it */
     unsigned refusal_count;
-    uint64_t refusal_final_us; /* it waits for another node until then */
+    uint64_t refusal_final_us; /* after a refusal, it waits for another node until this time */
 
     struct shoal_reply reply;
 };
@@ -96,25 +102,26 @@ struct pending_list {
 
 struct pending_table {
     unsigned capacity, used;
-    uint64_t bytes;       /* of the requests, under way and done */
-    uint64_t reply_bytes; /* of the results that wait to be taken */
+    uint64_t bytes;       /* the size of all requests, including answered ones */
+    uint64_t reply_bytes; /* the size of the replies that wait to be taken */
     struct pending *at;
-    uint16_t *generations; /* of all slots, once pending_trim has freed some; else NULL */
+    uint16_t *generations; /* saves each slot's generation across pending_trim; NULL before that */
     struct pending_list free, waiting, paused, done, hidden;
     uint64_t serial;
-    uint32_t timeout_ms; /* of a request that names none; 0: SHOAL_TIMEOUT_MS_DEFAULT */
-    unsigned locks;      /* of the handle; slots are kept for their requests */
+    uint32_t timeout_ms; /* for a request that names none; 0: SHOAL_TIMEOUT_MS_DEFAULT */
+    unsigned locks; /* the number of the handle's locks; slots are reserved for their requests */
 };
 
 void pending_init(struct pending_table *table);
 void pending_fini(struct pending_table *table);
 void pending_trim(struct pending_table *table); /* frees the slots of a large, unused table */
 
-/* Whether a request can be sent at all: 0, or an outcome of enum shoal_outcome. */
+/* Checks whether a request is valid. Returns 0, or an outcome of enum shoal_outcome. */
 MUST_CHECK int pending_check(const struct shoal_request *request);
 MUST_CHECK int pending_check_batched(const struct shoal_request *request);
 
-/* The same for a register. `ret_plain` is the part of it that pending_add takes. */
+/* Checks a request for a register in the same way. `ret_plain` gets the part of it that pending_add
+ * accepts. */
 MUST_CHECK int pending_check_register(const struct shoal_register_request *request,
                                       struct shoal_request *ret_plain);
 /* Adds the options of a register's request that pending_add has not taken. */
@@ -125,16 +132,17 @@ void pending_set_register(struct pending *pending, const struct shoal_register_r
  * to other slots. */
 MUST_CHECK int pending_add(struct pending_table *table, const struct shoal_request *request,
                            uint64_t now_us, struct pending **ret_pending);
-/* The same for a lock's request, which goes to the front of that list and takes a kept slot. */
+/* Works like pending_add for a lock's request, which goes to the front of the list `waiting` and
+ * may use a reserved slot. */
 MUST_CHECK int pending_add_urgent(struct pending_table *table, const struct shoal_request *request,
                                   uint64_t now_us, struct pending **ret_pending);
 
-/* Moves a request to another state and, if that has one, to the end of its list; a request that
- * is to wait again goes to the front, because it is older than the others. Only
- * urgent ones stay before it. */
+/* Moves a request to another state, and to the end of that state's list, if there is one. A request
+ * that returns to PENDING_WAITING goes to the front instead, because it is older than the others.
+ * Only urgent requests stay ahead of it. */
 void pending_move(struct pending_table *table, struct pending *pending, enum pending_state state);
 
-/* The request that an answer with this msgid belongs to; NULL: to none that awaits one. */
+/* Returns the request that awaits the answer with this msgid, or NULL. */
 struct pending *pending_find(struct pending_table *table, uint32_t msgid);
 uint32_t pending_msgid(const struct pending_table *table, const struct pending *pending);
 
@@ -143,7 +151,7 @@ void pending_take(struct pending_table *table, struct pending *pending,
                   struct shoal_reply *ret_reply);
 
 bool pending_is_page(const struct pending *pending); /* a list, a drop or a scan */
-bool pending_writes(const struct pending *pending);  /* one key or register */
+bool pending_writes(const struct pending *pending); /* whether it writes a single key or register */
 bool pending_on_register(const struct pending *pending);
 /* Empties the reply for the answer to the next attempt. */
 void pending_clear_reply(struct pending *pending);
@@ -158,7 +166,8 @@ static inline bool pending_sends_write(const struct pending *pending)
     return pending_writes(pending) && !pending_reads_first(pending);
 }
 
-/* A request that looks for another node keeps the refusal, for the case that it finds none. */
+/* Whether a node has refused the request, which now looks for another node. The refusal stays in
+ * `reply`, and becomes the final answer if no other node is found. */
 static inline bool pending_holds_refusal(const struct pending *pending)
 {
     return pending->reply.failed;

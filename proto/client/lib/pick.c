@@ -33,7 +33,8 @@ static bool dial(struct client_turn *turn, unsigned index)
     return link != NULL;
 }
 
-/* The link for locks is dialled as a backlog begins, so that a renewal need not wait for that. */
+/* Dials the node's link for locks as soon as `link` begins to have a backlog, so that a renewal
+ * need not wait for a new connection. */
 static void prepare_for_locks(struct client_turn *turn, const struct link *link, uint64_t size)
 {
     const struct endpoints *endpoints = &turn->client->endpoints;
@@ -71,7 +72,8 @@ static struct link *use(struct client_turn *turn, const struct pending *pending,
     return link;
 }
 
-/* Once a request was refused, a fit node is its best hope, however few there are. */
+/* Whether this request should avoid the node as unfit. After a refusal or an answer from a cut-off
+ * node, it avoids all unfit nodes, however few fit ones there are. */
 static bool is_unfit_for(const struct client *client, const struct pending *pending,
                          const struct node_health *health)
 {
@@ -107,7 +109,8 @@ static uint64_t rank_of(const struct client_turn *turn, const struct pending *pe
         return RANK_NONE;
     endpoint = &turn->client->endpoints.at[index];
     until_us = endpoint->shunned_us[pending_writes(pending)];
-    /* Any other owner would only forward a register to the first. */
+    /* The zone does not count for a register, because any other owner would only forward the
+     * request to the first. */
     far = turn->client->zone[0] && !endpoint->near && !pending_on_register(pending);
     return MIN(until_us - MIN(until_us, turn->now_us), (uint64_t)CLIENT_SHUN_US) << 2 |
            (uint64_t)health_avoids_slow(turn->client, &endpoint->health) << 1 | far;
@@ -133,8 +136,8 @@ static bool is_bulk(const struct client *client, const struct pending *pending)
     return pending->batched && client_under_way(client) >= BULK_KEYS;
 }
 
-/* Returns whether the node's first connection has just begun, and the node has neither failed nor
- * is avoided. A bulk request also waits for a connection that began earlier. */
+/* Whether the node is likely to be ready soon: its first link was dialled just now, it has not
+ * failed, and it is not avoided. For a request in a large batch, an older dial counts too. */
 static bool is_coming(const struct client_turn *turn, const struct pending *pending, unsigned index)
 {
     const struct endpoint *endpoint = &turn->client->endpoints.at[index];
@@ -147,8 +150,9 @@ static bool is_coming(const struct client_turn *turn, const struct pending *pend
             just_dialled(turn, index));
 }
 
-/* Whether the request may still wait for a better node than those that are ready. Requests wait
- * behind each other, so the share of the timeout counts from the submission. */
+/* Whether the request may still wait for a better node than those that are ready. It may spend a
+ * quarter of its timeout on that. The time counts from its submission, because requests also wait
+ * behind each other. */
 static bool is_patient(struct client_turn *turn, struct pending *pending)
 {
     uint64_t until_us = pending->submitted_us + (pending->deadline_us - pending->submitted_us) / 4;
@@ -175,8 +179,8 @@ static struct bytes routing_key(const struct route *route, const struct rpc_requ
 struct owners {
     unsigned count;
     int at[ROUTE_OWNERS_MAX];
-    unsigned tried; /* a bit for each */
-    bool in_turn;   /* else the order is the layout's */
+    unsigned tried; /* has a bit for each entry of `at` that was tried */
+    bool in_turn;   /* the owners are rotated for each request, as for reads */
     bool awaited;   /* the request waits for one of them */
 };
 
@@ -201,7 +205,8 @@ static void find_owners(struct client *client, const struct pending *pending, st
             route->nodes[owners[(first + ret->count) % route->owner_count]].endpoint;
 }
 
-/* A read joins a batch that any owner of this rank is about to be sent. */
+/* Returns a link with an open batch to any owner of this rank, so that a read can join that batch.
+ * Returns NULL if there is none. */
 static struct link *pick_open_batch(const struct client_turn *turn, const struct pending *pending,
                                     const struct owners *owners, enum choice choice, uint64_t rank)
 {
@@ -217,7 +222,8 @@ static struct link *pick_open_batch(const struct client_turn *turn, const struct
     return NULL;
 }
 
-/* The lowest rank among the owners that were not tried, and the first that has it. */
+/* Returns the lowest rank among the owners that were not tried. `ret_best` gets the first owner
+ * with that rank. */
 static uint64_t find_best(const struct client_turn *turn, const struct pending *pending,
                           const struct owners *owners, enum choice choice, unsigned *ret_best)
 {
@@ -254,7 +260,8 @@ static struct link *pick_owner(struct client_turn *turn, struct pending *pending
         }
         if (link || (link = use(turn, pending, index)))
             return link;
-        /* One node may not have room for the batches of all owners, and would have to forward. */
+        /* A batched request waits for its owner's connection. Otherwise one node would get the
+         * batches of all owners, for which it may have no room, and would have to forward them. */
         owners->awaited =
             (pending->batched && is_coming(turn, pending, index) && is_patient(turn, pending)) ||
             queue_expects_room(turn, index);
@@ -289,7 +296,8 @@ static struct link *pick_any(struct client_turn *turn, const struct pending *pen
     return best;
 }
 
-/* Whether a node that may be fit and quick will soon be ready. Dials a few. */
+/* Returns whether a node that may be fit and quick will soon be ready. It dials a few such
+ * nodes. */
 static bool expects_better(struct client_turn *turn, const struct pending *pending)
 {
     const struct endpoints *endpoints = &turn->client->endpoints;

@@ -5,15 +5,16 @@
 
 #include "proto/client/lib/dispatch.h"
 
-/* The best link by the rule of client-protocol.md, "Choosing a node". A request that holds a
- * refusal goes to no node that has refused it. NULL: no link is ready, or the request waits briefly
- * for a better one. */
+/* Returns the best link for a request, by the rule of client-protocol.md, "Choosing a node". A
+ * request that holds a refusal goes to no node that has refused it. Returns NULL if no link is
+ * ready, or if the request should wait briefly for a better one. */
 struct link *pick_link(struct client_turn *turn, struct pending *pending);
-/* False: the request would go to an unfit node. */
+/* Returns false if pick_link would send the request to an unfit node now. */
 bool pick_finds_fit(struct client_turn *turn, struct pending *pending);
-/* Whether a node that has not refused this request is likely to be ready soon; dials one. */
+/* Returns whether a node that has not refused this request is likely to be ready soon. Dials such a
+ * node if necessary. */
 bool pick_expects_another(struct client_turn *turn, const struct pending *pending);
 /* Dials the node, unless it has an idle link, is being dialled, or has failed recently. */
 void pick_dial(struct client_turn *turn, unsigned index);
-/* No link is ready: dials a few nodes. */
+/* Dials a few nodes. It is called when no link is ready. */
 void pick_dial_some(struct client_turn *turn);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * libshoal under overload (manual/operate/overload.md). Requests wait in the list `waiting`, where
- * they can still be reordered and dropped, until a link has room in its windows:
+ * they can still be reordered and dropped, until a link has room. Two limits decide that:
  *
  * - Its output holds about as many bytes as its socket takes at once.
  * - If its answers are large, it is owed only as many as it delivers in a quarter of a timeout.
  *
  * The gateway's callers may leave long before their timeouts, which the nodes cannot know. While
- * they do, the newest requests go first, and a third window keeps the queue out of the nodes. */
+ * that happens, the newest requests go first, and a third limit keeps requests from queueing in the
+ * nodes. */
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
@@ -17,12 +18,14 @@ enum {
     QUEUE_SMALL_ANSWER_SIZE = 256, /* answers up to this size are limited only by their count */
 };
 
-/* Whether the newest of `count` requests should go before their oldest. */
+/* Whether a queue of `count` requests has grown so old that its newest request should go first. */
 bool queue_is_overdue(const struct client_turn *turn, const struct pending *oldest, unsigned count);
-/* The waiting request to send or to end next, given the first in the list. */
+/* Returns the waiting request that should be sent or failed next. `first` is the head of the list
+ * `waiting`. */
 struct pending *queue_next(struct client_turn *turn, struct pending *first);
 
-/* The driver has sent so many bytes of the link's output, or has found its socket full. */
+/* These adapt the limit on a link's output, after the driver has sent `size` bytes of it or has
+ * found the socket full. */
 void queue_note_sent(struct client *client, struct link *link, size_t size);
 void queue_note_clogged(struct link *link);
 /* Whether a request should wait for this node, whose output has only just filled up. */
@@ -33,10 +36,12 @@ void queue_note_answer(struct client_turn *turn, const struct pending *pending, 
 /* Reports that callers give up after `patience_us`. That holds until `until_us`, unless a later
  * call extends it. */
 void queue_hurry(struct client *client, uint64_t patience_us, uint64_t until_us);
-/* While queue_hurry is in effect, the first is called after each answer, and the second before
- * requests are sent. */
+/* While queue_hurry is in effect, queue_note_haste adapts a link's limit after each answer.
+ * queue_review_hurry is called before requests are sent, and lifts those limits once `until_us` has
+ * passed. */
 void queue_note_haste(struct client_turn *turn, const struct pending *pending, struct link *link);
 void queue_review_hurry(struct client_turn *turn);
 
-/* A silent link is not busy with answers, so their size does not limit it. */
+/* Lifts the limit that large answers have put on a link. It is called when the answers have become
+ * small, or the link has fallen silent. */
 void queue_forget_answers(struct link *link);

@@ -30,7 +30,8 @@ static bool needs_read(const struct rpc_request *request, const struct link *lin
         (options->set & RPC_OPTION_LWW ? options->lww
                                        : greeting_bucket_has(link, request->bucket, BUCKET_LWW)))
         return false;
-    /* A request that the node will refuse is sent as it is, so that the error is about it. */
+    /* A request that the node will refuse is sent without a read, so that the error refers to the
+     * write. */
     return !link->read_only && well_formed(*request);
 }
 
@@ -87,7 +88,7 @@ static void take_context(struct pending *pending)
     options->set &= ~of_read;
     if (context.size == 0)
         return;
-    /* The node refuses a longer one anyway. */
+    /* The context is cut at the size limit, because the node refuses a longer one anyway. */
     buffer_append(&pending->context, context.data,
                   MIN(context.size, (size_t)CONTEXT_TOKEN_SIZE_MAX));
     options->context = buffer_bytes(&pending->context);

@@ -12,8 +12,10 @@
 
 /* Decides before the first attempt, which goes to `link`, whether this request reads first. */
 void read_first_decide(struct pending *pending, const struct link *link);
-/* The get that is sent in place of the write while it reads. */
+/* Returns the get that is sent before the write, to read the key's context. */
 struct rpc_request read_first_request(const struct pending *pending);
-/* Takes the get's outcome from `pending->reply`. True: the request is to be sent again. False: it
- * is over, and the reply is the write's. `copies`: of each key; 0: not known. */
+/* Handles the outcome of that get, which is in `pending->reply`. Returns true if the request must
+ * be sent again, as the write or as another read. Returns false if it has ended, and
+ * `pending->reply` is its final reply. `copies` is the number of owners of each key, or 0 if that
+ * is unknown. */
 bool read_first_continue(struct pending *pending, uint64_t layout, unsigned copies);

@@ -5,7 +5,8 @@
 #include "proto/client/lib/health.h"
 #include "proto/client/lib/regions/regions.h"
 
-/* Failover needs the addresses of the other regions. Nodes before 0.3 refuse that option. */
+/* Requests the layout. A handle with failover also asks for the addresses of the other regions,
+ * unless the node is older than 0.3 and would refuse that option. */
 static void ask(struct client_turn *turn, struct link *link)
 {
     const bool others = turn->client->regions.count > 1 && link->tells_region;
@@ -62,8 +63,8 @@ static void adopt(struct client_turn *turn, struct route *route, bool from_unfit
     struct client *client = turn->client;
     const bool complete = has_all_addresses(route);
 
-    /* A node that has just started or is cut off knows few addresses: keep the others until they
-     * fail. */
+    /* A node that has just started or is cut off knows few addresses. After its layout, the other
+     * endpoints therefore stay members until they fail. */
     for (unsigned i = 0; i < client->endpoints.count; i++) {
         client->endpoints.at[i].near = false;
         if ((complete && !from_unfit) || client->endpoints.at[i].failures > 0)
@@ -104,11 +105,11 @@ void refresh_answer(struct client_turn *turn, struct link *link,
     if (!link->verified || !regions_note_layout(client, link, response->result))
         return;
     if (from_unfit && has_fit_link(&client->endpoints)) {
-        client->layout_us = turn->now_us; /* that node is asked at once */
+        client->layout_us = turn->now_us; /* ask the fit node at once */
         return;
     }
     client->layout_wanted = false;
-    /* A node that lags behind tells an older one. */
+    /* A node that lags behind sends an older layout, which is ignored. */
     if (route.version >= client->route.version)
         adopt(turn, &route, from_unfit);
 }

@@ -7,7 +7,7 @@
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/msgpack/tree.h"
 
-enum { MESSAGE_SIZE_MAX = 1024 }; /* of a sentence in an error; longer ones are cut */
+enum { MESSAGE_SIZE_MAX = 1024 }; /* longer messages of errors are cut */
 
 void reply_init(struct shoal_reply *reply, enum shoal_method method)
 {
@@ -75,7 +75,7 @@ static struct shoal_bytes copied(const struct shoal_reply *reply, struct bytes r
 struct parts {
     bool head;
     struct bytes reason;            /* of a failure */
-    const msgpack_object *values;   /* with `head` sizes; NULL: none */
+    const msgpack_object *values;   /* an array of values, or of sizes with `head`; NULL: none */
     const msgpack_object *explains; /* NULL: none */
     unsigned value_count, explanation_count;
     size_t text_size; /* of the texts in `explains`, with terminators */
@@ -95,7 +95,8 @@ static struct bytes find_text(const msgpack_object *map, const char *key)
     return unpack_bytes(unpack_find(map, key), &text) ? text : bytes_of(NULL, 0);
 }
 
-/* A value, or with `head` its size in place of it. */
+/* Reads one value. With `head`, the answer has only the value's size, and the view's data is
+ * NULL. */
 static bool read_value(const msgpack_object *object, bool head, struct bytes *ret_value)
 {
     uint64_t size;
@@ -145,8 +146,9 @@ static bool is_register_result(enum shoal_method method, const msgpack_object *r
     return method != SHOAL_REGISTER_ADD || read_sum(result, &sum);
 }
 
-/* False: the answer is malformed. It must not be used in part: its reader would replace a missing
- * value unseen, or take a get without values for "not found". */
+/* Checks a result, and measures the memory that its reply needs. Returns false if the result is
+ * malformed. No part of it may be used then, because the program might overwrite a value that it
+ * has never seen, or take a get without values for "not found". */
 static bool measure(enum shoal_method method, bool head, const msgpack_object *result,
                     struct parts *parts)
 {
@@ -173,8 +175,8 @@ static bool measure(enum shoal_method method, bool head, const msgpack_object *r
     return true;
 }
 
-/* Text from the network is shown to people: one line, and nothing that moves their cursor. Returns
- * where the next one goes. */
+/* Copies a text from the network as a string, and replaces its control characters, because it is
+ * shown to people. Returns the position after the terminator. */
 static char *copy_printable(char *to, struct bytes text)
 {
     for (size_t i = 0; i < text.size; i++)
@@ -224,8 +226,8 @@ static void fill_result(struct shoal_reply *reply, struct bytes bytes, const msg
     fill_counts(reply, answers ? answers : unpack_find(result, "acks"));
 }
 
-/* One piece of memory holds the views, the packed result and the texts, in this order. Returns
- * where the texts of explanations go. */
+/* Allocates one block for the reply's views, its packed result and its texts, in this order.
+ * Returns where the texts of the explanations go. */
 static char *take_memory(struct shoal_reply *reply, const struct parts *parts, struct bytes result,
                          struct bytes message, const char *node)
 {
@@ -309,8 +311,9 @@ bool reply_has_reason(const struct shoal_reply *reply, enum rpc_reason reason)
     return strcmp(shoal_reason_of(reply), rpc_reason_text(reason)) == 0;
 }
 
-/* A node before 0.7 cannot say that an upgrade would help. This failure has no reason, because
- * `lacks_feature` makes callers go on without the feature. */
+/* Returns the error's message. If a node before 0.7 has refused a consistency level, the message is
+ * replaced by advice to upgrade. That failure deliberately gets no reason, because `lacks_feature`
+ * would make callers go on without the level. */
 static struct bytes message_of(const struct rpc_response *response)
 {
     if (!bytes_equal(response->message, bytes_of_string("option 'consistency' is unknown")))

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * From an answer on the wire to the struct that the user of the library gets. */
+ * Turns a node's answer into the struct shoal_reply that the program gets. */
 #pragma once
 
 #include "proto/client/shoal.h"
@@ -11,7 +11,8 @@
  * shoal_reply_fini. */
 void reply_init(struct shoal_reply *reply, enum shoal_method method);
 
-/* A node may be cut off from most other nodes, or from one. */
+/* FITNESS_CUT_OFF is an unfit node that cannot reach most other nodes, or has a broken link to
+ * one. */
 enum fitness { FITNESS_FIT, FITNESS_UNFIT, FITNESS_CUT_OFF };
 
 /* Classifies the word in an answer's `unfit`. */
@@ -25,24 +26,26 @@ static inline enum fitness fitness_of(struct bytes word)
     return FITNESS_UNFIT;
 }
 
-/* What an answer tells the client machine; 0: not told. */
+/* The parts of an answer that the client machine itself needs. A field is 0 if the answer lacks
+ * it. */
 struct reply_notes {
     uint64_t layout;       /* digest of the layout that the node answered under */
     uint64_t timestamp_us; /* of an lww write */
     uint64_t after_ms;     /* a register refuses request ids up to this time */
     enum fitness fitness;
     bool uncounted;    /* some deletes of this page of a drop may have failed */
-    bool is_last_page; /* only with `uncounted` */
+    bool is_last_page; /* it is set only if `uncounted` is */
 };
 
-/* Fills in what the node answered, as rpc_response_decode found it. Copies `response`, whose views
- * may die afterwards. Numbers and words that are missing or have the wrong type
- * stay unknown; an answer whose values are not there or not bytes (`head`: sizes) is a failure,
+/* Fills the reply from a node's decoded answer. It copies the bytes, so `response` may be freed
+ * afterwards. Optional fields that are missing or have the wrong type stay unknown. If the values
+ * are missing or are not bytes (with `head`, not sizes), the reply becomes the failure
  * `malformed`. */
 struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_response *response,
                               bool head, const char *node);
 
-/* Turns the result of a change or of a get with `typed` into `malformed`, if it is. */
+/* Checks the result of a change, or of a get with `typed`. If it cannot be read, the reply becomes
+ * the failure `malformed`. */
 void reply_check_typed(struct shoal_reply *reply, const char *node);
 
 /* Fills in a failure that the client itself has found. */
@@ -61,4 +64,5 @@ void reply_replace_reason(struct shoal_reply *failure, const char *reason);
 /* Copies the reply to a put. `ret_copy` gets memory of its own. */
 void reply_copy(struct shoal_reply *ret_copy, const struct shoal_reply *reply);
 
-bool reply_may_pass(const struct shoal_reply *failure); /* waiting may help */
+/* Whether the failure is temporary, so that a later retry may succeed. */
+bool reply_may_pass(const struct shoal_reply *failure);

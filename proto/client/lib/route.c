@@ -35,7 +35,7 @@ static bool decode_numbers(struct route *route, const msgpack_object *map)
     return true;
 }
 
-/* Where a member's loops are among the nodes. */
+/* The range of route->nodes that holds one member's loops. */
 struct loops {
     unsigned first, count;
 };
@@ -53,7 +53,8 @@ static bool find_ports(const msgpack_object *member, const msgpack_object_array 
     return ports->via.array.size <= ROUTE_LOOPS_MAX;
 }
 
-/* The member's host with the port of one of its loops; left empty if that does not fit. */
+/* Sets the address of one loop: the member's host with `port`, or the member's address if `port` is
+ * NULL. The address stays empty if it is malformed or too long. */
 static void set_address(struct route_node *node, struct bytes address, const msgpack_object *port)
 {
     const uint8_t *colon = address.size ? memrchr(address.data, ':', address.size) : NULL;
@@ -74,7 +75,8 @@ static void set_address(struct route_node *node, struct bytes address, const msg
         node->address[0] = '\0';
 }
 
-/* A member without an address that fits is one that cannot be asked; it keeps its index. */
+/* A member without a usable address cannot be asked, but still gets its entries, so that the
+ * indexes of the owners stay valid. */
 static bool decode_nodes(struct route *route, const msgpack_object_array *members, const char *zone,
                          struct loops *ret_loops)
 {
@@ -178,7 +180,7 @@ const uint16_t *route_owners(const struct route *route, struct bytes bucket, str
     uint64_t partition = 0;
 
     assert(route->partitions > 0);
-    /* No partition bits at all: a shift by 64 would be undefined. */
+    /* With a single partition, the shift would be by 64 bits, which is undefined. */
     if (route->partitions > 1) {
         partition =
             groups_position(&route->groups, route->ring_seed, route->partitions, bucket, key) >>

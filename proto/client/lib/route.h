@@ -20,8 +20,8 @@ enum route_outcome { ROUTE_E_MALFORMED = 1 };
 struct route_node {
     char address[SHOAL_NODE_SIZE]; /* "host:port" for clients; "": it has not told one */
     bool near;                     /* in the zone that route_decode_for was given */
-    uint64_t zone;                 /* a hash of its name */
-    int endpoint;                  /* for the client machine; -1 when decoded */
+    uint64_t zone;                 /* a hash of the name of the node's zone */
+    int endpoint; /* its index among the client's endpoints; route_decode sets it to -1 */
 };
 
 /* All zeroes is no route. */
@@ -36,7 +36,8 @@ struct route {
     struct groups groups;
 };
 
-/* `result` is the packed answer. On success `route` is replaced. `zone` may be empty. */
+/* Decodes the packed answer to `layout`, and replaces `route` on success. Nodes in `zone`, which
+ * may be empty, are marked as near. */
 MUST_CHECK int route_decode_for(struct route *route, struct bytes result, const char *zone);
 
 MUST_CHECK static inline int route_decode(struct route *route, struct bytes result)
@@ -46,7 +47,8 @@ MUST_CHECK static inline int route_decode(struct route *route, struct bytes resu
 
 void route_fini(struct route *route);
 
-/* The owners of a key: `route->owner_count` indexes into nodes. There must be a route. */
+/* Returns the owners of a key, as `route->owner_count` indexes into `nodes`. The route must not be
+ * empty. */
 const uint16_t *route_owners(const struct route *route, struct bytes bucket, struct bytes key);
 const uint16_t *route_register_owners(const struct route *route, struct bytes bucket,
                                       struct bytes key);

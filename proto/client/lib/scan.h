@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns the request for a scan into a pending one. */
+ * Adds a scan to the client machine's table of requests. */
 #pragma once
 
 #include "proto/client/lib/pending.h"

@@ -62,7 +62,7 @@ void timing_answer(struct client_turn *turn, struct link *link, const struct rpc
     resume_writes(&turn->client->pending, link);
 }
 
-/* How far a deadline on the node's clock may lie before the real one. */
+/* Returns by how much a deadline that is translated to the node's clock may be too early. */
 static uint64_t error_ms_of(const struct remote_clock *clock, uint64_t now_us)
 {
     return (uint64_t)(clock->ahead_max_ms - clock->ahead_min_ms) +
@@ -139,7 +139,8 @@ bool timing_came_late(const struct client_turn *turn, const struct pending *pend
 void timing_note_timestamp(struct client *client, const struct pending *pending,
                            uint64_t timestamp_us)
 {
-    /* A node answers below `after_us` if that came from a clock that was far ahead. */
+    /* The timestamp may also go down. A node answers with less than `after_us` if that came from a
+     * clock that was far ahead. */
     if (timestamp_us > client->timestamp_us ||
         pending->request.options.after_us == client->timestamp_us)
         client->timestamp_us = timestamp_us;
@@ -147,7 +148,8 @@ void timing_note_timestamp(struct client *client, const struct pending *pending,
 
 bool timing_await_turn(struct client_turn *turn, struct pending *pending)
 {
-    enum { TURN_MS_MAX = 86400000, TURN_MARGIN_US = 50 * 1000 }; /* an attempt needs the margin */
+    /* A pause must leave TURN_MARGIN_US before the deadline, for the attempt itself. */
+    enum { TURN_MS_MAX = 86400000, TURN_MARGIN_US = 50 * 1000 };
     const int64_t after_ms = pending->reply.retry_after_ms;
 
     if (!reply_has_reason(&pending->reply, REASON_RATE_LIMIT) || after_ms < 0 ||

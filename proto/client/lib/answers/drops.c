@@ -3,7 +3,8 @@
 
 #include "proto/client/lib/greeting.h"
 
-/* A quorum of 2 needs at least two owners, and then no majority is smaller. */
+/* Whether the option is given and may ask for more than a majority. A quorum of 2 never does,
+ * because it needs at least two owners, and a majority of those is at least 2. */
 static bool exceeds_majority(const struct rpc_options *options, uint64_t option, int32_t quorum)
 {
     return (options->set & option) && (quorum > 2 || quorum < RPC_QUORUM_MAJORITY);
@@ -30,7 +31,8 @@ void drops_decide(struct pending *pending, const struct link *link)
     pending->doubt_ends_drop = !repeat_proves_quorum(&pending->request, link);
 }
 
-/* `uncounted` says that a delete or a later read has failed. The cursor still points before it. */
+/* `uncounted` says that a delete or a later read has failed. The page's cursor points before the
+ * failed key, so the next page repeats it. */
 void drops_check_page(struct pending *pending, const struct reply_notes *notes, const char *node)
 {
     if (!notes->uncounted || !(pending->doubt_ends_drop || notes->is_last_page))

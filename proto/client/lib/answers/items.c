@@ -4,8 +4,9 @@
 #include "proto/client/lib/answers/wanted.h"
 #include "proto/model/typed.h"
 
-/* What `rest` of struct shoal_typed holds: the unread elements of these arrays. `expiry` is in the
- * order of the three before it. */
+/* The indexes into `rest` of struct shoal_typed. Each view holds the unread elements of one array
+ * of the answer. The array `expiry` lists its items in the same order as the three arrays before
+ * it. */
 enum part {
     PART_ELEMENTS,
     PART_FIELDS,
@@ -47,8 +48,8 @@ static struct bytes name_of(const struct shoal_item *item)
     return bytes_of(item->name.data, item->name.size);
 }
 
-/* Takes an element, or a pair of a name and its value, count or expiry. False: `rest` is empty or
- * malformed, and unchanged. */
+/* Takes one item from `rest`: an element, or a name with its value, count or expiry. Returns false,
+ * and leaves `rest` unchanged, if it is empty or malformed. */
 static bool take(struct shoal_bytes *rest, enum part part, struct shoal_item *ret_item)
 {
     struct reader reader = {.rest = bytes_of(rest->data, rest->size)};
@@ -174,7 +175,8 @@ static unsigned types_in(struct bytes names)
     return types & ~(1U << SHOAL_TYPE_NONE);
 }
 
-/* False: the result lacks its type, value or size, or has a type that this version lacks. */
+/* Returns false if the result lacks its type, value or size, or has a type that this version does
+ * not know. */
 static bool open_result(struct shoal_bytes result, bool of_change, struct shoal_typed *ret_typed)
 {
     enum { TYPE = PART_EXPIRY + 1, OTHERS, VALUE, EXPIRES_MS, SIZE };

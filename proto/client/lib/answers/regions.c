@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The regions that a reply names. */
+ * Reads the counts for each region from a reply, and the region that has caused a failure. */
 #include "proto/client/shoal.h"
 #include "proto/msgpack/tree.h"
 

@@ -14,7 +14,8 @@ struct wanted {
     struct packed value; /* for an array, `bytes` holds its packed elements */
 };
 
-/* Takes one map from `rest`. False: there is none, or a wanted key has another type. */
+/* Takes one map from `rest`, and fills in the wanted keys that it has. Returns false if there is no
+ * map, or if a wanted key has another type. */
 MUST_CHECK bool wanted_read(struct shoal_bytes *rest, struct wanted *wanted, unsigned count);
 
 static inline struct shoal_bytes wanted_view(const struct wanted *wanted)

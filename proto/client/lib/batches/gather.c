@@ -9,7 +9,8 @@
 #include <stdio.h>
 
 enum {
-    KEYS_MAX = ENDPOINT_PIPELINE_MAX / 2, /* so that a node has work while an answer is read */
+    /* Two batches fit into a link, so that the node has work while an answer is read. */
+    KEYS_MAX = ENDPOINT_PIPELINE_MAX / 2,
     BATCH_SIZE_MAX = 256 << 10,
     VALUE_SIZE_MAX = 64 << 10,
     /* The timeout of a key may differ by this much from that of its batch's first key. It is well
@@ -17,7 +18,7 @@ enum {
     TIMEOUTS_APART_MS = 100,
 };
 
-/* An element of a link's `batched`. */
+/* Records that the request `msgid` was sent in `batch`. A link's `batched` is an array of these. */
 struct gathered {
     uint32_t batch, msgid;
 };
@@ -124,7 +125,8 @@ void gather_write(struct client_turn *turn, struct link *link, const struct rpc_
     health_note_bulk(link, HEALTH_BATCH_KEY_SIZE, turn->now_us);
 }
 
-/* Removes a batch from the link's list. Returns how many msgids it has. */
+/* Removes a batch from the link's `batched`, and copies the msgids of its requests. Returns their
+ * number. */
 static unsigned take_msgids(struct link *link, uint32_t batch, uint32_t ret_msgids[static KEYS_MAX])
 {
     struct gathered *all = (struct gathered *)(void *)link->batched.data;
@@ -166,8 +168,8 @@ static void take_result(struct client_turn *turn, unsigned index, struct link *l
     pending_move(&turn->client->pending, pending, PENDING_WAITING);
 }
 
-/* A batch says only once that its node is unfit. Each key's result or details get a copy of that.
- */
+/* Returns a copy of a key's result or error details, with the entry `unfit` added. The answer to a
+ * batch has that entry only once, for all its keys. */
 static struct bytes with_unfit(struct bytes map, struct bytes word, struct buffer *copy)
 {
     struct reader reader = {.rest = map};

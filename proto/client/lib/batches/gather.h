@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Gathers the attempts of requests into batches, and hands each its part of the answer. A batch
- * grows at the end of its link's output, until something else is written there or the driver sends
- * it. For the rest of the machine each key stays a request of its own. */
+ * Gathers requests into batches, and gives each request its part of the batch's answer. A batch
+ * grows at the end of its link's output, until another message is written there or the driver sends
+ * it. The rest of the client machine still treats each key as a request of its own. */
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
 
-#define GATHER_MSGID (DISPATCH_OWN_MSGID | UINT32_C(1) << 30) /* and a serial number */
+/* The msgid of a batch has these bits, and a serial number in the others. */
+#define GATHER_MSGID (DISPATCH_OWN_MSGID | UINT32_C(1) << 30)
 
 /* Returns a ready link to the node whose output ends with a batch that has room, or NULL. */
 struct link *gather_open_link(const struct endpoints *endpoints, unsigned index);
-/* As dispatch_write. The request goes alone if it is large, or if the node is too old. */
+/* Works like dispatch_write, but adds the request to a batch. The request is sent alone if it is
+ * large, or if the node is too old for batches. */
 void gather_write(struct client_turn *turn, struct link *link, const struct rpc_request *request);
 /* Takes the answer to a batch. If it is malformed, the link gets a `refusal`. */
 void gather_answer(struct client_turn *turn, unsigned index, struct link *link,

@@ -27,7 +27,8 @@ static bool ended(const struct lease *lease)
     return lease->state >= SHOAL_LOCK_RELEASED;
 }
 
-/* The last tenth is a margin for the difference between the nodes' clocks. */
+/* Returns when the lock counts as lost. The last tenth of the ttl is a margin for the difference
+ * between the nodes' clocks. */
 static uint64_t end_us(const struct lease *lease)
 {
     return lease->since_us + lease->ttl_us - lease->ttl_us / 10;
@@ -76,7 +77,7 @@ bool lease_ask(struct lease *lease, uint64_t now_us, struct shoal_register_reque
         return false;
     lease->queued = false;
     if (now_us >= lease->wait_until_us)
-        lease->rival = 0; /* a last put decides */
+        lease->rival = 0; /* the wait is over, so try one last put */
     if (lease->rival)
         lease->wait_ms =
             (uint32_t)((MIN(lease->wait_until_us - now_us, (uint64_t)WAIT_US_MAX) + 999) / 1000);
@@ -108,14 +109,15 @@ static void succeeded(struct lease *lease, enum shoal_method method, uint64_t ve
     lease->version = version;
     lease->must_read = false;
     lease->due_us = now_us;
-    if (method == SHOAL_REGISTER_GET) /* it tells nothing about the expiry: a write follows */
+    if (method == SHOAL_REGISTER_GET) /* a get does not renew the lock, so a write must follow */
         return;
     lease->in_doubt = false;
     lease->pauses = 0;
     lease->since_us = lease->asked_us;
     if (method == SHOAL_REGISTER_DELETE)
         lease->state = SHOAL_LOCK_RELEASED;
-    /* A put that took long is renewed first, so that the holder does not begin near the end. */
+    /* If the acquiring put took long, the lock is renewed before it is granted, so that the holder
+     * does not begin shortly before its expiry. */
     if (lease->state == SHOAL_LOCK_WAITING &&
         (method == SHOAL_REGISTER_TOUCH || now_us < lease->since_us + lease->ttl_us / 3)) {
         lease->state = SHOAL_LOCK_HELD;
@@ -153,8 +155,9 @@ static void found_gone(struct lease *lease, const struct lease_answer *answer, u
         lease->state = SHOAL_LOCK_LOST;
 }
 
-/* Takes the answer to a get that has waited. A node before 0.3 answers at once, and is polled.
- * After a failure, the next put tells whether waiting can help. */
+/* Handles the answer to a get that has waited for the other holder's release. A node before 0.3
+ * answers at once, and so is polled. After a failure the lease tries a put, whose outcome shows
+ * whether further waiting can help. */
 static void watched(struct lease *lease, const struct lease_answer *answer, uint64_t now_us)
 {
     const uint64_t before = lease->rival;
@@ -222,7 +225,7 @@ void lease_release(struct lease *lease, uint64_t now_us)
     lease_check(lease, now_us);
     if (ended(lease))
         return;
-    if (lease->rival) /* its answer is not needed */
+    if (lease->rival) /* the answer to the waiting get is not needed any more */
         lease->asked = 0;
     lease->rival = 0;
     lease->queued = false;

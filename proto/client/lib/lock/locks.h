@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The locks of a handle: sends the requests of their leases through the client machine. Of those
- * that wait for the same register only the oldest sends requests, and the others are queued. */
+ * Keeps the locks of a handle, and sends the requests of their leases through the client machine.
+ * If several locks wait for the same register, only the oldest sends requests, and the others are
+ * queued. */
 #pragma once
 
 #include "proto/client/lib/client.h"
@@ -10,13 +11,13 @@
 enum { LOCK_HOLDER_SIZE_MAX = 255, LOCK_TTL_MS_MAX = 86400 * 1000 };
 
 struct shoal_lock {
-    struct shoal *shoal; /* the driver's */
+    struct shoal *shoal; /* the lock's handle; only the driver uses it */
     struct shoal_lock *next;
     struct lease lease;
     struct buffer bucket, key, value;
     uint32_t timeout_ms;
     bool has_turn;    /* later locks of its register are queued behind it */
-    uint64_t request; /* the id of the one under way */
+    uint64_t request; /* the id of its request that is under way */
     struct shoal_reply last;
 };
 

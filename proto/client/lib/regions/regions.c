@@ -7,11 +7,12 @@
 #include <stdio.h>
 
 enum {
-    LOOK_US = 500 * 1000, /* between two looks at a region without nodes, while requests wait */
+    /* How often a region without usable nodes is checked while requests wait. */
+    LOOK_US = 500 * 1000,
     UNREADY_ATTEMPTS_MAX = 3,
 };
 
-static const char default_region[] = "default"; /* of nodes that are older than regions */
+static const char default_region[] = "default"; /* assumed for nodes that report no region */
 
 /* Returns false if the name is empty, too long, or has control characters, which must not be shown
  * to people. */
@@ -112,7 +113,8 @@ static void add_active_addresses(struct client *client, bool afresh)
     }
 }
 
-/* Requests that are under way keep their links, because an increment cannot be repeated. */
+/* Makes another region the active one. Requests that are under way keep their links, because an
+ * increment cannot be repeated. */
 static void enter(struct client_turn *turn, unsigned active)
 {
     struct client *client = turn->client;
@@ -137,7 +139,7 @@ static void enter(struct client_turn *turn, unsigned active)
         }
     }
     add_active_addresses(client, true);
-    route_fini(&client->route); /* the next one has the same digest, but other nodes */
+    route_fini(&client->route); /* the new region's layout has the same digest, but other nodes */
     client->layout_wanted = client->routing;
     client->layout_us = 0;
     client->round_trip_us = HEALTH_ROUND_TRIP_US_MAX;
@@ -301,7 +303,8 @@ bool regions_want_addresses(const struct client *client, const struct link *link
            endpoint_of(client, link) - client->endpoints.at != client->regions.probed;
 }
 
-/* Takes a list of addresses, or of members. An empty one leaves the former addresses in use. */
+/* Stores a region's addresses from a list of addresses or of members. If the list is empty, the
+ * former addresses stay in use. */
 static void take_addresses(struct allowed_region *region, const msgpack_object *list)
 {
     const unsigned size = list->type == MSGPACK_OBJECT_ARRAY ? list->via.array.size : 0;
@@ -386,13 +389,15 @@ void regions_note_loss(struct client_turn *turn)
     regions->missed_us = turn->now_us;
 }
 
-/* No node of the active region could take a request. */
+/* Records that no node of the active region could take a request, and fails over if that has lasted
+ * long enough. */
 static void miss(struct client_turn *turn)
 {
     struct regions *regions = &turn->client->regions;
 
     regions_note_loss(turn);
-    if (turn->now_us > regions->missed_us + 2 * (uint64_t)LOOK_US) /* it may be back by now */
+    /* After a long gap without requests, the region may be back, so it gets a little more time. */
+    if (turn->now_us > regions->missed_us + 2 * (uint64_t)LOOK_US)
         regions->leave_us = MAX(regions->leave_us, turn->now_us + CLIENT_SILENCE_US);
     regions->missed_us = turn->now_us;
     if (turn->now_us < regions->leave_us)
@@ -435,7 +440,7 @@ void regions_note_answer(struct client_turn *turn, struct pending *pending, cons
             regions->leave_us = 0;
         return;
     }
-    /* The request must last until the failover. */
+    /* This attempt is not counted, so that the request survives until the failover. */
     if (regions_give_hope(regions) && pending->attempts > UNREADY_ATTEMPTS_MAX) {
         pending->attempts--;
         pending->read_repeats++;

@@ -18,18 +18,23 @@ void regions_note_hello(struct client_turn *turn, struct link *link, const msgpa
 /* Whether the link may come up. If not, regions_refuse gives the reason. */
 bool regions_admit(const struct client *client, const struct link *link);
 void regions_refuse(const struct client *client, struct link *link);
-/* The name of the active region, if only nodes of other regions answer; else NULL. */
+/* Returns the name of the active region if only nodes of other regions answer, and otherwise
+ * NULL. */
 const char *regions_absent(const struct client *client);
 /* Whether a node that is not admitted is worth asking for the addresses of the regions. */
 bool regions_want_addresses(const struct client *client, const struct link *link);
-/* Takes the addresses from an answer to `layout`. True: it is the layout of the active region. */
+/* Stores the regions' addresses from an answer to `layout`. Returns true if it is the layout of the
+ * active region. */
 bool regions_note_layout(struct client *client, const struct link *link, struct bytes layout);
 
-/* A request waits, and no link is ready. May choose the home region, or fail over. */
+/* Call it when a request waits and no link is ready. It may choose the home region, or fail
+ * over. */
 void regions_await(struct client_turn *turn);
-/* A request's link broke. The time without a node counts from here. */
+/* Call it when a request's link has broken. It starts the timer for failover, unless that is
+ * running. */
 void regions_note_loss(struct client_turn *turn);
-/* A request was answered. Matters only with failover. */
+/* Call it when a request was answered. The answer may stop the timer for failover, and `not_ready`
+ * starts it. */
 void regions_note_answer(struct client_turn *turn, struct pending *pending, const struct link *link,
                          const struct rpc_response *response);
 /* Whether a request may still find a node, although all known ones have failed. */

@@ -21,8 +21,8 @@ enum {
 
 struct allowed_region {
     char name[SHOAL_REGION_SIZE];
-    unsigned address_count;  /* 0: none is known, or the region does not serve */
-    struct buffer addresses; /* each with its terminator */
+    unsigned address_count;  /* 0: no address is known, or the region serves no clients */
+    struct buffer addresses; /* the addresses as strings, one after the other */
 };
 
 /* All zeroes: the handle uses nodes of any region. */
@@ -31,15 +31,15 @@ struct regions {
     struct allowed_region allowed[1 + SHOAL_REGIONS_MAX];
     unsigned count, active;
     uint64_t choose_us; /* the end of the wait for the first listed node; 0: none has answered */
-    uint64_t leave_us;  /* 0: the active region serves */
-    uint64_t missed_us; /* when a request last found no node there */
+    uint64_t leave_us;  /* when to fail over; 0: the active region is working */
+    uint64_t missed_us; /* when a request last found no node in the active region */
     bool draining;      /* there may be retired links */
 
-    /* While another region than the home region is active: */
-    uint64_t probe_us;      /* the next greeting */
+    /* These are used only after a failover, to find out when the home region works again. */
+    uint64_t probe_us;      /* when a node of the home region is greeted next */
     unsigned probe_turn;    /* which address is greeted */
-    int probed;             /* its endpoint; -1: none */
-    bool home_answered;     /* since the last greeting began */
+    int probed;             /* the endpoint of that address; -1: none */
+    bool home_answered;     /* the home region has answered since the last greeting began */
     uint64_t home_since_us; /* all greetings were answered since then; 0: the last was not */
 
     char problem[REGIONS_PROBLEM_SIZE]; /* as shoal_region_problem */

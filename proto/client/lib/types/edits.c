@@ -108,7 +108,7 @@ int edits_pack(const struct shoal_change_request *request, struct buffer *packed
         ((options->set & SHOAL_OPTION_RETRY) && options->retry && increments(request)))
         return SHOAL_E_OPTIONS;
     pack_change(request, packed);
-    *ret_plain = (struct shoal_request){.method = SHOAL_PUT, /* it has the same limits */
+    *ret_plain = (struct shoal_request){.method = SHOAL_PUT, /* a put has the same limits */
                                         .bucket = request->bucket,
                                         .key = request->key,
                                         .value = shoal_view(packed->data, packed->size),

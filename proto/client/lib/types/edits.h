@@ -5,8 +5,9 @@
 
 #include "proto/client/lib/pending.h"
 
-/* Whether the change can be sent: 0, an outcome of enum shoal_outcome, or -ENOMEM. `ret_plain` is
- * the part of it that pending_add takes; its value looks into `packed`. */
+/* Checks a change and packs its edits into `packed`. Returns 0, an outcome of enum shoal_outcome,
+ * or -ENOMEM. `ret_plain` gets the part of the request that pending_add accepts, and its value
+ * points into `packed`. */
 MUST_CHECK int edits_pack(const struct shoal_change_request *request, struct buffer *packed,
                           struct shoal_request *ret_plain);
 /* Adds the parts of the change that pending_add has not taken. */

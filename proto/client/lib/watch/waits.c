@@ -104,7 +104,8 @@ bool waits_abandon(struct client *client, uint64_t id)
     return false;
 }
 
-/* The packed entry of that name in the reply's result; empty: there is none. */
+/* Returns the packed value of the entry `wanted` in the reply's result, or an empty view if there
+ * is none. */
 static struct bytes entry_of(const struct shoal_reply *reply, const char *wanted)
 {
     struct reader reader = {.rest = bytes_of(reply->result.data, reply->result.size)};

@@ -11,12 +11,13 @@
 enum method_form {
     FORM_PLAIN = 1 << 0,            /* shoal_submit */
     FORM_BATCHED = 1 << 1,          /* shoal_batch_submit */
-    FORM_REGISTER = 1 << 2,         /* those with a struct shoal_register_request */
-    FORM_OWN = 1 << 3,              /* it has a struct for itself */
+    FORM_REGISTER = 1 << 2,         /* the calls that take a struct shoal_register_request */
+    FORM_OWN = 1 << 3,              /* a call for this method alone, such as shoal_scan_submit */
     FORM_REGISTER_BATCHED = 1 << 4, /* shoal_register_batch_submit */
 };
 
-/* `method` may be any number: a caller may have put anything there. */
+/* Whether the calls of this form accept the method. `method` comes from the program, and may be any
+ * number. */
 bool method_has_form(enum shoal_method method, enum method_form form);
 enum rpc_method method_to_wire(enum shoal_method method);
 enum shoal_method method_from_wire(enum rpc_method method); /* 0: libshoal has no such method */
@@ -31,7 +32,8 @@ static_assert(SHOAL_CONSISTENCY_EACH_QUORUM - SHOAL_CONSISTENCY_ANY ==
                   CONSISTENCY_EACH_QUORUM - CONSISTENCY_ANY,
               "both enums list the same levels, in the same order");
 
-/* CONSISTENCY_NONE: the caller's number is no level. */
+/* Returns the protocol's number for a level, or CONSISTENCY_NONE if `level` is not a valid
+ * level. */
 static inline enum consistency level_to_wire(enum shoal_consistency level)
 {
     if (level < SHOAL_CONSISTENCY_ANY || level > SHOAL_CONSISTENCY_EACH_QUORUM)
@@ -39,7 +41,7 @@ static inline enum consistency level_to_wire(enum shoal_consistency level)
     return (enum consistency)(level - SHOAL_CONSISTENCY_ANY + CONSISTENCY_ANY);
 }
 
-/* Reads a level that a user has typed, in any letter case. False: the text names none. */
+/* Parses the name of a level, in any letter case. Returns false if the text is not such a name. */
 MUST_CHECK static inline bool level_parse(struct bytes text, enum shoal_consistency *ret_level)
 {
     enum consistency level;
@@ -50,7 +52,8 @@ MUST_CHECK static inline bool level_parse(struct bytes text, enum shoal_consiste
     return true;
 }
 
-/* Whether the options name both a level and a quorum whose place it takes. */
+/* Whether the options have both a consistency level and one of n, r, w, pr and pw, which a level
+ * excludes. */
 static inline bool level_has_rival(const struct shoal_options *options)
 {
     return (options->set & SHOAL_OPTION_CONSISTENCY) &&
@@ -58,6 +61,6 @@ static inline bool level_has_rival(const struct shoal_options *options)
             (SHOAL_OPTION_N | SHOAL_OPTION_R | SHOAL_OPTION_W | SHOAL_OPTION_PR | SHOAL_OPTION_PW));
 }
 
-/* Both leave out the options that the other side lacks. */
+/* These translate the bits of `set`. They drop the bits of options that the other side lacks. */
 uint64_t option_bits_to_wire(uint32_t set);
 uint32_t option_bits_from_wire(uint64_t set);
