@@ -68,8 +68,8 @@ size_t gateway_answer_max(const struct gateway *gateway)
 
 void gateway_count_memory(struct gateway_connection *connection)
 {
-    /* The free part of a small buffer is usually memory that was used before, and so is resident.
-     */
+    /* The unused capacity of the input buffer counts too, up to SMALL_SIZE, because it is usually
+     * memory that was used before, and so is resident. */
     const size_t input = MIN(connection->input.capacity, connection->input.size + SMALL_SIZE);
     const size_t size = input + connection->output.size + connection->unsent + connection->held;
 
@@ -188,7 +188,8 @@ bool gateway_has_room(struct gateway_connection *connection, size_t more, enum g
          gateway_memory_used(gateway) + more <= usable(gateway) / 32 * 31) ||
         fits_as_large(connection, wanted) ||
         (need == GATEWAY_TO_FINISH && may_overdraw(connection, more))) {
-        /* It may have waited for something larger, such as other values of the same MGET. */
+        /* The connection may have been waiting for something larger, such as other values of the
+         * same MGET. It gets a turn, so that it can ask for that again. */
         if (connection->wanted)
             gateway_touch(connection);
         stop_waiting(connection);

@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-enum { REFUSED_UNGUARDED = -1, REFUSED_NO_TOKEN = -2 }; /* beside libshoal's outcomes */
+enum { REFUSED_UNGUARDED = -1, REFUSED_NO_TOKEN = -2 }; /* used together with libshoal's outcomes */
 enum { PAUSE_US = 50 * 1000, HALF_CLOSE_US = 250 * 1000 };
 enum { GIVING_UP_WEIGHT = 9, IMPATIENT = 4 * GIVING_UP_WEIGHT };
 
@@ -29,7 +29,8 @@ static struct gateway_call *call_of(uint64_t tag)
     return (struct gateway_call *)(uintptr_t)tag;
 }
 
-/* A client that half-closes right behind its request still wants the answer. */
+/* A close counts only if it comes some time after the request. A client that half-closes right
+ * after sending its request still wants the answer. */
 static bool caller_has_given_up(const struct gateway_call *call)
 {
     return call->is_awaited && call->connection->closed_us > call->began_us + HALF_CLOSE_US;
@@ -40,7 +41,9 @@ bool gateway_call_is_unwanted(uint64_t tag)
     return call_of(tag)->is_optional && caller_has_given_up(call_of(tag));
 }
 
-/* If more than a tenth of the callers give up, their patience counts instead of the timeout. */
+/* Notes that a client has closed its connection. If more than a tenth of a tenant's callers give up
+ * on their requests, libshoal is told to plan with the time that they have waited, instead of the
+ * timeout. */
 void calls_note_close(struct gateway_connection *connection)
 {
     const struct gateway *gateway = connection->gateway;
@@ -151,7 +154,8 @@ static void refuse(struct gateway_call *call)
     end_call(call, &reply);
 }
 
-/* A call that begins here ends in a later turn. */
+/* Ends the refused calls, and the pauses that are over. Calls that their callbacks begin are left
+ * for a later turn. */
 void calls_end_due(struct gateway *gateway)
 {
     struct gateway_call *call = STAILQ_FIRST(&gateway->refusals), *next;

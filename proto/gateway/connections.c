@@ -9,7 +9,7 @@ enum {
     /* A request must arrive, and an answer leave, in this time plus some time for each byte. */
     SLOW_US = 30 * SECOND_US,
     SLOW_US_PER_BYTE = 32,
-    LINGER_US = 2 * SECOND_US, /* for a client to read its last answer and close */
+    LINGER_US = 2 * SECOND_US, /* how long a client has to read its last answer and close */
     /* While others wait for memory, this replaces SLOW_US for a client that holds much of it. */
     PRESSED_SLOW_US = 5 * SECOND_US,
     SPARES_MAX = 128,
@@ -108,7 +108,9 @@ void connection_note_served(struct gateway_connection *connection)
     connection->served = true;
 }
 
-/* Clients without a valid token cannot keep the others out by holding connections. */
+/* Returns whether there is room for another connection. At the limit, it closes the oldest idle
+ * connection that no node has served. So clients without a valid token cannot keep others out by
+ * holding connections. */
 static bool make_room(struct gateway *gateway)
 {
     struct gateway_connection *oldest = TAILQ_FIRST(&gateway->unserved);
@@ -124,8 +126,8 @@ static bool make_room(struct gateway *gateway)
     return true;
 }
 
-/* A full gateway must still answer /healthz and /metrics. Only its request tells what a client
- * wants, so each HTTP client beyond the limit gets a spare place for one request. */
+/* Accepts an HTTP client beyond the limit of connections, for one request. A full gateway must
+ * still answer /healthz and /metrics, and only the request shows whether the client wants those. */
 static void make_spare(struct gateway_connection *connection)
 {
     struct gateway *gateway = connection->gateway;
@@ -248,7 +250,8 @@ static void set_deadlines(struct gateway_connection *connection)
         connection->read_by_us = MIN(connection->read_by_us, now_us + SLOW_US);
 }
 
-/* An idle connection keeps no buffers, and a busy one none that an earlier request has enlarged. */
+/* Frees a connection's empty buffers, and shrinks an input buffer that an earlier, larger request
+ * has left mostly unused. */
 static void shrink_buffers(struct gateway_connection *connection)
 {
     struct buffer *input = &connection->input;
@@ -320,7 +323,7 @@ static void sweep(struct gateway_connection *connection, bool pressed)
     const struct gateway *gateway = connection->gateway;
     const uint64_t now_us = gateway->now_us;
     const bool idle = connection->progress == 0 && !connection->write_by_us && !connection->is_due;
-    /* An idle connection can hold an open transaction. */
+    /* Even an idle connection can hold much memory, in an open transaction. */
     const bool hoards = pressed && budget_holds_much(connection) &&
                         (is_slow(connection, SLOW_US - PRESSED_SLOW_US) ||
                          (idle && now_us > connection->active_us + PRESSED_SLOW_US));

@@ -14,34 +14,40 @@ struct gateway_tenant {
     TAILQ_ENTRY(gateway_tenant) link;
     uint8_t digest[AUTH_DIGEST_SIZE];
     struct shoal *shoal;
-    void *watcher; /* the driver's */
+    void *watcher; /* belongs to the driver */
     unsigned connections;
-    unsigned impatience; /* it grows when its callers give up (calls.c) */
+    /* A score that rises when the tenant's clients give up on requests, and falls with each other
+     * reply (calls.c). */
+    unsigned impatience;
     bool has_token;
-    bool proven; /* a node has served it, or it has no token */
+    bool proven; /* a node has accepted its token, or it has no token */
     uint64_t opened_us, used_us;
 };
 
 struct gateway_driver {
-    /* Sets tenant->shoal. `token` may be NULL. */
+    /* Opens a handle of libshoal with this token, which may be NULL, and stores it in
+     * tenant->shoal. */
     bool (*open)(struct gateway *gateway, struct gateway_tenant *tenant, const char *token);
     void (*close)(struct gateway *gateway, struct gateway_tenant *tenant);
-    /* Takes `output` as far as it can, and reads on if gateway_wants_input. After GATEWAY_CLOSE it
-     * ends the stream. False: the connection is broken, or has ended. */
+    /* Sends as much of `output` as the socket takes, and keeps reading if gateway_wants_input says
+     * so. After GATEWAY_CLOSE, it shuts down the stream once all is sent. Returns false if the
+     * connection is broken or has ended. */
     bool (*flush)(struct gateway_connection *connection);
     void (*hang_up)(struct gateway_connection *connection); /* closes and frees the socket */
-    /* Cancels a wait. False: it is too late, and the reply will come. */
+    /* Cancels a wait for a change. Returns false if that is too late, so that the reply will still
+     * come. */
     bool (*abandon)(struct gateway_tenant *tenant, uint64_t id);
     /* As shoal_register_submit, but ahead of all other requests; it may be NULL. */
     int (*submit_urgent)(struct shoal *shoal, const struct shoal_register_request *request,
                          uint64_t *ret_id);
-    /* As libshoal's queue_hurry; it may be NULL. */
+    /* Tells the tenant's handle that callers give up after `patience_us` (libshoal's queue_hurry).
+     * It may be NULL. */
     void (*hurry)(struct gateway_tenant *tenant, uint64_t patience_us, uint64_t until_us);
     void (*measure)(struct gateway *gateway); /* sets `handle_memory`; it may be NULL */
     void (*log)(const char *line);
     /* Calls `work`, but abandons it after `limit_us` of processor time. Returns the time that it
-     * took, which is `limit_us` if it was abandoned. While the shield is on, the work is not
-     * abandoned; that happens when the shield goes off. */
+     * took, which is `limit_us` if it was abandoned. `shield(true)` protects a part of the work
+     * from that. If the time runs out meanwhile, the work is abandoned at `shield(false)`. */
     uint64_t (*run_limited)(void (*work)(void *context), void *context, uint64_t limit_us);
     void (*shield)(bool on);
 };
@@ -50,7 +56,7 @@ void gateway_init(struct gateway *gateway, const struct gateway_settings *settin
                   const struct gateway_driver *driver);
 void gateway_fini(struct gateway *gateway);
 
-/* NULL: there are too many connections. */
+/* Registers a new client's connection. Returns NULL if there are too many connections. */
 struct gateway_connection *gateway_accept(struct gateway *gateway, enum gateway_protocol_id id,
                                           void *socket);
 const struct gateway_protocol *gateway_protocol(enum gateway_protocol_id id);
@@ -61,7 +67,7 @@ void gateway_sent(struct gateway_connection *connection, size_t size);
 bool gateway_wants_input(const struct gateway_connection *connection);
 void gateway_hang_up(struct gateway_connection *connection);
 
-void gateway_take_replies(struct gateway_tenant *tenant); /* after shoal_step */
+void gateway_take_replies(struct gateway_tenant *tenant); /* call it after shoal_step */
 bool gateway_call_is_unwanted(uint64_t tag);              /* libshoal's `is_unwanted` callback */
 void gateway_run(struct gateway *gateway);
 /* Returns when gateway_run is next due. UINT64_MAX: never. */
@@ -78,15 +84,15 @@ size_t gateway_memory_used(const struct gateway *gateway);
 bool gateway_memory_is_tight(const struct gateway *gateway);
 
 /* The rest is only for the core's own files. */
-void budget_settle(struct gateway_connection *connection); /* at the end of its turn */
-void budget_leave(struct gateway_connection *connection);  /* it is about to be freed */
+void budget_settle(struct gateway_connection *connection); /* recounts its memory after a turn */
+void budget_leave(struct gateway_connection *connection);  /* call it before it is freed */
 uint64_t budget_wake_us(const struct gateway *gateway);
-void budget_wake(struct gateway *gateway); /* lets the waiting connections ask again */
+void budget_wake(struct gateway *gateway); /* lets the waiting connections ask for memory again */
 /* Whether a connection has waited long for memory that others hold. */
 bool budget_is_pressed(const struct gateway *gateway);
 bool budget_holds_much(const struct gateway_connection *connection);
 struct gateway_connection *budget_victim(const struct gateway *gateway);
-/* Whether any turns wait for the next round of the event loop. */
+/* Whether any Redis scripts wait for the next round of the event loop (redis/turn.c). */
 bool redis_turns_wait(const struct gateway *gateway);
 void redis_turns_resume(struct gateway *gateway);
 void redis_scripts_free(struct gateway *gateway);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The core of `shoal gateway`, as its protocols see it. It has no sockets: the driver (driver.h)
- * fills each connection's `input`, and sends its `output`. All runs in one thread.
+ * fills each connection's `input`, and sends its `output`. Everything runs in one thread.
  *
  * A protocol has one callback that does work, `advance`. It parses input, begins calls, and appends
  * the answers that are ready. The core calls it once in a turn if input has arrived, output was
@@ -9,8 +9,8 @@
  *
  * A call is one request to the cluster, or one pause. Its `done` runs exactly once, and never
  * inside the function that began it. A connection lives until all its calls have ended, even if its
- * client is gone. Only a wait is cancelled then. When the process ends, `end` runs with calls left.
- */
+ * client is gone. Only a wait for a change is cancelled when the client leaves. When the process
+ * exits, the protocol's `end` runs even if calls are still under way. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -44,12 +44,14 @@ struct gateway_protocol {
     const char *name; /* the label in metrics */
     /* The size of connection->state, which begins as zeroes. Idle connections have it too. */
     size_t state_size;
-    /* Sent to a client beyond the limit of connections. HTTP uses spare connections instead. */
+    /* The text for a client that exceeds the limit of connections. HTTP has none, because such a
+     * client gets a `spare` connection. */
     const char *refusal;
-    const char *needs_tls; /* is sent to a client that omits TLS */
+    const char *needs_tls; /* the text for a client that connects without TLS */
     size_t output_max;     /* replaces GATEWAY_OUTPUT_MAX if it is larger */
     bool finishes_input;   /* requests that have arrived are carried out, even if the client left */
-    /* If it leaves input unparsed because `output` is full, it returns GATEWAY_WORKING. */
+    /* Parses input, begins calls and writes answers. Returns bits of enum gateway_progress. If it
+     * leaves input unparsed because `output` is full, it must return GATEWAY_WORKING. */
     unsigned (*advance)(struct gateway_connection *connection);
     /* Optional. It takes the place of `advance` once the socket is closed. */
     void (*orphaned)(struct gateway_connection *connection);
@@ -79,28 +81,34 @@ struct gateway {
     bool certificate_unusable;    /* the files have changed, and cannot be used */
     struct gateway_counters counters[GATEWAY_PROTOCOLS];
     size_t memory;        /* `input`, `output`, `unsent` and `held` of all connections */
-    size_t handle_memory; /* of libshoal's handles; the driver measures it */
+    size_t handle_memory; /* the memory of libshoal's handles, as the driver has measured it */
     unsigned connection_count, spare_count, tenant_count;
 
-    struct redis_keys *redis;      /* what the Redis connections share */
-    struct redis_scripts *scripts; /* it outlives those connections; NULL until the first script */
-    bool has_named_non_atomic;     /* the log has suggested --redis-non-atomic */
+    struct redis_keys *redis; /* what the Redis connections share */
+    /* The state of Lua and the cached scripts, which outlive the Redis connections. It is NULL
+     * until the first script. */
+    struct redis_scripts *scripts;
+    bool has_named_non_atomic; /* the log has suggested --redis-non-atomic */
 
     const struct gateway_driver *driver;
-    bool needs_guard; /* it listens beyond loopback, so it serves only if `guarded` */
+    /* The gateway listens on more than the loopback address, so it serves clients only while the
+     * nodes require tokens (`guarded`). */
+    bool needs_guard;
     uint64_t stop_us;
     /* `unserved` has the connections that no node has served yet, oldest first. */
     TAILQ_HEAD(, gateway_connection) connections, unserved, spares, due;
-    TAILQ_HEAD(, gateway_connection) waiting; /* for memory, the longest first */
-    struct gateway_connection *overdrawn;     /* it may use more than its share (budget.c) */
-    /* The memory in use when a connection was refused. Below that, the waiting ones ask again. */
+    TAILQ_HEAD(, gateway_connection) waiting; /* connections that wait for memory, oldest first */
+    /* The one connection that may exceed the limit for large requests, or NULL (budget.c). */
+    struct gateway_connection *overdrawn;
+    /* The memory that was in use when a connection was denied more. When the use falls below this,
+     * the waiting connections ask again. */
     size_t refused_at;
     uint64_t retried_us;                                       /* when they last asked */
-    TAILQ_HEAD(gateway_tenants, gateway_tenant) tenants;       /* the one used last is first */
+    TAILQ_HEAD(gateway_tenants, gateway_tenant) tenants;       /* most recently used first */
     STAILQ_HEAD(gateway_calls, gateway_call) pauses, refusals; /* oldest first */
 };
 
-/* Protocols use the first group of fields. */
+/* A client's connection. Protocols use only the fields down to `gone`. */
 struct gateway_connection {
     struct gateway *gateway;
     void *state;
@@ -115,15 +123,21 @@ struct gateway_connection {
     const struct gateway_protocol *protocol;
     struct gateway_counters *counters;
     struct gateway_tenant *tenant;
-    void *socket; /* the driver's */
+    void *socket; /* belongs to the driver */
     TAILQ_ENTRY(gateway_connection) link, unserved_link, due_link, waiting_link;
     bool is_due, served, still_waits;
-    size_t wanted; /* how much memory it waits for, as budget.c weighs it; 0: none */
+    /* While the connection waits for memory, this is the memory that it holds plus four times what
+     * it has asked for (budget.c says why). Otherwise it is 0. */
+    size_t wanted;
     uint64_t waiting_since_us;
     unsigned progress, calls;
-    uint64_t wait_id;       /* libshoal's, if its call waits for a change; else 0 */
-    size_t unsent, counted; /* bytes that the driver holds; its share of gateway->memory */
-    uint64_t read_by_us, write_by_us; /* deadlines of a slow client; 0: none */
+    uint64_t wait_id; /* libshoal's id of its call that waits for a change; 0: none */
+    /* `unsent` is the output that the driver has taken but not sent yet. `counted` is the
+     * connection's share of gateway->memory. */
+    size_t unsent, counted;
+    /* The client is closed as too slow unless its request has arrived, and its answer is sent, by
+     * these times. 0: no deadline. */
+    uint64_t read_by_us, write_by_us;
     uint64_t opened_us, active_us;
     struct gateway_call *awaited; /* the call under way that has `is_awaited`; NULL: none */
     uint64_t closed_us;           /* when its input ended, or its socket was closed */
@@ -133,22 +147,25 @@ struct gateway_connection {
  * reused as soon as `done` is called, even from within `done`, which may also free it. */
 struct gateway_call {
     struct gateway_connection *connection;
-    /* `reply` is NULL after a pause. The core ends the reply afterwards; to keep it, copy the
-     * struct and zero the original. */
+    /* The core calls this when the call has ended. `reply` is NULL after a pause. The core frees
+     * the reply afterwards; to keep it, copy the struct and zero the original. */
     void (*done)(struct gateway_call *call, struct shoal_reply *reply);
-    bool is_awaited; /* its client waits for nothing else, so a close says that it has given up */
+    /* The client waits only for this call, so closing the connection means that it has given up on
+     * it. */
+    bool is_awaited;
     /* If the client gives up, the call fails, unless libshoal has sent it already. */
     bool is_optional;
 
     uint64_t began_us;
     STAILQ_ENTRY(gateway_call) link;
-    uint64_t due_us; /* of a pause */
-    int outcome;     /* of a refusal */
+    uint64_t due_us; /* when a pause ends */
+    int outcome;     /* why the request could not be submitted */
 };
 
-/* Later calls of the connection use this token's rights; empty: no token, as at the start. Only the
- * nodes judge a token, so its first call may fail as `unauthorized`: SHOAL_HELLO tests it. If
- * it cannot be a token, or too many are in use, the connection is left without a token. */
+/* gateway_login makes the connection's later calls use this token. An empty token means none, as
+ * for a new connection. Only the nodes can check a token, so the first call may fail as
+ * `unauthorized`; send SHOAL_HELLO to test it. If the token is malformed, or too many are in use,
+ * the connection is left without a token. */
 enum gateway_login { GATEWAY_LOGIN_OK, GATEWAY_LOGIN_MALFORMED, GATEWAY_LOGIN_FULL };
 MUST_CHECK enum gateway_login gateway_login(struct gateway_connection *connection,
                                             struct bytes token);
@@ -157,8 +174,9 @@ MUST_CHECK enum gateway_login gateway_login(struct gateway_connection *connectio
 bool gateway_token_is_proven(const struct gateway_connection *connection);
 void gateway_token_was_refused(struct gateway_connection *connection);
 
-/* The handle with the connection's rights, also for shoal_unix_ms. Do not keep it. NULL: there is
- * none now; libshoal's functions accept that. */
+/* Returns the handle of libshoal for the connection's token, which also serves for shoal_unix_ms.
+ * Do not keep the pointer. Returns NULL if the connection cannot have a handle now; libshoal's
+ * functions accept NULL. */
 struct shoal *gateway_handle(struct gateway_connection *connection);
 
 /* Begins a call with any of libshoal's submit functions, such as shoal_register_batch_submit. All
@@ -185,33 +203,39 @@ static inline uint64_t gateway_timeout_us(const struct gateway *gateway)
     return (uint64_t)(given_ms ? given_ms : SHOAL_TIMEOUT_MS_DEFAULT) * 1000;
 }
 
-/* Begins a call that only waits briefly, before a repeat. */
+/* Begins a call that sends nothing and ends after a short pause, so that a request can be repeated
+ * then. */
 void gateway_pause(struct gateway_call *call);
 
-/* These two are for a connection whose work is done by another connection's call. Between them it
- * counts as having a call of its own. `served` says that a node has served the work. */
+/* Use these when another connection's call does this connection's work. From gateway_hold until
+ * gateway_release, the connection counts as having a call of its own, and so is not freed. `served`
+ * says that a node has carried out the work. */
 void gateway_hold(struct gateway_connection *connection);
 void gateway_release(struct gateway_connection *connection, bool served);
 
-void gateway_touch(struct gateway_connection *connection); /* it gets a turn in gateway_run */
+/* Schedules a turn for the connection in gateway_run. */
+void gateway_touch(struct gateway_connection *connection);
 
-/* Whether the connection may hold `more` bytes than it does. If so, add them to `held` at once. If
- * not, keep nothing new: `advance` is called when memory has been freed, and must ask again.
- * GATEWAY_TO_FINISH says that the connection cannot give back what it holds until it gets more. */
+/* gateway_has_room returns whether the connection may use `more` additional bytes. If it may, add
+ * them to `held` at once. If not, keep nothing new; `advance` is called again when memory has been
+ * freed, and must then ask again. Pass GATEWAY_TO_FINISH if the connection cannot free the memory
+ * that it holds until it gets more. */
 enum gateway_need { GATEWAY_TO_BEGIN, GATEWAY_TO_FINISH };
 MUST_CHECK bool gateway_has_room(struct gateway_connection *connection, size_t more,
                                  enum gateway_need need);
-/* Call it when `held` or `output` has grown outside `advance`, so that others do not get that room.
- */
+/* Updates the count of the connection's memory. Call it when `held` or `output` has grown outside
+ * `advance`, so that the same room is not granted to other connections. */
 void gateway_count_memory(struct gateway_connection *connection);
-/* Call it after gateway_has_room has returned false. True: a request that has not begun should now
- * be refused. */
+/* Call it after gateway_has_room has returned false. If it returns true, the protocol should stop
+ * waiting, and refuse the request if that has not begun. */
 bool gateway_has_waited_too_long(const struct gateway_connection *connection);
-size_t gateway_room_max(const struct gateway *gateway); /* a request that needs more is refused */
-/* the limit on an answer with many keys */
+/* Returns the most memory that one request may need. A larger request is refused. */
+size_t gateway_room_max(const struct gateway *gateway);
+/* Returns the size limit of an answer that has many keys. */
 size_t gateway_answer_max(const struct gateway *gateway);
 
-/* Call it for each request that has arrived whole: the next one gets its own time to arrive. */
+/* Call it when a request has arrived completely. It clears the read deadline, so that the next
+ * request gets the full time to arrive. */
 void gateway_request_began(struct gateway_connection *connection);
 
 enum gateway_result { GATEWAY_DONE, GATEWAY_CLIENT_ERROR, GATEWAY_SERVER_ERROR };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One libshoal handle for each token in use. The nodes give rights to a connection, so two tokens
- * never share one. */
+ * Keeps one libshoal handle for each token in use. The nodes grant rights to a whole connection, so
+ * two tokens can never share a handle. */
 #include "proto/base/memory.h"
 #include "proto/gateway/driver.h"
 
@@ -10,7 +10,7 @@ enum {
      * a time, and each keeps its place for a while. */
     UNPROVEN_MAX = 32,
     UNPROVEN_US = 1000 * 1000,
-    UNUSED_US = 300 * 1000 * 1000, /* after this time a handle is closed */
+    UNUSED_US = 300 * 1000 * 1000, /* a handle that has been unused for this long is closed */
 };
 
 static bool is_unused(const struct gateway_tenant *tenant)
@@ -41,7 +41,7 @@ void tenants_sweep(struct gateway *gateway, bool all)
 
 static bool make_room(struct gateway *gateway)
 {
-    /* the least recently used tenants, indexed by `proven` */
+    /* `spare` gets the least recently used tenants that may be freed, indexed by `proven`. */
     struct gateway_tenant *tenant, *spare[2] = {0};
     unsigned unproven = 0;
 
@@ -90,7 +90,8 @@ void tenants_leave(struct gateway_connection *connection)
     connection->tenant = NULL;
 }
 
-/* Digests are compared, so that the time of a search tells nothing of other tenants' tokens. */
+/* Attaches the connection to the tenant of this token, which is created if necessary. The search
+ * compares digests, so that its duration reveals nothing about other tenants' tokens. */
 static bool join(struct gateway_connection *connection, struct bytes token)
 {
     struct gateway *gateway = connection->gateway;

@@ -8,7 +8,8 @@
 enum { TEXT_DIGITS_SIZE = 20 };
 
 bool text_is(struct bytes text, const char *word); /* regardless of case */
-/* Digits with an optional minus. Like register_add, it accepts leading zeroes. */
+/* Parses decimal digits with an optional minus sign. Like register_add, it accepts leading
+ * zeroes. */
 MUST_CHECK bool text_to_integer(struct bytes text, int64_t *ret_number);
 struct bytes text_digits(int64_t number, uint8_t room[static TEXT_DIGITS_SIZE]);
 

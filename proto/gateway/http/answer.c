@@ -8,11 +8,12 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-/* nginx takes 4 KiB of headers, and counts a server that sends more as failed. */
+/* nginx accepts only 4 KiB of headers, and treats a server that sends more as failed. */
 enum { CONTEXT_SIZE_MAX = 1920 };   /* 2,560 in base64 */
 enum { JSON_COPIED_MAX = 1 << 20 }; /* longer JSON is measured first, and encoded into the output */
 
-/* No browser may guess a type, run a value as a script or a page, or keep it. */
+/* These headers keep a browser from guessing a value's type, running it as a script or a page, or
+ * caching it. */
 static const char fixed_headers[] = "Cache-Control: no-store\r\n"
                                     "X-Content-Type-Options: nosniff\r\n"
                                     "Cross-Origin-Resource-Policy: same-origin\r\n";
@@ -115,7 +116,7 @@ bool http_answer_head(struct http_request *request, unsigned status, const char 
     request->keep_alive &= !request->gateway->stopping;
     if (type)
         text_add(begin_header(request, "Content-Type"), type);
-    if (type && !(head && status == 300)) /* the values were not read */
+    if (type && !(head && status == 300)) /* the size is unknown, because HEAD has read no values */
         http_header_number(request, "Content-Length", size);
     if (!request->keep_alive || request->parser.http_minor == 0)
         text_add(begin_header(request, "Connection"), request->keep_alive ? "keep-alive" : "close");
@@ -170,7 +171,8 @@ size_t http_encode_json(const json_t *json, struct buffer *text, size_t size_max
     return collector.size;
 }
 
-/* JSON can be six times as long as the bytes that it stands for. */
+/* JSON can be six times as long as the bytes that it encodes, so a long answer is encoded directly
+ * into the output once there is room for it. */
 void http_answer_json(struct http_request *request, unsigned status, json_t *json)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};

@@ -11,8 +11,10 @@
 
 enum {
     ITEMS_MAX = 1000,
-    ITEM_SIZE = 2 << 10, /* in the memory budget: the item, its place in libshoal, a short result */
-    SHORT_SIZE = 1 << 10, /* of an encoded result */
+    /* What one item counts in the memory budget: its struct, its slot in libshoal, and a short
+     * result. */
+    ITEM_SIZE = 2 << 10,
+    SHORT_SIZE = 1 << 10, /* an encoded result up to this size needs no further memory */
 };
 
 struct item {
@@ -21,13 +23,13 @@ struct item {
     struct shoal_request plain;
     bool has_version;
     int64_t version;
-    struct buffer result; /* encoded */
+    struct buffer result; /* the item's result, encoded as JSON */
 };
 
 struct http_batch {
     size_t count, left, failed;
-    size_t size; /* bytes of the results above SHORT_SIZE so far */
-    bool full;   /* the answer takes no more such results */
+    size_t size; /* the total size of the results that are larger than SHORT_SIZE */
+    bool full;   /* the answer has no room for more results of that kind */
     /* A result did not fit into the memory budget, so the gets are repeated later. */
     bool dropped;
     bool in_doubt;              /* a write has failed and may apply */
@@ -84,7 +86,8 @@ static void keep_error(struct item *item, json_t *error)
     item->request->batch->failed++;
 }
 
-/* False: the answer is full. */
+/* Stores the result of an item that has succeeded. Returns false if the answer has no room for
+ * it. */
 static bool keep_state(struct item *item, const struct shoal_reply *reply)
 {
     struct http_request *request = item->request;
@@ -106,7 +109,7 @@ static bool keep_state(struct item *item, const struct shoal_reply *reply)
     }
     batch->size += size;
     if (!reads) {
-        request->reserved += size; /* a write cannot be done again */
+        request->reserved += size; /* a write cannot be repeated, so its result is always kept */
     } else if (batch->dropped || !http_try_reserve(request, memory_of(batch))) {
         batch->dropped = true;
         drop_results(batch);

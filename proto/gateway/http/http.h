@@ -26,9 +26,9 @@
 
 #define HTTP_MEMORY_IS_FULL "other large requests and answers fill the gateway's memory"
 
-/* Stands in Shoal-Context for a context that would take the headers past a proxy's limit. Without
- * the header, a client would send its next put without a context, and overwrite what it never saw.
- */
+/* The header Shoal-Context has this text if the real context would exceed a proxy's limit for
+ * headers. If the header were left out, a client would send its next put without a context, and
+ * overwrite values that it never saw. */
 #define HTTP_CONTEXT_TOO_LARGE "too-large"
 
 /* The headers that the gateway reads. */
@@ -53,7 +53,7 @@ extern const char *const http_field_names[FIELD_COUNT];
 /* The query's parameters, and the headers that act like them. */
 struct http_options {
     struct shoal_options plain;
-    uint64_t given; /* a bit for each row of query.c that was given */
+    uint64_t given; /* has a bit for each parameter that was given, by its row in query.c */
     bool base64, registers, reverse, force;
     uint64_t wait_ms, version, limit, key_ttl_ms, expires_ms;
     struct shoal_bytes prefix, after, before, cursor, holder, lease;
@@ -68,10 +68,10 @@ struct http_request {
     bool has_head, complete, keep_alive, answered;
     bool admitted;      /* its body may be received */
     bool owes_continue; /* the client waits for 100 Continue */
-    size_t declared;    /* by Content-Length */
-    bool waits;         /* it waits for a change, until a stop or the client's close */
+    size_t declared;    /* the body's size according to Content-Length */
+    bool waits;         /* it waits for a change; a stop or the client's close ends that early */
     int field;          /* the header whose value comes next; -1: one that is ignored */
-    size_t length;      /* of the message so far */
+    size_t length;      /* the bytes of the request that were parsed so far */
     struct bytes target, fields[FIELD_COUNT]; /* `data` is NULL for a header that is absent */
     struct buffer tags[2];                    /* all lines of If-Match, and of If-None-Match */
     struct buffer body, context;
@@ -86,14 +86,16 @@ struct http_request {
     /* The request waits until it can reserve this much, and then calls `resume`. 0: no wait. */
     size_t wanted;
     void (*resume)(struct http_request *request);
-    void (*reread)(struct http_request *request); /* the handler of a GET */
-    uint64_t id_mask; /* turns its Idempotency-Key into the request id, and back */
+    /* For a read, the function that repeats it if its answer had to be dropped for lack of memory.
+     * It is NULL for a write. */
+    void (*reread)(struct http_request *request);
+    uint64_t id_mask; /* XORed into the Idempotency-Key to get the request id (http_toggle_id) */
 
     /* What a handler keeps between its calls. */
     enum shoal_type type;
     struct shoal_register_request write;
     unsigned attempts;
-    bool removes; /* elements or fields of a data type */
+    bool removes; /* the request removes elements or fields of a set or map */
     struct http_lock *lock;
     struct http_batch *batch;
 
@@ -106,12 +108,13 @@ static inline struct http_request *http_request_of(struct gateway_call *call)
     return CONTAINER_OF(call, struct http_request, call);
 }
 
-static inline bool http_is_named(const struct http_request *request) /* has an Idempotency-Key */
+static inline bool http_is_named(const struct http_request *request)
 {
     return request->options.plain.set & SHOAL_OPTION_REQUEST_ID;
 }
 
-/* For a write that cannot be repeated under its id, so that its error offers no Idempotency-Key. */
+/* Clears the request id in a reply, so that the error offers the client no Idempotency-Key. Use it
+ * for a write that cannot safely be repeated under its id. */
 static inline void http_forget_id(struct shoal_reply *reply)
 {
     memset(reply->request_id, 0, sizeof(reply->request_id));
@@ -127,7 +130,8 @@ static inline struct shoal_bytes http_view(const struct buffer *buffer)
     return shoal_view(buffer->data, buffer->size);
 }
 
-/* Functions that return bool have answered the request if they return false. */
+/* Unless noted otherwise, a function below that returns false has already answered the request with
+ * an error. */
 
 /* routes.c */
 void http_route(struct http_request *request);
@@ -139,33 +143,37 @@ MUST_CHECK bool http_admit(struct http_request *request);
 struct bytes http_split(struct bytes *rest, char separator);
 struct bytes http_trim(struct bytes text);
 
-/* request_memory.c. These return false also if the request has to wait. */
+/* request_memory.c. The functions that reserve memory also return false if the request has to wait
+ * for it. */
 void http_count_memory(struct http_request *request);
 /* Raises `reserved` to `size`. If there is no room now, it neither waits nor answers. */
 MUST_CHECK bool http_try_reserve(struct http_request *request, size_t size);
-/* The same, but if there is no room, the request waits, and `resume` is called when there is.
- * `resume` may be NULL. */
+/* Works like http_try_reserve, but if there is no room, the request waits, and `resume` is called
+ * once there is. `resume` may be NULL. */
 MUST_CHECK bool http_reserve(struct http_request *request, size_t size,
                              void (*resume)(struct http_request *request));
 MUST_CHECK bool http_reserve_body(struct http_request *request, size_t size);
 MUST_CHECK bool http_reserve_answer(struct http_request *request, size_t size);
 
-/* repeats.c. The nodes take a write with a known id for a repeat, so the id must depend on all that
- * decides what is written. A mask is a digest of that. */
+/* repeats.c. The nodes treat a write with a known request id as a repeat. So the id must depend not
+ * only on the Idempotency-Key, but also on everything that determines what is written. These three
+ * functions return a digest of those parts, which is called the mask. */
 uint64_t http_register_mask(const struct shoal_register_request *write);
 uint64_t http_plain_mask(const struct shoal_options *options);
 uint64_t http_change_mask(const struct shoal_change_request *change);
-/* Turns an Idempotency-Key into the write's request id, or back; zeroes stay. */
+/* XORs the mask into `id`. That turns an Idempotency-Key into the write's request id, or back. An
+ * id of all zeroes stays unchanged. */
 void http_toggle_id(uint64_t mask, uint8_t id[static SHOAL_REQUEST_ID_SIZE]);
 MUST_CHECK bool http_read_idempotency_key(struct http_request *request, struct bytes text);
 bool http_may_apply(const struct http_request *request, const struct shoal_reply *reply);
-/* Whether a register has refused the write for the time in its Idempotency-Key. If so, this writes
- * the message for the client. */
+/* http_explain_key returns whether a register has refused the write because the time in its
+ * Idempotency-Key is too old or too far ahead. If so, it writes the message for the client. */
 enum { HTTP_MESSAGE_SIZE = 512 };
 bool http_explain_key(const struct http_request *request, const struct shoal_reply *reply,
                       char ret_message[static HTTP_MESSAGE_SIZE]);
 
-/* query.c. `accepted` names parameters and headers, with a space before and after each. */
+/* query.c. `accepted` lists the parameters and headers that the route allows, with a space before
+ * and after each name. */
 MUST_CHECK bool http_read_options(struct http_request *request, struct bytes query,
                                   const char *accepted);
 bool http_has_option(const struct http_request *request, const char *name);
@@ -178,20 +186,23 @@ MUST_CHECK bool http_decode_base64(struct bytes text, struct buffer *ret_bytes);
 /* answer.c */
 void http_header(struct http_request *request, const char *name, struct bytes value);
 void http_header_number(struct http_request *request, const char *name, uint64_t number);
-/* Says why the node that answered is unfit, if it is. */
+/* Adds the header Shoal-Unfit, if the node that answered is unfit. */
 void http_header_unfit(struct http_request *request, const struct shoal_reply *reply);
-/* Says how many owners and fallbacks took part, if the node has told that. */
+/* Adds the headers Shoal-Owners and Shoal-Fallbacks, if the node has reported those counts. */
 void http_header_counts(struct http_request *request, struct shoal_counts counts);
 void http_header_context(struct http_request *request, struct shoal_bytes context);
-/* For HEAD, only the size of `body` counts. */
+/* Writes a complete answer. For a HEAD request, only the size of `body` is used. */
 void http_answer(struct http_request *request, unsigned status, const char *type,
                  struct shoal_bytes body);
-/* Writes all but the body. True: append its `size` bytes to the connection's output now. */
+/* Writes the status line and the headers. If it returns true, the caller must append the `size`
+ * bytes of the body to the connection's output at once. */
 MUST_CHECK bool http_answer_head(struct http_request *request, unsigned status, const char *type,
                                  size_t size);
-/* Appends as much of the text as fits into `size_max` bytes, and returns the size of all of it. */
+/* Encodes `json`, and appends at most `size_max` bytes of it to `text`. Returns the size of the
+ * whole encoding. */
 size_t http_encode_json(const json_t *json, struct buffer *text, size_t size_max);
-void http_answer_json(struct http_request *request, unsigned status, json_t *json); /* takes it */
+/* Answers with `json` as the body, and releases the caller's reference to it. */
+void http_answer_json(struct http_request *request, unsigned status, json_t *json);
 bool http_refuse(struct http_request *request, unsigned status, const char *code,
                  const char *format, ...) __attribute__((format(printf, 4, 5)));
 #define HTTP_BAD(request, ...) http_refuse(request, 400, "bad_request", __VA_ARGS__)
@@ -200,11 +211,13 @@ json_t *http_json_error(const char *code, const char *message);
 json_t *http_json_failure(const struct http_request *request, const struct shoal_reply *reply);
 
 /* json.c */
-MUST_CHECK bool http_read_json(struct http_request *request); /* frees the body */
+MUST_CHECK bool http_read_json(struct http_request *request); /* also frees the body */
 void http_free_json(struct http_request *request);
-/* Refuses anything but an object whose members are among `members`, a list like `accepted`. */
+/* Refuses the request unless `object` is a JSON object whose members are all named in `members`, a
+ * list with spaces between the names. */
 MUST_CHECK bool http_read_object(struct http_request *request, json_t *object, const char *members);
-/* The view lives as long as `json`. Base64 is decoded in place, so read each value only once. */
+/* Reads a JSON string, or an object {"base64": ...}, as bytes. The view lives as long as `json`.
+ * Base64 is decoded in place, so read each value only once. */
 MUST_CHECK bool http_read_bytes(struct http_request *request, json_t *json, const char *name,
                                 struct shoal_bytes *ret_bytes);
 MUST_CHECK bool http_read_integer(struct http_request *request, const json_t *json,
@@ -216,8 +229,11 @@ bool http_lists(const char *words, struct bytes word);
 json_t *http_json_bytes(struct shoal_bytes bytes);
 json_t *http_json_count(int64_t count);
 void http_set_number(json_t *object, const char *name, uint64_t number);
-void http_set_items(json_t *object, struct shoal_typed typed, unsigned types); /* bits of types */
-json_t *http_json_state(const struct shoal_reply *reply); /* of a key, data type or register */
+/* Adds a key's count, elements or fields to `object`. `types` has the bit 1 << type for each type
+ * to show. */
+void http_set_items(json_t *object, struct shoal_typed typed, unsigned types);
+/* Returns the state of a key or register in a reply as a JSON object. */
+json_t *http_json_state(const struct shoal_reply *reply);
 
 /* The handlers. */
 void http_key_get(struct http_request *request);
@@ -235,7 +251,8 @@ void http_lock(struct http_request *request);
 void http_batch(struct http_request *request);
 
 void http_batch_free(struct http_batch *batch);
-/* Makes a put without a context overwrite, and refuses a named delete without one. */
+/* Handles a write without a context. A put becomes an overwrite, unless it has `lww` or sets
+ * `overwrite` itself. A delete is refused if it has an Idempotency-Key. */
 MUST_CHECK bool http_complete_write(struct http_request *request, struct shoal_request *write);
 /* Returns a register request with this request's bucket, key, timeout_ms, ttl_ms and
  * Idempotency-Key. */

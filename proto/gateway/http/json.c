@@ -8,8 +8,8 @@
 
 #include <inttypes.h>
 
-enum { VALUES_MAX = 1 << 16 }; /* in a body */
-enum { VALUE_OVERHEAD = 128 }; /* what jansson takes for each, beside its text */
+enum { VALUES_MAX = 1 << 16 }; /* the most JSON values in a body */
+enum { VALUE_OVERHEAD = 128 }; /* jansson's memory for each value, apart from its text */
 
 bool http_lists(const char *words, struct bytes word)
 {
@@ -35,7 +35,8 @@ static size_t count_values(struct bytes text)
     return count;
 }
 
-/* A form of a web page cannot have this type, even in a browser that sends no Origin. */
+/* The content type must be JSON. A form on a web page cannot send that type, so this keeps forms
+ * out even if the browser sends no Origin. */
 bool http_read_json(struct http_request *request)
 {
     struct bytes type = request->fields[FIELD_CONTENT_TYPE], text = buffer_bytes(&request->body);

@@ -17,7 +17,8 @@ static struct shoal_request plain_request(const struct http_request *request,
                                   .options = request->options.plain};
 }
 
-/* False: the reply is a failure, and the request is answered. */
+/* Adds the headers that describe the reply. If the reply is a failure, it answers the request and
+ * returns false. */
 static bool succeeded(struct http_request *request, const struct shoal_reply *reply)
 {
     for (unsigned i = 0; i < reply->explanation_count && request->headers.size < EXPLAIN_SIZE_MAX;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Locks. They are the registers of the libraries' locks, so both kinds exclude each other. The
- * value is HOLDER:LEASE, where the lease is a random text by which any gateway knows the holder.
- * The gateway keeps nothing between requests: the holder renews the lock itself. */
+ * Locks over HTTP. They use the same registers as the locks of the client libraries, so both kinds
+ * exclude each other. A register's value is HOLDER:LEASE, where the lease is a random text by which
+ * any gateway recognises the holder. The gateway keeps nothing between requests, so the holder must
+ * renew the lock itself. */
 #include "proto/base/hash.h"
 #include "proto/base/memory.h"
 #include "proto/gateway/driver.h"
@@ -23,7 +24,7 @@ struct http_lock {
     size_t size;
     uint64_t ttl_ms, until_us, sent_us;
     bool watched;      /* the last call was a wait */
-    bool names_delete; /* a release sends its next delete under its Idempotency-Key */
+    bool names_delete; /* the next delete of this release uses the request's Idempotency-Key */
 };
 
 static const char *lease_of(const struct http_lock *lock)
@@ -111,7 +112,8 @@ static void on_read(struct gateway_call *call, struct shoal_reply *reply)
         submit(request, action == LOCK_RELEASE ? SHOAL_REGISTER_DELETE : SHOAL_REGISTER_TOUCH,
                found.version);
     } else if (request->lock->names_delete) {
-        /* No register has this version. The delete succeeds only as a repeat of one that did. */
+        /* No register has this version, so the delete succeeds only if it repeats an earlier delete
+         * that has succeeded. */
         submit(request, SHOAL_REGISTER_DELETE, REGISTER_VERSION_MAX);
     } else if (action != LOCK_ACQUIRE) {
         http_refuse(request, 409, "lost", "this lease has expired, or was released");
@@ -144,8 +146,8 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
     const uint64_t version = shoal_register_of(reply).version;
     const bool puts = reply->method == SHOAL_REGISTER_PUT;
     char message[HTTP_MESSAGE_SIZE];
-    /* After a refusal, the Idempotency-Key is used up or useless. The lease alone keeps the release
-     * safe. */
+    /* If the register has refused the delete, the release goes on without its Idempotency-Key,
+     * which is now used up or useless. The check of the lease still keeps it safe. */
     const bool goes_on =
         reply->failed &&
         (strcmp(reply->code, "conflict") == 0 ||
@@ -157,7 +159,8 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
     } else if (!reply->failed) {
         grant(request, version);
     } else if (!goes_on) {
-        /* The lease names the attempt: a repeat with it finds a lock that was stored. */
+        /* The error offers the lease as the Idempotency-Key. A repeat with that key then recognises
+         * the lock, if this attempt has stored it. */
         memcpy(reply->request_id, request->options.plain.request_id, SHOAL_REQUEST_ID_SIZE);
         http_fail(request, reply);
     } else if (puts && !http_is_named(request)) {

@@ -29,7 +29,7 @@ static json_t *json_of_entry(const struct http_request *request, struct shoal_en
     return json;
 }
 
-/* In base64url without padding, so that it needs no escaping in a query. */
+/* Encodes a cursor in base64url without padding, so that it needs no escaping in a query. */
 static json_t *json_of_cursor(struct shoal_bytes cursor)
 {
     const size_t size = 2 * cursor.size + 4;
@@ -95,7 +95,7 @@ void http_scan(struct http_request *request)
     GATEWAY_SUBMIT(&request->call, shoal_scan_submit, &scan);
 }
 
-/* Returns whether the item expires. */
+/* Appends an item with its expiry, and returns whether it has one. */
 static bool append_item(json_t *items, json_t *item, uint64_t expires_ms)
 {
     if (expires_ms)
@@ -119,7 +119,8 @@ static json_t *json_of_item(const struct shoal_item *item)
     return json;
 }
 
-/* Expiry is not a write, so a follower must know when each part of a key ends. */
+/* Lists the key's items with their expiries, if any of them expires. An expiry is not a write, so a
+ * follower gets no change for it, and must know the time beforehand. */
 static void set_expiring_items(json_t *json, struct shoal_entry entry, struct shoal_typed typed)
 {
     json_auto_t *items = json_array();

@@ -9,8 +9,10 @@
 enum {
     HEAD_SIZE_MAX = 128 << 10,                       /* the largest context of a plain key fits */
     MESSAGE_SIZE_MAX = 2 * GATEWAY_REQUEST_SIZE_MAX, /* with the framing of chunks */
-    SHORT_HEAD_SIZE = 8 << 10, /* the rest of a longer one is not read before there is room */
-    READ_AHEAD_SIZE = 4 << 10, /* so that a close behind pipelined requests is seen */
+    SHORT_HEAD_SIZE = 8 << 10, /* a longer head is read on only when there is memory for it */
+    /* Input is read this far ahead of the current request, so that a close behind pipelined
+     * requests is noticed. */
+    READ_AHEAD_SIZE = 4 << 10,
 };
 
 const char *const http_field_names[FIELD_COUNT] = {
@@ -30,7 +32,7 @@ const char *const http_field_names[FIELD_COUNT] = {
 };
 
 struct http_state {
-    struct http_request *request; /* NULL: its head has not arrived */
+    struct http_request *request; /* NULL until the head of a request has arrived */
     size_t scanned;               /* bytes of that head scanned so far */
     bool waits;                   /* it waits for memory before it reads more of that head */
 };
@@ -125,7 +127,7 @@ static const llhttp_settings_t callbacks = {.on_url = on_url,
                                             .on_body = on_body,
                                             .on_message_complete = on_complete};
 
-/* Returns how many bytes belong to this request. */
+/* Feeds bytes to the parser. Returns how many of them belong to this request. */
 static size_t parse(struct http_request *request, struct bytes bytes)
 {
     const char *data = (const char *)bytes.data;
@@ -177,8 +179,9 @@ static void end(struct gateway_connection *connection)
 
 enum head_scan { HEAD_PARTIAL, HEAD_WHOLE, HEAD_MALFORMED };
 
-/* Some versions of llhttp accept a lone CR or LF, or a folded line. A proxy in front might read
- * those differently, and so let one client add a request to another's. */
+/* Looks for the end of a request's head, and rejects a lone CR or LF, or a folded line. Some
+ * versions of llhttp accept those. A proxy in front might read them differently, and so let one
+ * client add a request to another's. */
 static enum head_scan scan_head(struct bytes input, size_t *scanned)
 {
     for (size_t i = *scanned; i < MIN(input.size, (size_t)HEAD_SIZE_MAX); *scanned = ++i) {
@@ -246,7 +249,8 @@ static void take_head(struct gateway_connection *connection, struct bytes *input
     }
 }
 
-/* False: the request is answered, or it waits for a node's word on its token or for memory. */
+/* Returns false if the request was refused, or if it must wait for memory or for a node to check
+ * its token. */
 static bool may_receive_body(struct http_request *request, size_t arrived)
 {
     const bool chunked = request->fields[FIELD_TRANSFER_ENCODING].data;
@@ -283,12 +287,13 @@ static void receive(struct gateway_connection *connection, struct bytes *input)
     if (request && request->complete) {
         gateway_request_began(connection);
         request->began_us = connection->gateway->now_us;
-        request->reserved = 0; /* from now on the copies themselves count */
+        request->reserved = 0; /* the body has arrived, so its actual size is counted from now on */
         http_route(request);
     }
 }
 
-/* The call goes on, so the connection cannot take another request. */
+/* Answers a waiting request early if the gateway stops or the client has closed. The call to the
+ * cluster goes on, so the connection cannot take another request. */
 static void end_wait_early(struct http_request *request)
 {
     if (request->gateway->stopping) {

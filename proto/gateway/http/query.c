@@ -72,7 +72,7 @@ bool http_has_option(const struct http_request *request, const char *name)
     return request->options.given >> find_parameter(bytes_of_string(name)) & 1;
 }
 
-/* It takes both alphabets of RFC 4648, with or without padding. */
+/* Accepts both alphabets of RFC 4648, with or without padding. */
 bool http_decode_base64(struct bytes text, struct buffer *ret_bytes)
 {
     CLEANUP(buffer_fini) struct buffer usual = {0};
@@ -89,7 +89,8 @@ bool http_decode_base64(struct bytes text, struct buffer *ret_bytes)
     return base64_decode((const char *)usual.data, ret_bytes);
 }
 
-/* These two decode in place: the text lies in the request's own copy of its head. */
+/* This function and the next decode in place, which is safe because the text lies in the request's
+ * own copy of its head. */
 static bool unescape(struct http_request *request, struct bytes *text, bool plus_is_space)
 {
     uint8_t *to = (uint8_t *)text->data;
@@ -132,7 +133,8 @@ bool http_read_name(struct http_request *request, struct bytes text, struct shoa
            decode_base64_in_place(request, "the bucket or key", ret_name);
 }
 
-/* `r` and `w`, which cannot be 0, are the quorums that may wait for other regions. */
+/* Whether the parameter may name a quorum across regions. That is so for `r` and `w`, which are the
+ * only quorums with a minimum of 1. */
 static bool spans_regions(const struct parameter *row)
 {
     return row->kind == QUORUM && row->min == 1;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Registers, with the conditions of RFC 9110, section 13. A register's version is its ETag. The
- * usual conditions are those of the nodes. For any other, the gateway reads the version, judges it,
- * and writes only if it is still the same.
+ * Registers, with the conditional requests of RFC 9110, section 13. A register's version is its
+ * ETag. The nodes check the usual conditions themselves. For any other condition, the gateway reads
+ * the version, checks the condition, and writes only if the version is still the same.
  *
  * A proxy that compresses an answer makes its ETag weak: "17" becomes W/"17". The version is still
  * exact, so If-Match accepts that, although the RFC asks for a strong comparison. */
@@ -18,7 +18,7 @@ enum { ATTEMPTS_MAX = 16 };
 struct tags {
     bool given, malformed, any, matches;
     unsigned count;
-    uint64_t first; /* as a version; 0: it is no version */
+    uint64_t first; /* the first tag as a version; 0: it is not a valid version */
 };
 
 static uint64_t version_of(struct bytes digits)
@@ -224,14 +224,15 @@ static bool read_addition(struct http_request *request, struct shoal_register_re
            (!max || http_read_integer(request, max, "max", &add->options.max));
 }
 
-/* False: the nodes have no such condition. */
+/* Translates If-Match and If-None-Match into the condition of a register's write. Returns false if
+ * the nodes have no equivalent condition. */
 static bool translate(const struct http_request *request, struct shoal_register_options *options)
 {
     const struct tags match = read_tags(request, FIELD_IF_MATCH, 0);
     const struct tags none = read_tags(request, FIELD_IF_NONE_MATCH, 0);
 
     if (none.given) {
-        options->condition = SHOAL_IF_MATCH; /* of version 0: absent */
+        options->condition = SHOAL_IF_MATCH; /* version 0 means that the register is absent */
         return none.any && !match.given && request->write.method != SHOAL_REGISTER_TOUCH;
     }
     if (match.given)

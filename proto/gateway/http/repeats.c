@@ -17,7 +17,8 @@ static uint64_t time_of(const uint8_t id[static SHOAL_REQUEST_ID_SIZE])
     return bytes_load_big64(id) >> 16;
 }
 
-/* The nodes remember writes for a time, so an id must tell its age. */
+/* The key must begin with the current time, because the nodes remember writes only for a while and
+ * must know the age of an id. */
 bool http_read_idempotency_key(struct http_request *request, struct bytes text)
 {
     struct shoal_options *options = &request->options.plain;
@@ -39,8 +40,9 @@ bool http_read_idempotency_key(struct http_request *request, struct bytes text)
 
 /* --- ids --- */
 
-/* A part that the request lacks leaves the mask alone. So a write without condition, bounds,
- * context or expiry has the same id as at a gateway of release 0.4, which ignored those. */
+/* Mixes one part of a request into the mask, if that part is given. So a write without condition,
+ * bounds, context or expiry has the same id as at a gateway of release 0.4, which ignored those
+ * parts. */
 static uint64_t add_part(uint64_t mask, char part, bool given, uint64_t value)
 {
     return given ? prng_mix(prng_mix(mask + (uint8_t)part) ^ value) : mask;
@@ -60,7 +62,7 @@ uint64_t http_register_mask(const struct shoal_register_request *write)
     return add_part(mask, '>', options->has_max, (uint64_t)options->max);
 }
 
-/* The nodes themselves compare the value. */
+/* The mask leaves out the value, because the nodes compare that themselves. */
 uint64_t http_plain_mask(const struct shoal_options *options)
 {
     const bool adds_sibling = (options->set & SHOAL_OPTION_OVERWRITE) && !options->overwrite;

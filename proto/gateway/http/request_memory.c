@@ -5,7 +5,8 @@
  * it does not fit then, the gateway drops it, waits for that much room, and reads the key again. */
 #include "proto/gateway/http/http.h"
 
-/* A body is also in libshoal's request and in the buffer of its link, and JSON also in its tree. */
+/* How often a body is in memory: in the HTTP request, in libshoal's request, and in the output of
+ * its link. JSON is also there as a parsed tree. */
 enum { VALUE_COPIES = 3, JSON_COPIES = 4 };
 
 void http_count_memory(struct http_request *request)
@@ -58,7 +59,7 @@ bool http_reserve_body(struct http_request *request, size_t size)
     return http_reserve(request, copies * MIN(size, (size_t)GATEWAY_REQUEST_SIZE_MAX), NULL);
 }
 
-/* A write cannot be done again, so its answer is kept in any case. */
+/* The answer to a write is always kept, because the write cannot be repeated to get it again. */
 bool http_reserve_answer(struct http_request *request, size_t size)
 {
     struct buffer headers = request->headers;
@@ -66,7 +67,8 @@ bool http_reserve_answer(struct http_request *request, size_t size)
 
     if (!request->reread || request->call.connection->gone)
         return true;
-    /* The headers belong neither to a refusal nor to the next read. */
+    /* Set the answer's headers aside. If the answer does not fit, they must appear neither in a
+     * refusal nor in the answer to the repeated read. */
     request->headers = (struct buffer){0};
     fits = http_reserve(request, size, request->reread);
     if (fits)

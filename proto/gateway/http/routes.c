@@ -47,7 +47,9 @@ static const struct route {
      "Idempotency-Key ",
      0},
 };
-enum { UNCHECKED_BODY_SIZE_MAX = 4 << 10 }; /* it has arrived with its head anyway */
+/* A body up to this size is received before the token is checked, because it has usually arrived
+ * with its head anyway. */
+enum { UNCHECKED_BODY_SIZE_MAX = 4 << 10 };
 static const char without_key[] = " list scan follow batch ";
 
 struct bytes http_split(struct bytes *rest, char separator)
@@ -75,8 +77,8 @@ static bool is(struct bytes text, const char *word)
     return bytes_equal(text, bytes_of_string(word));
 }
 
-/* Whether the host is an address or a name of the operator's, which no stranger can point at the
- * gateway. */
+/* Whether the host is an IP address, localhost, or a name that the operator has configured. An
+ * attacker cannot make such a host resolve to the gateway. */
 static bool is_own_host(const struct gateway_settings *settings, struct bytes authority)
 {
     const struct bytes host = http_split(&authority, ':');
@@ -84,7 +86,7 @@ static bool is_own_host(const struct gateway_settings *settings, struct bytes au
     char text[256] = "";
     uint32_t ip;
 
-    if (!host.data || host.size >= sizeof(text)) /* only HTTP/1.0 may omit it; no browser does */
+    if (!host.data || host.size >= sizeof(text)) /* only HTTP/1.0 may omit Host; no browser does */
         return !host.data;
     memcpy(text, host.data, host.size);
     if (text[0] == '[' || inet_pton(AF_INET, text, &ip) == 1)
@@ -169,7 +171,8 @@ bool http_admit(struct http_request *request)
     return request->admitted;
 }
 
-/* These show no data, and need no token. */
+/* Answers /metrics, /healthz and /readyz, which show no data and need no token. Returns false for
+ * any other path. */
 static bool serve_monitoring(struct http_request *request, struct bytes path)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};

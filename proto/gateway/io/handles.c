@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * libshoal's handles in the event loop. Beside those of the tenants, each named node has one
- * without a token. Its pings tell whether the node answers, and whether it asks for tokens. */
+ * Runs libshoal's handles in the event loop. Each tenant has one handle. Each named node also has
+ * one without a token, whose pings show whether the node answers and whether it requires tokens. */
 #include "proto/base/memory.h"
 #include "proto/client/io/handle.h"
 #include "proto/client/lib/footprint.h"
@@ -10,7 +10,7 @@
 #include "proto/gateway/io/server.h"
 
 enum { PROBE_PAUSE_US = 2000 * 1000 };
-enum { HANDLE_SIZE = 128 << 10 }; /* its read buffer, its layout and its sockets */
+enum { HANDLE_SIZE = 128 << 10 }; /* a handle's fixed memory: read buffer, layout and sockets */
 
 static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
 {
@@ -136,7 +136,8 @@ static void take_probe(struct server *server, struct shoal *shoal)
     }
 }
 
-/* A `done` may close unused handles, so the one that is being read counts as used. */
+/* A call's `done` may close unused handles. So a tenant's count of connections is raised while its
+ * replies are taken. */
 int handles_step(struct server *server)
 {
     struct handle *handle;

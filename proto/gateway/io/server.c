@@ -18,8 +18,8 @@
 #include <unistd.h>
 
 enum { CONNECTIONS_DEFAULT = 16384, SPARE_DESCRIPTORS = 4096 };
-/* The most accepts in one round of the loop. It is high because the kernel's queue cannot skip the
- * clients that have given up. */
+/* The most connections that are accepted in one round of the loop. The number is high because the
+ * kernel's queue also holds clients that have given up, and only accepting them clears it. */
 enum { ACCEPTS_MAX = 1024 };
 enum { MAPPED_SIZE = 4 << 20, HEAP_SLACK = 16 << 20 }; /* for mem_keep_little */
 static const double sweep_s = 0.5, stop_sweep_s = 0.05;
@@ -225,7 +225,8 @@ static void tend_memory(struct server *server)
     }
 }
 
-/* The first step takes the nodes' answers, and the second sends what the clients have asked. */
+/* The first handles_step takes the nodes' answers, and the second sends the requests that
+ * gateway_run has submitted. */
 static void before_wait(struct ev_loop *loop, ev_prepare *watcher, int events)
 {
     struct server *server = ev_userdata(loop);
@@ -274,7 +275,8 @@ static void run(struct server *server)
     ev_run(server->loop, 0);
 }
 
-/* Descriptors beyond the clients' are for the connections to the nodes. */
+/* Raises the limit of open files, and lowers `connections_max` to fit it. Some descriptors are kept
+ * for the connections to the nodes. */
 static void fit_descriptors(struct gateway_settings *settings)
 {
     const bool given = settings->connections_max > 0;

@@ -24,7 +24,7 @@ struct handle {
     ev_io watcher;
     LIST_ENTRY(handle) link;
     struct shoal *shoal;
-    struct gateway_tenant *tenant; /* NULL: it probes */
+    struct gateway_tenant *tenant; /* NULL: the handle probes a node */
     bool readable;
 };
 
@@ -42,18 +42,19 @@ struct server {
     ev_timer wake, sweep;
     ev_signal signals[3];
 
-    size_t memory_peak; /* since the heap was last trimmed */
+    size_t memory_peak; /* the most memory in use since the heap was last trimmed */
 
     LIST_HEAD(, handle) handles;
     struct {
-        /* nodes in this round: not yet answered, without tokens, with tokens */
+        /* How many nodes of this round of probes have not answered yet, require no token, and
+         * require one. */
         unsigned waiting, open, guarded;
         uint64_t next_us;
         char failure[SHOAL_ERROR_SIZE];
         bool complained;
     } probe;
 
-    struct tls_served certificate; /* without a context: plain text */
+    struct tls_served certificate; /* its `context` is NULL if the gateway serves without TLS */
 };
 
 static inline struct server *server_of(struct gateway *gateway)
@@ -76,13 +77,19 @@ int handles_submit_urgent(struct shoal *shoal, const struct shoal_register_reque
                           uint64_t *ret_id);
 void handles_hurry(struct gateway_tenant *tenant, uint64_t patience_us, uint64_t until_us);
 void handles_measure(struct gateway *gateway);
-void handles_trim(struct server *server); /* frees the buffers that they do not use now */
-/* Steps the handles that have work. Returns the milliseconds until one has more; -1: never. */
+void handles_trim(struct server *server); /* frees the handles' large empty buffers */
+/* Calls shoal_step for the handles that have work, and takes their replies. Returns the
+ * milliseconds until a handle has more work, or -1 for never. */
 int handles_step(struct server *server);
-MUST_CHECK bool probes_open(struct server *server); /* false: the cause was printed */
-void probes_send(struct server *server);            /* if a round is due */
+/* Opens one handle for each named node, to probe it. Logs the cause and returns false if that
+ * fails. */
+MUST_CHECK bool probes_open(struct server *server);
+/* Pings the named nodes, if the next round of probes is due. */
+void probes_send(struct server *server);
 void probes_close(struct server *server);
 
-/* False: the cause was printed, and the old certificate stays in use. */
+/* Loads the certificate files. If they are unusable, it logs the cause, keeps any old certificate,
+ * and returns false. */
 bool certificate_load(struct server *server);
-void certificate_watch(struct server *server); /* loads it if its files have changed */
+/* Loads the certificate again if its files have changed. */
+void certificate_watch(struct server *server);

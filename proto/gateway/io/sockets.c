@@ -13,22 +13,24 @@
 enum { READ_SIZE = 64 << 10, TIGHT_READ_SIZE = 4 << 10, KEEPALIVE_S = 120 };
 enum { CHUNK_SIZE = 256 << 10 };
 
-/* Output that waits for `wire`. One large buffer would have to be copied as it grows, and could not
- * be freed before all of it is sent. */
+/* A piece of output that waits until `wire` is empty. One large buffer would have to be copied as
+ * it grows, and could not be freed before all of it is sent. */
 struct chunk {
     STAILQ_ENTRY(chunk) link;
     struct buffer bytes;
-    size_t sealed; /* with TLS: the bytes that have gone to `wire` */
+    size_t sealed; /* with TLS: how many of the bytes were encrypted into `wire` */
 };
 
 struct client_socket {
     ev_io watcher;
     struct gateway_connection *connection;
     struct tls_stream *tls;
-    bool greeted, shaking; /* TLS: its first bytes have come; the handshake is not complete */
-    bool shut;             /* the end of the stream was sent */
+    /* With TLS, `greeted` says that the client's first bytes have arrived, and `shaking` that the
+     * handshake is not complete. */
+    bool greeted, shaking;
+    bool shut; /* the end of the stream was sent */
     struct buffer wire;
-    size_t sent; /* of `wire` */
+    size_t sent; /* how many bytes of `wire` were sent */
     STAILQ_HEAD(, chunk) chunks;
     size_t chunks_size;
 };
@@ -43,7 +45,7 @@ static void push_chunk(struct client_socket *socket)
     STAILQ_INSERT_TAIL(&socket->chunks, chunk, link);
 }
 
-/* The caller frees the bytes. */
+/* Removes the first chunk, and returns its buffer, which the caller must free. */
 static struct buffer pop_chunk(struct client_socket *socket)
 {
     CLEANUP(mem_freep) struct chunk *chunk = STAILQ_FIRST(&socket->chunks);
@@ -59,7 +61,8 @@ static void drop_chunks(struct client_socket *socket)
         mem_free(pop_chunk(socket).data);
 }
 
-/* The alert or sentence in `wire` is still sent. */
+/* Discards the TLS state and the output, and has the connection closed. An alert or error message
+ * that is in `wire` already is still sent. */
 static void give_up_tls(struct client_socket *socket)
 {
     tls_free(TAKE(socket->tls));
@@ -104,7 +107,8 @@ static void on_socket(struct ev_loop *loop, ev_io *watcher, int events)
     static uint8_t data[READ_SIZE];
     struct client_socket *socket = CONTAINER_OF(watcher, struct client_socket, watcher);
     struct gateway_connection *connection = socket->connection;
-    /* Thousands of sockets may be readable before their protocols can ask for room. */
+    /* Read less while memory is tight, because thousands of sockets may be read before their
+     * protocols can ask for room. */
     const size_t room = connection->held < READ_SIZE && gateway_memory_is_tight(connection->gateway)
                             ? TIGHT_READ_SIZE
                             : READ_SIZE;
@@ -159,7 +163,8 @@ void sockets_adopt(struct server *server, int fd, enum gateway_protocol_id proto
         gateway_hang_up(socket->connection);
 }
 
-/* Seals the next piece of the output, so that a large answer is never in memory twice. */
+/* Encrypts the next piece of the output. Working in pieces keeps a large answer from being in
+ * memory twice. */
 static bool seal_next(struct client_socket *socket)
 {
     struct chunk *chunk;
@@ -216,7 +221,8 @@ static bool send_wire(struct client_socket *socket)
                     socket->wire.size - socket->sent, MSG_NOSIGNAL);
         if (size < 0 && (is_transient(errno) || !socket->connection->protocol->finishes_input))
             return is_transient(errno);
-        /* The client has left, but the kernel still gives us all that it had sent. */
+        /* The client has left, so its output is discarded. The connection stays open, because the
+         * kernel still delivers the requests that the client had sent. */
         if (size < 0)
             size = (ssize_t)(socket->wire.size - socket->sent);
         socket->sent += (size_t)size;

@@ -6,6 +6,7 @@
 
 #include "proto/base/base.h"
 
-MUST_CHECK int watchdog_open(void); /* 0, or a negative errno; it lasts as long as the process */
+/* Creates the timer, which lasts as long as the process. Returns 0, or a negative errno. */
+MUST_CHECK int watchdog_open(void);
 uint64_t watchdog_run(void (*work)(void *context), void *context, uint64_t limit_us);
 void watchdog_shield(bool on);

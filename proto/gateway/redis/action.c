@@ -14,7 +14,8 @@
 
 enum { FLOAT_SIZE = 5 << 10 }; /* holds all digits of the largest long double */
 
-/* Unix time, at most the longest ttl ahead. INT64_MAX: never. */
+/* Returns the Unix time at which the action lets the key expire, or INT64_MAX for never. The time
+ * is at most TTL_MS_MAX ahead. */
 static int64_t new_expiry_ms(const struct redis_action *action, const struct redis_state *state)
 {
     const int64_t now_ms = (int64_t)state->now_ms, longest_ms = (int64_t)TTL_MS_MAX;
@@ -82,7 +83,8 @@ void redis_keep_value(struct redis_state *state)
     state->value = buffer_bytes(&state->room);
 }
 
-/* These three return an error, or NULL. A gap before the offset is filled with zeroes. */
+/* write_at, add and add_float return an error's text, or NULL. write_at fills any gap before the
+ * offset with zeroes. */
 static const char *write_at(struct redis_state *state, uint64_t offset, struct bytes part)
 {
     struct buffer *room = &state->room;
@@ -194,7 +196,8 @@ static int64_t shown_time(const struct redis_action *action, const struct redis_
            action->number;
 }
 
-/* Negative positions count from the end, and both are moved into the value. */
+/* Returns the bytes from `first` to `last`, as GETRANGE does. Negative positions count from the
+ * end, and the range is clipped to the value. */
 static struct bytes range_of(struct bytes value, int64_t first, int64_t last)
 {
     const int64_t size = (int64_t)value.size;

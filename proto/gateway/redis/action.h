@@ -15,10 +15,10 @@ enum redis_change {
     CHANGE_ADD,
     CHANGE_ADD_FLOAT,
     CHANGE_RANGE,  /* writes `value` at the offset `number` */
-    CHANGE_SCRIPT, /* whatever the script does; a read-only one has CHANGE_NONE */
+    CHANGE_SCRIPT, /* a script that may write; a read-only script has CHANGE_NONE */
 };
 
-/* Bits; all that are set must hold. */
+/* The conditions of an action, as bits. The action changes the key only if all of them hold. */
 enum redis_condition {
     IF_ABSENT = 1 << 0,
     IF_EXISTS = 1 << 1,
@@ -34,15 +34,17 @@ enum redis_expiry { EXPIRY_KEEP, EXPIRY_NEVER, EXPIRY_AFTER, EXPIRY_AT };
 enum redis_answer {
     ANSWER_OK,        /* OK, or null if the condition fails */
     ANSWER_HELD,      /* 1 if the condition holds, else 0 */
-    ANSWER_OLD_VALUE, /* or null */
+    ANSWER_OLD_VALUE, /* the value before the change, or null */
     ANSWER_LENGTH,
     ANSWER_SUM,
     ANSWER_TYPE,
-    ANSWER_TTL, /* this and the next are in units of `number` milliseconds */
-    ANSWER_EXPIRY,
+    ANSWER_TTL,    /* the ttl, in units of `number` milliseconds */
+    ANSWER_EXPIRY, /* the Unix time of the expiry, in the same units */
     ANSWER_RANGE,  /* the bytes from `number` to `last` */
     ANSWER_CLOCK,  /* the cluster's time */
-    ANSWER_SCRIPT, /* `value` is its source, and `number` counts its keys; see script/script.h */
+    /* The result of a script (script/script.h). `value` is the script's source, and `number` is the
+     * count of its keys. */
+    ANSWER_SCRIPT,
 };
 
 struct redis_action {
@@ -57,26 +59,28 @@ struct redis_action {
 
 struct redis_state {
     bool exists;
-    struct bytes value;  /* a view of a reply, a command or `room` */
+    struct bytes value;  /* points into a reply, a command or `room` */
     uint64_t expires_ms; /* Unix time; 0: never */
     uint64_t now_ms;
     /* What the actions have done so far. */
     bool changed;
     bool expiry_set;
-    bool value_set; /* in another way than by adding `added` */
+    bool value_set; /* the value has changed in another way than by adding `added` */
     bool has_added;
     int64_t added;
     struct buffer room;
 };
 
-/* Appends the command's answer. Returns whether the conditions held. */
+/* Applies an action to the key's state, and appends the command's answer to `answer`. Returns
+ * whether the action's conditions held. */
 bool redis_apply(const struct redis_action *action, struct redis_state *state, bool resp3,
                  struct buffer *answer);
 
 /* Copies the value into `room`, unless it is there. */
 void redis_keep_value(struct redis_state *state);
 
-/* The one request to a register that does an action, without a read before it. */
+/* How an action is carried out on the key's register. Most plans need a single request, without a
+ * read before it. */
 enum redis_plan {
     PLAN_READ,
     PLAN_PUT,
@@ -84,9 +88,9 @@ enum redis_plan {
     PLAN_PUT_IF_EXISTS,
     PLAN_DELETE,
     PLAN_TOUCH,
-    PLAN_ADD,    /* of less than REDIS_SMALL_AMOUNT */
-    PLAN_MODIFY, /* there is none: read, and write if the version still matches */
-    PLAN_WATCH,  /* a read whose version matters, so it shares its turn with no write */
+    PLAN_ADD,    /* only for amounts below REDIS_SMALL_AMOUNT */
+    PLAN_MODIFY, /* reads the register, and writes it if its version is still the same */
+    PLAN_WATCH,  /* the read of WATCH; it needs the exact version, so no write shares its turn */
 };
 
 #define REDIS_SMALL_AMOUNT (INT64_C(1) << 40)

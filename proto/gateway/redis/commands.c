@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of commands, and the arguments of those for strings and keys. Errors have Redis's
- * words, because programs match them. */
+ * The table of commands, and the parsing of the arguments of those for strings and keys. Errors
+ * have the same words as in Redis, because programs match them. */
 #include "proto/base/memory.h"
 #include "proto/gateway/redis/script/script.h"
 
@@ -18,7 +18,8 @@ static bool check_key(struct redis_command *command, struct bytes key)
 static struct redis_step step_of(const struct redis_command *command, struct bytes key,
                                  const struct redis_action *action)
 {
-    /* The nodes must see a value that may be too large, even if the next command replaces it. */
+    /* A large value gets a turn of its own, so that the nodes can refuse it as too large even if
+     * the next command would replace it. */
     const uint64_t offset = action->change == CHANGE_RANGE ? (uint64_t)action->number : 0;
 
     return (struct redis_step){.command = command,
@@ -71,7 +72,8 @@ static bool read_integer(struct redis_command *command, struct bytes text, int64
     return false;
 }
 
-/* Multiplies action->number, which is the unit, by the argument. */
+/* Reads a time, and stores it in action->number as milliseconds. Before the call, action->number
+ * holds the milliseconds of one unit. */
 static bool read_time(struct redis_command *command, struct bytes text, int64_t least,
                       struct redis_action *action)
 {
@@ -150,7 +152,7 @@ static void set_range(struct redis_command *command)
         return;
     }
     action.value = command->arguments[3];
-    if (action.value.size == 0) /* it does not even create the key */
+    if (action.value.size == 0) /* an empty SETRANGE does not even create the key */
         action.change = CHANGE_NONE;
     else /* a short request can make a long value */
         redis_hold_bytes(command, (size_t)MIN(action.number, (int64_t)SHOAL_VALUE_SIZE_MAX));
@@ -350,9 +352,10 @@ const struct redis_spec *redis_find(struct bytes name)
     return NULL;
 }
 
-/* Libraries and tools try these to learn about the server, and go on without them. Hosted Redis
- * services disable them too, with this code. Any other command would have done work that the
- * application relies on, so its refusal needs a code that no client hides. */
+/* Answers an unknown command. Libraries and tools try the commands in `probes` to learn about the
+ * server, and go on without them. Those get the code ERR, as from hosted Redis services, which
+ * disable them too. Any other command would have done work that the application relies on, so it
+ * gets the code UNSUPPORTED, which no client hides. */
 void redis_refuse_unknown(struct redis_command *command)
 {
     static const char *const probes[] = {"acl",     "cluster",  "command", "config",

@@ -175,7 +175,7 @@ static void welcome(struct redis_command *command, const struct greeting *greeti
     resp_array(answer, 0);
 }
 
-/* As in Redis, the connection keeps its earlier token. */
+/* Answers AUTH or HELLO with an error. As in Redis, the connection keeps its earlier token. */
 static void refuse_token(struct redis_command *command, const char *code, const char *message)
 {
     struct redis_session *session = command->session;

@@ -3,8 +3,8 @@
 
 #include "proto/base/memory.h"
 
-/* Pipelines and commands with many keys get at most this many turns at a time, or they would
- * overload the nodes. An urgent key does not wait for them. */
+/* At most this many turns run at a time, so that pipelines and commands with many keys do not
+ * overload the nodes. A key that is `urgent` may exceed the limit. */
 enum { TURNS_MAX = 1024 };
 
 enum { PASSED_MAX = 256 }; /* bounds the work of first_later_script */
@@ -104,8 +104,9 @@ static struct redis_key *key_of(const struct redis_session *session, struct byte
     return key;
 }
 
-/* A postponed script goes ahead of the scripts that have arrived after it, or they could use up
- * each round. Only EVALs are passed, which have one step each, so no transaction is divided. */
+/* Returns the queued step before which a postponed script is inserted, or NULL for the end. It goes
+ * ahead of the scripts that have arrived after it, or they could use up the time of every round. It
+ * passes only plain EVALs, which have one step each, so that no transaction is divided. */
 static struct redis_step *first_later_script(const struct redis_step *step)
 {
     struct redis_step *later = NULL, *at = TAILQ_LAST(&step->queue->steps, redis_steps);
@@ -154,8 +155,9 @@ void redis_keys_end_step(struct redis_step *step)
     redis_continue(step->root);
 }
 
-/* While the key or the whole cluster fails, steps that have waited for a timeout get no turn of
- * their own. Neither do the other keys of a command that has failed. */
+/* Ends the steps at the front of the queue whose command has failed already, for example at another
+ * key. While this key or the whole cluster keeps failing, it also fails the steps that have been
+ * queued for a whole timeout. */
 static void drop_hopeless(struct redis_key *key)
 {
     const uint64_t answered_us = key->failed ? 0 : key->keys->answered_us;

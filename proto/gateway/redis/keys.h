@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Each key that has work has one queue of steps for each token, shared by all connections. The key
- * either waits in line, or has its turn (turn.c). */
+ * Queues the steps of Redis commands by key. Each key that has work has one queue for each token,
+ * which all connections with that token share. A key either waits in `line`, or has a turn, in
+ * which its steps are carried out (turn.c). */
 #pragma once
 
 #include "proto/base/hash.h"
@@ -15,9 +16,11 @@ struct redis_key {
     const struct gateway_tenant *tenant; /* NULL: no token */
     uint64_t hash;
     unsigned database;
-    bool urgent;          /* its first step is all that its connection waits for */
-    bool contended, lost; /* a turn has lost to another writer: ever; the last time */
-    bool failed;          /* the last turn has failed */
+    bool urgent; /* its first step is the only work of a connection, so it skips the line */
+    /* `contended` says that some turn of this key has had a conflict with another writer, and
+     * `lost` that the last turn has. */
+    bool contended, lost;
+    bool failed; /* the last turn has failed */
     size_t name_size;
     uint8_t name[];
 };
@@ -35,13 +38,16 @@ struct redis_keys {
     /* These belong to turn.c. */
     unsigned turn_count;
     LIST_HEAD(, redis_turn) turns, spare_turns;
-    TAILQ_HEAD(, redis_turn) script_line; /* turns that have read, and wait to run scripts */
+    /* Turns that have read their key, and wait for time to run their scripts. */
+    TAILQ_HEAD(, redis_turn) script_line;
     uint64_t searches;
     uint64_t answered_us; /* when the cluster last answered a turn */
 };
 
 void redis_keys_end_step(struct redis_step *step);
-void redis_keys_return(struct redis_key *key); /* its turn is over */
+/* Call it when the key's turn has ended. The key joins the line again, or is freed if it has no
+ * steps left. */
+void redis_keys_return(struct redis_key *key);
 
 void redis_turn_begin(struct redis_key *key);
 void redis_turns_free(struct redis_keys *keys);

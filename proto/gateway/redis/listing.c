@@ -4,8 +4,9 @@
  * for COUNT keys in all, however few of them match. For each key that a page may have, a node looks
  * at a bounded number of others, so the work of a SCAN is in proportion to its COUNT.
  *
- * A Redis cursor is a number, and JavaScript's clients keep only 53 bits of it. So it has the top
- * 53 bits of the ring position in the cluster's cursor, and any gateway can continue with it. */
+ * A Redis cursor is a number, of which JavaScript's clients keep only 53 bits. So the gateway
+ * returns the top 53 bits of the ring position in the cluster's cursor. Any gateway can continue
+ * the scan from that number. */
 #include "proto/base/memory.h"
 #include "proto/client/lib/route.h"
 #include "proto/gateway/redis/session.h"
@@ -24,11 +25,13 @@ enum job { JOB_SCAN, JOB_KEYS, JOB_COUNT, JOB_FLUSH };
 struct redis_listing {
     enum job job;
     struct bytes pattern;
-    uint64_t position; /* SCAN: where it begins, until the cluster's cursor for that is known */
-    uint64_t wanted;   /* SCAN: what is left of its COUNT */
+    /* The ring position at which a SCAN begins. It becomes 0 once the cluster's cursor has been
+     * built from it. */
+    uint64_t position;
+    uint64_t wanted; /* SCAN: what is left of its COUNT */
     uint64_t found, pages;
     unsigned database, last_database;
-    uint64_t deadline_us; /* for repeating the present page */
+    uint64_t deadline_us; /* a failed page is repeated until this time */
     struct shoal_page page;
     struct buffer keys;
 };
@@ -67,7 +70,8 @@ static bool item_matches(struct reader *pattern, uint8_t byte)
     return first == '?' || first == byte;
 }
 
-/* After a mismatch only the last star takes one more byte, so the time is not exponential. */
+/* Matches a key against a glob pattern of Redis. After a mismatch it backtracks only to the last
+ * star, so the time is not exponential. */
 static bool redis_matches(struct bytes pattern, struct bytes key)
 {
     struct reader rest = {.rest = pattern}, after_star = {.failed = true};
@@ -90,7 +94,7 @@ static bool redis_matches(struct bytes pattern, struct bytes key)
     return true;
 }
 
-/* The nodes filter by the start of the pattern that has no special characters. */
+/* Returns the pattern up to its first special character. The nodes filter keys by this prefix. */
 static struct bytes prefix_of(struct bytes pattern)
 {
     size_t size = 0;
@@ -109,7 +113,8 @@ void redis_listing_end(struct redis_session *session)
     mem_free(TAKE(session->listing));
 }
 
-/* A drop whose node was lost fails only after a whole timeout. */
+/* Sets the time until which the next page may be repeated. A flush gets two timeouts, because a
+ * drop whose node was lost fails only after a whole timeout. */
 static void renew_deadline(struct redis_session *session)
 {
     const uint64_t timeouts = session->listing->job == JOB_FLUSH ? 2 : 1;
@@ -207,7 +212,8 @@ static void write_result(struct redis_command *command)
     buffer_append(&command->answer, listing->keys.data, listing->keys.size);
 }
 
-/* False: the command has its answer. */
+/* Handles a successful reply. Returns true if another page is needed, and false if the command has
+ * its answer. */
 static bool take_reply(struct redis_command *command, const struct shoal_reply *reply)
 {
     struct redis_session *session = command->session;
@@ -227,7 +233,8 @@ static bool take_reply(struct redis_command *command, const struct shoal_reply *
     return command->answer.size == 0;
 }
 
-/* The next page is likely to add as much as the earlier ones did. */
+/* Whether there is memory for another page, which is assumed to be as large as the average of the
+ * earlier ones. */
 static bool has_room_for_page(struct redis_session *session)
 {
     const struct redis_listing *listing = session->listing;
@@ -337,7 +344,8 @@ bool redis_has_flush_options(const struct redis_command *command, unsigned first
            (command->count == first + 1 && (text_is(last, "sync") || text_is(last, "async")));
 }
 
-/* With a `last_database` of 0, it flushes the one that is selected. */
+/* Flushes the databases from 0 to `last_database`. If that is 0, it flushes the selected database
+ * instead. */
 static void flush(struct redis_command *command, unsigned last_database)
 {
     if (redis_has_flush_options(command, 1))

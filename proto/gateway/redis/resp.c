@@ -79,7 +79,8 @@ static unsigned read_words(struct reader *line, uint8_t *room, struct bytes *ret
     return count;
 }
 
-/* A web page can make a browser send commands in the body of a request to this port. */
+/* Whether the line belongs to an HTTP request. Those are refused, because a web page can make a
+ * browser send Redis commands to this port in a request's body. */
 static bool is_http(struct bytes line)
 {
     size_t end = line.size;
@@ -102,7 +103,8 @@ static int scan_line(struct resp_scanner *scanner, struct bytes input)
         const uint8_t byte = input.data[scanner->size++];
         struct reader line = {.rest = bytes_of(input.data, scanner->size)};
 
-        /* A TLS handshake begins with a control character, and a web page chooses parts of it. */
+        /* Control characters are refused, because a TLS handshake begins with one, and a web page
+         * can put commands into parts of a handshake. */
         if (iscntrl(byte) && !isspace(byte))
             return malformed(scanner, "a control character; does the client use TLS?");
         if (byte != '\n')

@@ -11,7 +11,7 @@ enum {
      * together. */
     WINDOW_SIZE = 8 << 20,
     FIRST_TYPICAL_SIZE = 256 << 10,
-    STRANGER_REQUEST_SIZE_MAX = 16 << 10, /* before AUTH, if the nodes ask for tokens */
+    STRANGER_REQUEST_SIZE_MAX = 16 << 10, /* the limit before AUTH, if the nodes require tokens */
 };
 
 struct bytes redis_bucket(const struct redis_session *session, unsigned database,
@@ -45,7 +45,8 @@ void redis_hold_bytes(struct redis_command *command, size_t size)
     command->session->connection->held += size;
 }
 
-/* With a `count` of 0 it only carries an answer. */
+/* Allocates a command from a complete request. With a `count` of 0, the command has no arguments,
+ * and only carries an answer. */
 static struct redis_command *command_new(struct redis_session *session, struct bytes request,
                                          unsigned count)
 {
@@ -157,7 +158,8 @@ void redis_fail(struct redis_command *command, const char *code, const char *mes
                strcmp(word, "NOAUTH") == 0 ? "Authentication required." : message);
 }
 
-/* False: an answer was dropped, because all together were too large. */
+/* Combines the answers of the command's steps. Returns false if one of them was dropped, because
+ * all together were too large. */
 static bool write_steps(const struct redis_command *command, struct buffer *output)
 {
     const enum redis_shape shape = command->spec->shape;
@@ -226,10 +228,10 @@ void redis_write_answer(const struct redis_command *command, struct buffer *outp
     }
 }
 
-/* phpredis does not expect an error as the answer to EXEC. It waits for one answer for each queued
- * command, until its timeout. ioredis in turn rejects a promise for such an error, but not for
- * errors within the array. They differ in that phpredis waits for each QUEUED before it sends more.
- */
+/* Turns an error of EXEC into an array with that error for each queued command, if the client looks
+ * like phpredis. phpredis does not expect a single error, and would wait for the other answers
+ * until its timeout. ioredis needs the single error, because it rejects its promise only for that.
+ * The two can be told apart because phpredis waits for each QUEUED before it sends more. */
 static void spread_error(const struct redis_command *exec, struct buffer *output, size_t start)
 {
     CLEANUP(buffer_fini) struct buffer error = {0};
@@ -312,7 +314,8 @@ static bool is_barrier(const struct redis_command *command)
 {
     const struct redis_spec *spec = command->spec;
 
-    /* Earlier commands may still show that the watched key has changed. */
+    /* EXEC after WATCH is a barrier, because earlier commands may still show that the watched key
+     * has changed. */
     return spec && ((spec->traits & REDIS_BARRIER) ||
                     (spec->begin == redis_exec && command->session->watch.key.size > 0));
 }
@@ -428,7 +431,8 @@ static unsigned advance(struct gateway_connection *connection)
     return (session->load > 0 ? GATEWAY_WORKING : 0) | (input.rest.size > 0 ? GATEWAY_PARTIAL : 0);
 }
 
-/* A command that has begun is finished, so its postponed steps must go on. */
+/* Runs after the client has left. Commands that have begun are still finished, so their postponed
+ * steps must be resumed. */
 static void orphaned(struct gateway_connection *connection)
 {
     struct redis_session *session = connection->state;
@@ -436,7 +440,7 @@ static void orphaned(struct gateway_connection *connection)
 
     if (session->postponed == 0)
         return;
-    for (; command->waiting == 0; command = next) { /* they give back what they have reserved */
+    for (; command->waiting == 0; command = next) { /* frees the memory of finished commands */
         next = TAILQ_NEXT(command, link);
         TAILQ_REMOVE(&session->commands, command, link);
         session->load--;

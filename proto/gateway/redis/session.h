@@ -46,11 +46,11 @@ enum redis_shape { SHAPE_FIRST, SHAPE_ARRAY, SHAPE_COUNT };
 
 struct redis_spec {
     const char *name;
-    int arity; /* arguments with the name; negative: at least so many */
+    int arity; /* the number of arguments, including the name; -N means at least N */
     unsigned traits;
-    /* Writes the answer, adds steps, or calls redis_wait. */
+    /* Begins the command. It writes the answer, adds steps, or calls redis_wait. */
     void (*begin)(struct redis_command *command);
-    struct redis_action action; /* before the arguments are put in */
+    struct redis_action action; /* a template, which `begin` completes from the arguments */
     enum redis_shape shape;
 };
 
@@ -59,16 +59,17 @@ struct redis_step {
     const struct redis_command *command;
     struct redis_command *root; /* its command, or the EXEC that contains it */
     struct redis_key *queue;    /* NULL unless it is queued */
-    struct bytes key;           /* empty: it needs only the cluster's time, and a valid token */
+    /* Empty for a step that needs only the cluster's time and a check of the token. */
+    struct bytes key;
     struct redis_action action;
     enum redis_plan plan;
     bool is_guard; /* aborts its EXEC unless the key has the version `action.number` */
     bool alone;    /* it shares its turn with no other command */
-    bool taken;    /* by the key's present turn */
+    bool taken;    /* the key's current turn includes this step */
     bool held;     /* its conditions held */
     bool saw_value;
     bool postponed;      /* it has left the queue until there is room for its answer */
-    uint64_t give_up_us; /* 0 until its first conflict */
+    uint64_t give_up_us; /* when it stops retrying after conflicts; 0 until its first conflict */
     struct buffer answer;
 };
 
@@ -84,17 +85,18 @@ struct redis_command {
     /* Memory that its postponed steps need, and memory that is reserved for resumed ones. */
     size_t wanted, reserved;
     uint64_t resumed_us;
-    unsigned waiting;     /* steps or calls that have not ended */
-    struct buffer answer; /* if it is not empty, the steps' answers do not count */
+    unsigned waiting; /* steps or calls that have not ended */
+    /* An error or other direct answer. If it is not empty, it replaces the answers of the steps. */
+    struct buffer answer;
     bool cluster_failed;
     bool wrote, may_have_written;
     bool aborted;                 /* EXEC: the watched key has changed */
     struct redis_commands queued; /* EXEC: the commands of its transaction */
     unsigned refused;             /* EXEC: commands that got QUEUED, but are not in `queued` */
     bool in_lockstep;             /* all earlier answers had been sent when it arrived */
-    void *source;                 /* EVAL: its copy of the script */
+    void *source;                 /* for EVAL and EVALSHA: a copy of the script's source */
     unsigned step_count;
-    struct redis_step *steps, only_step; /* most commands need no array */
+    struct redis_step *steps, only_step; /* with a single step, `steps` points to `only_step` */
     unsigned count;
     struct bytes arguments[]; /* the name is first */
 };
@@ -112,8 +114,10 @@ struct redis_session {
     struct redis_commands commands; /* begun, and not answered */
     struct redis_command *next;     /* parsed, and not begun */
     size_t load;                    /* the number of `commands` plus their steps */
-    size_t typical_size;            /* of its recent answers */
-    uint64_t passed_in; /* the last search of turn.c that passed over one of its steps */
+    size_t typical_size; /* an estimate of the size of one answer, from the recent ones */
+    /* Equals the number of turn.c's current pass over a key's queue if that pass has skipped a step
+     * of this session. The session's later steps must then be skipped too. */
+    uint64_t passed_in;
     size_t reserved;    /* memory for the request that is arriving */
     unsigned postponed; /* how many of its steps are postponed */
     bool blocked, closing;
@@ -125,15 +129,17 @@ struct redis_session {
 
     bool in_multi, multi_failed;
     bool multi_in_lockstep; /* the client has waited for each answer since MULTI */
-    unsigned refused;       /* commands whose refusal is kept for EXEC */
-    struct buffer refusal;  /* the first of those */
+    unsigned refused;       /* how many commands were refused, although they were answered QUEUED */
+    struct buffer refusal;  /* the first such refusal, with which EXEC will answer */
     struct redis_commands queued;
     size_t queued_size;
     struct bytes queued_key; /* the first key that `queued` uses */
     struct redis_watch watch;
 
-    size_t script_size;      /* the most that its recent scripts have answered and written */
-    uint64_t rests_until_us; /* after a slow script */
+    /* The largest size that a recent script of this session has answered and written. It predicts
+     * the memory of the next one. */
+    size_t script_size;
+    uint64_t rests_until_us; /* after a slow script, no other begins before this time */
     struct gateway_call rest;
 
     /* These belong to the barrier command that is under way. */
@@ -145,21 +151,25 @@ struct redis_session {
 /* Allocates a command that a script calls. It borrows the arguments, and is never queued. */
 struct redis_command *redis_command_new(struct redis_session *session,
                                         const struct bytes *arguments, unsigned count);
-unsigned
-/* Returns 1 if the bucket's name is too long to append a database's number. */
-redis_database_count(const struct redis_session *session);
+/* Returns how many databases clients can select. That is only 1 if the bucket's name is too long to
+ * append a database's number. */
+unsigned redis_database_count(const struct redis_session *session);
 bool redis_has_arity(const struct redis_command *command);
-bool redis_is_stranger(const struct redis_session *session); /* it lacks a token that it needs */
+/* Whether the session has no token although the nodes require one. */
+bool redis_is_stranger(const struct redis_session *session);
 void redis_write_answer(const struct redis_command *command, struct buffer *output);
-/* Whether this answer refuses what Redis would have done; see redis_error_code. */
+/* Whether the answer is LIMIT or UNSUPPORTED, with which the gateway refuses a command that Redis
+ * would have carried out. */
 bool redis_is_refusal(struct bytes answer);
 void redis_command_free(struct redis_command *command);
 void redis_commands_free(struct redis_commands *commands);
 void redis_hold_bytes(struct redis_command *command, size_t size);
-/* The command is answered when each redis_wait has had its redis_continue. */
+/* redis_wait delays the command's answer until a matching call of redis_continue. The calls may be
+ * nested. */
 void redis_wait(struct redis_command *command);
 void redis_continue(struct redis_command *command);
-/* `code` is one of libshoal's. redis_fail makes the failure the answer, unless there is one. */
+/* redis_error_code translates an error code of libshoal into the first word of a Redis error.
+ * redis_fail makes such an error the command's answer, unless the command has an answer already. */
 const char *redis_error_code(const char *code, bool has_token);
 void redis_fail(struct redis_command *command, const char *code, const char *message);
 struct bytes redis_bucket(const struct redis_session *session, unsigned database,
@@ -168,7 +178,8 @@ struct bytes redis_bucket(const struct redis_session *session, unsigned database
 /* commands.c */
 const struct redis_spec *redis_find(struct bytes name);
 void redis_refuse_unknown(struct redis_command *command);
-/* `key` may be NULL. If the key is impossible, the command gets its answer and no step. */
+/* Gives the command a single step. `key` is NULL for a command without a key. If the key is empty
+ * or too long, the command gets an error instead. */
 void redis_add_step(struct redis_command *command, const struct redis_action *action,
                     const struct bytes *key);
 
@@ -177,9 +188,9 @@ void redis_keys_open(struct gateway *gateway);
 void redis_keys_close(struct gateway *gateway);
 /* A command's steps for one key must be queued without others between them. */
 void redis_keys_queue(struct redis_command *root, struct redis_step *step);
-void redis_keys_requeue(struct redis_step *step); /* one that was postponed */
+void redis_keys_requeue(struct redis_step *step); /* queues a postponed step again */
 void redis_keys_run(struct gateway *gateway);     /* begins the work on what was queued */
-void redis_keys_drop(struct redis_step *step);    /* takes it out of its queue */
+void redis_keys_drop(struct redis_step *step);    /* takes the step out of its key's queue */
 
 /* session_memory.c. If one of these returns false, the connection gets a turn when memory has been
  * freed. */
@@ -201,10 +212,12 @@ void redis_exec(struct redis_command *command);
 /* Takes ownership of a command after MULTI, and writes its immediate answer: QUEUED or a
  * refusal. */
 void redis_transaction_add(struct redis_command *command, struct buffer *answer);
-/* A command after MULTI has got this error. It may be kept for EXEC, and replaced by QUEUED. */
+/* Handles the error in `answer`, which a command after MULTI has got. Either the transaction is
+ * marked as failed, or the error is kept for EXEC and `answer` becomes QUEUED. */
 void redis_transaction_refuse(struct redis_session *session, struct buffer *answer);
 void redis_transaction_end(struct redis_session *session);
-/* A step has ended, after a read of this version. */
+/* Updates the session's WATCH after a step has succeeded. `version` is the version that the step's
+ * turn has read. */
 void redis_watch_note(const struct redis_step *step, uint64_t version);
 
 /* connect.c */

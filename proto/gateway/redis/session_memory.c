@@ -11,7 +11,9 @@
 #include "proto/gateway/redis/script/script.h"
 
 enum {
-    REQUEST_COPIES = 3, /* the command, libshoal's request, and the buffer of its link */
+    /* A request is in memory three times: in the command, in libshoal's request, and in the output
+     * of its link. */
+    REQUEST_COPIES = 3,
     ARGUMENT_SIZE = sizeof(struct bytes) + sizeof(struct redis_step) + sizeof(struct redis_key),
 };
 
@@ -46,7 +48,9 @@ void redis_release_request(struct redis_session *session)
 
 /* --- answers --- */
 
-/* Answers leave in order, so all that a connection holds waits for its first command. */
+/* Whether the command may use `size` bytes for its answer. The connection's first command has
+ * priority, because answers are sent in order, and so the memory of the later ones cannot be freed
+ * before it ends. */
 static bool has_room(struct redis_command *root, size_t size)
 {
     struct gateway_connection *connection = root->session->connection;
@@ -60,7 +64,8 @@ static bool has_room(struct redis_command *root, size_t size)
                             is_first ? GATEWAY_TO_FINISH : GATEWAY_TO_BEGIN);
 }
 
-/* A longer answer is dropped as it is made, so it needs no more room than this. */
+/* Limits `size` to what the command's answer may still grow by. An answer beyond gateway_answer_max
+ * is dropped while it is built, and so needs no room. */
 static size_t within_answer(const struct redis_command *root, size_t size)
 {
     return MIN(size, gateway_answer_max(root->session->connection->gateway) - root->answer_size);

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * WATCH reads the register's version. EXEC queues the steps of all its commands at once, so one
- * turn of their key takes them all, behind a guard that compares the version.
+ * WATCH reads the register's version. EXEC queues the steps of all its commands at once, so that a
+ * single turn of their key carries them out. After WATCH, a guard step goes before them and
+ * compares the version.
  *
- * A command that cannot be part of the transaction is refused in place of its QUEUED, because that
- * is where all clients look for an error. So a command is parsed as soon as it is queued.
- * redis_transaction_refuse has the one exception. */
+ * A command that cannot be part of the transaction gets an error in place of QUEUED, because that
+ * is where all clients look for one. So a command is parsed as soon as it is queued. The one
+ * exception is described at redis_transaction_refuse. */
 #include "proto/base/memory.h"
 #include "proto/gateway/driver.h"
 #include "proto/gateway/redis/session.h"
@@ -109,7 +110,8 @@ static const char *check_keys(const struct redis_command *command)
     return NULL;
 }
 
-/* False: `answer` has the refusal. */
+/* Parses a command, and checks that it may join the transaction. If it may not, this writes the
+ * refusal to `answer` and returns false. */
 static bool admit(struct redis_command *command, struct buffer *answer)
 {
     struct redis_session *session = command->session;
@@ -187,7 +189,7 @@ void redis_discard(struct redis_command *command)
     resp_status(&command->answer, "OK");
 }
 
-/* All steps of a transaction have one plan. */
+/* Returns the plan that all steps of the transaction share. */
 static enum redis_plan plan_of(const struct redis_command *exec)
 {
     const struct redis_command *command;
@@ -236,7 +238,8 @@ static void run(struct redis_command *exec)
     }
 }
 
-/* Without its commands, the EXEC gets a single error, as in Redis (see spread_error). */
+/* Fails the EXEC and frees its commands. With no commands left, spread_error leaves the answer a
+ * single error, as in Redis. */
 static void abort_transaction(struct redis_command *exec)
 {
     resp_error(&exec->answer, "EXECABORT Transaction discarded because of previous errors.");

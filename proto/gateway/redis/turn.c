@@ -4,10 +4,11 @@
  * result with one write, at which they all take effect. So a hot key costs the cluster one writer
  * for each gateway, and pipelined commands keep their order without a round trip each.
  *
- * If the steps have the same plan, the turn needs no read. It assumes that the write's condition
- * holds, and after a conflict it applies the steps to the opposite state. Other turns read, and
- * write if the version still matches. After such a turn has lost to another writer, the key no
- * longer mixes plans, so that steps which cannot conflict do not share that fate. */
+ * If the steps have the same plan, the turn usually needs no read. It assumes that the write's
+ * condition holds, and after a conflict it applies the steps to the opposite state. Other turns
+ * read, and write if the version still matches. Once such a turn has had a conflict with another
+ * writer, the key no longer mixes plans in a turn. So steps that cannot conflict are not held up by
+ * those that can. */
 #include "proto/base/memory.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_register.h"
@@ -20,12 +21,13 @@ enum {
     /* A turn looks at this many steps, and at the rest of the last one's command. */
     TURN_STEPS_MAX = 1024,
     MIXING_LOAD = 8,
-    SHORT_VALUE_SIZE = 256, /* an answer with such a value does not ask for room */
+    SHORT_VALUE_SIZE = 256, /* answers with a value up to this size need no check of the budget */
     WRITE_COPIES = 2,       /* the value as it was read, and as it is changed */
     EXPIRY_GRID_MS = 32,
 };
 
-/* No sum in a turn of small amounts overflows if the last one stays within this. */
+/* An add must keep its result within this bound. Then none of the intermediate sums of its turn's
+ * small amounts can overflow. */
 #define SAFE_SUM (INT64_MAX - REDIS_SMALL_AMOUNT * 2 * TURN_STEPS_MAX)
 
 struct redis_turn {
@@ -38,8 +40,9 @@ struct redis_turn {
     bool several_commands;
     bool in_doubt; /* an attempt of its write may have been applied */
     uint64_t deadline_us;
-    uint64_t version;                 /* the version that it has read */
-    struct gateway_connection *payer; /* it holds `copies_size` while the turn writes */
+    uint64_t version; /* the version that it has read */
+    /* The connection whose `held` includes `copies_size` while the turn writes, or NULL. */
+    struct gateway_connection *payer;
     size_t copies_size;
     uint64_t script_us; /* the time that the current command's scripts have taken */
     struct gateway_call call;
@@ -98,7 +101,9 @@ static uint64_t timeout_us_of(const struct redis_turn *turn)
 
 /* --- choosing steps --- */
 
-/* After a lost turn, steps that need no read go first, unless their connection has earlier ones. */
+/* Returns the step that determines the next turn's plan, which is normally the first. After a
+ * conflict, a step that needs no conditional rewrite goes first, unless its connection has an
+ * earlier step in the queue. */
 static const struct redis_step *choose_leader(const struct redis_key *key)
 {
     const uint64_t search = ++key->keys->searches;
@@ -162,7 +167,8 @@ static void take_steps(struct redis_turn *turn)
         if (step->plan != turn->plan)
             turn->plan = PLAN_MODIFY;
     }
-    /* Behind a plain SET, nothing depends on the old state. */
+    /* If the first step is a plain SET, no later step depends on the old state, so the turn needs
+     * no read. */
     if (redis_plan_of(&leader->action) == PLAN_PUT && !needs_clock)
         turn->plan = PLAN_PUT;
     turn->call.connection = leader->root->session->connection;
@@ -172,7 +178,8 @@ static void take_steps(struct redis_turn *turn)
     turn->call.is_optional = turn->plan == PLAN_READ && !turn->several_commands;
 }
 
-/* The turn's next step after `step`, or its first. `left` begins as turn->taken. */
+/* Returns the turn's next step after `step`, or its first if `step` is NULL. `*left` must begin as
+ * turn->taken. */
 static struct redis_step *next_taken(const struct redis_turn *turn, struct redis_step *step,
                                      unsigned *left)
 {
@@ -200,7 +207,8 @@ static void apply_step(struct redis_turn *turn, struct redis_step *step)
         root->aborted = turn->state.changed || turn->version != (uint64_t)step->action.number;
     if (root->aborted && step->key.size > 0)
         return;
-    /* An MGET can name one large key many thousand times. Its answer is dropped in any case. */
+    /* An MGET can name one large key many thousand times. An answer beyond the limit would be
+     * dropped anyway, so it is not built. */
     if (step->action.change == CHANGE_NONE && step->action.answer == ANSWER_OLD_VALUE &&
         root->answer_size + turn->state.value.size > gateway_answer_max(turn->key->keys->gateway))
         return;
@@ -222,7 +230,8 @@ static void apply_step(struct redis_turn *turn, struct redis_step *step)
     }
 }
 
-/* The most that a step adds to its connection's memory. Any answer may show the value. */
+/* Returns the most memory that a step can add to its connection. It assumes that the step's answer
+ * contains the value. */
 static size_t memory_of(const struct redis_turn *turn, const struct redis_step *step)
 {
     const bool may_write = step->plan != PLAN_READ && !turn->payer;
@@ -230,7 +239,8 @@ static size_t memory_of(const struct redis_turn *turn, const struct redis_step *
     return (1 + may_write * WRITE_COPIES) * turn->state.value.size;
 }
 
-/* The steps of a command for one key stay together, which keeps a transaction atomic. */
+/* Whether there is memory for all of the command's steps for this key, from `first` on. They are
+ * applied together or not at all, which keeps a transaction atomic. */
 static bool command_fits(const struct redis_turn *turn, const struct redis_step *first)
 {
     size_t size = memory_of(turn, first);
@@ -243,8 +253,9 @@ static bool command_fits(const struct redis_turn *turn, const struct redis_step 
     return redis_answer_fits(first->root, size);
 }
 
-/* A script can make a long answer from a short value, so the connection's recent scripts predict
- * the size better than the value does. */
+/* Whether the command that begins with `first` must be postponed, for lack of memory or of time for
+ * scripts. A script can make a long answer from a short value, so its memory is predicted from the
+ * connection's recent scripts. */
 static bool must_wait(const struct redis_turn *turn, const struct redis_step *first)
 {
     const struct redis_session *session = first->root->session;
@@ -261,7 +272,7 @@ static bool must_wait(const struct redis_turn *turn, const struct redis_step *fi
     return !command_fits(turn, first);
 }
 
-/* Postpones the steps that were not applied, of the sessions that `search` has passed over. */
+/* Postpones the remaining steps of each session that the pass `search` has skipped. */
 static void postpone_rest(struct redis_turn *turn, uint64_t search, size_t size)
 {
     for (struct redis_step *step = TAILQ_FIRST(&turn->key->steps), *next; step; step = next) {
@@ -387,10 +398,12 @@ static uint64_t ttl_until(const struct redis_state *state, uint64_t at_ms)
     return MIN(MAX(at_ms, state->now_ms) - state->now_ms, TTL_MS_MAX);
 }
 
-/* While a node before 0.5 is a member, a put can only state a ttl, which begins when the put
- * arrives. So each put that keeps an expiry would delay it a little, and a busy key would never
- * expire. Such a put therefore aims at a fixed point early in the expiry's cell of a grid, and the
- * next one finds the same cell unless the put travels for longer than the rest of the cell. */
+/* Writes a value and keeps its expiry, in a cluster that has a node before 0.5. There a put can
+ * only state a ttl, which begins when the put arrives. So each put would delay the expiry a little,
+ * and a busy key would never expire. To prevent that, time is divided into intervals of
+ * EXPIRY_GRID_MS, and the put aims at a fixed point early in the expiry's interval. The next put
+ * finds the expiry in the same interval, unless this one has travelled for longer than the rest of
+ * it. */
 static void put_on_grid(struct redis_turn *turn)
 {
     const uint64_t at_ms = turn->state.expires_ms;
@@ -447,7 +460,7 @@ static void take_sum(struct redis_turn *turn, const struct shoal_reply *reply)
     uint8_t room[TEXT_DIGITS_SIZE];
     struct bytes old;
 
-    if (reply->failed) { /* the value is no number, or near the limits: only a read tells */
+    if (reply->failed) { /* the value is not a number or is near the limits; a read shows which */
         turn->plan = PLAN_MODIFY;
         ask(turn, (struct shoal_register_request){.method = SHOAL_REGISTER_GET});
         return;
@@ -486,8 +499,10 @@ void redis_turns_resume(struct gateway *gateway)
     }
 }
 
-/* Turns that are waiting already go first. A waiting turn keeps what it has read, because with a
- * new read it would lose its place, and slow scripts could overtake it for ever. */
+/* Queues the turn for a later round of the event loop if this round has no time left for its
+ * scripts, and returns whether it did. Turns that are waiting already go first. A waiting turn
+ * keeps what it has read, because with a new read it would lose its place, and slow scripts could
+ * overtake it for ever. */
 static bool joins_script_line(struct redis_turn *turn)
 {
     struct gateway_connection *connection = turn->script_session->connection;
@@ -521,16 +536,19 @@ static void take_conflict(struct redis_turn *turn)
     end_turn(turn, END_DONE);
 }
 
-/* A write in doubt is repeated under its id until its timeout has passed. That may tell its
- * outcome. If not, no attempt can begin any more, so none overtakes the key's later commands. */
+/* A write that may have been applied is repeated under its id until its timeout has passed. A
+ * repeat may reveal its outcome. If none does, no attempt can begin any more after the timeout, so
+ * none can overtake the key's later commands. */
 static void take_failure(struct redis_turn *turn, struct shoal_reply *reply)
 {
     const bool writes = turn->request.method != SHOAL_REGISTER_GET;
-    /* An early refusal is for a limit that may soon pass. A late one ends a wait in a queue. */
+    /* An `overloaded` in the first half of the timeout comes from a limit that may soon be lifted,
+     * so it is retried. A later one means that the request has timed out in a queue. */
     const bool may_pass = strcmp(reply->code, "overloaded") == 0 &&
                           now_us_of(turn) + timeout_us_of(turn) / 2 < turn->deadline_us &&
                           !gateway_call_is_unwanted((uintptr_t)&turn->call);
-    /* One command must not fail the others, say with a value that is too large. */
+    /* One command must not fail the others, for example with a value that is too large. So the
+     * commands of such a turn are repeated one by one. */
     const bool splits = writes && turn->several_commands &&
                         strcmp(redis_error_code(reply->code, true), "UNAVAILABLE") != 0;
 
@@ -547,8 +565,8 @@ static void take_failure(struct redis_turn *turn, struct shoal_reply *reply)
         end_turn(turn, splits ? END_SPLIT : END_FAILED);
 }
 
-/* A node before 0.5 does not know the option, and a later one refuses it while there is such a
- * node. */
+/* Whether the put was refused because of SHOAL_TTL_KEEP. A node before 0.5 does not know that
+ * option, and a later node refuses it while such a node is a member. */
 static bool lacks_keep_ttl(const struct redis_turn *turn, const struct shoal_reply *reply)
 {
     return turn->request.options.ttl_ms == SHOAL_TTL_KEEP && !turn->in_doubt &&

@@ -5,7 +5,7 @@
 #include "proto/base/value_limit.h"
 #include "proto/gateway/redis/script/private.h"
 
-/* --- commands; this part runs behind the shield --- */
+/* --- commands; the watchdog is held off while this part runs --- */
 
 static void refuse_key(struct script_run *run, struct bytes key)
 {
@@ -45,7 +45,7 @@ static void apply_steps(struct script_run *run, struct redis_command *command)
                           SCRIPT_VALUE_SIZE_MAX >> 20);
         }
     }
-    if (draft->value.data != before) /* it may be a string of Lua's, which will be collected */
+    if (draft->value.data != before) /* it may point into a Lua string, which will be collected */
         redis_keep_value(draft);
 }
 
@@ -82,7 +82,8 @@ static void push_error(lua_State *lua, const char *text)
     script_push_wrapped(lua, "err", bytes_of_string(text));
 }
 
-/* Pushes the command's answer. False: it is an error. */
+/* Runs the command whose arguments are on Lua's stack, and pushes its answer. Returns false if the
+ * answer is an error. */
 static bool push_answer(lua_State *lua)
 {
     struct script_run *run = script_run_of(lua);
@@ -179,14 +180,15 @@ static int api_setresp(lua_State *lua)
     return 0;
 }
 
-/* A script may run several times, and clients must not be able to fill the gateway's log. */
+/* redis.log does nothing, because a script may run several times, and clients must not be able to
+ * fill the gateway's log. */
 static int api_log(lua_State *lua)
 {
     (void)lua;
     return 0;
 }
 
-/* Scripts for Redis 3 and 4 call it before they use TIME. */
+/* This does nothing, but scripts for Redis 3 and 4 call it before they use TIME. */
 static int api_replicate_commands(lua_State *lua)
 {
     lua_pushboolean(lua, true);

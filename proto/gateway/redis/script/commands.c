@@ -72,7 +72,8 @@ static const struct cached_script *put_first(struct script_cache *cache,
     return script;
 }
 
-/* With a `session` of NULL, those of all tokens. */
+/* Removes the scripts of the session's token from the caches, or all scripts if `session` is
+ * NULL. */
 static void forget_all(struct redis_scripts *scripts, const struct redis_session *session)
 {
     for (unsigned i = 0; i < SCRIPT_CACHES; i++) {
@@ -120,7 +121,8 @@ static struct bytes take_word(struct bytes *text, const char *separators)
     return word;
 }
 
-/* Only no-writes has a meaning here. If it is misspelt, the script must not be allowed to write. */
+/* Reads one option of a script's shebang line. Only the flag no-writes has an effect. Unknown flags
+ * are refused, so that a misspelt no-writes does not let the script write. */
 static bool read_option(struct redis_command *command, struct bytes option, bool *ret_read_only)
 {
     static const char *const known[] = {"no-writes", "allow-oom", "allow-stale", "no-cluster",
@@ -169,7 +171,8 @@ static bool take_shebang(struct redis_command *command, struct bytes *source, bo
     return true;
 }
 
-/* NULL: the command has its answer. */
+/* Returns the cached script with this source, and compiles and caches it first if it is new. On
+ * failure it sets the command's answer, and returns NULL. */
 static const struct cached_script *load(struct redis_command *command, struct bytes source,
                                         unsigned cache)
 {
@@ -198,7 +201,8 @@ static const struct cached_script *load(struct redis_command *command, struct by
 
 /* --- the commands --- */
 
-/* Compiling and caching ask no node, so the gateway itself must turn strangers away. */
+/* Compiling and caching involve no node, so the gateway itself must refuse clients that lack a
+ * token. */
 static bool check_access(struct redis_command *command)
 {
     if (redis_is_stranger(command->session))

@@ -106,7 +106,8 @@ static void set_array(lua_State *lua, const char *name, const struct bytes *item
     lua_rawset(lua, LUA_GLOBALSINDEX);
 }
 
-/* Lua calls it at the place of an error, while the stack still shows the line. */
+/* This is the error handler of lua_pcall. It records the script's line while the stack still shows
+ * where the error was raised. */
 static int note_line(lua_State *lua)
 {
     struct script_run *run = script_run_of(lua);
@@ -225,7 +226,8 @@ bool script_rests(struct redis_session *session)
     return true;
 }
 
-/* Returns the time that it took. The caller frees the answer and the draft. */
+/* Runs a script for at most `limit_us`, and returns the time that it took. The caller frees the
+ * run's answer and draft. */
 static uint64_t run_within(struct script_run *run, uint64_t limit_us)
 {
     struct gateway *gateway = run->session->connection->gateway;
@@ -263,7 +265,7 @@ bool script_compiles(struct redis_command *command, struct bytes source)
     return command->answer.size == 0;
 }
 
-/* As in Redis, what a script has written stays if it then raises an error of its own. */
+/* As in Redis, a script's writes stay in effect if it raises an error of its own afterwards. */
 bool script_apply(struct redis_step *step, struct redis_state *state, uint64_t *spent_us)
 {
     struct redis_session *session = step->root->session;

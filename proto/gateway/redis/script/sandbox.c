@@ -12,7 +12,8 @@
 enum {
     /* Lua 5.1's matcher recurses once for each item of a pattern, and does not check the stack. */
     PATTERN_SIZE_MAX = 4096,
-    UNPACKED_MAX = 8000, /* Lua's own limit, which it checks with a sum that can overflow */
+    /* Lua has the same limit for `unpack`, but checks it with a sum that can overflow. */
+    UNPACKED_MAX = 8000,
 };
 
 /* `load` and `loadstring` would get around the checks on bytecode and on the size of a source.
@@ -24,8 +25,9 @@ static const char *const kept_globals[] = {
     "rawequal",     "rawget",   "rawset",   "select",         "setmetatable", "string",
     "table",        "tonumber", "tostring", "type",           "unpack",       "xpcall"};
 
-/* Scripts for Redis may use these, so their absence is our refusal, and no fault of the script.
- * Before you add one, look at its fixes in Valkey, such as that of `bit` (CVE-2024-31449). */
+/* Redis has these globals, and the gateway does not. A script that uses one is refused as
+ * UNSUPPORTED, because the script itself is correct. Before you provide one, look at its fixes in
+ * Valkey, such as that of `bit` (CVE-2024-31449). */
 static const char *const missing_globals[] = {"bit",        "cjson", "cmsgpack", "coroutine",
                                               "loadstring", "os",    "struct"};
 
@@ -52,7 +54,7 @@ static int write_new_global(lua_State *lua)
     return luaL_error(lua, "Attempt to modify a readonly table");
 }
 
-/* --- functions that replace Lua's own, which is their upvalue --- */
+/* --- replacements for Lua's functions; each has the original as its upvalue --- */
 
 static int call_original(lua_State *lua)
 {
@@ -90,7 +92,7 @@ static int checked_unpack(lua_State *lua)
     return call_original(lua);
 }
 
-/* As in Redis, a failed command is caught as its message, and not as a table. */
+/* As in Redis, pcall returns the error of a failed command as a string, and not as a table. */
 static int plain_pcall(lua_State *lua)
 {
     const int count = call_original(lua);
@@ -104,7 +106,7 @@ static int plain_pcall(lua_State *lua)
     return 2;
 }
 
-/* Lua's own generator has one state for the whole process. */
+/* Replaces math.random, because Lua's own generator would share one state among all scripts. */
 static int own_random(lua_State *lua)
 {
     const uint64_t bits = prng_next(&script_run_of(lua)->prng);
@@ -185,10 +187,12 @@ void script_open_sandbox(lua_State *lua)
     lua_newtable(lua);
     luaL_register(lua, NULL, guards);
     lua_setmetatable(lua, LUA_GLOBALSINDEX);
-    /* Lua 5.1's parser does not protect this string from the collector (CVE-2025-49844). */
+    /* Keep a reference to the chunk's name, because Lua 5.1's parser does not protect that string
+     * from the collector (CVE-2025-49844). */
     lua_pushboolean(lua, true);
     lua_setfield(lua, LUA_REGISTRYINDEX, SCRIPT_CHUNK_NAME);
-    /* Each step of the collector is a whole cycle. Small steps fall behind large strings. */
+    /* Make each step of the collector a whole cycle, because small steps cannot keep up with large
+     * strings. */
     (void)lua_gc(lua, LUA_GCSETSTEPMUL, 0);
     (void)lua_gc(lua, LUA_GCCOLLECT, 0);
 }

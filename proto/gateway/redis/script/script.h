@@ -35,12 +35,14 @@ void redis_eval(struct redis_command *command);
 void redis_evalsha(struct redis_command *command);
 void redis_script(struct redis_command *command);
 
-/* run.c. As redis_apply, into the step's answer. Returns whether the script has changed the key.
- * `spent_us` is the time that its transaction has used so far, and is increased. */
+/* run.c. script_apply works like redis_apply for a script, and writes to the step's answer. It
+ * returns whether the script has changed the key. `spent_us` is the time that the scripts of its
+ * transaction have used so far, and is increased. */
 bool script_apply(struct redis_step *step, struct redis_state *state, uint64_t *spent_us);
 /* Whether this round of the event loop has no time left for a script of the session. */
 bool script_round_is_full(const struct redis_session *session);
 /* Whether the session's next script must be postponed, so that other clients get their turn. */
 bool script_must_wait(const struct redis_session *session);
-/* Whether the session still rests after a slow script. If so, it is attended to again later. */
+/* Whether the session is still in its forced pause after a slow script. If so, this also schedules
+ * a later turn for its connection. */
 bool script_rests(struct redis_session *session);

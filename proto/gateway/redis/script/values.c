@@ -22,7 +22,8 @@ struct bytes script_bytes_at(lua_State *lua, int index)
     return bytes_of(data, size);
 }
 
-/* Whole numbers have no exponent, so that commands accept them. Others lose no digit. */
+/* Formats a number. Whole numbers get no exponent, so that commands accept them. Other numbers get
+ * enough digits to be read back exactly. */
 const char *script_number_text(double number, char room[static SCRIPT_NUMBER_SIZE])
 {
     if (number >= -0x1p62 && number <= 0x1p62 && number == (double)(int64_t)number) {
@@ -77,7 +78,8 @@ void script_push_reply(lua_State *lua, struct reader *reply) /* NOLINT(misc-no-r
 
 /* --- from the script to its client --- */
 
-/* The answer lies outside of Lua's memory, so it grows only here, behind the shield. */
+/* Appends bytes to the run's answer, and returns their copy. The answer lies outside of Lua's
+ * memory, so the watchdog is held off while it grows. */
 static uint8_t *emit(lua_State *lua, struct bytes bytes)
 {
     struct script_run *run = script_run_of(lua);
@@ -124,7 +126,7 @@ static bool client_has_resp3(lua_State *lua)
     return script_run_of(lua)->session->resp3;
 }
 
-/* RESP2 lacks the type, and gets a bulk string. */
+/* Writes a line of this RESP3 type. A RESP2 client gets the text as a bulk string instead. */
 static void emit_typed_text(lua_State *lua, uint8_t type, struct bytes text)
 {
     if (client_has_resp3(lua))
