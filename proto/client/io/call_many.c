@@ -23,7 +23,7 @@ static struct shoal_request request_at(const struct many *many, size_t index)
     struct shoal_request request =
         ((const struct shoal_request *)many->requests)[many_request_index(many, index)];
 
-    many_complete(many, index, &request.key, &request.value);
+    many_fill_key_and_value(many, index, &request.key, &request.value);
     return request;
 }
 
@@ -130,8 +130,8 @@ int shoal_call_many(struct shoal *shoal, const struct shoal_request *requests, s
     return many_call(shoal, &many);
 }
 
-static int call_alike(struct shoal *shoal, struct many many, enum shoal_method method,
-                      struct shoal_bytes bucket, const struct shoal_options *options)
+static int call_for_each_key(struct shoal *shoal, struct many many, enum shoal_method method,
+                             struct shoal_bytes bucket, const struct shoal_options *options)
 {
     struct shoal_request common = {.method = method, .bucket = bucket};
 
@@ -149,7 +149,7 @@ int shoal_get_many(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_
 {
     const struct many many = {.count = keys.count, .keys = keys.at, .replies = ret_replies};
 
-    return call_alike(shoal, many, SHOAL_GET, bucket, options);
+    return call_for_each_key(shoal, many, SHOAL_GET, bucket, options);
 }
 
 int shoal_put_many(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_pairs pairs,
@@ -157,7 +157,7 @@ int shoal_put_many(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_
 {
     const struct many many = {.count = pairs.count, .pairs = pairs.at, .replies = ret_replies};
 
-    return call_alike(shoal, many, SHOAL_PUT, bucket, options);
+    return call_for_each_key(shoal, many, SHOAL_PUT, bucket, options);
 }
 
 int shoal_delete_many(struct shoal *shoal, struct shoal_bytes bucket, struct shoal_keys keys,
@@ -165,5 +165,5 @@ int shoal_delete_many(struct shoal *shoal, struct shoal_bytes bucket, struct sho
 {
     const struct many many = {.count = keys.count, .keys = keys.at, .replies = ret_replies};
 
-    return call_alike(shoal, many, SHOAL_DELETE, bucket, options);
+    return call_for_each_key(shoal, many, SHOAL_DELETE, bucket, options);
 }

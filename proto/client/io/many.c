@@ -11,8 +11,8 @@
 /* At most this many requests are under way, and this many failures in a row end the call. */
 enum { SLICE = 1000 };
 
-void many_complete(const struct many *many, size_t index, struct shoal_bytes *key,
-                   struct shoal_bytes *value)
+void many_fill_key_and_value(const struct many *many, size_t index, struct shoal_bytes *key,
+                             struct shoal_bytes *value)
 {
     if (many->keys)
         *key = many->keys[index];

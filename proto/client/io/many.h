@@ -69,6 +69,6 @@ static inline size_t many_request_index(const struct many *many, size_t index)
 }
 
 /* Sets the key and value of the request with this index, if they come from `keys` or `pairs`. */
-void many_complete(const struct many *many, size_t index, struct shoal_bytes *key,
-                   struct shoal_bytes *value);
+void many_fill_key_and_value(const struct many *many, size_t index, struct shoal_bytes *key,
+                             struct shoal_bytes *value);
 MUST_CHECK int many_call(struct shoal *shoal, struct many *many);

@@ -18,7 +18,7 @@ static struct shoal_register_request request_at(const struct many *many, size_t 
     struct shoal_register_request request =
         ((const struct shoal_register_request *)many->requests)[many_request_index(many, index)];
 
-    many_complete(many, index, &request.key, &request.value);
+    many_fill_key_and_value(many, index, &request.key, &request.value);
     return request;
 }
 
@@ -78,8 +78,9 @@ int shoal_register_call_many(struct shoal *shoal, const struct shoal_register_re
     return many_call(shoal, &many);
 }
 
-static int call_alike(struct shoal *shoal, struct many many, enum shoal_method method,
-                      struct shoal_bytes bucket, const struct shoal_register_options *options)
+static int call_for_each_key(struct shoal *shoal, struct many many, enum shoal_method method,
+                             struct shoal_bytes bucket,
+                             const struct shoal_register_options *options)
 {
     struct shoal_register_request common = {.method = method, .bucket = bucket};
 
@@ -98,7 +99,7 @@ int shoal_register_get_many(struct shoal *shoal, struct shoal_bytes bucket, stru
 {
     const struct many many = {.count = keys.count, .keys = keys.at, .replies = ret_replies};
 
-    return call_alike(shoal, many, SHOAL_REGISTER_GET, bucket, options);
+    return call_for_each_key(shoal, many, SHOAL_REGISTER_GET, bucket, options);
 }
 
 int shoal_register_put_many(struct shoal *shoal, struct shoal_bytes bucket,
@@ -107,7 +108,7 @@ int shoal_register_put_many(struct shoal *shoal, struct shoal_bytes bucket,
 {
     const struct many many = {.count = pairs.count, .pairs = pairs.at, .replies = ret_replies};
 
-    return call_alike(shoal, many, SHOAL_REGISTER_PUT, bucket, options);
+    return call_for_each_key(shoal, many, SHOAL_REGISTER_PUT, bucket, options);
 }
 
 int shoal_register_delete_many(struct shoal *shoal, struct shoal_bytes bucket,
@@ -116,5 +117,5 @@ int shoal_register_delete_many(struct shoal *shoal, struct shoal_bytes bucket,
 {
     const struct many many = {.count = keys.count, .keys = keys.at, .replies = ret_replies};
 
-    return call_alike(shoal, many, SHOAL_REGISTER_DELETE, bucket, options);
+    return call_for_each_key(shoal, many, SHOAL_REGISTER_DELETE, bucket, options);
 }

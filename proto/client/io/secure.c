@@ -64,7 +64,7 @@ void secure_fini(struct secure *secure)
 
 /* Reloads the certificate files if they have changed. If they are unusable, a renewal may be half
  * done, so the old context stays in use. */
-static void renew(struct secure *secure)
+static void reload_changed_files(struct secure *secure)
 {
     const struct tls_files files = {secure->certificate_file, secure->key_file, secure->ca_file};
     const char *odd;
@@ -97,7 +97,7 @@ const char *secure_begin(struct secure *secure, struct secure_link *link, const 
     char host[SHOAL_NODE_SIZE];
     const char *port;
 
-    renew(secure);
+    reload_changed_files(secure);
     socket_split(address, host, &port);
     link->stream = tls_connect(secure->context, secure->server_name ? secure->server_name : host);
     link->shaking = true;

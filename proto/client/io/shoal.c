@@ -223,7 +223,7 @@ static void give_up(struct shoal *shoal, struct connection *connection, const ch
     drop(shoal, connection);
 }
 
-static void lose(struct shoal *shoal, struct connection *connection, int error)
+static void close_after_error(struct shoal *shoal, struct connection *connection, int error)
 {
     give_up(shoal, connection,
             connection->tls.shaking
@@ -306,7 +306,7 @@ static void send_output(struct shoal *shoal, struct connection *connection)
             return;
         }
         if (sent < 0) {
-            lose(shoal, connection, -errno);
+            close_after_error(shoal, connection, -errno);
             return;
         }
         client_sent(&shoal->client, connection->link, (size_t)sent, shoal_now_us());
@@ -463,7 +463,7 @@ static void receive(struct shoal *shoal, uint64_t link)
         if (size < 0 && (errno == EAGAIN || errno == EINTR))
             return;
         if (size <= 0) {
-            lose(shoal, connection, size < 0 ? -errno : -ECONNRESET);
+            close_after_error(shoal, connection, size < 0 ? -errno : -ECONNRESET);
             return;
         }
         if (connection->tls.stream) {
@@ -479,7 +479,7 @@ static void receive(struct shoal *shoal, uint64_t link)
     }
 }
 
-static void happened(struct shoal *shoal, uint64_t link, uint32_t events)
+static void handle_socket_events(struct shoal *shoal, uint64_t link, uint32_t events)
 {
     struct connection *connection = find(shoal, link);
     int r;
@@ -489,7 +489,7 @@ static void happened(struct shoal *shoal, uint64_t link, uint32_t events)
     if (connection->connecting) {
         r = socket_connected(connection->fd);
         if (r < 0) {
-            lose(shoal, connection, r);
+            close_after_error(shoal, connection, r);
             return;
         }
         connection->connecting = false;
@@ -538,7 +538,7 @@ int shoal_step(struct shoal *shoal, int wait_ms)
     if (count < 0 && errno != EINTR)
         return -errno;
     for (int i = 0; i < count; i++) {
-        happened(shoal, events[i].data.u64, events[i].events);
+        handle_socket_events(shoal, events[i].data.u64, events[i].events);
         carry_out_all(shoal);
     }
     if (client_wake_us(&shoal->client) <= shoal_now_us()) {

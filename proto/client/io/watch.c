@@ -134,7 +134,7 @@ static int pause_until(const struct shoal_watch *watch, uint64_t end_us)
 }
 
 /* Remembers a successful reply, and returns whether it differs from the previous one. */
-static bool differs(struct shoal_watch *watch, const struct shoal_reply *reply)
+static bool remember_and_compare(struct shoal_watch *watch, const struct shoal_reply *reply)
 {
     const uint64_t digest = waits_digest(reply);
     uint64_t version = 0;
@@ -153,7 +153,7 @@ static bool differs(struct shoal_watch *watch, const struct shoal_reply *reply)
 
 /* Returns whether another attempt may succeed after this failure. Forgets a context that the node
  * has refused. */
-static bool outlasts(struct shoal_watch *watch, const struct shoal_reply *failure)
+static bool prepare_retry(struct shoal_watch *watch, const struct shoal_reply *failure)
 {
     const enum rpc_error error = rpc_error_of(bytes_of_string(failure->code));
 
@@ -197,8 +197,8 @@ int shoal_watch_next(struct shoal_watch *watch, int64_t wait_ms, struct shoal_re
         if (r)
             return r;
         note_outage(watch, ret_reply);
-        *ret_changed = !ret_reply->failed && differs(watch, ret_reply);
-        if (*ret_changed || (ret_reply->failed && !outlasts(watch, ret_reply)) ||
+        *ret_changed = !ret_reply->failed && remember_and_compare(watch, ret_reply);
+        if (*ret_changed || (ret_reply->failed && !prepare_retry(watch, ret_reply)) ||
             shoal_now_us() >= until_us)
             return 0;
         if (ret_reply->failed)

@@ -89,7 +89,7 @@ void callers_follow_node(struct callers *callers, uint64_t unix_ms, uint64_t ask
     callers->from_node = true;
 }
 
-void callers_pass(struct callers *callers, uint64_t after_ms, uint64_t now_us)
+void callers_advance_clock(struct callers *callers, uint64_t after_ms, uint64_t now_us)
 {
     const uint64_t unix_us = (after_ms + 1) * 1000;
 

@@ -24,7 +24,8 @@ struct callers {
     /* A node has reported the cluster's time, so `epoch_us` no longer follows this machine's
      * clock. */
     bool from_node;
-    /* A lower bound for `epoch_us` in new ids, which registers have demanded (callers_pass). */
+    /* A lower bound for `epoch_us` in new ids, which registers have demanded
+     * (callers_advance_clock). */
     uint64_t told_epoch_us;
     struct idle_caller **idle; /* a stack for each group; NULL before the first write */
 };
@@ -47,5 +48,5 @@ void callers_follow_node(struct callers *callers, uint64_t unix_ms, uint64_t ask
 
 /* Moves the clock of new ids forward, so that their time is above `after_ms`. That clock stays
  * ahead until callers_trust_clock is called. */
-void callers_pass(struct callers *callers, uint64_t after_ms, uint64_t now_us);
-void callers_trust_clock(struct callers *callers); /* undoes callers_pass */
+void callers_advance_clock(struct callers *callers, uint64_t after_ms, uint64_t now_us);
+void callers_trust_clock(struct callers *callers); /* undoes callers_advance_clock */

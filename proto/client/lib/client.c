@@ -170,7 +170,7 @@ static void take_response(struct client_turn *turn, unsigned index, struct link 
         return;
     }
     if (response->id & DISPATCH_OWN_MSGID) {
-        const struct bytes unfit = health_told_in(response->result);
+        const struct bytes unfit = health_unfit_reason(response->result);
 
         if (unfit.size > 0)
             health_note_unfit(turn, index, unfit);
@@ -184,7 +184,7 @@ static void take_response(struct client_turn *turn, unsigned index, struct link 
             health_take_ping(turn, index, link, response);
         return;
     }
-    pending = dispatch_answered(turn, link, response->id);
+    pending = dispatch_claim_request(turn, link, response->id);
     if (pending)
         dispatch_answer(turn, pending, index, link, response);
 }
@@ -338,7 +338,7 @@ static uint64_t divert(struct client_turn *turn, struct pending *pending)
      * necessary. */
     if (!pick_expects_another(turn, pending) || turn->now_us < due_us)
         return turn->now_us < due_us ? due_us : UINT64_MAX;
-    link_take_off(link, pending->size, pending->waits);
+    link_uncount_request(link, pending->size, pending->waits);
     dispatch_lost(turn, pending, index, "fell silent");
     return UINT64_MAX;
 }
@@ -356,7 +356,7 @@ static uint64_t check_pending(struct client_turn *turn, struct pending *pending)
         link = sent ? endpoints_link(&turn->client->endpoints, pending->link, &index) : NULL;
         dispatch_expired(turn, pending);
         if (link)
-            link_take_off(link, pending->size, pending->waits);
+            link_uncount_request(link, pending->size, pending->waits);
         return UINT64_MAX;
     }
     if (sent && pending_on_register(pending) && !pending->waits) {
@@ -399,7 +399,7 @@ static void tick(struct client_turn *turn)
         client->wake_us = MAX(client->wake_us, turn->now_us + client->pending.capacity / 2);
 }
 
-static void give_level(struct rpc_request *request, enum consistency level)
+static void apply_default_level(struct rpc_request *request, enum consistency level)
 {
     const uint64_t own = RPC_OPTION_CONSISTENCY | RPC_OPTION_N | RPC_OPTION_R | RPC_OPTION_W |
                          RPC_OPTION_PR | RPC_OPTION_PW;
@@ -419,7 +419,7 @@ static void begin(struct client_turn *turn, struct pending *pending)
     struct client *client = turn->client;
 
     if (client->level != CONSISTENCY_NONE)
-        give_level(&pending->request, client->level);
+        apply_default_level(&pending->request, client->level);
     client->layout_wanted |= turn->now_us >= client->refresh_us;
     if (client_under_way(client) == 1) /* no health checks have run while the handle was idle */
         client->look_us = UINT64_MAX;

@@ -249,11 +249,11 @@ __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
     const char *node = index < 0 ? "" : turn->client->endpoints.at[index].address;
     const struct regions *regions = &turn->client->regions;
     const bool no_node = index < 0 && !regions->problem[0] && strcmp(code, "unauthorized") != 0;
-    const char *absent = no_node ? regions_absent(turn->client) : NULL;
+    const char *absent = no_node ? regions_unreachable_name(turn->client) : NULL;
     const enum rpc_reason of_region =
         absent || (index < 0 && regions->problem[0]) ? REASON_REGION : REASON_NONE;
     const struct endpoint *stranger =
-        index < 0 ? endpoints_stranger(&turn->client->endpoints) : NULL;
+        index < 0 ? endpoints_find_other_cluster(&turn->client->endpoints) : NULL;
     enum rpc_reason cause = REASON_NONE;
     char sentence[SENTENCE_SIZE];
     va_list arguments;
@@ -294,10 +294,10 @@ static void fail_hopeless(struct client_turn *turn)
     int index;
     const uint64_t since_us = endpoints_hopeless_since(&turn->client->endpoints, &index);
 
-    if (since_us == 0 || regions_give_hope(&turn->client->regions))
+    if (since_us == 0 || regions_may_find_node(&turn->client->regions))
         return;
     for (pending = pending_at(table, table->waiting.first); pending; pending = next) {
-        const struct endpoint *stranger = endpoints_stranger(&turn->client->endpoints);
+        const struct endpoint *stranger = endpoints_find_other_cluster(&turn->client->endpoints);
         const struct endpoint *last = stranger ? stranger : &turn->client->endpoints.at[index];
 
         next = pending_at(table, pending->next);
@@ -379,7 +379,7 @@ void dispatch_waiting(struct client_turn *turn)
     }
     if (!pending)
         return;
-    regions_await(turn);
+    regions_note_no_link(turn);
     pick_dial_some(turn);
     fail_hopeless(turn);
 }
@@ -454,7 +454,7 @@ static bool others_may_help(const struct pending *pending, enum rpc_error error)
 /* Whether this error is final for a change of a data type. All nodes refuse data types until every
  * member is upgraded, so another node would not help. An increment is repeated only if the error
  * rules out that it was applied. */
-static bool ends_change(const struct pending *pending, enum rpc_error error)
+static bool is_final_for_change(const struct pending *pending, enum rpc_error error)
 {
     return pending->request.method == RPC_CHANGE && pending_sends_write(pending) &&
            (error == RPC_REFUSED || error == RPC_UNKNOWN_METHOD ||
@@ -464,7 +464,7 @@ static bool ends_change(const struct pending *pending, enum rpc_error error)
 /* Returns whether the node expects its trouble to pass soon, as while a register's owners restart,
  * and enough time is left. An attempt with too little time would turn a clear refusal into a
  * timeout. A watch is left out, because it repeats by itself. */
-static bool helps_soon(const struct client_turn *turn, const struct pending *pending)
+static bool retry_will_help_soon(const struct client_turn *turn, const struct pending *pending)
 {
     return pending->reply.retry_after_ms >= 0 && pending->reply.retry_after_ms <= SOON_MS &&
            !pending->waits && turn->now_us + SOON_MARGIN_US < pending->deadline_us;
@@ -474,7 +474,7 @@ static bool helps_soon(const struct client_turn *turn, const struct pending *pen
 static bool try_again(struct client_turn *turn, struct pending *pending, unsigned index,
                       struct link *link, enum rpc_error error)
 {
-    const bool soon = error_rules[error].repeat == ELSEWHERE && helps_soon(turn, pending);
+    const bool soon = error_rules[error].repeat == ELSEWHERE && retry_will_help_soon(turn, pending);
 
     if (pending_sends_write(pending))
         pending->maybe_applied |= error == RPC_UNKNOWN || pending->reply.may_apply == 1;
@@ -491,7 +491,7 @@ static bool try_again(struct client_turn *turn, struct pending *pending, unsigne
         pending->read_repeats += pending->attempts - SOON_ATTEMPTS;
         pending->attempts = SOON_ATTEMPTS;
     }
-    if (!dispatch_may_repeat(turn, pending) || ends_change(pending, error) ||
+    if (!dispatch_may_repeat(turn, pending) || is_final_for_change(pending, error) ||
         (pending->doubt_ends_drop && pending->reply.may_apply == 1))
         return false;
     if (soon || error_rules[error].repeat == AFTER_PAUSE) {
@@ -514,7 +514,7 @@ static bool renew_id(struct client_turn *turn, struct pending *pending, uint64_t
 {
     if (after_ms == 0 || pending->maybe_applied || !pending_writes(pending))
         return false;
-    callers_pass(&turn->client->callers, after_ms, turn->now_us);
+    callers_advance_clock(&turn->client->callers, after_ms, turn->now_us);
     if (pending->once || turn->now_us >= pending->deadline_us)
         return false;
     pending->request.options.set &= ~RPC_OPTION_REQUEST_ID;
@@ -548,13 +548,13 @@ static bool room_for(const struct pending_table *table, size_t size)
            (size <= REPLY_SIZE_LARGE || mem_available(2 * size));
 }
 
-struct pending *dispatch_answered(struct client_turn *turn, struct link *link, uint32_t msgid)
+struct pending *dispatch_claim_request(struct client_turn *turn, struct link *link, uint32_t msgid)
 {
     struct pending *pending = pending_find(&turn->client->pending, msgid);
 
     if (!pending || pending->link != link->id)
         return NULL;
-    link_take_off(link, pending->size, pending->waits);
+    link_uncount_request(link, pending->size, pending->waits);
     return pending;
 }
 
@@ -585,8 +585,8 @@ static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
 /* Fails the request with `timeout` if the node says `not_ready` only because the deadline has
  * passed. The node was merely busy, so later requests do not avoid it. Returns whether the request
  * has ended. */
-static bool end_late(struct client_turn *turn, struct pending *pending, unsigned index,
-                     const struct link *link, const struct rpc_response *response)
+static bool fail_if_too_late(struct client_turn *turn, struct pending *pending, unsigned index,
+                             const struct link *link, const struct rpc_response *response)
 {
     if (rpc_error_of(response->code) != RPC_NOT_READY || !timing_came_late(turn, pending, link))
         return false;
@@ -604,7 +604,7 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
 
     if (client->patience_us && !pending->waits)
         queue_note_haste(turn, pending, link);
-    if (response->failed && end_late(turn, pending, index, link, response))
+    if (response->failed && fail_if_too_late(turn, pending, index, link, response))
         return;
     if (client->regions.count > 1)
         regions_note_answer(turn, pending, link, response);
@@ -622,14 +622,14 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
             queue_note_answer(turn, pending, link, response->result.size);
     }
     if (notes.fitness != FITNESS_FIT)
-        health_note_unfit(turn, index, health_told_in(response->result));
+        health_note_unfit(turn, index, health_unfit_reason(response->result));
     if (notes.fitness == FITNESS_CUT_OFF && !response->failed && ask_fit_node(turn, pending))
         return;
     if (pending->request.method == RPC_CHANGE ? pending_sends_write(pending)
                                               : pending->request.options.typed)
         reply_check_typed(&pending->reply, client->endpoints.at[index].address);
     drops_check_page(pending, &notes, client->endpoints.at[index].address);
-    if (response->failed && timing_await_turn(turn, pending))
+    if (response->failed && timing_await_rate_limit(turn, pending))
         return;
     if (response->failed && pending_on_register(pending)) {
         if (try_register_again(turn, pending, index, link, rpc_error_of(response->code),

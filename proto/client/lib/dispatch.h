@@ -31,7 +31,7 @@ void dispatch_waiting(struct client_turn *turn);
 
 /* Finds the request that awaits the answer with this msgid, and stops counting it as under way on
  * the link. Returns NULL if the request has expired. */
-struct pending *dispatch_answered(struct client_turn *turn, struct link *link, uint32_t msgid);
+struct pending *dispatch_claim_request(struct client_turn *turn, struct link *link, uint32_t msgid);
 /* Ends a request with what the node answered, or has it repeated. */
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
                      struct link *link, const struct rpc_response *response);

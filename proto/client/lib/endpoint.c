@@ -135,12 +135,12 @@ struct link *endpoint_lock_link(const struct endpoints *endpoints, unsigned inde
 
 /* A link with an unanswered probe may be dead, so it gets no more requests, unless the probe is
  * routine. */
-static bool link_answers(const struct link *link)
+static bool link_is_responsive(const struct link *link)
 {
     return link->state == LINK_UP && (!link->probe_us || link->routine_probe);
 }
 
-struct link *endpoint_urgent(const struct endpoints *endpoints, unsigned index)
+struct link *endpoint_urgent_link(const struct endpoints *endpoints, unsigned index)
 {
     const struct endpoint *endpoint = &endpoints->at[index];
     struct link *best = NULL;
@@ -149,7 +149,7 @@ struct link *endpoint_urgent(const struct endpoints *endpoints, unsigned index)
         struct link *link = &endpoint->links[lane];
         const unsigned load = link->under_way - link->waits;
 
-        if (!link_answers(link) || link->retired || load >= ENDPOINT_URGENT_MAX)
+        if (!link_is_responsive(link) || link->retired || load >= ENDPOINT_URGENT_MAX)
             continue;
         if (load == 0)
             return link;
@@ -161,12 +161,12 @@ struct link *endpoint_urgent(const struct endpoints *endpoints, unsigned index)
 
 bool link_is_ready(const struct link *link)
 {
-    return link_answers(link) &&
+    return link_is_responsive(link) &&
            link->under_way - link->waits < MIN(link->under_way_max, link->quarters_max / 4) &&
            link->under_way_bytes < ENDPOINT_PIPELINE_BYTES_MAX;
 }
 
-struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index)
+struct link *endpoint_ready_link(const struct endpoints *endpoints, unsigned index)
 {
     const struct endpoint *endpoint = &endpoints->at[index];
     struct link *best = NULL;
@@ -197,7 +197,7 @@ static bool endpoint_dialling(const struct endpoints *endpoints, unsigned index)
     return false;
 }
 
-bool endpoint_open(const struct endpoints *endpoints, unsigned index)
+bool endpoint_has_link(const struct endpoints *endpoints, unsigned index)
 {
     const struct endpoint *endpoint = &endpoints->at[index];
 
@@ -213,10 +213,10 @@ bool endpoint_hopeless(const struct endpoints *endpoints, unsigned index)
     const struct endpoint *endpoint = &endpoints->at[index];
 
     return endpoint->failures >= ENDPOINT_ROUNDS * MAX(endpoint->addresses, 1U) &&
-           !endpoint_open(endpoints, index);
+           !endpoint_has_link(endpoints, index);
 }
 
-static bool tells_more(const struct endpoint *a, const struct endpoint *b)
+static bool explains_failure_better(const struct endpoint *a, const struct endpoint *b)
 {
     return a->unauthorized != b->unauthorized ? a->unauthorized : a->failed_us > b->failed_us;
 }
@@ -234,7 +234,7 @@ uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_in
         if (!endpoint_hopeless(endpoints, i))
             return 0;
         since_us = MIN(since_us, endpoint->failed_us);
-        if (*ret_index < 0 || tells_more(endpoint, &endpoints->at[*ret_index]))
+        if (*ret_index < 0 || explains_failure_better(endpoint, &endpoints->at[*ret_index]))
             *ret_index = (int)i;
     }
     return *ret_index < 0 ? 0 : since_us;
@@ -242,7 +242,7 @@ uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_in
 
 /* It takes a majority, because a few nodes of another cluster may merely have taken over the
  * addresses of stopped members. */
-const struct endpoint *endpoints_stranger(const struct endpoints *endpoints)
+const struct endpoint *endpoints_find_other_cluster(const struct endpoints *endpoints)
 {
     const struct endpoint *found = NULL;
     unsigned known = 0, strangers = 0;
@@ -259,7 +259,8 @@ const struct endpoint *endpoints_stranger(const struct endpoints *endpoints)
     return 2 * strangers > known ? found : NULL;
 }
 
-struct link *endpoint_spare(const struct endpoints *endpoints, unsigned index, uint64_t now_us)
+struct link *endpoint_link_to_dial(const struct endpoints *endpoints, unsigned index,
+                                   uint64_t now_us)
 {
     const struct endpoint *endpoint = &endpoints->at[index];
     struct link *spare = NULL;
@@ -293,7 +294,7 @@ void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, u
                           .out_size_max = ENDPOINT_OUTPUT_SIZE};
 }
 
-void link_take_off(struct link *link, uint64_t size, bool waits)
+void link_uncount_request(struct link *link, uint64_t size, bool waits)
 {
     assert(link->under_way > 0);
     link->under_way--;

@@ -134,7 +134,7 @@ struct node_health {
     uint64_t recovered_us;
 };
 
-static inline bool health_ails(const struct node_health *health)
+static inline bool health_is_unfit_or_slow(const struct node_health *health)
 {
     return health->unfit || health->slow;
 }
@@ -190,19 +190,20 @@ void endpoint_forget(struct endpoints *endpoints, unsigned index); /* its links 
 struct link *endpoints_link(const struct endpoints *endpoints, uint64_t id, unsigned *ret_index);
 
 /* Returns the node's least busy link that is up and has room, or NULL. */
-struct link *endpoint_ready(const struct endpoints *endpoints, unsigned index);
+struct link *endpoint_ready_link(const struct endpoints *endpoints, unsigned index);
 /* Returns a link to the node for a lock's request, or NULL. It prefers an idle link, then the link
  * that is reserved for locks, and otherwise takes even a full one. */
-struct link *endpoint_urgent(const struct endpoints *endpoints, unsigned index);
+struct link *endpoint_urgent_link(const struct endpoints *endpoints, unsigned index);
 struct link *endpoint_lock_link(const struct endpoints *endpoints, unsigned index);
 /* Whether the link is up and may have one more request under way. Its output may still be full. */
 bool link_is_ready(const struct link *link);
 /* Returns an unused link of the node that should be dialled now. Returns NULL if the node has an
  * idle link, is being dialled already, or has failed recently. */
-struct link *endpoint_spare(const struct endpoints *endpoints, unsigned index, uint64_t now_us);
+struct link *endpoint_link_to_dial(const struct endpoints *endpoints, unsigned index,
+                                   uint64_t now_us);
 
 /* Whether the node has a link that is up or being set up. The link for locks does not count. */
-bool endpoint_open(const struct endpoints *endpoints, unsigned index);
+bool endpoint_has_link(const struct endpoints *endpoints, unsigned index);
 /* Whether the node has no link, and each of its addresses has failed ENDPOINT_ROUNDS times. */
 bool endpoint_hopeless(const struct endpoints *endpoints, unsigned index);
 /* If all nodes are hopeless (endpoint_hopeless), returns the earliest of their `failed_us`.
@@ -210,7 +211,7 @@ bool endpoint_hopeless(const struct endpoints *endpoints, unsigned index);
  * failed last. */
 uint64_t endpoints_hopeless_since(const struct endpoints *endpoints, int *ret_index);
 /* If most known nodes belong to another cluster, returns one of them. Otherwise returns NULL. */
-const struct endpoint *endpoints_stranger(const struct endpoints *endpoints);
+const struct endpoint *endpoints_find_other_cluster(const struct endpoints *endpoints);
 
 static inline bool link_is_full(const struct link *link)
 {
@@ -226,7 +227,7 @@ static inline unsigned link_slot(uint64_t id)
 void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, uint64_t now_us);
 void link_reset(struct link *link); /* frees its buffers, and sets it to LINK_NONE */
 /* Stops counting one request as under way on the link. */
-void link_take_off(struct link *link, uint64_t size, bool waits);
+void link_uncount_request(struct link *link, uint64_t size, bool waits);
 
 /* Returns the time that is added to waits for a node to allow for its distance: two round trips. */
 static inline uint64_t endpoint_far_us(const struct endpoint *endpoint)

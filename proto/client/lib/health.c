@@ -18,7 +18,7 @@ enum {
     BULK_US_MAX = 1000 * 1000,
 };
 
-struct bytes health_told_in(struct bytes map)
+struct bytes health_unfit_reason(struct bytes map)
 {
     struct reader reader = {.rest = map};
     struct packed head;
@@ -38,7 +38,7 @@ struct bytes health_told_in(struct bytes map)
 struct shoal_bytes shoal_unfit_of(const struct shoal_reply *reply)
 {
     const struct shoal_bytes result = reply ? reply->result : shoal_view(NULL, 0);
-    const struct bytes word = health_told_in(bytes_of(result.data, result.size));
+    const struct bytes word = health_unfit_reason(bytes_of(result.data, result.size));
 
     return shoal_view(word.data, word.size);
 }
@@ -47,14 +47,14 @@ static void begin_avoiding(struct client_turn *turn, struct node_health *health)
 {
     const bool relapse = health->recovered_us && turn->now_us < health->recovered_us + RELAPSE_US;
 
-    if (health_ails(health))
+    if (health_is_unfit_or_slow(health))
         return;
     health->pause_us = relapse ? MIN(2 * health->pause_us, (uint64_t)PAUSE_US_MAX) : PAUSE_US;
     health->ping_us = turn->now_us + health->pause_us;
     turn->client->ping_us = MIN(turn->client->ping_us, health->ping_us);
 }
 
-static void take_word(struct node_health *health, struct bytes word)
+static void set_unfit_reason(struct node_health *health, struct bytes word)
 {
     health->unfit = word.size > 0;
     health->cut_off = bytes_equal(word, bytes_of_string("cut_off"));
@@ -67,7 +67,7 @@ void health_note_unfit(struct client_turn *turn, unsigned index, struct bytes wo
     if (!turn->client->routing)
         return;
     begin_avoiding(turn, health);
-    take_word(health, word);
+    set_unfit_reason(health, word);
     health_limit_avoiding(turn->client);
 }
 
@@ -89,7 +89,7 @@ static struct census take_census(const struct client *client)
             continue;
         census.all++;
         census.unfit += endpoint->health.unfit;
-        census.ailing += health_ails(&endpoint->health);
+        census.ailing += health_is_unfit_or_slow(&endpoint->health);
         slow += endpoint->health.slow;
     }
     if (2 * census.unfit > census.all)
@@ -173,7 +173,7 @@ static void ping(struct client_turn *turn, struct link *link, enum link_ping pur
 
 /* Whether one more node may be marked as slow, without more than half of the nodes being avoided.
  * If most nodes are late, the cluster is busy, and avoiding them would only overload the rest. */
-static bool may_be_slow(const struct client *client, const struct node_health *health)
+static bool may_mark_slow(const struct client *client, const struct node_health *health)
 {
     const struct census census = take_census(client);
 
@@ -192,7 +192,7 @@ static bool look_at(struct client_turn *turn, struct endpoint *endpoint, struct 
         link->late = false;
     } else if (link->ping == LINK_PING_CHECK) {
         if (++link->looks >= LATE_LOOKS + far_us(endpoint) / HEALTH_LOOK_US &&
-            may_be_slow(turn->client, health)) {
+            may_mark_slow(turn->client, health)) {
             begin_avoiding(turn, health);
             health->slow = true;
             health->quick_pings = 0;
@@ -232,10 +232,10 @@ void health_ping_avoided(struct client_turn *turn)
     for (unsigned i = 0; i < endpoints->count; i++) {
         struct node_health *health = &endpoints->at[i].health;
 
-        if (!health_ails(health))
+        if (!health_is_unfit_or_slow(health))
             continue;
         if (turn->now_us >= health->ping_us) {
-            struct link *link = endpoint_ready(endpoints, i);
+            struct link *link = endpoint_ready_link(endpoints, i);
 
             health->ping_us = turn->now_us + (health->unfit ? UNFIT_PING_US : PING_US);
             if (!link && endpoints->at[i].cause != REASON_REGION)
@@ -256,11 +256,11 @@ void health_take_ping(struct client_turn *turn, unsigned index, struct link *lin
     const bool quick = turn->now_us <= link->ping_us + HEALTH_LOOK_US + far_us(endpoint);
 
     link->ping = LINK_PING_NONE;
-    if (!asked || response->failed || !health_ails(health))
+    if (!asked || response->failed || !health_is_unfit_or_slow(health))
         return;
-    take_word(health, health_told_in(response->result));
+    set_unfit_reason(health, health_unfit_reason(response->result));
     health->quick_pings = quick ? health->quick_pings + 1 : 0;
     health->slow &= health->quick_pings < QUICK_PINGS;
-    if (!health_ails(health))
+    if (!health_is_unfit_or_slow(health))
         health->recovered_us = turn->now_us;
 }

@@ -18,7 +18,7 @@ enum {
 
 /* Returns the reason for which an answer's node calls itself unfit, or an empty view if it is fit.
  * `map` is a packed result, or the details of an error. */
-struct bytes health_told_in(struct bytes map);
+struct bytes health_unfit_reason(struct bytes map);
 /* Records that a node has called itself unfit. `word` is its reason. */
 void health_note_unfit(struct client_turn *turn, unsigned index, struct bytes word);
 

@@ -26,7 +26,7 @@ static void dial_link(struct client_turn *turn, unsigned index, struct link *lin
 
 static bool dial(struct client_turn *turn, unsigned index)
 {
-    struct link *link = endpoint_spare(&turn->client->endpoints, index, turn->now_us);
+    struct link *link = endpoint_link_to_dial(&turn->client->endpoints, index, turn->now_us);
 
     if (link)
         dial_link(turn, index, link);
@@ -52,8 +52,8 @@ static void prepare_for_locks(struct client_turn *turn, const struct link *link,
 static struct link *ready_for(const struct client *client, const struct pending *pending,
                               unsigned index)
 {
-    return pending->urgent ? endpoint_urgent(&client->endpoints, index)
-                           : endpoint_ready(&client->endpoints, index);
+    return pending->urgent ? endpoint_urgent_link(&client->endpoints, index)
+                           : endpoint_ready_link(&client->endpoints, index);
 }
 
 void pick_dial(struct client_turn *turn, unsigned index)
@@ -63,7 +63,8 @@ void pick_dial(struct client_turn *turn, unsigned index)
 
 /* Returns a link to the node that is ready now, or NULL. If there is none or it is busy, a further
  * one is dialled. */
-static struct link *use(struct client_turn *turn, const struct pending *pending, unsigned index)
+static struct link *ready_link_or_dial(struct client_turn *turn, const struct pending *pending,
+                                       unsigned index)
 {
     struct link *link = ready_for(turn->client, pending, index);
 
@@ -138,7 +139,8 @@ static bool is_bulk(const struct client *client, const struct pending *pending)
 
 /* Whether the node is likely to be ready soon: its first link was dialled just now, it has not
  * failed, and it is not avoided. For a request in a large batch, an older dial counts too. */
-static bool is_coming(const struct client_turn *turn, const struct pending *pending, unsigned index)
+static bool is_about_to_connect(const struct client_turn *turn, const struct pending *pending,
+                                unsigned index)
 {
     const struct endpoint *endpoint = &turn->client->endpoints.at[index];
 
@@ -153,7 +155,7 @@ static bool is_coming(const struct client_turn *turn, const struct pending *pend
 /* Whether the request may still wait for a better node than those that are ready. It may spend a
  * quarter of its timeout on that. The time counts from its submission, because requests also wait
  * behind each other. */
-static bool is_patient(struct client_turn *turn, struct pending *pending)
+static bool may_wait_for_better(struct client_turn *turn, struct pending *pending)
 {
     uint64_t until_us = pending->submitted_us + (pending->deadline_us - pending->submitted_us) / 4;
 
@@ -258,13 +260,13 @@ static struct link *pick_owner(struct client_turn *turn, struct pending *pending
             link = owners->in_turn ? pick_open_batch(turn, pending, owners, choice, lowest)
                                    : gather_open_link(&turn->client->endpoints, index);
         }
-        if (link || (link = use(turn, pending, index)))
+        if (link || (link = ready_link_or_dial(turn, pending, index)))
             return link;
         /* A batched request waits for its owner's connection. Otherwise one node would get the
          * batches of all owners, for which it may have no room, and would have to forward them. */
-        owners->awaited =
-            (pending->batched && is_coming(turn, pending, index) && is_patient(turn, pending)) ||
-            queue_expects_room(turn, index);
+        owners->awaited = (pending->batched && is_about_to_connect(turn, pending, index) &&
+                           may_wait_for_better(turn, pending)) ||
+                          queue_expects_room(turn, index);
         if (owners->awaited)
             return NULL;
     }
@@ -287,7 +289,8 @@ static struct link *pick_any(struct client_turn *turn, const struct pending *pen
         if (rank >= lowest)
             continue;
         /* Without routing the named nodes take turns, so all of them are wanted. */
-        link = client->routing ? ready_for(client, pending, index) : use(turn, pending, index);
+        link = client->routing ? ready_for(client, pending, index)
+                               : ready_link_or_dial(turn, pending, index);
         if (link) {
             best = link;
             lowest = rank;
@@ -311,9 +314,9 @@ static bool expects_better(struct client_turn *turn, const struct pending *pendi
             health_avoids(turn->client, &endpoint->health) ||
             !eligible(turn->client, pending, (int)i, CHOOSE_FIT))
             continue;
-        if (untried++ < CLIENT_DIALS_MAX && !endpoint_open(endpoints, i))
+        if (untried++ < CLIENT_DIALS_MAX && !endpoint_has_link(endpoints, i))
             (void)dial(turn, i);
-        expects |= is_coming(turn, pending, i);
+        expects |= is_about_to_connect(turn, pending, i);
     }
     return expects;
 }
@@ -336,9 +339,9 @@ static bool awaits_better(struct client_turn *turn, struct pending *pending,
     const struct node_health *health = health_of(turn->client, link);
 
     if (!is_unfit_for(turn->client, pending, health) && !health_avoids_slow(turn->client, health))
-        return pending->batched && expects_layout(turn, link) && is_patient(turn, pending);
+        return pending->batched && expects_layout(turn, link) && may_wait_for_better(turn, pending);
     return (expects_better(turn, pending) || expects_layout(turn, link)) &&
-           is_patient(turn, pending);
+           may_wait_for_better(turn, pending);
 }
 
 struct link *pick_link(struct client_turn *turn, struct pending *pending)
@@ -377,7 +380,7 @@ bool pick_expects_another(struct client_turn *turn, const struct pending *pendin
     for (unsigned i = 0; i < endpoints->count; i++) {
         if (endpoints->at[i].failures == 0 &&
             eligible(turn->client, pending, (int)i, CHOOSE_UNTRIED) &&
-            (endpoint_open(endpoints, i) || dial(turn, i)))
+            (endpoint_has_link(endpoints, i) || dial(turn, i)))
             return true;
     }
     return false;

@@ -21,7 +21,7 @@ static void ask(struct client_turn *turn, struct link *link)
 static bool has_fit_link(const struct endpoints *endpoints)
 {
     for (unsigned i = 0; i < endpoints->count; i++) {
-        if (!endpoints->at[i].health.unfit && endpoint_ready(endpoints, i))
+        if (!endpoints->at[i].health.unfit && endpoint_ready_link(endpoints, i))
             return true;
     }
     return false;
@@ -36,7 +36,7 @@ void refresh_ask(struct client_turn *turn)
     /* Nodes take turns: one that is silent or cut off must not be the only source. */
     for (unsigned i = 0; i < client->endpoints.count && turn->now_us >= client->layout_us; i++) {
         const unsigned index = client->layout_turn++ % client->endpoints.count;
-        struct link *link = endpoint_ready(&client->endpoints, index);
+        struct link *link = endpoint_ready_link(&client->endpoints, index);
 
         if (!link || link->layout_asked ||
             (client->endpoints.at[index].health.unfit && has_fit_link(&client->endpoints)))
@@ -96,7 +96,7 @@ void refresh_answer(struct client_turn *turn, struct link *link,
     CLEANUP(route_fini) struct route route = {0};
     struct client *client = turn->client;
     const bool asked = link->layout_asked;
-    const bool from_unfit = health_told_in(response->result).size > 0;
+    const bool from_unfit = health_unfit_reason(response->result).size > 0;
 
     link->layout_asked = false;
     if (!asked || response->failed || route_decode_for(&route, response->result, client->zone))

@@ -61,8 +61,8 @@ static void fill_details(struct shoal_reply *reply, const msgpack_object *detail
 }
 
 /* Translates a view into the response to a view of the same bytes in the reply's copy. */
-static struct shoal_bytes copied(const struct shoal_reply *reply, struct bytes result,
-                                 struct bytes view)
+static struct shoal_bytes view_in_copy(const struct shoal_reply *reply, struct bytes result,
+                                       struct bytes view)
 {
     const uint8_t *copy = reply->result.data;
 
@@ -191,8 +191,9 @@ static void fill_values(struct shoal_reply *reply, struct bytes result, const st
 
     for (unsigned i = 0; i < parts->value_count; i++) {
         if (read_value(&parts->values->via.array.ptr[i], parts->head, &value))
-            reply->values[reply->value_count++] =
-                parts->head ? (struct shoal_bytes){NULL, value.size} : copied(reply, result, value);
+            reply->values[reply->value_count++] = parts->head
+                                                      ? (struct shoal_bytes){NULL, value.size}
+                                                      : view_in_copy(reply, result, value);
     }
 }
 
@@ -221,7 +222,7 @@ static void fill_result(struct shoal_reply *reply, struct bytes bytes, const msg
     const struct bytes encoded = find_text(result, "context");
 
     if (encoded.size > 0)
-        reply->context = copied(reply, bytes, encoded);
+        reply->context = view_in_copy(reply, bytes, encoded);
     reply->siblings = find_count(result, "siblings");
     fill_counts(reply, answers ? answers : unpack_find(result, "acks"));
 }

@@ -146,7 +146,7 @@ void timing_note_timestamp(struct client *client, const struct pending *pending,
         client->timestamp_us = timestamp_us;
 }
 
-bool timing_await_turn(struct client_turn *turn, struct pending *pending)
+bool timing_await_rate_limit(struct client_turn *turn, struct pending *pending)
 {
     /* A pause must leave TURN_MARGIN_US before the deadline, for the attempt itself. */
     enum { TURN_MS_MAX = 86400000, TURN_MARGIN_US = 50 * 1000 };

@@ -37,4 +37,4 @@ void timing_note_timestamp(struct client *client, const struct pending *pending,
 
 /* Call it after an error. If the token has exceeded its rate limit, it pauses the request for the
  * time that the node has named, and returns true. The refused attempt is not counted then. */
-bool timing_await_turn(struct client_turn *turn, struct pending *pending);
+bool timing_await_rate_limit(struct client_turn *turn, struct pending *pending);

@@ -42,7 +42,7 @@ struct link *gather_open_link(const struct endpoints *endpoints, unsigned index)
     return NULL;
 }
 
-static bool joins(const struct link *link, const struct rpc_request *request)
+static bool fits_open_batch(const struct link *link, const struct rpc_request *request)
 {
     const struct link_batch *batch = &link->batch;
     const uint32_t timeout_ms = request->options.timeout_ms;
@@ -119,7 +119,7 @@ void gather_write(struct client_turn *turn, struct link *link, const struct rpc_
         dispatch_write(turn, link, request);
         return;
     }
-    if (!joins(link, request))
+    if (!fits_open_batch(link, request))
         open_batch(turn, link, request);
     add_key(link, request);
     health_note_bulk(link, HEALTH_BATCH_KEY_SIZE, turn->now_us);
@@ -155,7 +155,7 @@ static bool had_no_room(const struct rpc_response *response)
 static void take_result(struct client_turn *turn, unsigned index, struct link *link,
                         const struct rpc_response *response)
 {
-    struct pending *pending = dispatch_answered(turn, link, response->id);
+    struct pending *pending = dispatch_claim_request(turn, link, response->id);
 
     if (!pending)
         return;
@@ -192,7 +192,7 @@ void gather_answer(struct client_turn *turn, unsigned index, struct link *link,
     const unsigned count = take_msgids(link, response->id, msgids);
     struct rpc_response part = *response; /* the error of a whole batch is that of each key */
     const struct bytes unfit =
-        response->failed ? bytes_of(NULL, 0) : health_told_in(response->result);
+        response->failed ? bytes_of(NULL, 0) : health_unfit_reason(response->result);
     CLEANUP(buffer_fini) struct buffer copy = {0};
     struct reader results = {0};
     bool valid = response->failed || rpc_batch_open_results(response->result, count, &results);

@@ -136,7 +136,7 @@ static void await_release(struct lease *lease, uint64_t rival, uint64_t now_us)
 }
 
 /* Handles an answer which shows that the register does not name this holder. */
-static void found_gone(struct lease *lease, const struct lease_answer *answer, uint64_t now_us)
+static void note_not_holder(struct lease *lease, const struct lease_answer *answer, uint64_t now_us)
 {
     if (lease->state == SHOAL_LOCK_WAITING && lease->version && now_us >= end_us(lease))
         lease->too_short =
@@ -158,7 +158,8 @@ static void found_gone(struct lease *lease, const struct lease_answer *answer, u
 /* Handles the answer to a get that has waited for the other holder's release. A node before 0.3
  * answers at once, and so is polled. After a failure the lease tries a put, whose outcome shows
  * whether further waiting can help. */
-static void watched(struct lease *lease, const struct lease_answer *answer, uint64_t now_us)
+static void take_wait_answer(struct lease *lease, const struct lease_answer *answer,
+                             uint64_t now_us)
 {
     const uint64_t before = lease->rival;
 
@@ -208,7 +209,7 @@ void lease_answer(struct lease *lease, const struct lease_answer *answer, uint64
     if (answer->outcome == LEASE_DONE)
         lease->rival = 0;
     if (lease->rival)
-        watched(lease, answer, now_us);
+        take_wait_answer(lease, answer, now_us);
     else if (answer->outcome == LEASE_DONE)
         succeeded(lease, method, answer->version, now_us);
     else if (answer->outcome >= LEASE_TROUBLE)
@@ -216,7 +217,7 @@ void lease_answer(struct lease *lease, const struct lease_answer *answer, uint64
     else if (lease->in_doubt && method != SHOAL_REGISTER_GET)
         lease->must_read = true; /* the conflict may be with its own late write */
     else
-        found_gone(lease, answer, now_us);
+        note_not_holder(lease, answer, now_us);
     skip_needless_release(lease);
 }
 

@@ -115,7 +115,7 @@ static void add_active_addresses(struct client *client, bool afresh)
 
 /* Makes another region the active one. Requests that are under way keep their links, because an
  * increment cannot be repeated. */
-static void enter(struct client_turn *turn, unsigned active)
+static void switch_region(struct client_turn *turn, unsigned active)
 {
     struct client *client = turn->client;
     struct regions *regions = &client->regions;
@@ -156,7 +156,7 @@ static void choose_home(struct client_turn *turn)
 
         if (endpoint->region[0]) {
             memcpy(regions->allowed[0].name, endpoint->region, SHOAL_REGION_SIZE);
-            enter(turn, 0);
+            switch_region(turn, 0);
             return;
         }
         if (endpoint->seed && endpoint->failures == 0 && turn->now_us < regions->choose_us)
@@ -221,7 +221,7 @@ static void note_home_answer(struct client_turn *turn)
     if (!regions->home_since_us)
         regions->home_since_us = turn->now_us;
     if (turn->now_us >= regions->home_since_us + REGIONS_RETURN_US)
-        enter(turn, 0);
+        switch_region(turn, 0);
 }
 
 static struct endpoint *endpoint_of(const struct client *client, const struct link *link)
@@ -281,7 +281,7 @@ void regions_refuse(const struct client *client, struct link *link)
                    endpoint_of(client, link)->region, why, active);
 }
 
-const char *regions_absent(const struct client *client)
+const char *regions_unreachable_name(const struct client *client)
 {
     const char *active = active_name(&client->regions);
     bool others = false;
@@ -374,7 +374,7 @@ static unsigned next_region(const struct regions *regions)
     return regions->active;
 }
 
-bool regions_give_hope(const struct regions *regions)
+bool regions_may_find_node(const struct regions *regions)
 {
     return is_chosen(regions) ? next_region(regions) != regions->active : regions->choose_us != 0;
 }
@@ -391,7 +391,7 @@ void regions_note_loss(struct client_turn *turn)
 
 /* Records that no node of the active region could take a request, and fails over if that has lasted
  * long enough. */
-static void miss(struct client_turn *turn)
+static void note_no_usable_node(struct client_turn *turn)
 {
     struct regions *regions = &turn->client->regions;
 
@@ -403,7 +403,7 @@ static void miss(struct client_turn *turn)
     if (turn->now_us < regions->leave_us)
         dispatch_wake(turn->client, MIN(regions->leave_us, turn->now_us + LOOK_US));
     else if (next_region(regions) != regions->active)
-        enter(turn, next_region(regions));
+        switch_region(turn, next_region(regions));
 }
 
 static bool any_link_up(const struct endpoints *endpoints)
@@ -419,14 +419,14 @@ static bool any_link_up(const struct endpoints *endpoints)
     return false;
 }
 
-void regions_await(struct client_turn *turn)
+void regions_note_no_link(struct client_turn *turn)
 {
     const struct regions *regions = &turn->client->regions;
 
     if (!is_chosen(regions) && regions->choose_us)
         choose_home(turn);
     if (regions->count > 1 && !any_link_up(&turn->client->endpoints))
-        miss(turn);
+        note_no_usable_node(turn);
 }
 
 void regions_note_answer(struct client_turn *turn, struct pending *pending, const struct link *link,
@@ -441,12 +441,12 @@ void regions_note_answer(struct client_turn *turn, struct pending *pending, cons
         return;
     }
     /* This attempt is not counted, so that the request survives until the failover. */
-    if (regions_give_hope(regions) && pending->attempts > UNREADY_ATTEMPTS_MAX) {
+    if (regions_may_find_node(regions) && pending->attempts > UNREADY_ATTEMPTS_MAX) {
         pending->attempts--;
         pending->read_repeats++;
     }
     if (!link->retired)
-        miss(turn);
+        note_no_usable_node(turn);
 }
 
 void regions_probe(struct client_turn *turn)

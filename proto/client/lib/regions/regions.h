@@ -20,7 +20,7 @@ bool regions_admit(const struct client *client, const struct link *link);
 void regions_refuse(const struct client *client, struct link *link);
 /* Returns the name of the active region if only nodes of other regions answer, and otherwise
  * NULL. */
-const char *regions_absent(const struct client *client);
+const char *regions_unreachable_name(const struct client *client);
 /* Whether a node that is not admitted is worth asking for the addresses of the regions. */
 bool regions_want_addresses(const struct client *client, const struct link *link);
 /* Stores the regions' addresses from an answer to `layout`. Returns true if it is the layout of the
@@ -29,7 +29,7 @@ bool regions_note_layout(struct client *client, const struct link *link, struct 
 
 /* Call it when a request waits and no link is ready. It may choose the home region, or fail
  * over. */
-void regions_await(struct client_turn *turn);
+void regions_note_no_link(struct client_turn *turn);
 /* Call it when a request's link has broken. It starts the timer for failover, unless that is
  * running. */
 void regions_note_loss(struct client_turn *turn);
@@ -38,7 +38,7 @@ void regions_note_loss(struct client_turn *turn);
 void regions_note_answer(struct client_turn *turn, struct pending *pending, const struct link *link,
                          const struct rpc_response *response);
 /* Whether a request may still find a node, although all known ones have failed. */
-bool regions_give_hope(const struct regions *regions);
+bool regions_may_find_node(const struct regions *regions);
 /* Greets a node of the home region from time to time, while another region is active. */
 void regions_probe(struct client_turn *turn);
 /* Closes the links to a former region whose requests have all been answered. */
