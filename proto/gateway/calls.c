@@ -174,7 +174,7 @@ void calls_end_due(struct gateway *gateway)
 uint64_t gateway_wake_us(const struct gateway *gateway)
 {
     if (!TAILQ_EMPTY(&gateway->due) || !STAILQ_EMPTY(&gateway->refusals) ||
-        redis_turns_wait(gateway))
+        redis_has_waiting_turns(gateway))
         return 0;
     return MIN(budget_wake_us(gateway), STAILQ_EMPTY(&gateway->pauses)
                                             ? UINT64_MAX

@@ -93,7 +93,7 @@ bool budget_is_pressed(const struct gateway *gateway);
 bool budget_holds_much(const struct gateway_connection *connection);
 struct gateway_connection *budget_victim(const struct gateway *gateway);
 /* Whether any Redis scripts wait for the next round of the event loop (redis/turn.c). */
-bool redis_turns_wait(const struct gateway *gateway);
+bool redis_has_waiting_turns(const struct gateway *gateway);
 void redis_turns_resume(struct gateway *gateway);
 void redis_scripts_free(struct gateway *gateway);
 void calls_end_due(struct gateway *gateway);

@@ -92,7 +92,7 @@ void tenants_leave(struct gateway_connection *connection)
 
 /* Attaches the connection to the tenant of this token, which is created if necessary. The search
  * compares digests, so that its duration reveals nothing about other tenants' tokens. */
-static bool join(struct gateway_connection *connection, struct bytes token)
+static bool join_tenant(struct gateway_connection *connection, struct bytes token)
 {
     struct gateway *gateway = connection->gateway;
     uint8_t digest[AUTH_DIGEST_SIZE] = {0};
@@ -123,7 +123,7 @@ enum gateway_login gateway_login(struct gateway_connection *connection, struct b
         return GATEWAY_LOGIN_OK;
     if (token.size > AUTH_TOKEN_SIZE_MAX || memchr(token.data, 0, token.size))
         return GATEWAY_LOGIN_MALFORMED;
-    return join(connection, token) ? GATEWAY_LOGIN_OK : GATEWAY_LOGIN_FULL;
+    return join_tenant(connection, token) ? GATEWAY_LOGIN_OK : GATEWAY_LOGIN_FULL;
 }
 
 bool gateway_token_is_proven(const struct gateway_connection *connection)
@@ -146,7 +146,7 @@ struct shoal *gateway_handle(struct gateway_connection *connection)
 {
     if (connection->gateway->needs_guard && !connection->gateway->guarded)
         return NULL;
-    if (!connection->tenant && !join(connection, bytes_of(NULL, 0)))
+    if (!connection->tenant && !join_tenant(connection, bytes_of(NULL, 0)))
         return NULL;
     return tenants_lack_token(connection) ? NULL : connection->tenant->shoal;
 }

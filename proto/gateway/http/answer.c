@@ -219,7 +219,7 @@ bool http_refuse(struct http_request *request, unsigned status, const char *code
 json_t *http_json_failure(const struct http_request *request, const struct shoal_reply *reply)
 {
     char id[2 * SHOAL_REQUEST_ID_SIZE + 1], message[HTTP_MESSAGE_SIZE];
-    const bool for_key = http_explain_key(request, reply, message);
+    const bool for_key = http_explain_key_refusal(request, reply, message);
     const bool may_apply = http_may_apply(request, reply);
     json_t *json = http_json_error(reply->code, for_key ? message : reply->message);
 
@@ -256,7 +256,7 @@ static unsigned status_of(const struct http_request *request, const struct shoal
     struct shoal_bytes details = reply->result;
     char message[HTTP_MESSAGE_SIZE];
 
-    if (http_explain_key(request, reply, message))
+    if (http_explain_key_refusal(request, reply, message))
         return 422; /* no 504, because another repeat would not help */
     if (strcmp(reply->code, "unauthorized") == 0) {
         const bool known = wanted_read(&details, &needs, 1) && needs.found &&
@@ -265,7 +265,7 @@ static unsigned status_of(const struct http_request *request, const struct shoal
         return known ? 403 : 401;
     }
     for (unsigned i = 0; i < ARRAY_SIZE(rows); i++) {
-        if (http_lists(rows[i].codes, bytes_of_string(reply->code)))
+        if (http_words_contain(rows[i].codes, bytes_of_string(reply->code)))
             return rows[i].status;
     }
     return 502;

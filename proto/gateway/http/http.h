@@ -108,7 +108,7 @@ static inline struct http_request *http_request_of(struct gateway_call *call)
     return CONTAINER_OF(call, struct http_request, call);
 }
 
-static inline bool http_is_named(const struct http_request *request)
+static inline bool http_has_idempotency_key(const struct http_request *request)
 {
     return request->options.plain.set & SHOAL_OPTION_REQUEST_ID;
 }
@@ -166,11 +166,11 @@ uint64_t http_change_mask(const struct shoal_change_request *change);
 void http_toggle_id(uint64_t mask, uint8_t id[static SHOAL_REQUEST_ID_SIZE]);
 MUST_CHECK bool http_read_idempotency_key(struct http_request *request, struct bytes text);
 bool http_may_apply(const struct http_request *request, const struct shoal_reply *reply);
-/* http_explain_key returns whether a register has refused the write because the time in its
+/* http_explain_key_refusal returns whether a register has refused the write because the time in its
  * Idempotency-Key is too old or too far ahead. If so, it writes the message for the client. */
 enum { HTTP_MESSAGE_SIZE = 512 };
-bool http_explain_key(const struct http_request *request, const struct shoal_reply *reply,
-                      char ret_message[static HTTP_MESSAGE_SIZE]);
+bool http_explain_key_refusal(const struct http_request *request, const struct shoal_reply *reply,
+                              char ret_message[static HTTP_MESSAGE_SIZE]);
 
 /* query.c. `accepted` lists the parameters and headers that the route allows, with a space before
  * and after each name. */
@@ -225,7 +225,7 @@ MUST_CHECK bool http_read_integer(struct http_request *request, const json_t *js
 /* Puts the object's member `context`, if it has one, into the options. */
 MUST_CHECK bool http_read_context(struct http_request *request, json_t *object,
                                   struct shoal_options *options);
-bool http_lists(const char *words, struct bytes word);
+bool http_words_contain(const char *words, struct bytes word);
 json_t *http_json_bytes(struct shoal_bytes bytes);
 json_t *http_json_count(int64_t count);
 void http_set_number(json_t *object, const char *name, uint64_t number);

@@ -11,7 +11,7 @@
 enum { VALUES_MAX = 1 << 16 }; /* the most JSON values in a body */
 enum { VALUE_OVERHEAD = 128 }; /* jansson's memory for each value, apart from its text */
 
-bool http_lists(const char *words, struct bytes word)
+bool http_words_contain(const char *words, struct bytes word)
 {
     for (struct bytes rest = bytes_of_string(words); rest.size > 0 && word.size > 0;) {
         if (bytes_equal(http_split(&rest, ' '), word))
@@ -73,7 +73,7 @@ bool http_read_object(struct http_request *request, json_t *object, const char *
     for (void *at = json_object_iter(object); at; at = json_object_iter_next(object, at)) {
         const char *name = json_object_iter_key(at);
 
-        if (!http_lists(members, bytes_of_string(name)))
+        if (!http_words_contain(members, bytes_of_string(name)))
             return HTTP_BAD(request, "'%.64s' is unknown here; the members are:%s", name, members);
     }
     return true;

@@ -19,7 +19,7 @@ static struct shoal_request plain_request(const struct http_request *request,
 
 /* Adds the headers that describe the reply. If the reply is a failure, it answers the request and
  * returns false. */
-static bool succeeded(struct http_request *request, const struct shoal_reply *reply)
+static bool add_headers_or_fail(struct http_request *request, const struct shoal_reply *reply)
 {
     for (unsigned i = 0; i < reply->explanation_count && request->headers.size < EXPLAIN_SIZE_MAX;
          i++) {
@@ -43,7 +43,7 @@ static void on_get(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct http_request *request = http_request_of(call);
 
-    if (!succeeded(request, reply))
+    if (!add_headers_or_fail(request, reply))
         return;
     http_header_context(request, reply->context);
     if (reply->value_count == 0)
@@ -73,7 +73,7 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
     if (reply->method == SHOAL_DELETE && request->context.size == 0)
         http_forget_id(reply);
     http_toggle_id(request->id_mask, reply->request_id);
-    if (!succeeded(request, reply))
+    if (!add_headers_or_fail(request, reply))
         return;
     http_header_context(request, reply->context);
     http_header_number(request, "Shoal-Siblings", (uint64_t)MAX(reply->siblings, 0));
@@ -101,7 +101,7 @@ bool http_complete_write(struct http_request *request, struct shoal_request *wri
         options->set |= SHOAL_OPTION_OVERWRITE;
         options->overwrite = true;
     }
-    return write->method != SHOAL_DELETE || !http_is_named(request) ||
+    return write->method != SHOAL_DELETE || !http_has_idempotency_key(request) ||
            refuse_repeat(request, "a delete");
 }
 
@@ -136,7 +136,7 @@ static void on_wait(struct gateway_call *call, struct shoal_reply *reply)
     uint64_t version;
     json_t *state;
 
-    if (!succeeded(request, reply))
+    if (!add_headers_or_fail(request, reply))
         return;
     if (!shoal_watch_version(reply, &version)) {
         http_refuse(request, 501, "unknown_method", "the node %s is too old to wait", reply->node);
@@ -177,7 +177,7 @@ static void on_typed_get(struct gateway_call *call, struct shoal_reply *reply)
     struct shoal_typed typed = {0};
     json_t *state;
 
-    if (!succeeded(request, reply))
+    if (!add_headers_or_fail(request, reply))
         return;
     if (!shoal_typed_open(reply, &typed) ||
         (typed.type != SHOAL_TYPE_NONE &&
@@ -207,10 +207,10 @@ static void on_change(struct gateway_call *call, struct shoal_reply *reply)
     struct shoal_typed typed = {0};
     json_t *state;
 
-    if (request->removes && !http_is_named(request))
+    if (request->removes && !http_has_idempotency_key(request))
         http_forget_id(reply);
     http_toggle_id(request->id_mask, reply->request_id);
-    if (!succeeded(request, reply))
+    if (!add_headers_or_fail(request, reply))
         return;
     state = json_object();
     if (shoal_typed_open(reply, &typed) && request->type != SHOAL_TYPE_SET)
@@ -305,7 +305,7 @@ void http_typed_change(struct http_request *request)
               ? http_read_integer(request, json_object_get(request->json, "add"), "add",
                                   &change.amount)
               : read_edits(request, &edits)) ||
-        (http_is_named(request) && !may_repeat(request, &change)))
+        (http_has_idempotency_key(request) && !may_repeat(request, &change)))
         return;
     change.edits = (const struct shoal_edit *)edits.data;
     change.edit_count = edits.size / sizeof(struct shoal_edit);

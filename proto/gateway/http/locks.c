@@ -151,7 +151,7 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
     const bool goes_on =
         reply->failed &&
         (strcmp(reply->code, "conflict") == 0 ||
-         (request->lock->names_delete && http_explain_key(request, reply, message)));
+         (request->lock->names_delete && http_explain_key_refusal(request, reply, message)));
 
     request->lock->names_delete = false;
     if (!reply->failed && reply->method == SHOAL_REGISTER_DELETE) {
@@ -163,7 +163,7 @@ static void on_write(struct gateway_call *call, struct shoal_reply *reply)
          * the lock, if this attempt has stored it. */
         memcpy(reply->request_id, request->options.plain.request_id, SHOAL_REQUEST_ID_SIZE);
         http_fail(request, reply);
-    } else if (puts && !http_is_named(request)) {
+    } else if (puts && !http_has_idempotency_key(request)) {
         await_release(request, version);
     } else if ((puts && request->gateway->now_us < request->lock->until_us) ||
                request->attempts++ < ATTEMPTS_MAX) {
@@ -178,7 +178,7 @@ static void draw_lease(struct http_request *request, char ret_lease[static LEASE
     uint8_t *id = request->options.plain.request_id;
     struct prng *prng = &request->gateway->prng;
 
-    if (!http_is_named(request)) {
+    if (!http_has_idempotency_key(request)) {
         bytes_store_big64(id, shoal_unix_ms(NULL) << 16 | prng_below(prng, 1 << 16));
         bytes_store64(id + 8, prng_next(prng));
     }
@@ -196,7 +196,7 @@ void http_lock(struct http_request *request)
     lock->action = acquires                                ? LOCK_ACQUIRE
                    : request->parser.method == HTTP_DELETE ? LOCK_RELEASE
                                                            : LOCK_RENEW;
-    lock->names_delete = lock->action == LOCK_RELEASE && http_is_named(request);
+    lock->names_delete = lock->action == LOCK_RELEASE && http_has_idempotency_key(request);
     lock->ttl_ms =
         http_has_option(request, "ttl_ms") ? options->plain.ttl_ms : SHOAL_LOCK_TTL_MS_DEFAULT;
     lock->until_us = request->gateway->now_us + options->wait_ms * 1000;

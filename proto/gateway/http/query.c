@@ -140,7 +140,7 @@ static bool spans_regions(const struct parameter *row)
     return row->kind == QUORUM && row->min == 1;
 }
 
-static const char *words_of(const struct parameter *row)
+static const char *quorum_words_hint(const struct parameter *row)
 {
     if (spans_regions(row))
         return ", or one, quorum, all, local_one, local_quorum, global_quorum or each_quorum";
@@ -169,7 +169,7 @@ static bool set_value(struct http_request *request, const struct parameter *row,
     if (!text_to_integer(text, &number) || (uint64_t)number < row->min ||
         (uint64_t)number > row->max) {
         return HTTP_BAD(request, "%s is a number from %" PRIu64 " to %" PRIu64 "%s", row->name,
-                        row->min, row->max, words_of(row));
+                        row->min, row->max, quorum_words_hint(row));
     }
     if (row->kind == NUMBER)
         *(uint64_t *)field = (uint64_t)number;
@@ -184,7 +184,7 @@ static bool read_parameter(struct http_request *request, struct bytes value, con
     const unsigned row = find_parameter(name);
 
     if (row == ARRAY_SIZE(parameters) ||
-        (row >= COMMON_PARAMETERS && !http_lists(accepted, name))) {
+        (row >= COMMON_PARAMETERS && !http_words_contain(accepted, name))) {
         return HTTP_BAD(request,
                         "this request has no parameter '%.*s'; it takes%stimeout_ms base64",
                         (int)MIN(name.size, 64U), (const char *)name.data, accepted);
@@ -220,7 +220,7 @@ static bool read_headers(struct http_request *request, const char *accepted)
 
     for (unsigned i = FIELD_CONTEXT; i < FIELD_COUNT; i++) {
         if (request->fields[i].data && !(reads && i == FIELD_IDEMPOTENCY_KEY) &&
-            !http_lists(accepted, bytes_of_string(http_field_names[i]))) {
+            !http_words_contain(accepted, bytes_of_string(http_field_names[i]))) {
             return HTTP_BAD(request, "this request takes no %s%s", http_field_names[i],
                             i >= FIELD_IF_MATCH ? "; only /v1/registers has conditions" : "");
         }

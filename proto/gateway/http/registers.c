@@ -226,7 +226,8 @@ static bool read_addition(struct http_request *request, struct shoal_register_re
 
 /* Translates If-Match and If-None-Match into the condition of a register's write. Returns false if
  * the nodes have no equivalent condition. */
-static bool translate(const struct http_request *request, struct shoal_register_options *options)
+static bool translate_conditions(const struct http_request *request,
+                                 struct shoal_register_options *options)
 {
     const struct tags match = read_tags(request, FIELD_IF_MATCH, 0);
     const struct tags none = read_tags(request, FIELD_IF_NONE_MATCH, 0);
@@ -256,14 +257,14 @@ void http_register_write(struct http_request *request)
     if (!conditions_are_well_formed(request) ||
         (write->method == SHOAL_REGISTER_ADD && !read_addition(request, write)))
         return;
-    translated = translate(request, &write->options);
+    translated = translate_conditions(request, &write->options);
     request->id_mask = http_register_mask(write);
     http_toggle_id(request->id_mask, write->options.retry_of);
     if (write->method == SHOAL_REGISTER_TOUCH && !http_has_option(request, "ttl_ms"))
         HTTP_BAD(request, "PATCH sets the expiry, and needs ttl_ms; 0 is never");
     else if (translated)
         submit_write(request);
-    else if (http_is_named(request))
+    else if (http_has_idempotency_key(request))
         HTTP_BAD(request, "with an Idempotency-Key, the condition is one ETag or *");
     else
         submit_get(request, on_read);

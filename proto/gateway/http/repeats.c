@@ -101,23 +101,23 @@ static bool has_detail(const struct shoal_reply *reply, const char *name)
  * outright. */
 bool http_may_apply(const struct http_request *request, const struct shoal_reply *reply)
 {
-    if (reply->may_apply != 1 || !http_is_named(request))
+    if (reply->may_apply != 1 || !http_has_idempotency_key(request))
         return reply->may_apply == 1;
     if (reply->attempts != 1)
         return reply->attempts > 1;
-    return !http_lists(" bad_request unauthorized context_expired ",
-                       bytes_of_string(reply->code)) &&
+    return !http_words_contain(" bad_request unauthorized context_expired ",
+                               bytes_of_string(reply->code)) &&
            !reply_has_reason(reply, REASON_RATE_LIMIT) && !has_detail(reply, "outright");
 }
 
-bool http_explain_key(const struct http_request *request, const struct shoal_reply *reply,
-                      char ret_message[static HTTP_MESSAGE_SIZE])
+bool http_explain_key_refusal(const struct http_request *request, const struct shoal_reply *reply,
+                              char ret_message[static HTTP_MESSAGE_SIZE])
 {
     const bool too_old = strcmp(reply->code, "unknown") == 0 && has_detail(reply, "after_ms");
     const bool ahead = reply_has_reason(reply, REASON_ID_AHEAD);
     int64_t age_ms;
 
-    if (!http_is_named(request) || !(too_old || ahead))
+    if (!http_has_idempotency_key(request) || !(too_old || ahead))
         return false;
     age_ms = (int64_t)(shoal_unix_ms(gateway_handle(request->call.connection)) -
                        time_of(request->options.plain.request_id));

@@ -217,7 +217,7 @@ static const struct route *find_route(struct http_request *request, struct bytes
     http_header(request, "Allow", buffer_bytes(&allowed));
     http_refuse(request, 405, "bad_request", "this path takes %.*s%s", (int)allowed.size,
                 (const char *)allowed.data,
-                method == HTTP_DELETE && http_lists(" counters sets maps ", collection)
+                method == HTTP_DELETE && http_words_contain(" counters sets maps ", collection)
                     ? "; delete the key under /v1/keys"
                     : "");
     return NULL;
@@ -225,7 +225,7 @@ static const struct route *find_route(struct http_request *request, struct bytes
 
 static bool read_names(struct http_request *request, const struct route *route, struct bytes path)
 {
-    const bool has_key = !http_lists(without_key, bytes_of_string(route->collection));
+    const bool has_key = !http_words_contain(without_key, bytes_of_string(route->collection));
 
     if (!http_read_name(request, http_split(&path, '/'), &request->bucket) ||
         !http_read_name(request, path, &request->key))

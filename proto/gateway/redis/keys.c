@@ -191,7 +191,7 @@ void redis_keys_run(struct gateway *gateway)
     }
 }
 
-void redis_keys_return(struct redis_key *key)
+void redis_keys_end_turn(struct redis_key *key)
 {
     struct gateway *gateway = key->keys->gateway;
 

@@ -47,7 +47,7 @@ struct redis_keys {
 void redis_keys_end_step(struct redis_step *step);
 /* Call it when the key's turn has ended. The key joins the line again, or is freed if it has no
  * steps left. */
-void redis_keys_return(struct redis_key *key);
+void redis_keys_end_turn(struct redis_key *key);
 
 void redis_turn_begin(struct redis_key *key);
 void redis_turns_free(struct redis_keys *keys);

@@ -11,7 +11,7 @@ enum {
      * together. */
     WINDOW_SIZE = 8 << 20,
     FIRST_TYPICAL_SIZE = 256 << 10,
-    STRANGER_REQUEST_SIZE_MAX = 16 << 10, /* the limit before AUTH, if the nodes require tokens */
+    TOKENLESS_REQUEST_SIZE_MAX = 16 << 10, /* the limit before AUTH, if the nodes require tokens */
 };
 
 struct bytes redis_bucket(const struct redis_session *session, unsigned database,
@@ -32,7 +32,7 @@ unsigned redis_database_count(const struct redis_session *session)
     return size + strlen(".15") > SHOAL_BUCKET_SIZE_MAX ? 1 : REDIS_DATABASES;
 }
 
-bool redis_is_stranger(const struct redis_session *session)
+bool redis_lacks_token(const struct redis_session *session)
 {
     return session->token.size == 0 && session->connection->gateway->guarded;
 }
@@ -232,7 +232,8 @@ void redis_write_answer(const struct redis_command *command, struct buffer *outp
  * like phpredis. phpredis does not expect a single error, and would wait for the other answers
  * until its timeout. ioredis needs the single error, because it rejects its promise only for that.
  * The two can be told apart because phpredis waits for each QUEUED before it sends more. */
-static void spread_error(const struct redis_command *exec, struct buffer *output, size_t start)
+static void repeat_error_per_command(const struct redis_command *exec, struct buffer *output,
+                                     size_t start)
 {
     CLEANUP(buffer_fini) struct buffer error = {0};
     const size_t count = count_queued(exec);
@@ -258,7 +259,7 @@ static void answer_ready(struct redis_session *session)
         redis_write_answer(command, &connection->output);
         if (connection->output.data[start] == '-') {
             result = command->cluster_failed ? GATEWAY_SERVER_ERROR : GATEWAY_CLIENT_ERROR;
-            spread_error(command, &connection->output, start);
+            repeat_error_per_command(command, &connection->output, start);
         }
         gateway_request_ended(connection, result, command->began_us);
         session->typical_size =
@@ -342,7 +343,7 @@ static void begin(struct redis_command *command)
 /* Why a request of this size is not received, or NULL. */
 static const char *size_problem(const struct redis_session *session, size_t size)
 {
-    if (size > STRANGER_REQUEST_SIZE_MAX && redis_is_stranger(session))
+    if (size > TOKENLESS_REQUEST_SIZE_MAX && redis_lacks_token(session))
         return REDIS_NO_AUTH;
     if (size > GATEWAY_REQUEST_SIZE_MAX)
         return "LIMIT Protocol error: a request may have at most 16 MiB, and " VALUE_LIMIT_TEXT;

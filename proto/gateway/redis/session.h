@@ -156,7 +156,7 @@ struct redis_command *redis_command_new(struct redis_session *session,
 unsigned redis_database_count(const struct redis_session *session);
 bool redis_has_arity(const struct redis_command *command);
 /* Whether the session has no token although the nodes require one. */
-bool redis_is_stranger(const struct redis_session *session);
+bool redis_lacks_token(const struct redis_session *session);
 void redis_write_answer(const struct redis_command *command, struct buffer *output);
 /* Whether the answer is LIMIT or UNSUPPORTED, with which the gateway refuses a command that Redis
  * would have carried out. */

@@ -66,14 +66,14 @@ static bool has_room(struct redis_command *root, size_t size)
 
 /* Limits `size` to what the command's answer may still grow by. An answer beyond gateway_answer_max
  * is dropped while it is built, and so needs no room. */
-static size_t within_answer(const struct redis_command *root, size_t size)
+static size_t cap_to_answer_limit(const struct redis_command *root, size_t size)
 {
     return MIN(size, gateway_answer_max(root->session->connection->gateway) - root->answer_size);
 }
 
 bool redis_answer_fits(struct redis_command *root, size_t size)
 {
-    return has_room(root, within_answer(root, size));
+    return has_room(root, cap_to_answer_limit(root, size));
 }
 
 void redis_use_room(struct redis_command *root, size_t size)
@@ -112,7 +112,7 @@ static void requeue_steps(struct redis_command *command)
 static bool resume(struct redis_command *root)
 {
     struct gateway_connection *connection = root->session->connection;
-    const size_t size = within_answer(root, root->wanted);
+    const size_t size = cap_to_answer_limit(root, root->wanted);
     struct redis_command *command;
 
     if (!has_room(root, size))

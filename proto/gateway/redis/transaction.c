@@ -117,7 +117,7 @@ static bool admit(struct redis_command *command, struct buffer *answer)
     struct redis_session *session = command->session;
     const char *problem;
 
-    if (redis_is_stranger(session)) {
+    if (redis_lacks_token(session)) {
         resp_error(answer, REDIS_NO_AUTH);
         return false;
     }
@@ -238,8 +238,8 @@ static void run(struct redis_command *exec)
     }
 }
 
-/* Fails the EXEC and frees its commands. With no commands left, spread_error leaves the answer a
- * single error, as in Redis. */
+/* Fails the EXEC and frees its commands. With no commands left, repeat_error_per_command leaves the
+ * answer a single error, as in Redis. */
 static void abort_transaction(struct redis_command *exec)
 {
     resp_error(&exec->answer, "EXECABORT Transaction discarded because of previous errors.");

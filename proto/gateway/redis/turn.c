@@ -363,7 +363,7 @@ static void end_turn(struct redis_turn *turn, enum ending ending)
     key->lost = ending == END_LOST;
     key->contended |= key->lost;
     turn_retire(keys, turn);
-    redis_keys_return(key);
+    redis_keys_end_turn(key);
 }
 
 static void submit(struct redis_turn *turn)
@@ -404,7 +404,7 @@ static uint64_t ttl_until(const struct redis_state *state, uint64_t at_ms)
  * EXPIRY_GRID_MS, and the put aims at a fixed point early in the expiry's interval. The next put
  * finds the expiry in the same interval, unless this one has travelled for longer than the rest of
  * it. */
-static void put_on_grid(struct redis_turn *turn)
+static void put_with_rounded_expiry(struct redis_turn *turn)
 {
     const uint64_t at_ms = turn->state.expires_ms;
     struct shoal_register_request request = turn->request;
@@ -481,14 +481,14 @@ static void apply_read(struct redis_turn *turn)
         end_turn(turn, END_DONE);
 }
 
-bool redis_turns_wait(const struct gateway *gateway)
+bool redis_has_waiting_turns(const struct gateway *gateway)
 {
     return gateway->redis && !TAILQ_EMPTY(&gateway->redis->script_line);
 }
 
 void redis_turns_resume(struct gateway *gateway)
 {
-    while (redis_turns_wait(gateway)) {
+    while (redis_has_waiting_turns(gateway)) {
         struct redis_turn *turn = TAILQ_FIRST(&gateway->redis->script_line);
 
         if (script_round_is_full(turn->script_session))
@@ -589,7 +589,7 @@ static void call_done(struct gateway_call *call, struct shoal_reply *reply)
     else if (reply->failed && strcmp(reply->code, "conflict") == 0)
         take_conflict(turn);
     else if (reply->failed && lacks_keep_ttl(turn, reply))
-        put_on_grid(turn);
+        put_with_rounded_expiry(turn);
     else if (reply->failed)
         take_failure(turn, reply);
     else if (turn->request.method == SHOAL_REGISTER_GET)

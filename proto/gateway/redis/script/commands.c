@@ -205,7 +205,7 @@ static const struct cached_script *load(struct redis_command *command, struct by
  * token. */
 static bool check_access(struct redis_command *command)
 {
-    if (redis_is_stranger(command->session))
+    if (redis_lacks_token(command->session))
         resp_error(&command->answer, REDIS_NO_AUTH);
     else if (command->session->connection->gateway->settings->redis_no_scripts)
         resp_error(&command->answer,
