@@ -3,8 +3,8 @@
 
 #include "node/store/private.h"
 
-/* A damage marker has this in place of an actor. No real actor has it, because a run is 64 random
- * bits and so is not 0. */
+/* A damage marker has this value in its field `mint`. No real actor has it, because a run is 64
+ * random bits and so is not 0. */
 static const struct actor marker_mint = {.run = 0, .e = UINT32_MAX};
 
 int store_damage_outcome(const struct log_record *record)
@@ -102,7 +102,8 @@ int store_put_marker(struct store *store, const struct store_key *key, uint64_t 
     return store_put_unreadable(store, &marker, ret_write);
 }
 
-/* Nobody may read an unconfirmed record, and it may be the leftover of a purged key. */
+/* An unconfirmed record does not count as damaged, because nobody may read it, and it may be the
+ * leftover of a purged key. */
 static bool is_damaged(const struct entry *entry)
 {
     return (entry->flags & (ENTRY_UNREADABLE | ENTRY_HINT | ENTRY_UNCONFIRMED)) == ENTRY_UNREADABLE;

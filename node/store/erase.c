@@ -40,8 +40,8 @@ void store_state_renew_removal(struct store *store, const struct log_record *rec
         store_state_append_removal(store, &renewed);
 }
 
-/* A key may be absent only because of a removal that is not synced yet, so the caller must wait for
- * that. */
+/* Returns the write that the caller of an erasure must wait for, or 0. Even a key that was absent
+ * already may be so only because of a removal that is not synced yet. */
 static uint64_t write_to_await(const struct store *store)
 {
     assert(store->removal_write <= store->writer.last_number);

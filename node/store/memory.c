@@ -54,7 +54,8 @@ void store_set_limits(struct store *store, const struct store_options *options)
     store->compaction.look = true;
 }
 
-/* No sync will make room while the disk is full or has failed: writes are then refused at once. */
+/* While the disk is full or has failed, no sync will make room. Writes should then be refused at
+ * once, and not wait. */
 bool store_is_crowded(const struct store *store)
 {
     const uint64_t limit = store->options.memory.unsynced;
@@ -70,8 +71,10 @@ uint64_t store_memory_buffer(const struct store *store, uint64_t wanted)
     return limit > 0 ? MIN(wanted, limit) : wanted;
 }
 
-/* Reordering is never urgent, so a client's sync should not have to wait for much of it. But a
- * pass must still end if heavy writes begin, because other passes wait for it. */
+/* Returns the limit on unsynced bytes for compaction and checkpoints. It is lower during
+ * reordering, which is never urgent, so that a client's sync need not wait for much of it. Under
+ * heavy writes the usual limit applies, because the pass must still end while other passes wait for
+ * it. */
 static uint64_t own_unsynced_max(const struct store *store)
 {
     enum { REORDER_BYTES = 8 << 20 };
@@ -92,7 +95,7 @@ bool store_memory_allows_own_writes(const struct store *store)
     return limit == 0 || store_writer_unsynced(&store->writer) <= limit + limit / 2;
 }
 
-/* The sync begins early, so that writes can go on beside it. */
+/* The sync is requested at a quarter of the limit, so that writes can go on while it runs. */
 void store_memory_turn(struct store *store, struct effects *effects)
 {
     const struct store_writer *writer = &store->writer;

@@ -28,19 +28,20 @@
 #include "node/store/upkeep/scrub.h"
 #include "proto/base/map.h"
 
-#define STORE_TAG_OWN (UINT64_C(1) << 63) /* reads that the store asked for itself */
+/* This bit marks the tags of the reads that the store issues for its own work. */
+#define STORE_TAG_OWN (UINT64_C(1) << 63)
 
 struct store_recovery;
 
 /* A read that waits for the disk. */
 struct pending {
-    struct pending *next; /* in the list of free ones */
+    struct pending *next; /* links the unused structs in `free_pending` */
     uint64_t tag;
-    struct store_key key; /* bucket and key lie in `name` */
+    struct store_key key; /* Its bucket and key point into `name`. */
     struct buffer name;
     uint64_t segment, offset, size;
-    uint64_t item_hash;  /* the hash of the record at that place; 0: not known */
-    uint64_t refused_ms; /* when the disk first refused to read it; 0: it did not */
+    uint64_t item_hash;  /* The hash of the record that is being read, or 0 if it is not known. */
+    uint64_t refused_ms; /* When the disk first refused this read, or 0 if it has not. */
     bool waits;          /* the next tick repeats the read */
 };
 
@@ -50,13 +51,14 @@ struct store {
     struct store_tag_table tags;
     struct store_merkle tree;
     struct store_candidates candidates;
-    struct store_newest *newest; /* by partition; NULL: nobody has followed yet */
-    struct kept_bucket *kept;    /* see store_keep_deletes */
+    /* One summary for each partition, for followers. NULL until the first follower comes. */
+    struct store_newest *newest;
+    struct kept_bucket *kept; /* see store_keep_deletes */
     struct store_notices notices;
     struct store_segments segments;
     struct store_writer writer;
     struct store_hints hints;
-    struct store_recovery *recovery; /* NULL: the store is open */
+    struct store_recovery *recovery; /* NULL once the store is open */
     struct store_compaction compaction;
     struct store_scatter scatter;
     struct store_reorder reorder;
@@ -70,30 +72,40 @@ struct store {
     struct codec codec;
     struct map pending; /* by tag */
     struct pending *free_pending;
-    struct buffer read_buffer; /* what store_read showed last */
+    struct buffer read_buffer; /* holds the last record that store_read returned from memory */
     uint64_t next_tag;
-    uint64_t now_ms;          /* of the last event or tick */
-    uint64_t put_ms;          /* of the last put */
-    uint64_t removal_write;   /* the write that holds the last removal */
-    uint64_t hurried_write;   /* a sync of it was asked for, to free memory */
-    bool reads_wait;          /* a read has failed, and waits for its retry */
-    uint64_t turn_bytes;      /* of large records that this turn has read */
-    bool loaded;              /* see store_turn_begin */
-    uint64_t own, unreadable; /* live keys of STORE_OWN; damaged ones of both spaces */
+    uint64_t now_ms;        /* the time of the last event or tick */
+    uint64_t put_ms;        /* the time of the last put */
+    uint64_t removal_write; /* the write that holds the last removal */
+    /* The last write for which an early sync was requested, to free memory. */
+    uint64_t hurried_write;
+    bool reads_wait;     /* a read has failed, and waits for its retry */
+    uint64_t turn_bytes; /* the bytes of large records that this turn has read */
+    bool loaded;         /* see store_turn_begin */
+    /* `own` counts the index's entries that are not hints. `unreadable` counts the damaged entries,
+     * including hints. */
+    uint64_t own, unreadable;
     uint64_t corrupt_bytes, torn_bytes;
     uint64_t compactions, checkpoints;
-    uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
-    uint64_t measured_live;           /* live bytes at that time; UINT64_MAX: not known */
-    uint64_t allocated_bytes;         /* store_set_allocated */
-    uint64_t stalled_write;           /* the write that found no space; 0: none */
-    uint64_t retry_ms;                /* when it is emitted again */
-    struct store_damage *damage;      /* what recovery found; kept for a check only */
+    /* The free space, and the node's part of the disk (store_set_space). Both are 0 while they are
+     * not known. */
+    uint64_t free_bytes, total_bytes;
+    /* The log's live bytes when the free space was last measured, or UINT64_MAX if they are not
+     * known. */
+    uint64_t measured_live;
+    uint64_t allocated_bytes; /* see store_set_allocated */
+    uint64_t stalled_write;   /* the write that found no space; 0: none */
+    uint64_t retry_ms;        /* when the stalled write is tried again */
+    /* The damage that recovery found. It is listed only if the store is `read_only`. */
+    struct store_damage *damage;
     unsigned damage_count, damage_capacity;
     bool lost_keys;
-    uint64_t unconfirmed_hints_below; /* hints below this sequence are yet to be erased */
-    bool mending;                     /* damage was found, and has not ended yet */
-    bool forgiven;                    /* peers have made up for the lost keys */
-    /* With `read_only`, the disk has refused some reads. */
+    /* Unconfirmed hints with a lower sequence number than this still have to be erased. */
+    uint64_t unconfirmed_hints_below;
+    bool mending; /* Damage was found, and the store has not finished mending it (upkeep/mend.h). */
+    bool forgiven; /* peers have made up for the lost keys */
+    /* The disk has refused some reads during recovery. Only a `read_only` store opens despite
+     * that. */
     bool refused;
     bool idle;            /* nothing was put for a while */
     bool from_checkpoint; /* the store was opened from a checkpoint */
@@ -107,29 +119,30 @@ MUST_CHECK int store_room_for(struct store *store, const struct store_record *re
 uint32_t store_state_fingerprint(const struct store *store, const struct store_key *key);
 struct entry *store_state_find(const struct store *store, const struct store_key *key);
 
-/* Points the index at this record, which is the newest of its key and lies at this place. Its
- * `size` is 0 if it was built in memory and not decoded. Its object must be plain, even if the
- * record is `compressed`. */
+/* Points the index at this record, which is the newest of its key and lies at `segment` and
+ * `offset`. The record's `size` is 0 if it was built in memory and not decoded. Its object must be
+ * uncompressed, even if the record has the flag `compressed`. */
 void store_state_set(struct store *store, const struct log_record *record, uint64_t segment,
                      uint64_t offset);
 
-/* Counts the entries that a checkpoint has put into the index. False: some lie in unknown
- * segments, or have unknown tags. */
+/* Computes the store's totals from the entries that a checkpoint has put into the index. Returns
+ * false if an entry lies in an unknown segment, or has an unknown tag. */
 bool store_state_recount(struct store *store);
 
 /* Removes an entry from the index, and counts its record as dead. */
 void store_state_drop(struct store *store, struct entry *entry);
 
-/* The entry's record turned out to be damaged. */
+/* Flags the entry as unreadable, because its record has turned out to be damaged. */
 void store_state_unreadable(struct store *store, struct entry *entry);
 
 /* Clears the entry's damage flag, because its record could be read after all. */
 void store_state_readable(struct store *store, struct entry *entry, struct bytes object);
 
-/* The same, and the entry's hash is computed again even if it was never unreadable. */
+/* Clears the entry's damage flag if it is set, and in any case computes its hash again from
+ * `object`. */
 void store_state_rehash(struct store *store, struct entry *entry, struct bytes object);
 
-/* The entry's record was copied to another place. `sizes` comes from entry_sizes. */
+/* Points the entry at a copy of its record in another place. `sizes` comes from entry_sizes. */
 void store_state_move(struct store *store, struct entry *entry, uint64_t segment, uint64_t offset,
                       uint32_t sizes);
 
@@ -138,6 +151,7 @@ void store_state_follow(struct store *store, const struct log_record *record,
                         struct log_location from, struct log_location to);
 
 void store_state_append_removal(struct store *store, struct log_record *record);
-/* For a removal that recovery may have missed, so that its sequence is in use again: appends a new
- * one for those of its keys that are absent. */
+/* Copies a removal that compaction has found behind damage. Recovery may have missed that removal,
+ * so its sequence number may be in use again. The copy therefore gets a new number, and removes
+ * only those of the keys that are still absent. */
 void store_state_renew_removal(struct store *store, const struct log_record *record);

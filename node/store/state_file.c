@@ -126,7 +126,7 @@ int state_file_decode(struct bytes bytes, struct state_file *ret_file)
     file.clean = reader_u8(&reader);
     file.lost_history = reader_u8(&reader);
     boot = reader_bytes(&reader, reader_u8(&reader));
-    if (reader.rest.size > 0) { /* older versions do not say it */
+    if (reader.rest.size > 0) { /* Older releases did not write the fields from here on. */
         file.log_end.segment = reader_u64(&reader);
         file.log_end.offset = reader_u64(&reader);
     }
@@ -163,7 +163,8 @@ int state_file_decode(struct bytes bytes, struct state_file *ret_file)
         file.withheld_runs = reader_bytes(&reader, reader_u32(&reader));
     if (reader.rest.size > 0)
         file.member_stores = reader_bytes(&reader, reader_u32(&reader));
-    if (reader.rest.size >= 3 * sizeof(uint64_t)) { /* fewer bytes are the zeroes of a slot */
+    /* Fewer bytes than this are only the zeroes that pad a file written on a full disk. */
+    if (reader.rest.size >= 3 * sizeof(uint64_t)) {
         file.scrub.next = reader_u64(&reader);
         file.scrub.last = reader_u64(&reader);
         file.scrub.ended_wall_ms = reader_u64(&reader);

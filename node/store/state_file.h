@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What store/state holds. */
+ * The file store/state, which holds what a start must know before it can read the log
+ * (node/store/FORMAT.md). */
 #pragma once
 
 #include "node/base/feature.h"
@@ -10,45 +11,58 @@
 
 enum { STORE_BOOT_SIZE = 64 };
 #define STORE_STATE_MAGIC        UINT64_C(0x3165746174737331) /* "1sstate1" */
-/* This magic keeps versions that know no purging from opening a log with purge records. */
+/* This magic is used once `purged_below` is set. Releases without purging do not know it, and so
+ * refuse to open a log with purge records. */
 #define STORE_STATE_MAGIC_PURGED UINT64_C(0x3265746174737331)
 
 struct state_file {
     uint64_t store_id, incarnation;
     uint64_t purged_below;    /* as in struct store_options */
-    uint64_t outdated_below;  /* likewise */
+    uint64_t outdated_below;  /* as in struct store_options */
     uint64_t horizon;         /* the store has received all records from before this epoch */
     uint64_t entered_wall_ms; /* when the loop last entered an epoch; 0: not known */
     struct store_log_end log_end;
-    unsigned loops; /* parts of the store; 0: a node before 0.2 did not say */
+    /* The node's number of event loops, each with its own store. It is 0 in files from before
+     * 0.2. */
+    unsigned loops;
     bool clean, lost_history;
-    bool recovered; /* it was compared with all other owners: the layout need not name its id */
-    struct bytes layout; /* encoded: under which the node served from this store; empty: none */
-    struct bytes epoch;  /* encoded: the last one that the loop confirmed; empty: none */
-    bool trusted;        /* no start since the last comparison may have been a restore */
-    uint64_t starts;     /* those in which the loop met a member */
+    /* The store has been compared with all other owners once, so the layout need not name its
+     * id. */
+    bool recovered;
+    /* The encoded layout under which the node last served from this store. It may be empty. */
+    struct bytes layout;
+    struct bytes epoch; /* The encoded epoch that the loop confirmed last. It may be empty. */
+    /* The store may vote on registers without a comparison, because no start since the last
+     * comparison can have been a restore. */
+    bool trusted;
+    uint64_t starts;          /* the number of starts in which this loop has met another member */
     struct bytes peer_starts; /* as peers_save_starts encodes them */
     struct bytes sorted;    /* the buckets that have a sorted index, as sorted_save encodes them */
     struct bytes solo_runs; /* as in proto/model/solo.h */
     struct bytes bookmarks; /* as bookmarks_save encodes them; empty unless the stop was clean */
     struct bytes moments;   /* as in struct kept_deletes */
-    struct bytes withheld_runs; /* solo runs of the store of which this one is a copy */
+    /* If this store is a copy of another, these are the solo runs (proto/model/solo.h) of the
+     * original. */
+    struct bytes withheld_runs;
     struct bytes member_stores; /* as in node/cluster/member_stores.h */
     struct store_scrub_place scrub;
     char boot_id[STORE_BOOT_SIZE];
 };
 
-/* Versions without epochs stored none. They served in the first one. */
+/* Returns the number of the stored epoch. Releases from before epochs stored none, and count as
+ * being in epoch 1. */
 static inline uint64_t state_file_epoch_number(const struct state_file *file)
 {
     return file->epoch.size > 0 ? epoch_encoded_number(file->epoch) : 1;
 }
 
-/* Beside the features of clusters, FORMAT can name this one, which concerns only its own store. */
+/* The file store/FORMAT lists the cluster's features that the store needs. It can also list
+ * compression, which concerns only this store. */
 #define STORE_FEATURE_COMPRESSION (UINT32_C(1) << 31)
 
-/* The last line of store/FORMAT may be "features" and names. Takes it off `*format`, and adds these
- * features to the set. False: this version does not know one, and must not open the store. */
+/* The last line of store/FORMAT may be the word "features", followed by their names. Cuts that line
+ * off `*format`, and adds the features to `*features`. Returns false if this version does not know
+ * one of them, and so must not open the store. */
 MUST_CHECK bool store_format_take_features(struct bytes *format, uint32_t *features,
                                            char ret_error[static NODE_ERROR_SIZE]);
 void store_format_append_features(struct buffer *format, uint32_t features);

@@ -108,7 +108,8 @@ static bool same_key(const struct store_key *a, const struct store_key *b)
            (b->nameless || (bytes_equal(a->bucket, b->bucket) && bytes_equal(a->key, b->key)));
 }
 
-/* Decodes what lies at an entry's place; the full key decides whose record it is. */
+/* Decodes the record that an entry points to. Returns STORE_E_ABSENT if its full key shows that it
+ * belongs to another key. */
 static int decode_record(struct store *store, const struct store_key *key,
                          struct log_location location, struct bytes bytes,
                          struct store_record *ret_record)
@@ -142,7 +143,8 @@ static int read_memory(struct store *store, const struct store_key *key, const s
 
     if (bytes.size == 0)
         return STORE_E_PENDING;
-    /* A copy: the chunk may move when the caller puts what it was shown. */
+    /* The record is copied, because the chunk's buffer may move when the caller puts the record
+     * that it has just read. */
     buffer_clear(&store->read_buffer);
     buffer_append(&store->read_buffer, bytes.data, bytes.size);
     r = decode_record(store, key, location, buffer_bytes(&store->read_buffer), ret_record);
@@ -231,7 +233,8 @@ void store_expect(const struct store *store, struct store_key *key)
     key->fingerprint = store_state_fingerprint(store, key);
 }
 
-/* Only the readers that walk the ring ask for records without knowing their names. */
+/* Returns whether this read is part of a walk along the ring, in a segment that is in ring order.
+ * Only readers that walk the ring ask for records without knowing their names. */
 static bool is_read_in_order(const struct store *store, const struct store_key *key,
                              const struct entry *entry)
 {

@@ -10,7 +10,7 @@
 enum {
     LEVEL = 3, /* level 5 takes twice as long and gains less than 1 % */
     ID_SIZE = sizeof(uint32_t),
-    EXCERPT_SIZE_MAX = 2048, /* of one sample in a dictionary */
+    EXCERPT_SIZE_MAX = 2048, /* the most that a dictionary takes from one sample */
     SAMPLES_PER_EXCERPT = 4,
     RANDOM_WINDOW = 256,
     RANDOM_DISTINCT = 140, /* 256 random bytes have 162 different values, and text has below 100 */
@@ -105,7 +105,8 @@ static bool window_is_random(const uint8_t window[static RANDOM_WINDOW])
     return distinct > RANDOM_DISTINCT;
 }
 
-/* It looks at two places, so that one binary field does not condemn a whole document. */
+/* It checks two places, so that a single binary field does not make a whole document seem
+ * random. */
 bool codec_looks_random(struct bytes object)
 {
     if (object.size < RANDOM_WINDOW)

@@ -43,20 +43,22 @@ void samples_fini(struct samples *samples);
 MUST_CHECK bool dictionary_init(struct dictionary *dictionary, struct bytes bytes);
 /* Takes a few milliseconds for 256 KiB of samples. False: they do not make a dictionary. */
 MUST_CHECK bool dictionary_train(struct dictionary *dictionary, const struct samples *samples);
-/* Frees the tables that only compression needs. They take five times the memory of the others. */
+/* Frees the tables that only compression needs. They take five times as much memory as those for
+ * decompression. */
 void dictionary_stop_writing(struct dictionary *dictionary);
 void dictionary_fini(struct dictionary *dictionary);
 uint64_t dictionary_memory(const struct dictionary *dictionary);
 
 /* Tells cheaply whether an object seems to be encrypted or compressed already. */
 bool codec_looks_random(struct bytes object);
-/* The compressed object, valid until the next such call. It is empty if the object does not shrink
- * to `size_max` bytes. */
+/* Returns the compressed object, which is valid until the next call of this function. The result is
+ * empty if the object does not shrink to `size_max` bytes. */
 struct bytes codec_compress(struct codec *codec, struct dictionary *dictionary, struct bytes object,
                             size_t size_max);
 /* The id of the dictionary that a compressed object needs. */
 uint32_t codec_dictionary_id(struct bytes compressed);
-/* `*ret_object` is valid until the next such call. False: the bytes are no compressed object. */
+/* `*ret_object` is valid until the next call of this function. Returns false if the bytes are not
+ * an object that was compressed with this dictionary. */
 MUST_CHECK bool codec_decompress(struct codec *codec, const struct dictionary *dictionary,
                                  struct bytes compressed, struct bytes *ret_object);
 void codec_fini(struct codec *codec);

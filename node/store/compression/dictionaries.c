@@ -14,7 +14,8 @@ enum {
     RETRY_MS = 10000,
 };
 
-/* A file's id contains the id of its dictionary, so that is known even if the file is damaged. */
+/* A file's id contains the id of its dictionary, so the dictionary is known even if the file is
+ * damaged. */
 static uint32_t dictionary_id_of(const struct dictionary_file *file)
 {
     return (uint32_t)(file->id >> SERIAL_BITS);
@@ -297,7 +298,9 @@ static void begin_saving(struct store *store, struct dictionary_slot *slot, stru
     store_writer_hurry(dictionaries->saving.write, effects);
 }
 
-/* The writer does not repeat a failed write of such a file, although its number is synced later. */
+/* Ends the saving once its write number is synced. That alone does not prove success, because the
+ * writer drops a failed write aside and gives its number to an empty chunk. So `asides_lost` is
+ * checked too. */
 static void end_saving(struct store *store, struct effects *effects)
 {
     struct store_dictionaries *dictionaries = &store->dictionaries;
@@ -365,7 +368,8 @@ static uint32_t find_needed(const struct store *store)
     return needed;
 }
 
-/* The files of a dictionary that could not be loaded go, too, once every segment has been read. */
+/* Removes the dictionaries that no segment needs. It also removes the files of those that could not
+ * be loaded, once the scrub has read every segment. */
 static void remove_unneeded(struct store *store, struct effects *effects)
 {
     struct store_dictionaries *dictionaries = &store->dictionaries;

@@ -4,8 +4,8 @@
 #include "node/store/private.h"
 #include "node/store/upkeep/space.h"
 
-/* Each read pays for decompression, so a small gain is not taken. Two units of alignment are enough
- * for the padded record to shrink as well. */
+/* Every read has to decompress the record, so compression must save at least an eighth. It must
+ * also save two units of alignment, so that the padded record shrinks as well. */
 struct bytes store_compress_object(struct store *store, struct dictionary *dictionary,
                                    struct bytes object)
 {

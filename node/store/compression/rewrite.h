@@ -20,15 +20,16 @@ static inline bool entry_is_compressible(const struct entry *entry)
            !(entry->flags & (ENTRY_HINT | ENTRY_UNREADABLE));
 }
 
-/* The compressed object, valid until the next call. It is empty if that is not worth it. */
+/* Returns the compressed object, which is valid until the next call. The result is empty if
+ * compression would save too little. */
 struct bytes store_compress_object(struct store *store, struct dictionary *dictionary,
                                    struct bytes object);
 
 /* Whether a pass of compaction that begins now turns compressed records into plain ones. */
 bool store_rewrite_expands(const struct store *store);
 bool store_rewrite_wants(const struct store *store, const struct segment *segment);
-/* Gives the copy of a live record the form in which it should be appended. `plain` is its object
- * without compression. */
+/* Compresses or decompresses `copy`, the live record that compaction is about to append, as the
+ * setting and the dictionaries require. `plain` is its uncompressed object. */
 void store_rewrite_record(struct store *store, const struct entry *entry, struct bytes plain,
                           struct log_record *copy);
 /* Closes the open segment if it should be rewritten, because compaction takes only closed ones. */

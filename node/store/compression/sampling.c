@@ -17,7 +17,7 @@ enum {
     /* A segment is probed when it has gained this many compressible bytes. */
     PLAIN_BYTES_MIN = 256 << 10,
     AGE_MS = 60 * 1000, /* younger records are likely to be overwritten anyway */
-    PACED_STEP_MS = 5,  /* between two steps under load */
+    PACED_STEP_MS = 5,  /* the pause between two steps under load */
     DICTIONARIES_MAX = 16,
 };
 
@@ -38,7 +38,8 @@ static bool is_due(const struct store *store, const struct segment *segment)
     const uint64_t bytes_min =
         eager ? 1 : MIN(store->options.segment_bytes / 8, (uint64_t)PLAIN_BYTES_MIN);
 
-    /* Another dictionary would take the place of the one that was made for the next victim. */
+    /* A full compaction has just made a dictionary for the next segment of its sweep, and a new one
+     * would displace it. */
     if (store->full.state == FULL_SWEEPING && store->full.probed >= store->segments.at[0].id)
         return false;
     if (segment->shrinks || segment->compressible < segment->probed + bytes_min ||
@@ -50,7 +51,8 @@ static bool is_due(const struct store *store, const struct segment *segment)
            store->now_ms >= segment->closed_ms + AGE_MS;
 }
 
-/* The scan finds the first whole record by itself, as it does behind damage. */
+/* Begins to sample the next window of the segment. A window may begin in the middle of a record,
+ * because the scan finds the next valid header by itself, as it does behind damage. */
 static void begin_window(struct store *store)
 {
     struct store_probe *probe = &store->probe;
@@ -167,7 +169,8 @@ void store_probe_read(struct store *store, const struct event *event)
 
 /* --- Judging them --- */
 
-/* Compresses some more of the test samples, and adds up their sizes. True: all are done. */
+/* Compresses some more of the test samples, and adds their sizes to `*size`. Returns true when all
+ * are done. */
 static bool test_on(struct store *store, struct dictionary *dictionary, uint64_t *size)
 {
     struct store_probe *probe = &store->probe;
@@ -209,7 +212,8 @@ static unsigned count_dictionaries(const struct store *store)
            (unsigned)__builtin_popcount(store_dictionaries_retired(store));
 }
 
-/* A dictionary stays for as long as any record needs it, so the last slots are given sparingly. */
+/* A dictionary keeps its slot for as long as any record needs it. So a new one must be an eighth
+ * better than the current one, and a third better once half of the slots are taken. */
 static bool is_clearly_better(const struct store *store)
 {
     const uint64_t current = store->probe.current_size;

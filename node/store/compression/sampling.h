@@ -17,7 +17,7 @@
 
 enum probe_state {
     PROBE_IDLE,
-    PROBE_READ, /* wants to read on */
+    PROBE_READ, /* the next read is due */
     PROBE_WAIT, /* a read is under way */
     PROBE_TEST_CURRENT,
     PROBE_TRAIN,
@@ -26,22 +26,25 @@ enum probe_state {
 
 struct store_probe {
     enum probe_state state;
-    uint64_t segment, end; /* the bytes before `end` are synced */
+    uint64_t segment, end; /* the segment that is sampled, and the end of its synced bytes */
+    /* The probe makes a successor for a retired dictionary, for a full compaction. */
     bool renews;
     uint64_t old_gain; /* the bytes that compression saves on the sampled records */
     uint64_t tag;
-    uint64_t step_ms; /* of the last step */
+    uint64_t step_ms; /* the time of the last step */
     unsigned window;  /* the part of the segment that is being read */
     uint64_t window_end;
     uint64_t window_bytes; /* the bytes that were sampled from this window */
-    bool for_testing;      /* they go to `testing`, and not to `training` */
+    bool for_testing;      /* This window's samples go to `testing`, and not to `training`. */
     struct store_scan scan;
     struct samples training, testing;
-    uint64_t record_bytes; /* of all records that were taken, with their headers */
-    uint64_t object_bytes; /* of their objects, unless these look random */
-    unsigned tested;       /* samples of `testing` that this test has done */
+    uint64_t record_bytes; /* the size of all sampled records, with their headers */
+    uint64_t object_bytes; /* the size of the sampled objects that do not look random */
+    unsigned tested;       /* how many samples of `testing` the present test has compressed */
     uint64_t tested_bytes;
-    uint64_t current_size, candidate_size; /* of `testing`, compressed with each dictionary */
+    /* The size of `testing` when it is compressed with the current dictionary, and with the
+     * candidate. */
+    uint64_t current_size, candidate_size;
     struct dictionary candidate;
 };
 

@@ -3,7 +3,7 @@
 
 #include "node/store/private.h"
 
-enum { SELECT_SLOTS = 32768 }; /* one call visits about this many */
+enum { SELECT_SLOTS = 32768 }; /* One call of store_select visits about this many slots at most. */
 
 static_assert(LOG_OBJECT_SIZE_MAX + LOG_HEADER_SIZE_MAX < INDEX_SIZE_MAX, "an entry has any size");
 
@@ -76,7 +76,8 @@ static bool is_known(const struct sorted_known *known, const struct entry *entry
            (entry->segment == known->segment && entry->offset < known->offset);
 }
 
-/* A visit of the whole shard also clears the bits of entries that are gone or have got a tag. */
+/* Searches one shard. If it visits the whole shard, it also rebuilds the shard's Bloom filter,
+ * which clears the bits of entries that are gone or have a new tag. */
 static void search_shard(struct search *search, struct index_shard *shard, uint32_t first_slot)
 {
     uint16_t tags = 0;

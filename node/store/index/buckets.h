@@ -14,7 +14,8 @@ struct store_tags {
     uint8_t bits[STORE_ALL_TAGS / 8];
 };
 
-/* Adds the tags of the bucket's keys and registers. A later write may give it another. */
+/* Adds the tags of the bucket's keys and registers to the set. The set can become outdated, because
+ * a later write may give the bucket another tag. */
 void store_tags_add(const struct store *store, struct store_tags *tags, struct bytes bucket);
 
 static inline void store_tags_set(struct store_tags *tags, unsigned tag)
@@ -28,10 +29,13 @@ static inline bool store_tags_have(const struct store_tags *tags, unsigned tag)
 }
 
 struct store_selection {
-    const struct store_tags *tags;    /* if it is set, it replaces the next two */
-    struct bytes bucket;              /* empty: any */
-    bool registers;                   /* in place of plain keys */
-    const struct sorted_known *known; /* these are left out, unless they are damaged; NULL: none */
+    /* If this is set, it selects the records instead of `bucket` and `registers`. */
+    const struct store_tags *tags;
+    struct bytes bucket; /* empty for all buckets */
+    bool registers;      /* selects registers instead of plain keys */
+    /* Records that a sorted index has already are left out, unless they are damaged. It may be
+     * NULL. */
+    const struct sorted_known *known;
     uint64_t first, last;
     uint64_t visited; /* each call adds the slots of the index that it has looked at */
     /* Where the last call has ended. The next one saves a search if it begins there, so the store
@@ -42,8 +46,9 @@ struct store_selection {
     } next;
 };
 
-/* Finds the first `max` own records from `first` to `last` that may belong to the bucket, in ring
- * order, and returns their number. In a large index one call cannot visit the whole range, and then
- * lowers `last`. */
+/* Finds the first `max` records from position `first` to `last` that may belong to the bucket, in
+ * ring order, and returns their number. Hints are left out. If the index is too large to visit the
+ * whole range in one call, it lowers `selection->last` to the end of the part that it has
+ * visited. */
 unsigned store_select(struct store *store, struct store_selection *selection,
                       struct merkle_item *ret_items, unsigned max);

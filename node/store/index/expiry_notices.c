@@ -14,8 +14,8 @@ enum {
 struct expiry_notice {
     uint64_t sequence; /* 0: the first notice is only planned */
     uint32_t given_s, again_s;
-    /* The index knows only a key's first expiry. Until a report has read the record, the notice of
-     * a key with several is simply repeated. */
+    /* Set while `again_s` is a guess. The index knows only a key's first expiry, so a key with
+     * several gets repeated notices until a report has read its record. */
     bool is_guess;
 };
 
@@ -44,8 +44,8 @@ static bool is_followed(const struct store *store, const struct entry *entry)
            map_get_number(&notices->buckets, shared);
 }
 
-/* This includes the tombstones of `lww` keys. The index cannot tell them from a counter, set or map
- * whose lifetime has ended. */
+/* Returns whether the entry has an expiry time. That includes the tombstones of `lww` keys, because
+ * the index cannot tell them from a counter, set or map whose lifetime has ended. */
 static bool has_expiry(const struct entry *entry)
 {
     return entry->due_s != 0 && entry->due_s != NEVER && !candidates_is_register(entry);
@@ -57,14 +57,15 @@ uint64_t notices_memory(const struct store_notices *notices)
            notices->by_key.capacity * sizeof(struct map_entry);
 }
 
-/* The last eighth is left to new keys. The table may have to double for one more notice. */
+/* Notices leave the last eighth of the memory to new keys. Their memory counts twice, because their
+ * table may have to double for one more notice. */
 static bool memory_is_short(const struct store *store)
 {
     return store_key_memory(store) + notices_memory(&store->notices) >
            store->notices.key_bytes_max / 8 * 7;
 }
 
-/* NULL: there is no room. */
+/* Returns NULL if there is no memory for another notice. */
 static struct expiry_notice *add_notice(struct store *store, const struct entry *entry)
 {
     struct expiry_notice *notice;
@@ -100,7 +101,8 @@ uint64_t notices_sequence(const struct store *store, const struct entry *entry)
     return notice ? MAX(notice->sequence, written) : written;
 }
 
-/* When the next notice is due. If the clock was set back, expired values may have returned. */
+/* Returns the Unix time at which the entry's next notice is due. If the clock was set back, that is
+ * at once, because expired values may have returned. */
 static uint32_t next_notice_s(const struct entry *entry, const struct expiry_notice *notice,
                               uint32_t wall_s)
 {

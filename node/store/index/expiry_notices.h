@@ -15,33 +15,37 @@ struct store_notices {
     struct map by_key;          /* struct expiry_notice */
     struct store_tags followed; /* the shared tags of `buckets` */
     struct map buckets;         /* a set of what store_follow_bucket was given */
-    uint64_t key_bytes_max;
+    uint64_t key_bytes_max;     /* see store_limit_notices */
 };
 
-/* From now on, the keys of this bucket get notices, also those that have expired already. A shared
- * tag in place of the id stands for all buckets that have it. */
+/* From now on, the keys of this bucket get notices, even those that have expired already. If
+ * `bucket_id` is only a shared tag (tags.h), that holds for all buckets with this tag. */
 void store_follow_bucket(struct store *store, uint64_t bucket_id);
-/* Notices take no more than the memory that the keys leave of this limit. */
+/* Sets the limit on the memory for keys. Notices use only the part of it that the keys leave
+ * free. */
 void store_limit_notices(struct store *store, uint64_t key_bytes_max);
-/* A follower is being told of the record, and must hear of it again at this Unix time.
- * UINT64_MAX: nothing more will expire in it. */
+/* Call this when a record is reported to a follower. It plans another notice for the Unix time
+ * `wall_ms`, which is UINT64_MAX if nothing more in the record will expire. */
 void store_plan_notice(struct store *store, const struct store_key *key, uint64_t wall_ms);
 
 /* --- For node/store --- */
 
 /* The sequence number under which followers find the entry. */
 uint64_t notices_sequence(const struct store *store, const struct entry *entry);
-/* Gives the entry a notice if one is due. Returns the Unix time of the next look, in seconds. */
+/* Gives the entry a notice if one is due. Returns the Unix time, in seconds, at which the entry
+ * should be checked again. */
 uint32_t notices_judge(struct store *store, const struct entry *entry, uint32_t wall_s);
-/* Whether the entry ends at a time, and no notice has told of its end yet. */
+/* Returns whether the entry has an expiry for which a notice is still to come. */
 bool notices_owe(const struct store *store, const struct entry *entry);
-/* Whether a purge of what had expired by `cut_s` should leave the entry for its followers. */
+/* Returns whether a purge of the keys that had expired by `cut_s` must spare this entry, because
+ * its followers may not have heard of the expiry yet. */
 bool notices_hold(const struct store *store, const struct entry *entry, uint32_t cut_s);
-/* `set` has taken the place of `former`. Either may be NULL. */
+/* Updates the notices when the index entry `set` replaces `former`. Either may be NULL. */
 void notices_replace(struct store *store, const struct entry *former, const struct entry *set);
 uint64_t notices_memory(const struct store_notices *notices);
 
-/* Tag 0 may be any bucket, so it is followed as soon as any other is. */
+/* Returns whether any bucket is followed. Tag 0 may stand for any bucket, so it is in `followed` as
+ * soon as any other tag is. */
 static inline bool notices_are_used(const struct store_notices *notices)
 {
     return store_tags_have(&notices->followed, 0);

@@ -18,7 +18,7 @@ static inline bool group_size_reaches(struct group_size size, struct group_size 
 }
 
 struct group_count {
-    struct store_tags tags;  /* of the buckets that have groups */
+    struct store_tags tags;  /* the tags of the buckets that have groups */
     struct group_size large; /* A class of this size gets a sample. */
     uint64_t position, last; /* the part of the partition that is still to be counted */
     struct group_class {

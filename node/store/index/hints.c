@@ -5,7 +5,7 @@
 
 enum {
     HEAD_BITS_MIN = 6,
-    NAME_OVERHEAD = 24, /* of the allocator */
+    NAME_OVERHEAD = 24, /* the allocator's overhead for each name */
     CAPACITY_MIN = 64,
     WALK_MAX = 1 << 16, /* slots that one call looks at: a third of a millisecond */
 };
@@ -23,7 +23,7 @@ void store_hints_fini(struct store_hints *hints)
 static uint32_t *head_of(const struct store_hints *hints, uint64_t position)
 {
     assert(hints->head_bits >= HEAD_BITS_MIN);
-    /* Mixed, as keys may crowd in one part of the ring. */
+    /* The position is hashed again, because the keys may crowd in one part of the ring. */
     return &hints->heads[position * UINT64_C(0x9e3779b97f4a7c15) >> (64 - hints->head_bits)];
 }
 

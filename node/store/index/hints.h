@@ -22,12 +22,13 @@ struct hint_target {
 };
 
 struct store_hints {    /* all zeroes: none */
-    struct hint *slots; /* without gaps */
+    struct hint *slots; /* an array without gaps */
     uint32_t count, capacity;
-    uint32_t *heads; /* slot + 1 by a hash of the position */
+    /* The hash table, by position. Each element is the index of a chain's first slot, plus one. */
+    uint32_t *heads;
     unsigned head_bits;
-    uint64_t bytes;      /* of the records, and of the keys in memory */
-    uint64_t name_bytes; /* of buckets and keys */
+    uint64_t bytes;      /* the size of the hints' records, plus that of their keys in memory */
+    uint64_t name_bytes; /* the size of all their buckets and keys */
     unsigned target_count, target_capacity;
     struct hint_target *targets; /* owners that have hints here */
 };
@@ -40,16 +41,19 @@ struct hint *store_hints_find(const struct store_hints *hints, const struct stor
 struct hint *store_hints_find_sequence(const struct store_hints *hints, uint64_t position,
                                        uint64_t sequence);
 
-/* What one hint counts for in `bytes`. */
+/* Returns how much a hint adds to `bytes` in struct store_hints, if its record has this size. */
 uint64_t store_hints_cost(const struct store_record *record, uint64_t size);
 
-/* Adds the hint or replaces the one of the same key. `size`: of the record in the log. */
+/* Adds the hint, or replaces the one with the same key. `size` is the size of its record in the
+ * log. */
 void store_hints_set(struct store_hints *hints, const struct store_record *record,
                      uint64_t sequence, uint64_t size);
 void store_hints_remove_sequence(struct store_hints *hints, uint64_t position, uint64_t sequence);
 
-uint64_t store_hints_memory(const struct store_hints *hints);               /* about */
-uint64_t store_hints_for(const struct store_hints *hints, uint64_t target); /* 0: all */
+/* Returns an estimate of the memory that the hints take. */
+uint64_t store_hints_memory(const struct store_hints *hints);
+/* Counts the hints for the node `target`, or all hints if `target` is 0. */
+uint64_t store_hints_for(const struct store_hints *hints, uint64_t target);
 /* As store_hints_next (store.h). */
 bool store_hints_walk(const struct store_hints *hints, const struct store_target *target,
                       uint64_t *cursor, struct store_record *ret_record);

@@ -12,8 +12,8 @@ enum {
     /* After removals the index waits this long before it shrinks, because new keys may fill the
      * gaps. */
     SPARSE_MS = 15000,
-    SHRINK_SLOTS = 65536, /* moved in one call */
-    /* A table is filled this far, so an entry of 44 bytes costs 50 to 57. */
+    SHRINK_SLOTS = 65536, /* the most slots that one call of store_index_shrink moves */
+    /* A table is filled this far, so an entry of 44 bytes costs 50 to 57 bytes. */
     FULL_PERCENT = 88,
 };
 
@@ -22,7 +22,8 @@ static struct index_shard *shard_of(const struct store_index *index, uint64_t po
     return (struct index_shard *)&index->shards[position >> (64 - INDEX_SHARD_BITS)];
 }
 
-/* Monotone in the position: entries in the order of their homes are in the order of the ring. */
+/* Returns the position's preferred slot. It never falls as the position rises, so entries in the
+ * order of their homes are in ring order. */
 static uint32_t home_of(const struct index_shard *shard, uint64_t position)
 {
     uint64_t rest = (position << INDEX_SHARD_BITS) >> 32;
@@ -76,7 +77,8 @@ void store_index_fini(struct store_index *index)
     *index = (struct store_index){0};
 }
 
-/* In these functions a slot before the first wraps around, and so lies behind the last. */
+/* In the next functions, a slot number below 0 wraps around to a huge one, and so counts as outside
+ * the shard. */
 static bool is_taken(const struct index_shard *shard, uint32_t slot)
 {
     return slot < shard->slots && shard->at[slot].sizes != 0;
@@ -97,8 +99,8 @@ static bool is_at_least(const struct index_shard *shard, uint32_t slot, uint64_t
     return is_taken(shard, slot) && shard->at[slot].position >= position;
 }
 
-/* The lower bound of `position`, searched from its home. Clients can choose keys that cluster, so
- * the search gallops. */
+/* Returns the slot at which the entries at or after `position` begin. The search starts at the
+ * position's home. It doubles its steps, because clients can choose keys that form long runs. */
 static uint32_t seek(const struct index_shard *shard, uint64_t position)
 {
     uint32_t slot = home_of(shard, position), step = 1;
@@ -203,8 +205,8 @@ static struct entry *insert_entry(struct index_shard *shard, const struct entry 
     return &shard->at[slot];
 }
 
-/* Puts all entries of a shard into the empty one `to`, which replaces it. A gap is copied onto a
- * gap: that is cheaper than a branch that the processor cannot predict. */
+/* Moves all entries of a shard into the empty shard `to`, which then replaces it. The loop copies
+ * gaps too, because that is cheaper than a branch that the processor cannot predict. */
 static void move_shard(struct store_index *index, struct index_shard *shard, struct index_shard to)
 {
     const uint32_t count = shard->count;
@@ -227,7 +229,7 @@ static void move_shard(struct store_index *index, struct index_shard *shard, str
     *shard = to;
 }
 
-/* The new array has `overflow` slots behind the last home. */
+/* Moves the shard to an array of its own, which has `overflow` extra slots behind its last home. */
 static void move_shard_to_own_array(struct store_index *index, struct index_shard *shard,
                                     uint32_t capacity, uint32_t overflow)
 {
@@ -289,7 +291,8 @@ static void begin_table(struct store_index *index)
     assert(!index->former.at);
     assert(index->count > 0);
     for (unsigned i = 0; i < INDEX_SHARDS; i++)
-        shards += index->shards[i].slots > 0; /* loops have a part of the ring each */
+        /* Only some shards are in use, because each loop has only a part of the ring. */
+        shards += index->shards[i].slots > 0;
     room = MAX(slots_for(index->count / 8) / shards, UINT64_C(1));
     index->former = index->table;
     /* One entry may be added with each shard that moves. */
@@ -314,8 +317,9 @@ void store_index_reserve(struct store_index *index, unsigned number, uint32_t co
     put_into_table(index, &index->shards[number], planned);
 }
 
-/* While new keys replace purged ones, each shard outgrows its slots sooner or later, and then takes
- * twice its memory. The removals pay for the move to a new table. */
+/* Returns whether the table wastes so many slots that it should be replaced. While new keys replace
+ * purged ones, each shard outgrows its slots sooner or later, and then takes twice its memory.
+ * Waiting for many removals keeps the cost of the move per removal low. */
 static bool is_worn(const struct store_index *index)
 {
     const struct index_table *table = &index->table;
@@ -324,7 +328,8 @@ static bool is_worn(const struct store_index *index)
            index->count >= TABLE_FROM;
 }
 
-/* A small index has few entries in each shard, so each spare slot counts. */
+/* Returns the next larger capacity. The step is small, because a small index has few entries in
+ * each shard, so each spare slot counts. */
 static uint32_t grown(uint32_t capacity)
 {
     return capacity + capacity / 8 + 1;

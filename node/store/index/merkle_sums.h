@@ -4,11 +4,11 @@
  * of the index, or for each partition if these are smaller. Higher levels are added up from it,
  * lower ones from the index, which is in ring order.
  *
- * The items are the own records, tombstones too. An unreadable one has the hash of an empty object,
- * so it differs from every whole copy. No sum is on disk: a start adds up the hashes of the
- * checkpoint, and hashes the records that it replays. So a checkpoint restores the tree, too. The
- * sums change with the index, not in replica_write, because recovery and compaction also change the
- * index. Private to node/store. */
+ * The tree's items are all records except hints, so they include tombstones. An unreadable record
+ * has the hash of an empty object, and thus differs from every intact copy. The sums are not saved
+ * on disk. A start computes them from the hashes in the checkpoint and from the records that it
+ * replays. They are updated together with the index, and not in replica_write, because recovery and
+ * compaction change the index too. Private to node/store. */
 #pragma once
 
 #include "node/store/index/index.h"
@@ -18,14 +18,14 @@ struct store;
 
 struct store_merkle {
     unsigned bits;
-    struct merkle_sum *leaves; /* 2^bits */
+    struct merkle_sum *leaves; /* an array of 2^bits sums */
 };
 
 void store_merkle_reset(struct store_merkle *tree, unsigned partitions);
 /* Updates the sums when an entry is added to the index or removed from it. */
 void store_merkle_count(struct store_merkle *tree, const struct entry *entry, bool added);
-/* The next own entry up to position `last`, or NULL. Unlike store_index_next it visits no shard
- * beyond. */
+/* Returns the next entry up to position `last` that is not a hint, or NULL. Unlike
+ * store_index_next, it visits no shard beyond `last`. */
 struct entry *store_merkle_next(const struct store *store, struct index_cursor *cursor,
                                 uint64_t last);
 struct merkle_item store_merkle_item(const struct entry *entry);

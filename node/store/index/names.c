@@ -9,9 +9,10 @@ enum { LEAF_ROOM = 4080, SKIPPED_LEAVES_MAX = 256 };
 /* The slots grow from the front of the room, and the keys from its end. */
 struct names_leaf {
     uint16_t count;
-    uint16_t keys_at; /* the lowest byte that a key has taken; removed keys leave holes */
-    uint16_t live;    /* bytes of the slots and their keys */
-    uint16_t deleted; /* keys with that mark */
+    /* The offset of the lowest byte that a key has taken. Removed keys leave holes above it. */
+    uint16_t keys_at;
+    uint16_t live;    /* the bytes that the slots and their keys take */
+    uint16_t deleted; /* the number of keys that are marked as deleted */
     union {
         struct slot {
             uint16_t at;
@@ -84,7 +85,8 @@ static void remove_leaf(struct names *names, unsigned index)
             (--names->leaf_count - index) * sizeof(struct names_leaf *));
 }
 
-/* Closes the leaf's holes if they are a third of it. Otherwise it moves half to a new leaf. */
+/* Makes room in a leaf. If holes take a third of it, they are closed. Otherwise half of its keys
+ * move to a new leaf. */
 static void make_room(struct names *names, unsigned index)
 {
     struct names_leaf *leaf = names->leaves[index];

@@ -18,27 +18,30 @@ struct names_cursor {
     unsigned leaf, slot;
 };
 
-/* A key has 1 to KEY_SIZE_MAX bytes, and must not be a view into the set. Adding a key that is
- * there changes only its mark. Removing one that is not changes nothing. */
+/* Adds a key of 1 to KEY_SIZE_MAX bytes, which must not point into the set's own memory. If the key
+ * is there already, only its mark changes. */
 void names_add(struct names *names, struct bytes key, bool deleted);
-/* The same, but faster if the key lies behind all others. It fills the leaves. */
+/* Like names_add, but faster if the key sorts behind all others. Keys that are appended in order
+ * fill the leaves completely. */
 void names_append(struct names *names, struct bytes key, bool deleted);
-/* Adds those of the keys that are missing, without marks. In a large set that is faster than one by
- * one, because the searches wait for memory together. */
-enum { NAMES_TOGETHER = 16 }; /* at most */
+/* names_include adds those of the keys that are missing, as not deleted. In a large set that is
+ * faster than adding them one by one, because the cache misses of the searches overlap. */
+enum { NAMES_TOGETHER = 16 }; /* the most keys for one call */
 void names_include(struct names *names, const struct bytes *keys, unsigned count);
+/* Does nothing if the key is not in the set. */
 void names_remove(struct names *names, struct bytes key);
 
-/* The place before the first key that is not below `key`, which may have any size. */
+/* Returns the place before the first key that is not below `key`. Here `key` may have any size. */
 struct names_cursor names_seek(const struct names *names, struct bytes key);
 struct names_cursor names_end(const struct names *names);
-/* Moves the cursor over the next key, or the one before it. False: there is none. */
+/* Moves the cursor over the next key, or with `reverse` over the previous one, and sets `*ret_key`
+ * to that key. Returns false if there is none. */
 MUST_CHECK bool names_step(const struct names *names, struct names_cursor *cursor, bool reverse,
                            struct bytes *ret_key);
-/* The mark of the key that a step forward has just passed. */
+/* Returns whether the key that a forward step has just passed is marked as deleted. */
 bool names_passed_deleted(const struct names *names, struct names_cursor cursor);
 /* Moves the cursor over deleted keys. It may stop earlier, after some hundred leaves. */
 void names_skip_deleted(const struct names *names, struct names_cursor *cursor, bool reverse);
 
 uint64_t names_memory(const struct names *names);
-void names_fini(struct names *names); /* it is empty again */
+void names_fini(struct names *names); /* leaves an empty set */

@@ -113,7 +113,8 @@ static int compare_ages(const void *left, const void *right)
     return (a->sequence > b->sequence) - (a->sequence < b->sequence);
 }
 
-/* Returns the sequence number from which on no further change can be among the oldest. */
+/* Sorts the changes and keeps the `max` oldest. Returns the sequence number from which on no
+ * further change can be among these. */
 static uint64_t keep_oldest(struct buffer *changes, unsigned max)
 {
     struct store_change *all = (struct store_change *)changes->data;

@@ -8,7 +8,7 @@ enum {
     RANGE_ENTRIES_MIN = 16,
     /* A record is rewritten to strip it only if that saves at least 1/STRIP_GAIN of its object. */
     STRIP_GAIN = 64,
-    TICK_ENTRIES = 32768, /* that a pass visits at a time */
+    TICK_ENTRIES = 32768, /* the entries that one call of store_expire visits */
     /* After a pass, the search rests one millisecond for every ENTRIES_PER_MS entries that it
      * visited. */
     ENTRIES_PER_MS = 32,
@@ -34,9 +34,10 @@ void store_candidates_reset(struct store_candidates *candidates)
 
 /* --- Entries --- */
 
-/* A register that may never be purged waits for nothing, even if it has no value. If its value
- * expires, it is stripped like a key with an expired sibling. So is one whose request ids lie far
- * beyond its expiry. */
+/* Sets the purge flags and `due_s` of a register's entry. A register that may never be purged gets
+ * no flags, even if it has no value. If its value expires, only that value is stripped, like an
+ * expired sibling of a plain key. The same happens if its request ids must be kept long after the
+ * expiry. */
 static void describe_register(struct entry *entry, struct bytes object)
 {
     const uint64_t never_ms = (NEVER - 1) * UINT64_C(1000);
@@ -61,7 +62,7 @@ void store_candidates_describe(struct entry *entry, struct bytes object)
 
     entry->flags &= ENTRY_HINT | ENTRY_UNCONFIRMED | ENTRY_UNREADABLE;
     entry->due_s = NEVER;
-    if (hint) /* it is not purged, but its values expire */
+    if (hint) /* A hint is never purged, but its values expire. */
         entry->flags |= ENTRY_ENDS;
     if (entry->flags & ENTRY_UNREADABLE)
         return;
@@ -84,7 +85,7 @@ void store_candidates_describe(struct entry *entry, struct bytes object)
         entry->due_s = (uint32_t)((due_ms + 999) / 1000);
 }
 
-/* Whether it has a value that lives until `due_s`. */
+/* Returns whether the entry may still have a live value, which then lasts until `due_s`. */
 static bool awaits_expiry(const struct entry *entry)
 {
     return !(entry->flags & ENTRY_DUE) && (entry->flags & ENTRY_EXPIRING_REGISTER) != ENTRY_DELETED;
@@ -214,7 +215,8 @@ static void judge_range(struct store *store, uint64_t number)
     candidates->ranges[number].due_s = due_s;
 }
 
-/* The clock was set back: values that had expired are live again. */
+/* Makes the next pass check all ranges. That is needed when the clock was set back, because values
+ * that had expired are live again. */
 static void doubt_all(struct store_candidates *candidates)
 {
     for (uint64_t i = 0; i >> candidates->bits == 0; i++)

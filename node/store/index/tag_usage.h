@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Counts the live own records by their tags (tags.h), from the index alone. */
+ * Counts the live records of each tag (tags.h), without hints, from the index alone. */
 #pragma once
 
 #include "node/store/index/tags.h"
@@ -12,10 +12,11 @@ struct tag_usage {
     struct {
         uint64_t position;
         uint32_t fingerprint;
-    } samples[USAGE_SAMPLES]; /* the first ones; the order of the ring is a random one */
+        /* The tag's first records in ring order, which is as good as random. */
+    } samples[USAGE_SAMPLES];
 };
 
-/* Adds the next part of the index, of the partitions that are `wanted`. `cursor` begins as 0.
- * False: that was the last part. */
+/* Counts the next part of the index into `usages`, but only in the partitions that are `wanted`.
+ * `*cursor` must be 0 at first. Returns false if that was the last part. */
 bool store_count_tags(const struct store *store, unsigned *cursor, const bool *wanted,
                       unsigned partitions, struct tag_usage usages[static USAGE_TAGS]);

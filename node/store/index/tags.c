@@ -32,8 +32,8 @@ uint64_t store_key_bucket_id(const struct store_key *key)
     return register_name_split(key->key, &bucket, &name) ? store_bucket_id(bucket, true) : 0;
 }
 
-/* Double hashing: returns the first of the bucket's possible tags that has the id `holder`, or 0.
- */
+/* Probes the bucket's possible own tags by double hashing. Returns the first that belongs to the
+ * bucket id `holder`, or 0. A `holder` of 0 finds a free tag. */
 static unsigned find_tag(const struct store_tag_table *table, uint64_t id, uint64_t holder)
 {
     const uint32_t hash = (uint32_t)(id / STORE_ALL_TAGS), step = hash / STORE_TAGS | 1;

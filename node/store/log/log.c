@@ -283,7 +283,8 @@ int log_read_header(struct log_location location, struct bytes bytes, struct log
     return log_decode_header(location, bytes, ret_record);
 }
 
-/* Keeps the change if it makes a valid header of a key's record. */
+/* Flips these bits of one byte. If that makes a valid header of a key's record, it keeps the change
+ * and returns true. */
 static bool try_flip(struct log_location location, uint8_t *bytes, size_t size, size_t at,
                      uint8_t bits)
 {
@@ -297,8 +298,9 @@ static bool try_flip(struct log_location location, uint8_t *bytes, size_t size, 
     return false;
 }
 
-/* A CRC is linear. So the difference of two checksums, run backwards, fits into one byte where
- * that byte was changed. */
+/* Finds and corrects a single wrong byte. A CRC is linear, so the difference between the stored and
+ * the computed checksum can be run backwards through the header. It shrinks to one byte at the
+ * place where the header was changed. */
 static bool correct_by_checksum(struct log_location location, uint8_t *bytes, size_t header_size)
 {
     const struct bytes covered =
@@ -320,7 +322,8 @@ static bool correct_by_checksum(struct log_location location, uint8_t *bytes, si
 
 bool log_correct_header(struct log_location location, uint8_t *bytes, size_t size)
 {
-    /* With one of these wrong, the header cannot be measured: each value is tried. */
+    /* If one of these bytes is wrong, the header's size is unknown, so each of their values is
+     * tried. */
     static const uint8_t sizes[] = {RECORD_KEY_SIZE, RECORD_KEY_SIZE + 1, RECORD_BUCKET_SIZE,
                                     RECORD_TARGET_COUNT, RECORD_OBJECT_SIZE + 3};
     struct log_record record;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The segments of the log that are in use, in the order of their ids, with what is live in each. */
+ * The list of the log's segments that are in use, ordered by id. It counts the live bytes of
+ * each. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -8,30 +9,37 @@
 struct segment {
     uint64_t id;
     uint64_t size; /* bytes that were written or may have been */
-    uint64_t
-        end; /* valid bytes: what lies behind was given up (torn, or written again elsewhere) */
-    uint64_t loose; /* the last of the valid bytes: a machine crash left holes among them */
+    /* The end of the valid bytes. Anything behind it was given up, because it was torn or was
+     * written again elsewhere. */
+    uint64_t end;
+    uint64_t loose; /* A machine crash has left holes within this many bytes before `end`. */
     uint64_t live;  /* bytes of records that the index points to */
     /* The bytes of removal records, or an upper bound. They are needed while an older segment
      * exists. */
     uint64_t removals;
-    bool lost_keys;       /* holds damage whose keys are unknown: kept until store_forgive */
-    bool has_bad_records; /* holds damage whose keys are known: to be copied at once */
-    bool doubtful; /* there are chunks behind `end`, which may not last: to be copied at once */
-    bool stuck;    /* it has bad records, and compaction could not find some live ones */
-    uint64_t rests_until_ms; /* the disk refused to read it: compaction leaves it alone */
+    /* The segment has damage whose keys are unknown, so it is kept until store_forgive. */
+    bool lost_keys;
+    /* The segment has damage whose keys are known, so compaction should copy it at once. */
+    bool has_bad_records;
+    /* Live records lie behind `end`, and may exist only in the page cache. Compaction should copy
+     * them at once. */
+    bool doubtful;
+    /* The segment has damage, and compaction could not find some of its live records. */
+    bool stuck;
+    /* After a read error, compaction leaves the segment alone until this time. */
+    uint64_t rests_until_ms;
     /* For compression. */
     uint64_t compressible; /* the part of `live` that entry_is_compressible counts */
     uint64_t saved;        /* what `live` would grow by without compression */
-    uint64_t probed;       /* `compressible` at the last probe */
+    uint64_t probed;       /* the value of `compressible` when it was last sampled (sampling.h) */
     uint64_t closed_ms;    /* when it was first seen closed; 0: not yet */
     uint32_t dictionaries; /* a bit for each dictionary that its records may need */
-    bool shrinks;          /* a probe has found it worth rewriting */
+    bool shrinks;          /* the samples show that compression is worth a rewrite */
     /* For reordering (upkeep/scatter.h). */
-    bool scattered;        /* as the last survey has found */
-    uint8_t stray_percent; /* of its records, that are not in ring order */
+    bool scattered;        /* the last survey found many records out of ring order */
+    uint8_t stray_percent; /* the percentage of its records that are out of ring order */
     uint64_t copied;       /* the part of `size` that compaction has written since the start */
-    uint64_t surveyed;     /* the rest of `size`, when the last survey began */
+    uint64_t surveyed;     /* `size` minus `copied`, at the beginning of the last survey */
 };
 
 static inline bool segment_has_damage(const struct segment *segment)
@@ -39,7 +47,8 @@ static inline bool segment_has_damage(const struct segment *segment)
     return segment->lost_keys || segment->has_bad_records;
 }
 
-/* A removal that cannot be read cannot be copied. The older segments must go first. */
+/* Returns whether damage may have destroyed removal records in this segment. Compaction cannot copy
+ * those, so the older segments, whose records they hide, must go first. */
 static inline bool segment_may_lack_removals(const struct segment *segment)
 {
     return segment_has_damage(segment) && segment->removals > 0;
@@ -48,12 +57,13 @@ static inline bool segment_may_lack_removals(const struct segment *segment)
 struct store_segments { /* all zeroes: none */
     unsigned count, capacity;
     struct segment *at;
-    uint64_t live, size, saved; /* sums */
+    uint64_t live, size, saved; /* the sums over all segments */
 };
 
 void store_segments_fini(struct store_segments *segments);
 struct segment *store_segments_find(const struct store_segments *segments, uint64_t id);
-/* `id` is above all others. Invalidates pointers to segments. */
+/* Adds a segment, whose `id` must be higher than all others. Pointers to segments become
+ * invalid. */
 struct segment *store_segments_add(struct store_segments *segments, uint64_t id, uint64_t size);
 void store_segments_remove(struct store_segments *segments, uint64_t id);
 
@@ -63,5 +73,5 @@ struct segment *store_segments_live(struct store_segments *segments, uint64_t id
 struct segment *store_segments_dead(struct store_segments *segments, uint64_t id, uint64_t size);
 void store_segments_grow(struct store_segments *segments, struct segment *segment, uint64_t size);
 
-/* The object of a LOG_SEGMENTS record. */
+/* Appends the list of segments to `buffer`, as the object of a LOG_SEGMENTS record. */
 void store_segments_encode(const struct store_segments *segments, struct buffer *buffer);

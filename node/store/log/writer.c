@@ -10,14 +10,15 @@ enum { BUFFER_KEPT_MAX = 64 << 10 };
 /* A record that would take a chunk past this size begins the next one, so no large buffer grows. */
 enum { CHUNK_SIZE_MAX = 256 << 10 };
 
-/* The shortest time between two trims. A trim stops the loop for milliseconds, and under load the
- * pages are needed again at once. */
+/* The shortest time between two trims, which return spare memory to the system. A trim stops the
+ * loop for milliseconds, and under load the pages are needed again at once. */
 enum { TRIM_MS = 10000, TRIM_LOADED_MS = 60000, TRIM_BYTES = 1 << 20 };
 
-/* A segment is at least so many times as large as the list that opens it. */
+/* A segment is at least this many times as large as the list of segments at its beginning. */
 enum { LIST_FACTOR = 16 };
 
-/* The capacity is a power of two. */
+/* Returns the write with this index, counted from the oldest. The queue's capacity is a power of
+ * two. */
 static struct write *nth(const struct store_writer *writer, unsigned index)
 {
     return &writer->queue[(writer->first + index) & (writer->capacity - 1)];
@@ -33,7 +34,8 @@ void store_writer_fini(struct store_writer *writer)
     *writer = (struct store_writer){0};
 }
 
-/* Only as many slots have a buffer as writes were under way at one time since the last trim. */
+/* Takes the buffer of a synced write for reuse. That way, there are only as many buffers as writes
+ * were under way at one time since the last trim. */
 static struct buffer take_spare(struct store_writer *writer)
 {
     struct write *write = nth(writer, writer->capacity - writer->spares);
@@ -113,7 +115,8 @@ static void begin_chunk(struct write *write)
     buffer_append(&write->bytes, blank, sizeof(blank));
 }
 
-/* A segment begins with a chunk of its own that says which older ones count, and how far. */
+/* Begins a new segment. Its first chunk lists the older segments that are in use, and the end of
+ * each one's valid bytes. */
 static void open_segment(struct store_writer *writer, struct write *write)
 {
     struct log_record record = {.kind = LOG_SEGMENTS};
@@ -198,7 +201,9 @@ static struct write *open_write(struct store_writer *writer, size_t size)
     }
     write = add_write(writer);
     begin_write(writer, write, size);
-    if (writer->count > 1) { /* as large as the last one: growing would copy it several times */
+    /* Reserve about the size of the last write, because growing the buffer would copy it several
+     * times. */
+    if (writer->count > 1) {
         const size_t last = nth(writer, writer->count - 2)->bytes.size;
 
         buffer_reserve(&write->bytes, last > BUFFER_KEPT_MAX
@@ -236,7 +241,9 @@ static void emit(const struct write *write, struct effects *effects)
                     lends ? bytes_of(NULL, 0) : buffer_bytes(&write->bytes));
 
     assert(write->number != 0);
-    if (lends) { /* the chunk stays as it is until the driver has reported on it */
+    /* The driver can borrow the chunk, which does not change until the driver has reported on
+     * it. */
+    if (lends) {
         effect->lent = write->bytes.data;
         effect->bytes_size = write->bytes.size;
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What `shoald --check DIR` says about a stopped store: the store opens read_only, by the same
- * recovery as ever, and nothing is written.
+ * The report of `shoald --check DIR` about a stopped store. The store is opened `read_only` by the
+ * usual recovery, so nothing is written.
  *
  *     options.read_only = true;
  *     store = store_new(&options, segments, count, &effects);
@@ -13,6 +13,7 @@
 
 #include "node/store/store.h"
 
-/* Appends the report: lines of text. The store is opened. True: nothing is lost; an unfinished
- * write at the end, and what was written again elsewhere, are no loss. */
+/* Appends the report, as lines of text, for a store that has finished opening. Returns true if
+ * nothing is lost. An unfinished write at the end is no loss, and neither is damage to bytes that
+ * were written again elsewhere. */
 bool store_check_report(const struct store *store, struct buffer *text);

@@ -13,7 +13,7 @@ enum {
        behind the log. */
     AHEAD_BYTES = 4 << 20,
     STOP_SLICE_BYTES = 8 << 20,
-    STOP_AHEAD_BYTES = 64 << 20, /* no client needs the disk any more */
+    STOP_AHEAD_BYTES = 64 << 20, /* During a stop, no client needs the disk any more. */
 };
 
 uint64_t store_checkpoint_bytes(const struct store *store)
@@ -35,7 +35,8 @@ static uint64_t behind_max(const struct store *store)
     return store->stopping ? MIN(limit, segment / 16) : limit;
 }
 
-/* Compaction waits for the round. So the round writes at least as fast as the log grows. */
+/* Returns by how many bytes the round lags behind the log's growth. Compaction waits for the round,
+ * so the round must write at least as fast as the log grows. */
 static uint64_t lag_of(const struct store *store)
 {
     const uint64_t grown = store->writer.appended - store->checkpoint.begun;
@@ -127,7 +128,7 @@ static void encode_hint(struct buffer *object, const struct hint *hint)
     buffer_append(object, hint->name, (size_t)hint->bucket_size + hint->key_size);
 }
 
-/* The shard's entries in order, then the keys and targets of its hints. */
+/* Appends the shard's entries in ring order, and then the keys and targets of its hints. */
 static void encode_shard(const struct store *store, unsigned number, struct buffer *object)
 {
     const struct index_shard *shard = &store->index.shards[number];
@@ -213,7 +214,8 @@ static void cut_slice(struct store *store, struct effects *effects)
     buffer_append_u64(object, checkpoint->cover_segment);
     buffer_append_u64(object, checkpoint->cover_offset);
     buffer_append_u32(object, checkpoint->shard);
-    buffer_append_u32(object, 0); /* the shard behind the last: filled in below */
+    /* This leaves room for the slice's end, a shard number that is filled in below. */
+    buffer_append_u32(object, 0);
     head = object->size;
     for (uint64_t end = head + slice_bytes(store);
          checkpoint->shard < INDEX_SHARDS && object->size < end;) {
@@ -363,7 +365,8 @@ void store_checkpoint_discard(struct store *store, struct effects *effects)
     checkpoint->state = CHECKPOINT_IDLE;
     checkpoint->base = store->writer.appended;
     checkpoint->outdated = false;
-    checkpoint->former_size = 0; /* no reason for another round */
+    /* Otherwise the old checkpoint's size would make another round due. */
+    checkpoint->former_size = 0;
 }
 
 void store_checkpoint_remove(struct store *store, struct effects *effects)

@@ -193,7 +193,7 @@ static void take_names(struct store *store, struct store_load *load, struct byte
     load->failed |= !store_sorted_load(store, object);
 }
 
-/* --- The record that closes it --- */
+/* --- The closing record --- */
 
 static void take_segments(struct store_load *load, struct reader *reader)
 {

@@ -14,7 +14,7 @@ void store_copy_begin(struct store_copy *copy, const struct store *from,
                      SCAN_READ_SIZE);
 }
 
-/* Whether the index shows this very record. */
+/* Returns whether the key's entry in the index points to this very record. */
 static bool is_live(const struct store_copy *copy, const struct scan_item *item)
 {
     const struct entry *entry = store_state_find(copy->from, &item->record.record.key);

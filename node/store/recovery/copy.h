@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What is live in a store that was opened read_only, segment by segment, so that it can be written
- * into other stores. Pure: the caller reads the files.
+ * Reads the live records of a store that was opened `read_only`, segment by segment, so that they
+ * can be written into other stores. This module does no I/O, so the caller reads the files.
  *
- *     for each segment: store_copy_begin; then store_copy_next until STORE_COPY_E_END, and after
- *     STORE_COPY_E_READ read what store_scan_want says of `scan` and give it to store_scan_feed. */
+ * For each segment, call store_copy_begin, and then store_copy_next until it returns
+ * STORE_COPY_E_END. Whenever it returns STORE_COPY_E_READ, read the bytes that store_scan_want
+ * names for `scan`, and pass them to store_scan_feed. */
 #pragma once
 
 #include "node/store/compression/codec.h"
 #include "node/store/recovery/scan.h"
 
-struct store_copy { /* private but for `scan`; all zeroes at first */
+struct store_copy { /* All zeroes at first. Callers may use only `scan`. */
     const struct store *from;
     uint64_t segment;
     struct store_scan scan;
@@ -33,11 +34,12 @@ void store_copy_fini(struct store_copy *copy);
 struct store_fresh_log;
 
 struct store_fresh_log *store_fresh_log_new(uint64_t store_id, uint64_t segment_bytes);
-/* Takes what store_copy_next has given. Returns how many bytes wait to be written. */
+/* Appends a record that store_copy_next has returned. Returns how many bytes wait to be written. */
 uint64_t store_fresh_log_append(struct store_fresh_log *log, const struct store_record *record,
                                 bool readable);
-/* Emits what was appended. Without new records, it emits once more, to note in the log that all is
- * synced. The caller carries the writes out, syncs them, and then calls store_fresh_log_synced. */
+/* Emits the appended records as writes. If there are none, it emits one last chunk, which states
+ * that the whole log is synced. The caller carries the writes out, syncs them, and then calls
+ * store_fresh_log_synced. */
 void store_fresh_log_emit(struct store_fresh_log *log, struct effects *effects);
 void store_fresh_log_synced(struct store_fresh_log *log);
 struct store_log_end store_fresh_log_end(const struct store_fresh_log *log);

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 enum {
-    AGAIN_MS = 500,     /* between two attempts to read what the disk refuses */
-    TELL_MS = 60 * 1000 /* between two lines about it */
+    AGAIN_MS = 500,     /* the pause before a refused read is repeated */
+    TELL_MS = 60 * 1000 /* the pause between two log lines about refused reads */
 };
 
 void store_recovery_free(struct store_recovery *recovery)
@@ -105,7 +105,7 @@ static void take_segment_list(struct store_recovery *recovery, const struct log_
     assert(record->kind == LOG_SEGMENTS);
     believe_chunk(recovery, &recovery->opening, 0);
     if (recovery->scan.segment <= recovery->lister)
-        return; /* the checkpoint knows better */
+        return; /* The checkpoint has a newer list. */
     recovery->lister = recovery->scan.segment;
     buffer_clear(&recovery->listed);
     buffer_append(&recovery->listed, record->record.object.data, record->record.object.size);
@@ -127,8 +127,9 @@ static void take_key(struct store *store, const struct scan_item *item)
         store_state_set(store, record, store->recovery->scan.segment, item->offset);
 }
 
-/* A removal lies behind the records that it hides. Its entry stays until all is judged: a
- * repeated write or a damaged record must not bring the key back. */
+/* Replays the removal of one key. In the log, a removal lies behind the records that it hides. But
+ * it gets an entry until recovery ends, so that a repeated write or a damaged record cannot bring
+ * the key back. */
 static void remove_key(struct store *store, const struct store_key *key,
                        const struct scan_item *item)
 {
@@ -474,7 +475,7 @@ static int compare_segments(const void *a, const void *b)
     return left < right ? -1 : left > right;
 }
 
-/* `files` are in the order of their ids. */
+/* Divides the files into segments and checkpoints. They must be ordered by id. */
 static void sort_out_files(struct store_recovery *recovery, const struct store_segment *files,
                            unsigned count)
 {
@@ -498,7 +499,7 @@ void store_recovery_start(struct store *store, const struct store_segment *segme
     struct store_recovery *recovery = mem_alloc(sizeof(*recovery));
     CLEANUP(mem_freep)
     struct store_segment *files = mem_copy(segments, segment_count * sizeof(*segments));
-    unsigned others; /* than dictionaries */
+    unsigned others; /* the number of files that are not dictionaries */
 
     assert(store->index.count == 0);
     if (segment_count)

@@ -1,27 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Opening a store: loads the newest checkpoint of the index and reads the log behind it, or all of
- * it where there is none, in the order of the segments' ids, and rebuilds the index. What is
- * damaged is judged at the end, when it is known how far the log was synced and which segments
- * count (node/store/README.md). A whole record counts even if its chunk is not whole: no caller was
- * told that the write took place, nor that it did not. Private to node/store. */
+ * Opens a store by rebuilding its index. Recovery loads the newest checkpoint and replays the log
+ * behind it, in the order of the segments' ids. Without a checkpoint it replays the whole log.
+ * Damage is judged only at the end, when it is known how far the log was synced and which segments
+ * are in use (node/store/README.md). An intact record counts even if the rest of its chunk is
+ * missing, because no caller was told whether that write took place. Private to node/store. */
 #pragma once
 
 #include "node/store/private.h"
 #include "node/store/recovery/checkpoint_read.h"
 
-/* What the scan says about one file. */
+/* What recovery has learned about the file of one segment. */
 struct file {
     uint64_t id, size;
     /* The scan begins at this offset. UINT64_MAX means that the checkpoint covers the whole
      * file. */
     uint64_t from;
-    uint64_t end;         /* behind its last chunk */
-    uint64_t damaged_to;  /* behind its last damage */
+    uint64_t end;         /* the end of its last chunk */
+    uint64_t damaged_to;  /* the end of its last damaged range */
     uint64_t last_chunk;  /* where its last chunk begins */
-    uint64_t listed_end;  /* how far it counts, if a later segment lists it */
+    uint64_t listed_end;  /* the end of its valid bytes, if a later segment's list names it */
     uint64_t last_record; /* where its last whole record of a key begins */
-    uint64_t hole;        /* if `holed`: where the first one begins */
+    uint64_t hole;        /* where its first hole begins, if `holed` is set */
     bool absent, has_chunk, listed, superseded, holed;
 };
 
@@ -31,45 +31,50 @@ struct bad_range {
     uint64_t offset, size;
     bool record;
     struct log_record header;
-    uint8_t *name; /* of the record's key */
+    uint8_t *name; /* owns the bucket and key that `header` points to */
 };
 
 struct store_recovery {
     struct store_load load;
     bool has_dictionaries; /* their files have been read */
-    bool loaded;           /* what there is of checkpoints was read */
+    bool loaded;           /* the checkpoint was loaded, or none was usable */
     unsigned checkpoint_count;
-    uint64_t *checkpoints; /* all that there are */
-    struct file *files;    /* by id; with a checkpoint also those that it knows and that are gone */
-    unsigned file_count, file; /* the one being read */
+    uint64_t *checkpoints; /* the ids of all checkpoint files */
+    /* The segments, ordered by id. They include those that the checkpoint names but whose files are
+     * gone. */
+    struct file *files;
+    unsigned file_count, file; /* `file` is the index of the one being read. */
     struct store_scan scan;
     uint64_t tag;
-    uint64_t again_ms;        /* when to repeat a refused read; 0: none was refused */
-    uint64_t told_ms;         /* when the refusal was last logged */
-    struct map bad_positions; /* of damaged records, with the lowest bit set */
+    uint64_t again_ms; /* when to repeat a refused read; 0: none was refused */
+    uint64_t told_ms;  /* when the refusal was last logged */
+    /* The set of the positions of damaged records, each with its lowest bit set. */
+    struct map bad_positions;
     struct bad_range *bad_ranges;
     unsigned bad_range_count, bad_range_capacity;
-    uint64_t lister;              /* the newest segment that says which older ones count */
-    struct buffer listed, voided; /* its list; what was given up */
+    uint64_t lister; /* the newest segment whose list of older segments is known */
+    /* The list of segments from `lister`, and the ids from all LOG_VOID records. */
+    struct buffer listed, voided;
     uint64_t synced_segment, synced_offset; /* the log was synced up to here */
-    unsigned missing_count;                 /* segments that count and are not there */
-    uint64_t missing;                       /* the first of them */
-    uint64_t last_segment, last_offset;     /* the last record */
-    struct log_chunk opening;               /* of the current file */
+    unsigned missing_count;             /* the number of segments in use whose files are missing */
+    uint64_t missing;                   /* the first of them */
+    uint64_t last_segment, last_offset; /* where the last record of the log lies */
+    struct log_chunk opening; /* the last chunk header read; used for the chunk that opens a file */
     uint64_t sequence_max, chunk_max, segment_max;
-    bool ours; /* some chunk is valid: this is a log of this store */
+    bool ours; /* Some chunk is valid, which shows that the log belongs to this store. */
 };
 
-/* Sets store->recovery and emits the first read; with nothing to read the store is open at once. */
+/* Sets `store->recovery` and emits the first read. If there is nothing to read, the store opens at
+ * once. */
 void store_recovery_start(struct store *store, const struct store_segment *segments,
                           unsigned segment_count, struct effects *effects);
-/* The answer to a read; the last one opens the store. */
+/* Takes the result of a read and emits the next read. After the last one, it opens the store. */
 void store_recovery_step(struct store *store, const struct event *event, struct effects *effects);
-/* Asks again for what the disk refused to read, when it is time. */
+/* Repeats a read that the disk has refused, once its pause is over. */
 void store_recovery_tick(struct store *store, struct effects *effects);
 void store_recovery_free(struct store_recovery *recovery);
 
-/* When all is read (torn_or_corrupt.c): says what counts, what is damaged and what was cut off, and
- * opens the store. */
+/* Ends recovery when the whole log is read (torn_or_corrupt.c). It decides which segments are in
+ * use, which bytes are damaged and which were never finished, and then opens the store. */
 void store_recovery_judge(struct store *store, struct effects *effects);
 struct file *store_recovery_file(struct store_recovery *recovery, uint64_t id); /* NULL: none */

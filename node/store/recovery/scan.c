@@ -103,7 +103,8 @@ static void damage(struct scan_item *item, uint64_t from, uint64_t to)
     item->size = to - from;
 }
 
-/* True: `item` is filled. */
+/* Decodes the chunk header at the scan's position, and fills `item`. If the header is invalid, it
+ * begins a search for the next one and returns false. */
 static bool next_chunk(struct store_scan *scan, struct scan_item *item)
 {
     struct bytes bytes = unscanned(scan);
@@ -240,7 +241,8 @@ static enum correction correct_header(struct store_scan *scan)
     return CORRECTED;
 }
 
-/* False: the header is not valid. */
+/* Reports the record at the scan's position, or SCAN_MORE if it is not read completely. Returns
+ * false if its header is invalid. */
 static bool try_record(struct store_scan *scan, struct scan_item *item)
 {
     struct bytes bytes = unscanned(scan);
@@ -291,7 +293,8 @@ void store_scan_next(struct store_scan *scan, struct scan_item *ret_item)
     hunt(scan, ret_item);
 }
 
-/* False: it stepped over bytes that are no record, or corrected them. */
+/* Takes one step of store_scan_salvage. Returns true if `item` is ready, and false if it has only
+ * skipped bytes that are no record, or has corrected a header. */
 static bool salvage_here(struct store_scan *scan, struct scan_item *item)
 {
     const struct bytes bytes = unscanned(scan);

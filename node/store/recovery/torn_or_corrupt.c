@@ -35,8 +35,8 @@ static bool voided(const struct store_recovery *recovery, uint64_t id)
     return false;
 }
 
-/* Segments that the newest list names but that are void: compaction must keep their LOG_VOID
- * records. */
+/* Tells the writer which segments are void although the newest list still names them. Compaction
+ * must keep their LOG_VOID records. */
 static void note_voids(struct store *store)
 {
     struct store_recovery *recovery = store->recovery;
@@ -94,8 +94,8 @@ static void tell_missing(const struct store *store, struct effects *effects)
 }
 
 /* Reports the newest synced segment if its file is missing. No list can reveal that, because none
- * names the segments above the lister. A synced segment is never given up before a chunk says that
- * a later one is synced. */
+ * names the segments that are newer than `lister`. A synced segment is never given up before a
+ * chunk says that a later one is synced. */
 static void judge_newest(struct store *store)
 {
     const struct store_recovery *recovery = store->recovery;
@@ -106,8 +106,9 @@ static void judge_newest(struct store *store)
         report_missing(store, newest, recovery->synced_offset);
 }
 
-/* Marks what the newest list names, and gives up what it does not name or what was given up after
- * it. Segments above the lister are not judged by it. */
+/* Decides which files are in use. A file is superseded if the newest list of segments omits it, or
+ * if a LOG_VOID record names it. The list says nothing about segments that are newer than
+ * itself. */
 static void judge_files(struct store *store)
 {
     struct store_recovery *recovery = store->recovery;
@@ -119,7 +120,7 @@ static void judge_files(struct store *store)
 
         recovery->segment_max = MAX(recovery->segment_max, id);
         if (file) {
-            /* One that is not there any more but that a checkpoint knows is judged below. */
+            /* A file that is gone, but that the checkpoint knows, is judged below. */
             file->listed = true;
             file->listed_end = end;
             file->holed = loose > 0;
@@ -152,7 +153,8 @@ static void unlink_unused(const struct store *store, uint64_t id, struct effects
     }
 }
 
-/* What lies in superseded segments was copied or is dead: it must not count. */
+/* Drops the superseded segments, and the entries that point into them. Their records were copied or
+ * are dead, so they must not count. */
 static void drop_superseded(struct store *store, struct effects *effects)
 {
     struct store_recovery *recovery = store->recovery;
@@ -200,8 +202,9 @@ static bool is_hole(const struct store *store, struct file *file, uint64_t offse
     return true;
 }
 
-/* Damage before a point known to be synced, or before a valid chunk, is corruption; only damage at
- * the very end is an unfinished write. */
+/* Returns whether damage at this place is an unfinished write, which it can be only at the very end
+ * of the log. Damage before a valid chunk, or before a place that is known to be synced, is
+ * corruption. */
 static bool is_torn_tail(const struct store_recovery *recovery, unsigned index, uint64_t offset)
 {
     const struct file *file = &recovery->files[index];
@@ -249,7 +252,7 @@ static void judge_bad_range(struct store *store, const struct bad_range *range)
         unreadable.compressed = false;
         store_state_set(store, &unreadable, file->id, range->offset);
     } else if (entry->segment == file->id && entry->offset == range->offset) {
-        store_state_unreadable(store, entry); /* a checkpoint knew it when it was whole */
+        store_state_unreadable(store, entry); /* The checkpoint dates from before the damage. */
     }
 }
 
@@ -303,8 +306,8 @@ static void judge_tails(struct store *store)
     }
 }
 
-/* A checkpoint knows the records of files that are gone or cut short. With their hashes in the
- * tree, no comparison would fetch them. */
+/* Marks the entries as unreadable whose files are gone or cut short. A checkpoint still knows these
+ * records, and with their hashes in the Merkle tree, no comparison would fetch them again. */
 static void judge_entries(struct store *store)
 {
     struct index_cursor cursor = {0};
@@ -332,7 +335,7 @@ static void drop_erased(struct store *store)
     }
 }
 
-/* Of the checkpoints only the one that was loaded counts. */
+/* Removes all checkpoints except the one that was loaded, and takes over its state. */
 static void judge_checkpoints(struct store *store, struct effects *effects)
 {
     struct store_recovery *recovery = store->recovery;
@@ -388,7 +391,8 @@ void store_recovery_judge(struct store *store, struct effects *effects)
     writer->next_chunk = recovery->chunk_max + 1;
     writer->next_segment = recovery->segment_max + 1;
     assert(writer->next_segment < STORE_CHECKPOINT);
-    /* Whether it is written down that all of the log was synced, and where it has holes. */
+    /* The writer must add a chunk unless the log already states that all of it is synced, and where
+     * it has holes. */
     writer->announced = is_synced(recovery, recovery->last_segment, recovery->last_offset) &&
                         !store->options.machine_crashed;
     writer->synced_segment = writer->next_segment;

@@ -5,7 +5,7 @@
  * that are damaged, or that compaction moves meanwhile; `struct sorted_known` tells them apart. */
 #include "node/store/private.h"
 
-/* Returns how many sets it has moved on. */
+/* Moves all sets in the state `from` to the state `to`, and returns their number. */
 static unsigned move_sets(struct store_sorted *sorted, enum sorted_pass from, enum sorted_pass to)
 {
     unsigned count = 0;
@@ -94,7 +94,7 @@ uint64_t store_sorted_read_log(struct store *store, uint64_t bytes_max, struct e
     return read.size;
 }
 
-/* Keys of one set that wait to be added together. They look into the scan's buffer. */
+/* Keys of one set that wait to be added together. They point into the scan's buffer. */
 struct collected {
     struct sorted_set *set;
     struct bytes keys[NAMES_TOGETHER];
@@ -141,7 +141,8 @@ static void take_record(struct store *store, const struct segment *segment,
     collected->keys[collected->count++] = record->key.key;
 }
 
-/* False: the segment is done. */
+/* Adds the keys in these bytes of the segment to their sets. Returns false if the segment is
+ * done. */
 static bool take_bytes(struct store *store, const struct segment *segment, struct bytes bytes)
 {
     struct store_sorted *sorted = &store->sorted;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The sets in a checkpoint. A round writes the whole sets before the entries of the index, while
- * writes go on. A start then corrects them with every record that it replays, so a set is as
- * current as the index. Damage in that part of the log may hide a change, and empties all sets. */
+ * Saves the sets in a checkpoint, and loads them. A checkpoint has the complete sets before the
+ * entries of the index, and writes go on while it is saved. A start corrects the sets with every
+ * record that it replays, so they are as current as the index. Damage in the replayed part of the
+ * log may hide a change, and therefore empties all sets. */
 #include "node/store/private.h"
 #include "proto/base/varint.h"
 

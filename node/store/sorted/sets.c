@@ -77,7 +77,8 @@ void sorted_set_forget(struct sorted_sets *sets, struct sorted_set *set, struct 
     sets->bytes += names_memory(&set->names);
 }
 
-/* A key whose lifetime has ended has ENTRY_DELETED too, but may lose that flag again. */
+/* The object decides whether the key is marked as deleted. ENTRY_DELETED is not enough, because a
+ * key whose lifetime has ended has that flag too, and may lose it again. */
 void store_sorted_put(struct store *store, struct sorted_set *set,
                       const struct store_record *record, const struct entry *entry)
 {
@@ -97,8 +98,9 @@ void store_sorted_take(struct store *store, struct sorted_set *set,
         store_sorted_put(store, set, record, entry);
 }
 
-/* A checkpoint has the sets first. So they may lack an entry that was written during its round, and
- * compaction may have removed that record from the log that is replayed. */
+/* Returns whether recovery has this entry from a write after the checkpoint began. The sets are
+ * saved first, so they may lack its key, and compaction may have removed its record from the log
+ * that is replayed. */
 static bool is_newer_than_sets(const struct store *store, const struct entry *entry)
 {
     const struct store_load *load = store->recovery ? &store->recovery->load : NULL;

@@ -5,9 +5,9 @@
  * that it writes or replays (sets.c), saves the sets in its checkpoints (saved.c), and can fill
  * them by reading its log in order (log_pass.c).
  *
- * Two rules keep scans right. A whole set has the key of every record of its bucket, and perhaps
- * keys whose records are gone. A key is marked as deleted only while its record is a tombstone, or
- * gone. */
+ * Two rules keep scans right. First, a set that is `whole` has the key of every record of its
+ * bucket, though it may also have keys whose records are gone. Second, a key is marked as deleted
+ * only while its record is a tombstone, or is gone. */
 #pragma once
 
 #include "node/store/index/names.h"
@@ -17,11 +17,12 @@ struct effects;
 struct store;
 struct store_record;
 
-/* The records whose keys a set has after a pass over the log. */
+/* Describes the records whose keys a set is known to have after a pass over the log. */
 struct sorted_known {
-    uint64_t segment, offset;           /* those that lie before this place, ... */
-    uint64_t flawed_first, flawed_last; /* ... unless they lie in these segments; ... */
-    uint64_t sequence;                  /* ... and those that were written from this one on */
+    uint64_t segment, offset; /* The pass has read the records before this place in the log. */
+    /* It may have missed records in this range of segments, for example because of damage. */
+    uint64_t flawed_first, flawed_last;
+    uint64_t sequence; /* Records from this sequence number on were added when they were written. */
 };
 
 enum sorted_pass { SORTED_PASS_NONE, SORTED_PASS_WANTED, SORTED_PASS_RUNS, SORTED_PASS_DONE };
@@ -30,30 +31,32 @@ struct sorted_set {
     struct sorted_set *same_tag;
     struct bytes bucket;
     struct names names;
-    bool off; /* it stays empty */
+    bool off; /* the set is switched off, and stays empty */
     bool whole;
     enum sorted_pass pass;
     struct sorted_known known;
-    bool to_load, to_save;   /* the checkpoint that is read or written has not finished it */
-    struct buffer saved_key; /* where the checkpoint that is written goes on */
+    /* The checkpoint that is being loaded, or saved, has not finished with this set. */
+    bool to_load, to_save;
+    struct buffer saved_key; /* the key at which saving the set goes on */
 };
 
 struct sorted_sets { /* all zeroes: none */
     struct sorted_set **at;
     unsigned count;
-    struct map by_tag; /* the first of a chain */
-    uint64_t bytes;    /* of the names */
+    struct map by_tag; /* the first set with each tag; `same_tag` links the others */
+    uint64_t bytes;    /* the memory of all sets' keys */
     /* The present pass over the log. */
-    bool reading;     /* it waits for the disk */
-    unsigned records; /* that its last read had */
+    bool reading;     /* a read is waiting for the disk */
+    unsigned records; /* the number of records in the last read */
     uint64_t read_bytes, total_bytes;
 };
 
 struct sorted_set *sorted_sets_find(const struct sorted_sets *sets, struct bytes bucket);
 void sorted_sets_add(struct sorted_sets *sets, struct sorted_set *set);
-/* Empties the set. The last one takes its number. */
+/* Empties the set with this index and removes it from the list. The last set takes over its
+ * index. */
 void sorted_sets_remove(struct sorted_sets *sets, unsigned number);
-void sorted_sets_fini(struct sorted_sets *sets); /* all were removed */
+void sorted_sets_fini(struct sorted_sets *sets); /* All sets must have been removed before. */
 
 void sorted_set_clear(struct sorted_sets *sets, struct sorted_set *set);
 void sorted_set_put(struct sorted_sets *sets, struct sorted_set *set, struct bytes key,
@@ -63,8 +66,10 @@ void sorted_set_forget(struct sorted_sets *sets, struct sorted_set *set, struct 
 /* Adds the key of a record that was read, unless a later write has done so. */
 void store_sorted_take(struct store *store, struct sorted_set *set,
                        const struct store_record *record);
-/* A set was built. If the next start would take long to do that again, a checkpoint follows. */
+/* Call this when a set has been built. If the next start would take long to build it again, the
+ * store writes a checkpoint. */
 void store_sorted_built(struct store *store, const struct sorted_set *set);
-/* Reads on for the sets whose pass runs, or begins a pass for those that want one. It must not be
- * `reading`. Returns how many bytes it has asked for. */
+/* Issues the next read of the pass over the log, or begins a pass for the sets that want one. No
+ * read may be pending (`reading` in struct sorted_sets). Returns how many bytes it has asked
+ * for. */
 uint64_t store_sorted_read_log(struct store *store, uint64_t bytes_max, struct effects *effects);

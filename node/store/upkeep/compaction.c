@@ -15,7 +15,8 @@ enum {
     REST_MS = 60 * 1000,
     /* The index is prefetched for this many records ahead. */
     COUNT_AHEAD = 8,
-    LARGE_SIZE = 16 << 10,      /* the value of a dead record of this size is not read */
+    /* The value of a dead record is skipped if the record has at least this size. */
+    LARGE_SIZE = 16 << 10,
     HEADER_READ_SIZE = 2 << 10, /* reaches past the next record's header */
     /* A short read costs this much of the budget, in addition to its bytes. */
     READ_COST = 8 << 10,
@@ -132,7 +133,8 @@ static int compare_items(const void *a, const void *b)
     return (left->position > right->position) - (left->position < right->position);
 }
 
-/* The records are held in the order of the log, so the next one on the ring is in no cache. */
+/* Prefetches a held record and its entry. The records are held in the order of the log, so the next
+ * one on the ring is unlikely to be in the processor's cache. */
 static void expect_item(const struct store *store, const struct compaction_item *item)
 {
     const struct buffer *held = &store->compaction.held;
@@ -201,7 +203,8 @@ static bool is_victim(const struct store_victims *victims, uint64_t id)
     return false;
 }
 
-/* Segments lose live records and never gain any, so the answer only rises during a pass. */
+/* Returns the oldest segment that will remain after this pass. Closed segments never gain live
+ * records, so the result can only rise during a pass. */
 static uint64_t find_first_staying(const struct store *store)
 {
     for (unsigned i = 0; i < store->segments.count; i++) {
@@ -234,8 +237,9 @@ static void settle_victims(struct store *store)
     victims->count = kept;
 }
 
-/* An older segment may hold a record that the removal hides. So may a newer one, if a repetition of
- * both was cut off. */
+/* Copies the next held removal if it is still needed. That is the case if an older segment remains,
+ * which may hold a record that the removal hides. A newer segment may hold one too, if a crash has
+ * interrupted the repetition of both records after a failed write. */
 static void copy_removal(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;
@@ -315,7 +319,8 @@ static void hold_if_live(struct store *store, const struct scan_item *item)
         store_held_add(compaction, item);
 }
 
-/* A segment that the newest list still names is void only as long as the log says so. */
+/* Copies a LOG_VOID record if it is still needed. A segment that the newest list still names would
+ * count as missing without it. */
 static void take_void(struct store *store, const struct scan_item *item)
 {
     struct log_record copy = item->record;
@@ -391,7 +396,8 @@ static bool skip_dead_value(struct store *store)
     return true;
 }
 
-/* Takes what was read; at the end of a segment goes on to the next. */
+/* Holds the live records among the bytes that were read, and moves on to the next victim at the end
+ * of a segment. */
 static void scan_victims(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
@@ -449,7 +455,8 @@ static void begin_compaction(struct store *store, struct effects *effects)
     if (victims->count == 0)
         return;
     store_held_reserve(store);
-    compaction->budget = store_pace_step(store); /* the choice took the rest of this turn */
+    /* Choosing the victims took the rest of this turn. */
+    compaction->budget = store_pace_step(store);
     compaction->expands = store_rewrite_expands(store);
     compaction->victim = 0;
     compaction->write = 0;
@@ -492,7 +499,8 @@ static void work_on(struct store *store, struct effects *effects)
 
 /* --- The end --- */
 
-/* The segments stay. Copies that were made already are valid, as they are after a crash. */
+/* Ends the pass early, and keeps its victims. Copies that were made already remain valid, as they
+ * do after a crash. */
 static void abandon(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;

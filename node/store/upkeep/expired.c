@@ -78,7 +78,8 @@ static bool belongs_to_pass(struct candidates_expired *search, const struct entr
     return false;
 }
 
-/* Searches up to `last`. Sets `*any` if it passes an expired value, of this pass or not. */
+/* Returns the next entry up to position `last` that this pass should take, or NULL. Sets `*any` if
+ * it meets any entry with an expired value, even one for another pass. */
 static const struct entry *next_up_to(struct store *store, uint64_t last, struct purge_cut cut,
                                       bool *any)
 {

@@ -51,8 +51,9 @@ void store_failure_event(struct store *store, const struct event *event, struct 
     store_writer_repeat(&store->writer, from, effects);
 }
 
-/* A disk may fail for days, and each repetition begins a segment. Those of earlier repetitions hold
- * nothing but copies, so they can go even before the new one is written. */
+/* Removes the segments of earlier repetitions that have failed. A disk may fail for days, and each
+ * repetition begins a segment. The earlier ones hold nothing but copies, so they can go even before
+ * the new one is written. */
 static void remove_failed_repetitions(struct store *store, struct effects *effects)
 {
     for (unsigned i = store->segments.count; i-- > 0;) {

@@ -18,11 +18,12 @@
 
 struct store_failure {
     uint64_t repeat_from;   /* the oldest write that the next repetition must include */
-    uint64_t repeat_ms;     /* when that is due; 0: none is planned */
-    uint64_t pause_ms;      /* the last interval */
+    uint64_t repeat_ms;     /* when the next repetition is due, or 0 if none is planned */
+    uint64_t pause_ms;      /* the last interval between two repetitions */
     uint64_t first_segment; /* segments from this id on were begun after the store had failed */
 };
 
 void store_failure_event(struct store *store, const struct event *event, struct effects *effects);
-void store_failure_tick(struct store *store, struct effects *effects); /* of a failed store */
+/* Begins the next repetition when it is due. Call it only for a failed store. */
+void store_failure_tick(struct store *store, struct effects *effects);
 bool store_is_mended(const struct store *store);

@@ -71,8 +71,8 @@ bool store_full_note(struct store_full *full, struct bytes bytes)
     return true;
 }
 
-/* How many segments must go, from the oldest on. A newer segment needs a retired dictionary if
- * there was no room to decompress a record. */
+/* Returns how many segments must still be rewritten, counted from the oldest. That includes newer
+ * segments that need a retired dictionary, because there was no room to decompress a record. */
 static unsigned count_to_sweep(const struct store *store)
 {
     const uint32_t retired = store_dictionaries_retired(store);
@@ -177,9 +177,9 @@ static void end_sweep(struct store *store)
     store->full.state = FULL_SAVING;
 }
 
-/* The old checkpoint goes even if no new one can be written, for example for lack of space. It
- * would save the next start little, because the log has been rewritten since. Only one that may
- * tell of lost keys must stay. */
+/* Waits for the new checkpoint. If none can be written, for example for lack of space, the old one
+ * is removed anyway. It would save the next start little time, because the log has been rewritten
+ * since. It must stay only if it may record that keys were lost. */
 static void end_saving(struct store *store, struct effects *effects)
 {
     struct store_full *full = &store->full;

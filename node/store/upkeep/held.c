@@ -14,8 +14,8 @@ static void release_bytes(struct store_compaction *compaction)
     compaction->held = (struct buffer){0};
 }
 
-/* Twice the usual limit. What is held becomes one run in the log, and a reader in ring order needs
- * a block of the page cache for each run. */
+/* Reordering may hold twice the usual limit. The held records become one sorted run in the log, and
+ * a reader in ring order needs a block of the page cache for each run, so runs should be long. */
 uint64_t store_held_reorder_max(const struct store *store, uint64_t wanted)
 {
     return MIN(wanted, 2 * store_memory_buffer(store, wanted));
@@ -27,13 +27,15 @@ static uint64_t held_max(const struct store *store, uint64_t wanted)
                                : store_memory_buffer(store, wanted);
 }
 
-/* The last read, and a record that it completes, may pass the limit. */
+/* Returns the buffer size for a pass with this many live bytes. It leaves room for the last read
+ * and the record that this completes, which may exceed the limit. */
 static uint64_t size_for(const struct store *store, uint64_t live)
 {
     return MIN(live, held_max(store, live) + 2 * SCAN_READ_SIZE);
 }
 
-/* Growing the buffer step by step took a third of compaction's time. */
+/* The buffer is allocated at once, because growing it step by step took a third of compaction's
+ * time. */
 void store_held_reserve(struct store *store)
 {
     const uint64_t live = store->compaction.victims.live;
@@ -99,8 +101,9 @@ void store_held_release(struct store_compaction *compaction)
     compaction->item_capacity = 0;
 }
 
-/* Fresh pages cost more than the copying: on a virtual machine, the first touch of a huge page can
- * stop the loop for 4 ms. So the buffer waits for the next pass, and longer while requests come. */
+/* Frees the buffer if no pass has needed it for a while, and waits longer under load. Fresh pages
+ * cost more than the copying does: on a virtual machine, the first touch of a huge page can stop
+ * the loop for 4 ms. */
 void store_held_tick(struct store *store)
 {
     struct store_compaction *compaction = &store->compaction;

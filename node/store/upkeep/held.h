@@ -6,13 +6,16 @@
 
 #include "node/store/upkeep/compaction.h"
 
-/* How much of `wanted` a pass may hold if it reorders. */
+/* Returns how many of `wanted` bytes a pass of reordering may hold in memory. */
 uint64_t store_held_reorder_max(const struct store *store, uint64_t wanted);
-void store_held_reserve(struct store *store); /* for the pass that begins */
+/* Allocates the buffer for a pass that is beginning. */
+void store_held_reserve(struct store *store);
 void store_held_add(struct store_compaction *compaction, const struct scan_item *item);
 /* Returns whether the held records have reached their memory limit, so that they must be copied
  * before more is read. */
 bool store_held_is_full(const struct store *store);
-void store_held_clear(struct store_compaction *compaction);   /* keeps the memory */
-void store_held_release(struct store_compaction *compaction); /* at the end of the pass */
+/* Forgets the held records, but keeps their memory. */
+void store_held_clear(struct store_compaction *compaction);
+/* Forgets the held records at the end of a pass, and frees all but the buffer `held`. */
+void store_held_release(struct store_compaction *compaction);
 void store_held_tick(struct store *store);

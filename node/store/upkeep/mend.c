@@ -86,7 +86,8 @@ void store_forgive(struct store *store)
     assert(store->candidates.waiting[PURGE_UNCONFIRMED] == 0);
     store->forgiven = store->compaction.look = true;
     for (unsigned i = 0; i < store->segments.count; i++)
-        store->segments.at[i].stuck = false; /* read once more before any entry is dropped */
+        /* Compaction tries the segment once more before any entry is dropped. */
+        store->segments.at[i].stuck = false;
 }
 
 static struct entry *next_stuck(const struct store *store, struct index_cursor *cursor)
@@ -111,8 +112,8 @@ void store_mend_mark_lost(struct store *store)
         store_state_unreadable(store, entry);
 }
 
-/* Without a removal, the next start would find an older record of the key. The owners may have
- * purged the key by then. */
+/* Erases a lost entry with a removal record. Otherwise the next start would find an older record of
+ * the key, which the other owners may have purged by then. */
 static void erase_lost(struct store *store, struct entry *entry)
 {
     const struct merkle_item item = store_merkle_item(entry);
@@ -180,7 +181,9 @@ void store_mend_tick(struct store *store, struct effects *effects)
         store->forgiven = false;
         return;
     }
-    /* Compaction takes closed segments only. A run's first list leaves out the missing ones. */
+    /* Compaction takes only closed segments, so an open one with damage is closed. After
+     * store_forgive, a run that has not written yet begins a segment, because its list leaves out
+     * the missing ones. */
     open = store_segments_find(&store->segments, store->writer.segment);
     if (open ? open->has_bad_records : store->forgiven) {
         if (store_space_limit(store) != SPACE_LIMIT_RESERVE)

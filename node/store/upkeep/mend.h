@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How damage ends. Compaction copies every readable record out of a segment with damage and gives
- * the segment up. When the last one is gone, the store is whole again.
+ * Mending gets rid of damage. Compaction copies every readable record out of a damaged segment, and
+ * gives the segment up. When the last such segment is gone, the store is whole again.
  *
- * A segment that lost unknown keys waits for store_forgive: until then it tells each start to
- * compare. No step here needs to be atomic: after a crash the node at worst compares again.
+ * A segment that has lost unknown keys stays until store_forgive, so that each start finds the
+ * damage again and compares the store with its peers. No step here needs to be atomic, because
+ * after a crash the node at worst compares once more.
  *
- * A segment is stuck if compaction did not find some of its live records; their keys are
- * unreadable. Entries that no peer has replaced by the next store_forgive are dropped: markers take
- * their places, their partitions lose their votes, and the segment counts as having lost keys. When
- * no such segment is left, the node logs `store-mended`, and a new checkpoint replaces the one that
- * tells of the damage. Private to node/store. */
+ * A segment is *stuck* if compaction did not find some of its live records. Their keys become
+ * unreadable. If no peer has replaced them by the next store_forgive, their entries are dropped.
+ * Markers then take their places, their partitions stop voting, and the segment counts as having
+ * lost keys. When no damaged segment is left, the node logs `store-mended`, and a new checkpoint
+ * replaces the one that records the damage. Private to node/store. */
 #pragma once
 
 #include "node/store/log/segments.h"
@@ -20,10 +21,11 @@ struct effects;
 
 /* Marks a segment as having damage whose keys are all known, so that compaction copies it. */
 void store_mend_flaw(struct store *store, struct segment *segment);
-/* The same, with a line in the node's log for a segment's first damage. */
+/* Like store_mend_flaw, but also logs `store-damaged` if this is the segment's first damage. */
 void store_mend_found(struct store *store, struct segment *segment, uint64_t offset,
                       struct effects *effects);
-/* Entries in stuck segments have lost their records: they become unreadable. Visits all entries. */
+/* Marks the entries in stuck segments as unreadable, because their records are lost. It visits the
+ * whole index. */
 void store_mend_mark_lost(struct store *store);
 void store_mend_tick(struct store *store, struct effects *effects);
 /* Marks old records as unconfirmed when the store opens, if it has lost records or comes from an

@@ -5,11 +5,13 @@
 #include "node/store/private.h"
 
 enum {
-    PACE_MIN = 2, /* bytes read or copied for each byte put: enough if no sync took time */
+    /* The least that compaction reads or copies for each byte that is put. It would be enough if
+     * syncs took no time. */
+    PACE_MIN = 2,
     PACE_MAX = 8,
     BUDGET_MAX = 32 << 20,
-    PACED_SIZE = 32 << 10,        /* of a step under load */
-    PACED_BYTES_PER_MS = 8 << 10, /* under load, even if nothing is put */
+    PACED_SIZE = 32 << 10,        /* the size of a step under load */
+    PACED_BYTES_PER_MS = 8 << 10, /* the speed under load, even if nothing is put */
     SPREAD_TURNS = 8,
 };
 

@@ -8,9 +8,11 @@
 enum {
     /* Reordering begins when 1/BATCH_PART of the live bytes are in scattered segments. */
     BATCH_PART = 128,
-    LEAD = 64,          /* bytes that a pass tries to copy for each byte that is put meanwhile */
-    LEAD_MIN = 32,      /* a pass that copies fewer was too slow */
-    RATE_MAX = 8 << 20, /* no loop copies LEAD_MIN times as fast beside its requests */
+    LEAD = 64,     /* bytes that a pass tries to copy for each byte that is put meanwhile */
+    LEAD_MIN = 32, /* a pass that copies fewer was too slow */
+    /* No pass begins if puts add more bytes a second than this, because no loop copies LEAD_MIN
+     * times as fast beside its requests. */
+    RATE_MAX = 8 << 20,
     RATE_MS = 1000,
     ROUNDS_MAX = 4,
     /* After a pass that was too slow, its rate limit holds for this many times the duration of the
@@ -40,7 +42,8 @@ static bool is_due(const struct store *store, const struct segment *segment)
            !store_victims_must_stay(store, segment) && !store_full_holds(store, segment);
 }
 
-/* A probe goes first, so that one pass can both compress and reorder its segment. */
+/* Reordering waits for a running probe (compression/sampling.h), so that one pass can both compress
+ * and reorder the probed segment. */
 static bool may_begin(const struct store *store)
 {
     const struct store_reorder *reorder = &store->reorder;

@@ -6,7 +6,8 @@
 #include "proto/base/memory.h"
 
 enum {
-    ZONE_SIZE = 256 << 10, /* below the shortest run that compaction writes with a full buffer */
+    /* A zone is smaller than the shortest run that compaction writes with a full buffer. */
+    ZONE_SIZE = 256 << 10,
     RECENT_ENTRIES = 16,
     ENTRIES_PER_SEGMENT = 1024, /* enough to tell a share of 1/32 from one of 1/16 */
     ENTRIES_PER_RUN = 128,      /* the first record of each run looks like a jump */
@@ -133,7 +134,7 @@ static void end_survey(struct store *store)
     scatter->next_ms = store->now_ms + (store->options.reorder_eagerly ? 0 : REST_MS);
 }
 
-/* What the kernel can use to cache the log. */
+/* Returns how much memory is left for the kernel to cache the log. */
 static uint64_t cache_bytes(const struct store *store)
 {
     const uint64_t memory = store->options.memory_bytes;

@@ -14,24 +14,26 @@ enum { SCATTER_PART = 16 };
 
 struct store_scatter {
     /* The survey that is under way. */
-    struct surveyed_segment *segments; /* NULL: there is none */
+    struct surveyed_segment *segments; /* NULL if no survey is under way */
     struct surveyed_zone *zones;
     unsigned segment_count;
-    uint32_t visited, wanted; /* entries */
-    uint64_t position;        /* of the next entry */
+    uint32_t visited, wanted; /* the entries that it has visited, and is to visit in all */
+    uint64_t position;        /* the position of the next entry to visit */
 
     uint64_t next_ms;           /* the next survey does not begin earlier */
     bool matters;               /* the store is larger than its memory */
     uint64_t bytes, ring_reads; /* as `scattered_bytes` and `ring_reads` in struct store_status */
 };
 
-/* The bytes that came in the order of their writes, and not from compaction. */
+/* Returns the segment's bytes that compaction did not write, and that are therefore in the order of
+ * their writes. */
 static inline uint64_t segment_fresh_bytes(const struct segment *segment)
 {
     return segment->size - MIN(segment->size, segment->copied);
 }
 
-/* Compaction has written nearly all of it, so another pass could not improve its order. */
+/* Returns whether compaction has written nearly all of the segment, so that another pass could not
+ * improve its order. */
 static inline bool segment_was_ordered(const struct segment *segment)
 {
     return segment_fresh_bytes(segment) <= segment->size / SCATTER_PART;

@@ -6,12 +6,13 @@
 #include <inttypes.h>
 
 enum {
-    READ_SIZE = 256 << 10, /* at most, unless the log is too large for that */
+    READ_SIZE = 256 << 10, /* the usual limit of a read; a very large log needs larger ones */
     READ_SIZE_MAX = 8 << 20,
     PASS_S_MAX = 3 * 24 * 3600,
-    EARLY_MS = 24 * 3600 * 1000, /* since the last pass ended */
-    FIRST_MS = 2000,             /* after a start */
-    REST_FACTOR = 50,            /* the rest after a pass is so many times as long as the pass */
+    /* A pass is resumed *early* if the last one has ended less than this long ago. */
+    EARLY_MS = 24 * 3600 * 1000,
+    FIRST_MS = 2000,  /* the delay of the first pass after a start */
+    REST_FACTOR = 50, /* the pause after a pass is this many times as long as the pass */
     REST_MS_MIN = 60 * 1000,
     REST_MS_MAX = 3 * 24 * 3600 * 1000,
 };
@@ -71,7 +72,8 @@ static void end_pass(struct store_scrub *scrub, uint64_t now_ms, uint64_t wall_m
     scrub->passes += !scrub->resumed;
 }
 
-/* The time since the last read counts, so a slow disk gets fewer and larger reads. */
+/* Returns the size of the next read. It grows with the time since the last read, so that a slow
+ * disk gets fewer and larger reads, and the pass still ends in time. */
 static uint64_t read_size(const struct store *store, uint64_t usual)
 {
     const uint64_t due = store->scrub.rate * (store->now_ms - store->scrub.read_ms) / 1000;
@@ -137,7 +139,7 @@ static void check_record(struct store *store, struct segment *segment, struct sc
     }
 }
 
-/* False: the segment is done. */
+/* Checks the records in the bytes that were read. Returns false if the segment is done. */
 static bool check_bytes(struct store *store, const struct event *event, struct effects *effects)
 {
     struct store_scrub *scrub = &store->scrub;

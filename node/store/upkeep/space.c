@@ -8,8 +8,8 @@
 enum {
     RETRY_MS = 500,
     LIST_HEAD_MAX = 512,
-    IDLE_MS = 10000,       /* without a put */
-    WASTE_MIN = 512 << 10, /* in a file, for an idle store to replace it */
+    IDLE_MS = 10000,       /* the store is idle after this long without a put */
+    WASTE_MIN = 512 << 10, /* An idle store replaces a file only if it wastes at least this much. */
 };
 
 void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_bytes)
@@ -17,7 +17,8 @@ void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_by
     store->free_bytes = free_bytes;
     store->total_bytes = total_bytes;
     store->measured_live = store->recovery ? UINT64_MAX : store->segments.live;
-    store->compaction.look = true; /* less may be worth it now */
+    /* With less free space, more segments may be worth compacting. */
+    store->compaction.look = true;
 }
 
 void store_set_allocated(struct store *store, uint64_t bytes)
@@ -42,9 +43,9 @@ static uint64_t reserve_of(const struct store *store)
     return (2 + loops) * segment + MAX(segment, loops * store_checkpoint_bytes(store));
 }
 
-/* Below this, puts are refused. The space is for the copies, repairs and compaction that still
- * come, all of which grow with the node's data. On a full disk, the default is a ninth of that
- * data. */
+/* Returns the free space below which clients' puts are refused. That space is for the copies,
+ * repairs and compaction that still come, all of which grow with the node's data. On a full disk,
+ * the default is a ninth of that data. */
 static uint64_t margin_of(const struct store *store)
 {
     return store->options.disk_free_min ? store->options.disk_free_min : store->total_bytes / 10;
@@ -63,16 +64,17 @@ enum store_space_limit store_space_limit(const struct store *store)
     return store->free_bytes < margin_of(store) ? SPACE_LIMIT_CLIENT : SPACE_LIMIT_NONE;
 }
 
-/* The gap to the limit for puts is for the writes of clients, and for a segment that is allocated
- * whole. */
+/* Returns the free space below which no partitions are copied to this node. It lies above the limit
+ * for puts, to leave room for clients' writes and for a segment that is allocated whole. */
 static uint64_t copy_space_limit(const struct store *store)
 {
     return MAX(margin_of(store), reserve_of(store)) +
            MAX(margin_of(store) / 4, store->writer.segment_bytes);
 }
 
-/* Copying can fill that gap before the disk is measured again. So new data counts at once, as if
- * all loops had stored as much. */
+/* Returns whether the free space is at least `space_limit`. Copying can use up much space before
+ * the disk is measured again. So data that was stored since the last measurement is subtracted, as
+ * if all loops had stored as much. */
 static bool is_above(const struct store *store, uint64_t space_limit)
 {
     const uint64_t live = store->segments.live, added = live - MIN(live, store->measured_live);
@@ -82,14 +84,15 @@ static bool is_above(const struct store *store, uint64_t space_limit)
             store->free_bytes >= space_limit + added * store->options.loops);
 }
 
-/* Copying never goes below this, not even for tombstones. */
+/* Returns the free space below which nothing is copied, not even tombstones. */
 static uint64_t spare_space_limit(const struct store *store)
 {
     return MAX(margin_of(store) / 2, reserve_of(store));
 }
 
-/* A new owner needs the tombstones, or an older value could win on it. If they counted as data, a
- * cluster that tombstones have filled could never replace the member that their purge waits for. */
+/* Lowers a limit on free space by the size of the tombstones. A new owner needs the tombstones, or
+ * an older value could win on it. If they counted as data, a cluster that tombstones have filled
+ * could never replace the member that their purge waits for. */
 static uint64_t without_tombstones(const struct store *store, uint64_t usual)
 {
     const uint64_t dead = store_dead_bytes(store) * store->options.loops;
@@ -137,8 +140,9 @@ bool store_space_is_short(const struct store *store)
            (store->total_bytes > 0 && store->free_bytes < copy_space_limit(store));
 }
 
-/* A node that refuses puts must also free the little that it hands to a new node of a large
- * cluster. The list that opens each segment is always dead. */
+/* A tenth of waste is normally enough. A node that refuses puts accepts less, because it must also
+ * free the small share that it hands to a new node of a large cluster. The list at the beginning of
+ * each segment is always dead, and must not count as such waste. */
 uint64_t store_space_dead_min(const struct store *store, uint64_t room)
 {
     const uint64_t list = UINT64_C(2) * LOG_LISTED_SIZE * store->segments.count + LIST_HEAD_MAX;
@@ -147,8 +151,9 @@ uint64_t store_space_dead_min(const struct store *store, uint64_t room)
                                                         : MIN(room / 10, room / 40 + list);
 }
 
-/* On a disk that is short of space, compaction leaves the open segment, and a tenth of the others
- * dead. */
+/* Returns how much this loop can store before the free space falls to `disk_limit`. It includes
+ * what compaction can free. When space is short, compaction leaves only the open segment, and a
+ * tenth of waste in the others. */
 static uint64_t room_above(const struct store *store, uint64_t disk_limit, uint64_t freed_bytes)
 {
     const uint64_t live = store->segments.live, space_limit = disk_limit / store->options.loops;
@@ -204,7 +209,7 @@ uint64_t store_dead_bytes(const struct store *store)
            2 * store->candidates.waiting[PURGE_ERASE] * CHECKPOINT_ENTRY_SIZE;
 }
 
-/* A new checkpoint is written before the old one is removed. */
+/* The checkpoint counts twice, because a new one is written before the old one is removed. */
 uint64_t store_own_bytes(const struct store *store)
 {
     return store->segments.live - MIN(store->segments.live, store->hints.bytes) +
@@ -223,7 +228,8 @@ void store_stall_for_good(struct store *store)
     store->retry_ms = UINT64_MAX;
 }
 
-/* A checkpoint may also pass a limit of file sizes that segments stay below. */
+/* EFBIG counts as a lack of space while a checkpoint is written, because that file may exceed a
+ * limit on file sizes that segments stay below. */
 static bool is_space_error(const struct store *store, int error)
 {
     return error == ENOSPC || error == EDQUOT ||
@@ -252,7 +258,8 @@ void store_space_written(struct store *store, uint64_t write, struct effects *ef
     effects_log(effects, LOG_INFO, "writes-resumed reason=\"the disk has space again\"");
 }
 
-/* Well above the list that opens a segment, or the store would close segments without end. */
+/* Returns the size below which the open segment is not closed early. It must be well above the list
+ * that opens a segment, or the store would close segments without end. */
 static uint64_t closed_size_min(const struct store *store)
 {
     const uint64_t usual = store->writer.segment_bytes / 8;
@@ -262,8 +269,9 @@ static uint64_t closed_size_min(const struct store *store)
                : usual;
 }
 
-/* Compaction takes closed segments only. The open one may hold all that was deleted. A sweep drops
- * its removals if they outweigh all that lives. */
+/* Closes the open segment if much of it is dead, because compaction takes only closed ones, and the
+ * open one may hold all that was deleted. Its removals count as dead if they outweigh all live
+ * records, because a sweep will then drop them. */
 static void close_if_dead(struct store *store)
 {
     const struct segment *open = store_segments_find(&store->segments, store->writer.segment);

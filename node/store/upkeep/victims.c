@@ -9,13 +9,14 @@
 
 enum {
     USUAL_COUNT = 4,
-    ROOM_MAX = 1 << 30,   /* of one pass */
+    ROOM_MAX = 1 << 30,   /* the most disk space that the victims of one pass may take */
     LIVE_PER_REMOVAL = 8, /* bytes that a sweep copies at most to drop a byte of removals */
 };
 
 struct candidate {
     const struct segment *segment;
-    uint64_t room; /* on disk: a segment that was closed early takes its whole file */
+    /* Its space on disk. A segment that was closed early still takes its whole file. */
+    uint64_t room;
     uint64_t live; /* what would be copied */
     bool urgent;
     bool swept;
@@ -45,7 +46,8 @@ void store_shrink(struct store *store)
     store->compaction.look = true;
 }
 
-/* Damage waits for space, so that it does not block the passes that make some. */
+/* A damaged segment is urgent only if its copies fit on the disk, so that it does not block the
+ * passes that free space. */
 static bool is_urgent(const struct store *store, const struct segment *segment)
 {
     if (segment_may_lack_removals(segment) && segment->live == 0)
@@ -60,13 +62,15 @@ bool store_victims_must_stay(const struct store *store, const struct segment *se
            segment->rests_until_ms > store->now_ms;
 }
 
-/* Whether giving it up is worth the copying: two thirds of it dead. Under uniform overwrites the
- * log then takes 1.65 times what is live, and a write has 0.5 records copied and 1.5 looked at; at
- * a half it would be 1.4 times, and 1 and 2 records. An idle store has time for that.
+/* Returns whether the segment is worth the copying, which is normally when two thirds of it are
+ * dead. Under uniform overwrites, the log then takes 1.65 times its live bytes, and compaction
+ * copies 0.5 records and examines 1.5 for each write. With a threshold of one half, the log would
+ * take 1.4 times, but compaction would copy 1 record and examine 2. Only an idle store has time for
+ * that.
  *
- * Where the disk is short, or after store_shrink, a tenth is enough. But that must be dead records,
- * not an unused end: large records leave the same end unused in the next segment, and compaction
- * would never rest. */
+ * If the disk is short of space, or after store_shrink, a tenth is enough. But that tenth must be
+ * dead records, and not the unused end of the file. Large records would leave the same end unused
+ * in the next segment, and compaction would never rest. */
 static bool is_worth_it(const struct store *store, const struct candidate *candidate, bool pressed)
 {
     const struct segment *segment = candidate->segment;
@@ -84,11 +88,12 @@ static bool is_worth_it(const struct store *store, const struct candidate *candi
            candidate->live + store_space_dead_min(store, candidate->room) < segment->size;
 }
 
-/* Urgent ones first, then those of a sweep by age, then the others by their live part. */
+/* Sorts urgent segments first, then those of a sweep by age, and then the others by their share of
+ * live bytes. */
 static int compare_candidates(const void *a, const void *b)
 {
     const struct candidate *left = a, *right = b;
-    /* Products of segment sizes fit: 2^32 times 2^31. */
+    /* The products cannot overflow, because the sizes are below 2^32 and 2^31. */
     uint64_t left_part = left->live * right->room;
     uint64_t right_part = right->live * left->room;
 
