@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The method `changes`, by which a backup finds and reads changed keys
- * (deploy/tool/backup/README.md has the reasoning). One request is one gather in one
- * partition, for plain keys and registers alike. It either compares ranges of the ring with the
- * client's sums of hashes, which needs only the index, or reads their records.
+ * (deploy/tool/backup/README.md has the reasoning). Each request asks the owners of one
+ * partition (gather.h), for plain keys and registers alike. It either compares ranges of the ring
+ * with the client's sums of hashes, which needs only the index, or reads their records.
  *
  *     changes_page.c    in the client's loop: checks the request, and makes the answer
  *     changes_merge.c   joins the owners' answers
@@ -16,17 +16,23 @@
 
 enum {
     CHANGES_RECORDS_MAX = BUDGET_RECORDS_MAX, /* in one owner's answer */
-    CHANGES_HEAD_SIZE = 12,                   /* of an answer: u64 last position, u32 pause_ms */
+    CHANGES_HEAD_SIZE = 12, /* An answer begins with its last position (u64) and pause_ms (u32). */
 };
 
 struct changes_query {
     int32_t r;
     bool prefixes; /* `names` has prefixes of buckets */
-    bool limited;  /* the client may not learn of other buckets' keys, even by a sum that differs */
-    bool names_damage;   /* an owner tells of a damaged record, instead of refusing */
-    struct bytes names;  /* of buckets, each behind its size in a byte; empty: all */
-    struct bytes ranges; /* ascending, and apart */
-    struct bytes sums;   /* one for each range; empty: the ranges are read */
+    /* The client's token covers only some buckets. It must learn nothing of other keys, not even
+     * through a sum that differs. */
+    bool limited;
+    /* An owner sends the name of a damaged record, instead of refusing to answer. */
+    bool names_damage;
+    /* The buckets, each preceded by its size in one byte. It is empty for all buckets. */
+    struct bytes names;
+    struct bytes ranges; /* ranges of the ring, ascending and without overlaps */
+    /* The client's sum of hashes for each range. If this is empty, the ranges are read instead of
+     * compared. */
+    struct bytes sums;
 };
 
 /* After its head, an answer has a byte for each range that was compared, or else a sequence of
@@ -48,12 +54,14 @@ MUST_CHECK bool changes_query_decode(struct bytes bytes, struct changes_query *r
 /* Whether the ranges and sums are well-formed, and lie in one partition. */
 bool changes_query_fits(const struct changes_query *query, unsigned partitions);
 bool changes_query_wants(const struct changes_query *query, struct bytes bucket);
-/* The index of the first range that does not end before the position. */
+/* Returns the index of the first range that does not end before the position. */
 unsigned changes_range_of(const struct changes_query *query, uint64_t position);
 void changes_copy_append(struct buffer *answer, const struct changes_copy *copy);
-/* False: at the end, or `reader->failed`. */
+/* Decodes the next copy. Returns false at the end, or if the bytes are malformed, which sets
+ * `reader->failed`. */
 MUST_CHECK bool changes_copy_next(struct reader *reader, struct changes_copy *ret_copy);
-struct bytes changes_body(struct bytes answer); /* what follows the head */
+/* Returns the part of the answer behind its head. */
+struct bytes changes_body(struct bytes answer);
 
 void changes_page_begin(struct listing *listing, struct page *page,
                         const struct rpc_request *request);

@@ -137,7 +137,8 @@ static struct changes_copy join_key(const struct changes_copy *copies, size_t co
     return joined;
 }
 
-/* A damaged copy without names counts as one of the key before it, if that has its position. */
+/* A damaged copy without names is attributed to the key before it, if both have the same
+ * position. */
 static bool is_same_key(const struct changes_copy *first, const struct changes_copy *copy)
 {
     return first->position == copy->position &&

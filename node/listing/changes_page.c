@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One `changes` of a client. It is admitted and answered as a page, whose `entries` hold the whole
- * result. */
+ * Handles a client's `changes` request. It is admitted and answered as a page, whose `entries` hold
+ * the whole result. */
 #include "node/listing/changes.h"
 #include "node/listing/page.h"
 #include "proto/base/memory.h"
 #include "proto/model/typed.h"
 #include "proto/wire/rpc_options.h"
 
-/* Merging and packing this many records costs as much as moving one. */
+/* In the budget for background work, merging and packing this many records costs as much as moving
+ * one. */
 enum { RECORDS_PER_MOVE = 2 };
 
 struct changes_page {
-    struct changes_query query; /* looks into `question` */
+    struct changes_query query; /* points into `question` */
     bool allows_large;
     uint8_t question[];
 };
@@ -22,10 +23,11 @@ struct changes_page {
 /* What the client says of itself. */
 struct asker {
     bool allows_large;
-    uint64_t grouped; /* For so many of the buckets that it asks about, it knows their groups. */
+    uint64_t grouped; /* how many of the requested buckets the client knows to have groups */
 };
 
-/* Reads [buckets, ranges, sums, large, grouped?]. The query's names look into `names`. */
+/* Decodes the parameter [buckets, ranges, sums, large, grouped?]. The query's `names` point into
+ * the buffer `names`. */
 static bool read_parameter(struct bytes packed, struct buffer *names,
                            struct changes_query *ret_query, struct asker *ret_asker)
 {
@@ -82,8 +84,9 @@ static void ask_owners(struct listing *listing, struct page *page)
         page_finish(listing, page);
 }
 
-/* A backup tool computes the positions of keys too. Without the groups it would write a backup that
- * fails its own verification. A bucket never loses its groups, so it is enough to count them. */
+/* Refuses the request if the client does not know all buckets that have groups. A backup tool
+ * computes the positions of keys too, and without the groups it would write a backup that fails its
+ * own verification. A bucket never loses its groups, so it is enough to count such buckets. */
 static bool knows_groups(const struct listing *listing, struct page *page, uint64_t known)
 {
     const struct groups *groups = &listing->cluster->epoch->groups;
@@ -193,8 +196,9 @@ static bool hides_expired(const struct page_entry *entry, uint64_t wall_ms)
     return false;
 }
 
-/* A record's hash is that of the index only if that hash determines the entry. Otherwise it is one
- * that no owner has, so that every backup reads the key again. */
+/* Makes the client's record from a merged copy. It gets the hash that the index has only if that
+ * hash determines the entry. Otherwise it gets a hash that no owner has, so that every backup reads
+ * the key again. */
 static struct changes_record record_of(const struct env *env, const struct changes_copy *copy,
                                        struct page_entry *entry, struct buffer *packed)
 {
@@ -226,7 +230,7 @@ static struct changes_record record_of(const struct env *env, const struct chang
     return record;
 }
 
-/* Returns the number of records. */
+/* Converts the merged copies to the client's records, and returns their number. */
 static unsigned make_records(const struct env *env, struct bytes copies, struct buffer *records)
 {
     CLEANUP(entry_fini) struct page_entry entry = {0};
@@ -271,7 +275,8 @@ static void pack_result(struct listing *listing, struct page *page, struct bytes
     page->slices++;
 }
 
-/* If damage at the first position has cost the quorum, the owners are asked for its names. */
+/* If the gather has missed its quorum because of damage at the first position, this changes the
+ * query to ask for the damaged record's name, and returns true. */
 static bool asks_for_damage(struct changes_page *changes, const struct rpc_refusal *failure)
 {
     struct changes_query *query = &changes->query;

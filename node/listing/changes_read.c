@@ -7,14 +7,15 @@
 #include "proto/base/memory.h"
 
 enum {
-    COMPARED_MAX = 256, /* records in one range; a range with more counts as different */
+    /* A range with more records than this is not compared, and counts as different. */
+    COMPARED_MAX = 256,
     /* No further range is begun once this many slots of the index have been visited. */
     VISITED_MAX = 1 << 15,
-    VISITED_PER_RANGE = 8, /* finding a range's beginning counts as so many slots */
+    VISITED_PER_RANGE = 8, /* finding a range's beginning counts as this many slots */
 };
 
 struct changes_work {
-    struct changes_query query; /* looks into `question` */
+    struct changes_query query; /* points into `question` */
     unsigned compared;
     /* For each range that was compared: the sum of the hashes here, less the client's. */
     uint64_t differences[CHANGES_RANGES_MAX];
@@ -26,7 +27,7 @@ struct plan {
     struct store_tags tags;
     struct store_selection selection;
     uint64_t bytes, bytes_max;
-    uint64_t last; /* up to here the ranges are covered */
+    uint64_t last; /* the plan covers the ranges up to this position */
     unsigned count, count_max;
     bool stuck; /* the first position has too many records */
     struct merkle_item items[CHANGES_RECORDS_MAX + COMPARED_MAX + 1];
@@ -63,8 +64,9 @@ static bool is_full(const struct plan *plan)
            plan->bytes >= plan->bytes_max;
 }
 
-/* The index cannot tell buckets apart for sure. So for a limited client, a range that seems to
- * differ is read, and only the hashes of the client's own keys are added up. */
+/* The index cannot tell buckets apart for sure. So if the client's token is limited to some
+ * buckets, a range that seems to differ is read, and only the hashes of the client's own keys are
+ * added up. */
 static void plan_comparison(struct listing *listing, struct changes_work *work, struct plan *plan)
 {
     const struct changes_query *query = &work->query;
@@ -90,7 +92,8 @@ static void plan_comparison(struct listing *listing, struct changes_work *work, 
     }
 }
 
-/* False: the plan ends within this range. The records of one position stay together. */
+/* Adds the range's records to the plan, and keeps those of one position together. Returns false if
+ * the plan ends within this range. */
 static bool plan_range(struct listing *listing, struct plan *plan, struct changes_range asked)
 {
     struct changes_range range = asked;
@@ -140,7 +143,8 @@ static enum message_outcome vote_for(struct listing *listing, const struct chang
                   : MESSAGE_NOT_READY;
 }
 
-/* The partition may have lost its vote, or moved, while the disk was reading. */
+/* Sends the answer. It checks the partition's vote again, because the partition may have lost it,
+ * or moved, while the disk was reading. */
 static void end_read(struct listing *listing, struct owner_read *read)
 {
     const struct changes_work *work = read->changes;
@@ -155,8 +159,8 @@ static void end_read(struct listing *listing, struct owner_read *read)
     owner_read_end(listing, read, reply);
 }
 
-/* As in a listing, the answer ends before a damaged record. The next one then begins with it and is
- * refused, so that another owner is asked. */
+/* As in a listing, the answer ends before a damaged record. The next request then begins with that
+ * record and is refused, so that another owner is asked. */
 static void add_copy(struct owner_read *read, struct changes_copy copy)
 {
     struct changes_work *work = read->changes;

@@ -8,12 +8,12 @@
 #include "node/listing/scan_query.h"
 #include "proto/base/memory.h"
 
-enum { PROBES_MAX = 16 }; /* for one page */
+enum { PROBES_MAX = 16 }; /* the most probes for one page */
 
 struct probe {
     unsigned count, waiting;
-    bool useless;        /* the last one has found nothing new */
-    struct buffer empty; /* partitions */
+    bool useless;        /* the last probe has found no further empty partition */
+    struct buffer empty; /* the set of partitions that are known to be empty */
     struct call *calls[LOOPS_MAX];
 };
 

@@ -6,8 +6,8 @@
 #include "proto/model/context_token.h"
 #include "proto/wire/typed_answer.h"
 
-/* Whether only the latest write is shown. One page covers the keys of many writers, so the key and
- * its bucket decide that, and no option of the request. */
+/* Returns whether only the latest write is shown. A page covers the keys of many writers, so the
+ * key and its bucket decide that, and the request has no option for it. */
 static bool last_write_wins(const struct page_entry *entry, const struct node_config *config)
 {
     for (unsigned i = 0; i < config->bucket_count; i++) {
@@ -92,7 +92,7 @@ static void pack_register(const struct page_entry *entry, bool with_value, struc
     pack_map_close(&state);
 }
 
-/* For clients that do not know data types: the value that a get would show. */
+/* Packs a data type as the value that a get would show, for clients that do not know data types. */
 static void pack_rendered(const struct items *items, enum data_type type, struct buffer *buffer)
 {
     CLEANUP(buffer_fini) struct buffer value = {0};
@@ -182,7 +182,8 @@ unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool 
     return count;
 }
 
-/* When the key will have no value left, or UINT64_MAX. */
+/* Returns the Unix time at which the key's last value expires, or UINT64_MAX if that never
+ * happens. */
 static uint64_t end_of(const struct page_entry *entry)
 {
     struct object_outlook outlook;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * An owner gets one question for all the partitions that it is asked about. All partitions rank the
- * members in the same order, so that few owners are asked. Among equals that order is drawn anew
- * each time, so that every owner keeps its sorted indexes. */
+ * members in the same order, so that few owners are asked. Among members of equal rank, the order
+ * is drawn anew each time, so that every owner gets scans and keeps its sorted indexes. */
 #include "node/listing/gather.h"
 
 #include "node/cluster/region_sets.h"
@@ -19,47 +19,52 @@ enum ask_state {
     ASK_UNSENT,
     ASK_SENT,
     ASK_LATE, /* it is still awaited, but other owners are asked too */
-    /* The owner builds its index. Others are asked too, and it is asked again after a pause. */
+    /* The owner is building its sorted index. Other owners are asked too, and this one is asked
+     * again after a pause. */
     ASK_BUILDING,
     ASK_ENDED,
 };
 
 struct ask {
     enum ask_state state;
-    unsigned member;         /* in the gather's layout */
-    const struct peer *peer; /* while it is unsent */
+    unsigned member;         /* the owner's index in the gather's layout */
+    const struct peer *peer; /* used only while the state is ASK_UNSENT */
     struct call *call;
     uint64_t far_until_ms; /* an owner in another region is not late before this time */
     struct buffer partitions;
     struct buffer answer;
-    /* Points into the two buffers above. It counts only for the partitions that it names. */
+    /* The decoded answer, which points into the two buffers above. It counts only for the
+     * partitions that it names. */
     struct scan_part part;
     char trouble[TROUBLE_SIZE];   /* why the owner gave no vote for some partitions */
-    enum message_outcome outcome; /* the same, if the owner has said it */
+    enum message_outcome outcome; /* the same reason as a code, if the owner has given one */
 };
 
-/* Which asks count toward `r`, beside those that have brought a vote. */
-enum counting { COUNT_VOTES, COUNT_EXPECTED /* open, and not late */, COUNT_POSSIBLE /* open */ };
+/* Which asks count toward `r`. COUNT_VOTES takes only those that have brought a vote.
+ * COUNT_EXPECTED adds the open ones that are not late, and COUNT_POSSIBLE adds all open ones. */
+enum counting { COUNT_VOTES, COUNT_EXPECTED, COUNT_POSSIBLE };
 
 struct gather {
     struct timer timer;
     uint64_t link, call, deadline_ms, hedge_ms, poll_ms;
-    uint32_t pause_ms;   /* the longest that an owner has asked for */
-    uint64_t charged;    /* in env->request_bytes */
-    struct epoch *epoch; /* held, so that it cannot end before this work does */
+    uint32_t pause_ms; /* the longest pause that an owner has asked for */
+    uint64_t charged;  /* the bytes that this gather has added to env->request_bytes */
+    /* The gather holds a reference, so that the epoch cannot end before the gather does. */
+    struct epoch *epoch;
     const struct layout *layout;
     unsigned home, first_member;
-    unsigned regions;             /* those that are asked, as a bit mask */
-    int32_t word;                 /* how many of them are enough; see regions_suffice */
-    unsigned needed[REGIONS_MAX]; /* votes for each partition */
+    unsigned regions; /* a bit for each region that is asked */
+    int32_t word;     /* the wide quorum that says how many regions are enough (regions_suffice) */
+    unsigned needed[REGIONS_MAX]; /* the votes that a partition needs in each region */
     const struct gather_kind *kind;
     struct buffer question;
     struct ask *asks;
     unsigned ask_count;
-    size_t size; /* of a set of partitions */
-    /* Sets of partitions, in this order: those to leave out; those that lack an answer; a scratch
-     * set; and for each number below `needed`, those that have more answers than that. All but the
-     * first describe the region that was counted last. */
+    size_t size; /* the size of one set of partitions, in bytes */
+    /* Several sets of partitions, one behind the other. SET_OTHERS has those that this gather does
+     * not cover, and SET_LACKING those that have too few answers. The set SET_COUNTS + n has those
+     * with more than n answers. The lacking set and the counts describe the region that was counted
+     * last. */
     uint8_t sets[];
 };
 
@@ -86,7 +91,7 @@ static void count_answer(struct gather *gather, unsigned region, struct bytes pa
     }
 }
 
-/* The partitions whose count is below `r`. */
+/* Updates and returns the set of partitions that have fewer than `r` answers in this region. */
 static struct bytes lacking_now(struct gather *gather, unsigned region)
 {
     const uint8_t *others = set_at(gather, SET_OTHERS);
@@ -98,7 +103,8 @@ static struct bytes lacking_now(struct gather *gather, unsigned region)
     return bytes_of(lacking, gather->size);
 }
 
-/* Counts one region anew. Returns the first partition that is short of `r`; UINT32_MAX: none is. */
+/* Counts the answers of one region anew. Returns the first partition that has fewer than `r`, or
+ * UINT32_MAX if there is none. */
 static unsigned first_lacking(struct gather *gather, unsigned region, enum counting counting)
 {
     memset(set_at(gather, SET_COUNTS), 0, gather->needed[region] * gather->size);
@@ -184,7 +190,8 @@ static struct bytes untried(struct listing *listing, struct gather *gather, unsi
     return bytes_of(left, owned.size);
 }
 
-/* A member with other loops than this node's gets a question for each loop. */
+/* Plans the questions to this member. If its partitions are divided among its loops differently
+ * than here, each of its loops gets a question. */
 static void add_asks(const struct listing *listing, struct gather *gather, unsigned member,
                      struct bytes partitions)
 {
@@ -207,8 +214,8 @@ static int compare_ranks(const void *left, const void *right)
     return (*a > *b) - (*a < *b);
 }
 
-/* Adds the lacking partitions to the asks of their best untried owners, as far as they need them.
- */
+/* For each partition that lacks answers, plans questions to as many of its best untried owners as
+ * it needs. */
 static void choose_owners(struct listing *listing, struct gather *gather, unsigned region)
 {
     uint64_t ranks[LAYOUT_MEMBERS_MAX];

@@ -2,11 +2,11 @@
  *
  * A gather asks the owners of some partitions one question, until each partition has `r` answers
  * that vote. It runs in the loop that has these partitions, because only that loop has links to the
- * owners' loops. gather.c chooses owners, hedges and words the errors. A `struct gather_kind` has
- * all that depends on the question.
+ * owners' loops. gather.c chooses the owners, asks further ones if some are slow, and writes the
+ * error messages. Everything that depends on the kind of question is in a `struct gather_kind`.
  *
- * With a wide `r`, the gather asks the owners of every region, and counts each region by itself. It
- * needs this region, and as many others as a get would. */
+ * If `r` spans regions, the gather asks the owners in every region, and counts each region
+ * separately. It needs the quorum in this region, and in as many others as a get would. */
 #pragma once
 
 #include "node/listing/merge.h"
@@ -14,19 +14,26 @@
 
 enum { GATHER_WHOLE_LOOP = -1 };
 
-/* `question` is always the payload that the gather began with. */
+/* Describes one kind of gather. In each function, `question` is the payload that the gather began
+ * with. */
 struct gather_kind {
     enum message_kind question, answer;
-    const char *too_old; /* the trouble of an owner that does not know the question */
-    /* The cheapest owners are asked first. The peer is usable. */
+    /* The text for the error message if an owner's release does not know this kind of question. */
+    const char *too_old;
+    /* Ranks an owner, so that those with the lowest cost are asked first. It is called only for
+     * peers that are usable. */
     uint32_t (*cost)(const struct listing *listing, const struct peer *peer);
-    /* Makes the question about these partitions. NULL: owners get the question as it is. */
+    /* Encodes a version of the question that covers only these partitions. If this is NULL, each
+     * owner gets the question unchanged. */
     void (*narrow)(struct bytes question, struct bytes partitions, struct buffer *ret_question);
-    /* Decodes the answer of an owner that was asked about these partitions. False: malformed. */
+    /* Decodes the answer of an owner that was asked about these partitions. Returns false if the
+     * answer is malformed. */
     bool (*open)(struct bytes question, struct bytes partitions, struct bytes answer,
                  struct scan_part *ret_part);
-    /* False: `why` says why there is no result. NULL: the gather is a probe. It then asks no
-     * further owners, waits for no late ones, and returns the partitions that have `r` votes. */
+    /* Merges the owners' answers into the result, or returns false and fills in `why`.
+     *
+     * If this is NULL, the gather is a *probe* for empty partitions. A probe asks no further owners
+     * and waits for no late ones. Its result is the set of partitions that have `r` votes. */
     bool (*merge)(struct bytes question, struct merge_parts parts, struct buffer *ret_result,
                   struct rpc_refusal *why);
 };
@@ -34,7 +41,7 @@ struct gather_kind {
 struct gather_scope {
     const struct gather_kind *kind;
     int32_t r;     /* a number, an enum rpc_quorum or QUORUM_EVERY_OWNER */
-    int partition; /* or GATHER_WHOLE_LOOP */
+    int partition; /* the partition to ask about, or GATHER_WHOLE_LOOP for all of this loop's */
 };
 
 /* `message` is from a loop of this node, which gets the result as its reply. If the gather fails,
@@ -46,5 +53,6 @@ void gather_reply(struct listing *listing, const struct call_for *call,
 void gathers_wake(struct listing *listing);
 void gathers_fini(struct listing *listing);
 
-/* gather_kinds.c: the scope of a `list` or `scan` message that this node has made. */
+/* Returns the scope of the gather that a `list`, `scan` or `changes` message of this node asks for
+ * (gather_kinds.c). */
 struct gather_scope gather_scope_of(const struct listing *listing, const struct message *message);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The gathers of a slice, a scan, a probe and `changes`. */
+ * The kinds of gather (gather.h): for a slice of a listing, a part of a scan, a probe for empty
+ * partitions, and `changes`. */
 #include "node/listing/changes.h"
 #include "node/peers/rank.h"
 #include "proto/wire/rpc_options.h"
@@ -35,8 +36,9 @@ static bool owes_late_answer(const struct listing *listing, const struct peer *p
     return call && listing->env->now_us >= call->sent_us + HEDGE_MS * UINT64_C(1000);
 }
 
-/* An owner that was slow still owes that answer, so the next slices do not wait for it again. The
- * number of its calls cannot show that, because read-ahead gives every owner many. */
+/* Ranks an owner for a slice. One that is late with an earlier answer ranks worse, so that the next
+ * slices do not wait for it too. The number of its open calls cannot show that, because read-ahead
+ * gives every owner many. */
 static uint32_t slice_cost(const struct listing *listing, const struct peer *peer)
 {
     const struct owner_read *read = TAILQ_FIRST(&listing->list_reads);

@@ -11,7 +11,8 @@ static enum message_outcome check_position(struct listing *listing, uint64_t pos
     return layout ? listing_vote(listing, layout_partition(layout, position)) : MESSAGE_NOT_READY;
 }
 
-/* The partition may have lost its vote, or moved, while the disk was reading. */
+/* Sends the slice. It checks the partition's vote again, because the partition may have lost it, or
+ * moved, while the disk was reading. */
 static void read_end(struct listing *listing, struct owner_read *read)
 {
     struct message reply = {
@@ -25,8 +26,8 @@ static void read_end(struct listing *listing, struct owner_read *read)
 }
 
 /* The slice ends before a record that cannot be read, unless its name shows that it is not wanted.
- * The next one then begins with that record and is refused, so that another owner is asked for it.
- */
+ * The next slice then begins with that record and is refused, so that another owner is asked for
+ * it. */
 static void take_record(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {

@@ -23,8 +23,11 @@
 #include "node/clients/clients.h"
 #include "node/replica/replica.h"
 
+/* A cache of who owns which of this loop's partitions (ownership.c). */
 struct ownership {
-    uint64_t layout, epoch; /* the digests for which the sets were made */
+    /* The digests of the layout for which `members` was computed, and of the epoch for which `held`
+     * was. */
+    uint64_t layout, epoch;
     struct buffer members, held;
 };
 
@@ -35,24 +38,29 @@ struct listing {
     struct replica *replica;
     struct clients *clients;
 
-    struct timers pages, gathers, rounds; /* each one has a timer as long as it exists */
-    unsigned scan_pages;                  /* how many of `pages` are scans */
+    /* Each page, gather and round of `follow` has a timer here as long as it exists, so these also
+     * serve as their lists. */
+    struct timers pages, gathers, rounds;
+    unsigned scan_pages;                                        /* how many of `pages` are scans */
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
     struct ownership ownership;
-    struct survey *survey; /* for `buckets`; NULL: none is under way or fresh */
+    /* The survey for the method `buckets` that is under way or recent enough to reuse, or NULL. */
+    struct survey *survey;
     uint64_t survey_ms;
-    uint64_t reset_log_ms[RESET_CAUSES]; /* Until then, no further such reset is logged. */
-    struct object object;                /* scratch space for any step */
+    /* For each cause of a follower's reset, the time before which no further one is logged. */
+    uint64_t reset_log_ms[RESET_CAUSES];
+    struct object object; /* scratch space for any step */
 };
 
 void listing_init(struct listing *listing, struct replica *replica, struct clients *clients);
 void listing_fini(struct listing *listing);
 
-/* False: the client's token does not reach a bucket of this `changes`, and the client was told. */
+/* Checks that the client's token covers each bucket of a `changes` request. If not, it sends the
+ * client an error and returns false. */
 MUST_CHECK bool listing_allows_changes(struct listing *listing, struct client *client,
                                        const struct rpc_request *request);
-/* For a `follow` that names a consistency level. Unless it returns 0, `why` says why a follower
- * cannot have that level. */
+/* Checks the consistency level that a `follow` request names. Unless it returns 0, `why` says why a
+ * follower cannot have that level. */
 MUST_CHECK int listing_check_follow_level(const struct listing *listing,
                                           const struct rpc_request *request,
                                           struct rpc_refusal *why);
@@ -61,7 +69,7 @@ void listing_begin(struct listing *listing, struct client *client,
 void listing_survey(struct listing *listing, struct client *client,
                     const struct rpc_request *request);
 void listing_question(struct listing *listing, uint64_t link, const struct message *message);
-/* The end of a call that this module has made. `reply` NULL: none will come. */
+/* Takes the reply to a call that this module has made. `reply` is NULL if none will come. */
 void listing_reply(struct listing *listing, const struct call_for *call,
                    const struct message *reply);
 uint64_t listing_wake_ms(const struct listing *listing);

@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-enum { RECORDS_USUAL = 64 }; /* records in all parts of a small page together */
+enum { RECORDS_USUAL = 64 }; /* the usual number of records in all parts of a small page */
 
 static bool is_register_with_state(struct bytes bytes)
 {
@@ -163,7 +163,8 @@ static int compare_reverse(const void *left, const void *right)
     return bytes_compare(b->key, a->key);
 }
 
-/* An empty `last` lies behind all keys. */
+/* Returns whether `key` comes after `last` in the scan's order. An empty `last` comes after all
+ * keys. */
 static bool is_behind(struct bytes key, struct bytes last, bool reverse)
 {
     return last.size > 0 && (reverse ? bytes_compare(last, key) : bytes_compare(key, last)) > 0;

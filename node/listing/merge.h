@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Joins the answers of owners. These end at different places. The result ends with the shortest
- * answer, because behind that a value could lack the tombstone that another owner has. */
+ * Merges the answers of several owners, which may end at different places. The result ends where
+ * the shortest answer ends. Beyond that, it could show a value for which the owner with the
+ * shortest answer has a tombstone. */
 #pragma once
 
 #include "node/listing/scan_query.h"
@@ -14,16 +15,17 @@ bool merge_part_fits(const struct scan_query *query, const struct scan_part *par
 struct merge_parts {
     const struct scan_part *at;
     unsigned count;
-    unsigned partitions; /* of the ring */
-    bool reverse;        /* the order of a scan */
+    unsigned partitions; /* the number of partitions in the ring */
+    bool reverse;        /* the scan runs in descending order */
     bool registers;      /* the slices have registers, not objects */
 };
 
-/* Makes the merged slice of a listing: each key once, in ring order. False: the copies of the key
- * in `ret_oversized` are together too large for a slice. */
+/* Merges the slices of a listing into one, which has each key once, in ring order. Returns false if
+ * the copies of one key are together too large for a slice, and sets `*ret_oversized` to that
+ * key. */
 MUST_CHECK bool merge_slices(struct merge_parts parts, struct buffer *ret_slice,
                              struct slice_record *ret_oversized);
-/* The same for the merged part of a scan, in the order of the scan. There, a record `differs` if
- * an owner has sent no copy of it. */
+/* Like merge_slices, but for the parts of a scan, and in the scan's order. A record gets the flag
+ * `differs` if one of its partition's owners has sent no copy of it. */
 MUST_CHECK bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
                             struct slice_record *ret_oversized);

@@ -28,8 +28,9 @@ static bool strip_values(struct listing *listing, struct bytes *bytes)
     return true;
 }
 
-/* The same for a register. A listing needs neither its promise nor its receipts. Without a state,
- * nothing is left of it. */
+/* Like strip_values, for a register. It removes the promise and the receipts, which a listing does
+ * not need, and the value unless `keeps_value` is set. If the register has no state, the result is
+ * empty. */
 static bool strip_register(struct listing *listing, bool keeps_value, struct bytes *bytes)
 {
     struct buffer *stripped = &listing->env->scratch;

@@ -44,7 +44,8 @@ struct bytes ownership_held(struct listing *listing)
     return buffer_bytes(&known->held);
 }
 
-/* A slice also says that all other keys are absent, so its partition must vote. */
+/* A slice also implies that all other keys in its range are absent, so only a partition that votes
+ * may answer. */
 enum message_outcome listing_vote(struct listing *listing, unsigned partition)
 {
     const struct store_key key = {.space = STORE_OWN, .partition = partition};

@@ -18,8 +18,9 @@ enum {
     PAGES_MAX = 32,       /* pages other than scans in progress in one loop */
     SCAN_PAGES_MAX = 256, /* scans, in addition to those */
     DELETES_MAX = SLICE_RECORDS_MAX * LAYOUT_OWNERS_MAX,
-    PAGE_SLICES_MAX = 64, /* a listing may have more if they have fewer records */
-    PAGE_VALUES = 4096,   /* clients refuse answers with too many parts */
+    /* A page takes at most this many slices. A listing may take more if they have fewer records. */
+    PAGE_SLICES_MAX = 64,
+    PAGE_VALUES = 4096, /* clients refuse answers with too many parts */
     RETRY_MS = 200,
 };
 
@@ -120,7 +121,7 @@ static void page_free(struct listing *listing, struct page *page)
     mem_free(page);
 }
 
-/* `top` shows the prefix of a scan as its key. */
+/* Samples the scan for the method `top`, which shows its prefix as the key. */
 static void sample_scan(struct listing *listing, const struct page *page)
 {
     const struct top_request sample = {.now_ms = listing->env->now_ms,
@@ -137,7 +138,8 @@ static enum shared share_of(const struct page *page)
     return page->request.method == RPC_SCAN ? SHARE_SCANS : SHARE_LISTS;
 }
 
-/* Each key that a drop has deleted counts as a request. */
+/* Ends the client's request. For the tenant's rate limits, each key that a drop has deleted counts
+ * as a request. */
 static void release_client(struct listing *listing, const struct page *page, struct client *client)
 {
     if (page->has_share)
@@ -184,8 +186,8 @@ void page_finish_late(struct listing *listing, struct page *page)
 
 /* --- slices --- */
 
-/* The loop gets less time than is left, so that its error, which names the cause, comes before the
- * page's own timeout. */
+/* Sends the message to the loop of this node that has the partition. That loop gets less time than
+ * is left, so that its error, which names the cause, comes before the page's own timeout. */
 static struct call *try_hop(struct listing *listing, struct call_for what, unsigned partition,
                             struct message *message)
 {
@@ -296,8 +298,9 @@ static bool take_next_slice(struct listing *listing, struct page *page)
     return page->deletes_waiting == 0;
 }
 
-/* Keeps a listing to the operator's pace. Clients ask for the next page as soon as they have this
- * one, so the answer itself waits. A drop does not, because it is meant to make room quickly. */
+/* Answers the client after the pause that the owners have asked for, which keeps a listing to the
+ * operator's pace. Clients ask for the next page as soon as they have this one, so the answer
+ * itself must wait. A drop does not pause, because it is meant to make room quickly. */
 static void finish_after_pause(struct listing *listing, struct page *page)
 {
     const uint64_t resume_ms = MIN(page->resume_ms, page->half_ms);
@@ -312,8 +315,8 @@ static void finish_after_pause(struct listing *listing, struct page *page)
     timers_set(&listing->pages, &page->timer, resume_ms);
 }
 
-/* The cursor passes a slice only if all its deletes have met their quorum. False: the page waits
- * for a probe, or has been freed. */
+/* Moves the cursor past the present slice, but only if all its deletes have met their quorum.
+ * Returns false if the page now waits for a probe or a pause, or has been freed. */
 static bool pass_slice(struct listing *listing, struct page *page)
 {
     assert(page->deletes_waiting == 0);
@@ -365,7 +368,8 @@ static void begin_delete(struct listing *listing, struct page *page, const struc
     page->may_apply++;
 }
 
-/* A number or a flag among the details of an error, or `absent` if they lack it. */
+/* Returns the number or flag named `wanted` from the details of an error, or `absent` if they lack
+ * it. */
 static uint64_t detail_in(struct bytes details, const char *wanted, uint64_t absent)
 {
     struct reader reader = {.rest = details};
@@ -502,7 +506,8 @@ void page_take_slice(struct listing *listing, const struct call_for *call,
 
 /* --- the beginning --- */
 
-/* A page with values may hold the slices of two owners before it has counted any of them. */
+/* Returns how many pages of this kind may be under way. The limit is lower for pages with values,
+ * because each may hold the slices of two owners before that memory is counted. */
 static uint64_t pages_max(const struct env *env, const struct page *page)
 {
     const uint64_t fitting = MAX(env->limits.inflight / (2 * SLICE_BYTES), UINT64_C(2));
@@ -511,8 +516,8 @@ static uint64_t pages_max(const struct env *env, const struct page *page)
     return page->query.values || page->request.method == RPC_CHANGES ? MIN(fitting, max) : max;
 }
 
-/* An export takes `refused` for "there are no registers", so a node that only waits to learn of the
- * feature must not say it. */
+/* An export takes the error `refused` to mean that there are no registers. So a node that only
+ * waits to learn of the feature answers `not_ready` instead. */
 int listing_check_feature(const struct listing *listing, enum feature feature, const char *users,
                           struct rpc_refusal *why)
 {

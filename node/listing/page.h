@@ -11,44 +11,52 @@ enum { SLICE_RECORDS_MIN = 32, PAGE_BYTES = 1 << 20 };
 struct page {
     struct timer timer;
     uint64_t client, begun_us, half_ms, deadline_ms;
-    struct rpc_request request; /* without its views */
+    /* Its byte strings are cleared, because they pointed into the client's message. */
+    struct rpc_request request;
     struct auth_token token;
-    bool has_share;           /* it counts toward its client's share of the pages */
-    struct slice_query query; /* the ring is done up to `query.first` */
-    struct call *call;        /* for the next slice */
+    bool has_share;           /* the page counts toward its client's limit on pages */
+    struct slice_query query; /* The page has covered the ring before `query.first`. */
+    struct call *call;        /* the pending call for the next slice */
     uint64_t last;            /* the last position taken from the present slice */
-    bool full, ended;         /* the page is full; the ring has ended */
+    bool full, ended;         /* `ended` means that no keys are left for a later page. */
     uint64_t resume_ms;       /* the owners have asked for a pause until then */
     bool pauses;              /* the page is complete, and waits for `resume_ms` */
     unsigned slices, keys, values;
-    unsigned records_left; /* list and drop: how many more an owner may be asked to read */
-    struct buffer entries; /* counted in env->request_bytes */
+    /* For `list` and `drop`: how many more records this page may ask an owner to read. */
+    unsigned records_left;
+    struct buffer entries; /* the packed entries, whose size counts in env->request_bytes */
     struct rpc_refusal failure;
-    char failed_region[REGION_NAME_SIZE_MAX + 1]; /* the other region that has caused it, or "" */
+    /* The name of the region that has caused `failure`, or "" if it is this one. */
+    char failed_region[REGION_NAME_SIZE_MAX + 1];
 
-    /* drop: the deletes for the present slice */
+    /* For `drop`: the deletes of the keys in the present slice. */
     unsigned delete_count, deletes_waiting;
-    unsigned may_apply;       /* deletes that were begun, and not refused before they were stored */
-    bool missed_quorum;       /* some delete has failed for want of nodes */
+    /* The number of deletes that may have taken effect. Those that were refused before anything was
+     * stored do not count. */
+    unsigned may_apply;
+    bool missed_quorum;       /* some delete has failed because too few nodes answered */
     bool confirms_tombstones; /* keys that are deleted already are deleted again */
     struct page_delete {
         struct call *call;
         bool live;
-        uint64_t version; /* of a register, as it was listed */
+        uint64_t version; /* the version that a register had when it was listed */
     } * deletes;
 
     bool slice_empty;
-    struct probe *probe;          /* NULL: the page has sent none */
-    struct read_ahead *ahead;     /* NULL: no slice has arrived */
-    struct scan_page *scan;       /* of a scan, in place of `call` and the positions */
-    struct changes_page *changes; /* of `changes`, which makes one call */
-    uint8_t names[];              /* for `query` */
+    /* The search for empty partitions, or NULL if the page has not begun one. */
+    struct probe *probe;
+    struct read_ahead *ahead; /* NULL until the first slice has arrived */
+    /* Only a scan has this state, and uses it instead of `call` and the positions. */
+    struct scan_page *scan;
+    struct changes_page *changes; /* Only the method `changes` has this state. */
+    uint8_t names[];              /* holds the bucket and the prefix that `query` points to */
 };
 
-/* Asks this node's loop for the partition of `query.first`. NULL: page->failure says why not. */
+/* Sends the message to the loop of this node that has the partition of the page's `query.first`.
+ * The page is `what.owner`. If that fails, it returns NULL and sets `page->failure`. */
 struct call *page_hop(struct listing *listing, struct call_for what, struct message *message);
-/* Asks for a merged slice. `target` is 0 for the slice that the page needs now. NULL: this node has
- * too much under way. */
+/* Asks for a merged slice. `target` is 0 for the slice that the page needs now, and higher for
+ * read-ahead. Returns NULL if this node has too much under way. */
 struct call *page_ask_slice(struct listing *listing, struct page *page,
                             const struct slice_query *query, unsigned target);
 /* Sends the query to each loop of this node, with its number as the call's target. Returns how many
@@ -57,25 +65,29 @@ unsigned page_hop_to_all(struct listing *listing, struct call_for what,
                          const struct scan_query *query, struct call *ret_calls[static LOOPS_MAX]);
 bool page_has_room(const struct page *page, const struct page_entry *entry);
 void page_add_entry(struct listing *listing, struct page *page, const struct page_entry *entry);
-/* Counts a slice as done. False: the page should be sent now. */
+/* Counts a slice as done. Returns false if the page should now be sent to the client. */
 bool page_goes_on(const struct listing *listing, struct page *page);
-/* Both answer the client, and free the page. */
+/* Both answer the client and free the page. page_finish_late first sets a timeout as the page's
+ * failure. */
 void page_finish(struct listing *listing, struct page *page);
 void page_finish_late(struct listing *listing, struct page *page);
 
-/* page_quorums.c. Sets `query.r` and `confirms_tombstones`. Not 0: page->failure says why not. */
+/* Sets `query.r` and `confirms_tombstones` from the request's quorums (page_quorums.c). Unless it
+ * returns 0, `page->failure` says why the quorums are refused. */
 MUST_CHECK int page_resolve_quorums(const struct listing *listing, struct page *page);
 /* Sets the page's failure from the reply of a gather that has failed. */
 void page_take_refusal(struct page *page, const struct message *reply);
 
-/* scan_page.c. Unlike page->request.options, `options` still has its prefix, bounds and cursor. */
+/* Begins to fill the page of a scan (scan_page.c). It needs `options` because
+ * `page->request.options` has lost its prefix, bounds and cursor. */
 void scan_page_begin(struct listing *listing, struct page *page, const struct rpc_options *options);
 struct bytes scan_page_cursor(const struct page *page);
 void scan_page_free(struct listing *listing, struct page *page);
 
-/* empty_partitions.c. Returns whether it has sent a probe, for which the page must then wait. */
+/* Asks the owners which partitions have no record of the bucket (empty_partitions.c). Returns
+ * whether it has sent such a probe, for which the page must then wait. */
 MUST_CHECK bool probe_begin(struct listing *listing, struct page *page);
-/* True: that was the last reply. */
+/* Takes one loop's reply to the probe. Returns true if that was the last reply. */
 MUST_CHECK bool probe_take(struct page *page, unsigned loop, const struct message *reply);
 bool probe_found_empty(const struct listing *listing, const struct page *page, uint64_t position);
 /* Moves the page over the partitions that are known to be empty. */
@@ -85,15 +97,17 @@ void probe_free(struct probe *probe);
 /* read_ahead.c */
 enum read_ahead_result {
     READ_AHEAD_MISSING, /* the page must ask for the slice itself */
-    READ_AHEAD_AWAITED, /* read_ahead_store will say when it has ended */
+    READ_AHEAD_AWAITED, /* the slice is on its way; read_ahead_store says when its call has ended */
     READ_AHEAD_TAKEN,
 };
 
-/* Learns from a slice that the page has asked for itself. */
+/* Records the size and the end of a slice, from which later read-ahead is planned. */
 void read_ahead_note(const struct listing *listing, struct page *page, struct bytes slice);
-/* Asks for the partitions behind that of `query.first`, if that is worthwhile. */
+/* Asks in advance for the partitions that follow the one of `query.first`, if that is
+ * worthwhile. */
 void read_ahead_begin(struct listing *listing, struct page *page);
-/* Keeps the reply to such a call. True: the page was waiting for it. */
+/* Keeps the reply to a call of read_ahead_begin. Returns true if the page was waiting for this
+ * reply. */
 MUST_CHECK bool read_ahead_store(const struct listing *listing, struct page *page, unsigned target,
                                  const struct message *reply);
 /* Looks for a slice that begins at `query.first`. It may cover several partitions. */

@@ -53,9 +53,10 @@ static int check_count(const struct cluster *cluster, struct page *page)
         lasts ? "" : " until another member has its data", origin.subject[0] ? "" : origin.text);
 }
 
-/* A delete that has missed its quorum still leaves tombstones. If the next attempt of the drop
- * passed them by, it would succeed without that quorum. It may do so only if the `r` owners that
- * show a tombstone are themselves enough. */
+/* Returns whether a drop must delete tombstones again. A delete that has missed its quorum still
+ * leaves tombstones, and if the next attempt of the drop skipped them, it would succeed without
+ * that quorum. It may skip them only if the `r` owners that show a tombstone make up the write
+ * quorum. */
 static bool must_confirm_tombstones(const struct cluster *cluster, const struct page *page,
                                     const struct rpc_options *writes)
 {

@@ -14,7 +14,9 @@ enum { QUORUM_EVERY_OWNER = RPC_QUORUM_EACH - 1 };
 /* The payload of the reply when a gather has failed. */
 struct gather_failure {
     struct rpc_refusal why;
-    unsigned needed; /* Not 0: a partition lacked this `r`, and the message says only which. */
+    /* If this is not 0, a partition had fewer than this many votes. The message in `why` then only
+     * names the partition and its owners, and the page completes it. */
+    unsigned needed;
     /* The region that lacked the quorum, or "" if it is this one. */
     char region[REGION_NAME_SIZE_MAX + 1];
 };
@@ -35,32 +37,38 @@ void pages_fini(struct listing *listing);
 
 void scan_page_take(struct listing *listing, const struct call_for *call,
                     const struct message *reply);
-/* `key` is empty if the client may not see it. */
+/* Fills in `why` for a key whose siblings are too large to send. Pass an empty `key` if the client
+ * may not see it. */
 void refuse_oversized(struct rpc_refusal *why, struct bytes key);
 
-/* ownership.c. The sets are valid until the next call. */
+/* Returns the set of this loop's partitions that the member owns (ownership.c). This set and the
+ * next one are valid until the next call. */
 struct bytes ownership_of_member(struct listing *listing, const struct layout *layout,
                                  unsigned member);
 /* Returns the partitions that this node owns before or after the present change. */
 struct bytes ownership_held(struct listing *listing);
-/* MESSAGE_DONE: this loop has the partition, and its answer counts. */
+/* Returns MESSAGE_DONE if this loop has the partition and its answer counts toward a quorum. Any
+ * other outcome says why it does not. */
 enum message_outcome listing_vote(struct listing *listing, unsigned partition);
-/* The same for many partitions. False: ask for each one. */
+/* A quick check that this loop votes in all these partitions. If it returns false, some may still
+ * vote, so the caller must ask listing_vote for each. */
 bool listing_votes_in_all(struct listing *listing, struct bytes partitions);
 
 /* owner_read.c: an owner's work on one slice or part. */
 struct owner_read {
     TAILQ_ENTRY(owner_read) in_queue;
     struct owner_reads *queue;
-    struct epoch *epoch; /* held, so that it cannot end before this work does */
+    /* The read holds a reference, so that the epoch cannot end before the read does. */
+    struct epoch *epoch;
     uint64_t link, call, begun_ms;
-    uint64_t charged;         /* in env->peer_bytes */
-    struct slice_query query; /* looks into `names`; a scan sets only `values` */
+    uint64_t charged; /* the bytes that this read has added to env->peer_bytes */
+    /* Its bucket and prefix point into `names`. A scan sets only `values`. */
+    struct slice_query query;
     struct buffer names, slice;
-    struct buffer partitions, last; /* of a scan's part */
+    struct buffer partitions, last; /* only for a scan; see struct scan_part */
     uint8_t trouble;                /* an enum message_outcome */
-    struct changes_work *changes;   /* of `changes`; one block of memory */
-    struct reporting *reporting;    /* of `follow`; likewise */
+    struct changes_work *changes;   /* only for `changes`; freed with one mem_free */
+    struct reporting *reporting;    /* only for `follow`; freed with one mem_free */
     uint32_t pause_ms;              /* how long the asker of a `list` should pause */
     unsigned waiting;
     struct owner_op {
@@ -74,7 +82,8 @@ struct owner_read *owner_read_new(struct listing *listing, struct owner_reads *q
 /* Reads the record with the key's position and fingerprint. `op.run` is called in a later step. */
 void owner_read_fetch(struct listing *listing, struct owner_read *read, struct replica_op op,
                       uint64_t size);
-/* Appends a record to the slice. False: it cannot be sent. */
+/* Appends a record to the read's slice. Returns false if the record is malformed, or too large to
+ * send. */
 MUST_CHECK bool owner_read_add(struct listing *listing, struct owner_read *read,
                                struct slice_record record);
 /* Sends the reply, and frees the read. */
@@ -82,7 +91,8 @@ void owner_read_end(struct listing *listing, struct owner_read *read, struct mes
 void owner_reads_fini(struct listing *listing, struct owner_reads *queue);
 
 /* survey.c */
-void survey_wake(struct listing *listing); /* at `survey_ms` */
+/* Takes the survey's next step. Call it when `survey_ms` has come. */
+void survey_wake(struct listing *listing);
 void survey_fini(struct listing *listing);
 
 void list_read_begin(struct listing *listing, uint64_t link, const struct message *message);
@@ -92,24 +102,25 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
 struct page_entry {
     bool is_register; /* set before the first entry_next */
     struct slice_record record;
-    unsigned shown_count;       /* live values */
-    struct register_view state; /* of a register */
-    struct object object;       /* of a plain key */
+    unsigned shown_count;       /* the number of live values in `shown` */
+    struct register_view state; /* set for a register */
+    struct object object;       /* set for a plain key */
     const struct version **shown;
     unsigned shown_capacity;
 };
 
-/* Decodes `record`. False: it is malformed. */
+/* Decodes `entry->record` into the other fields. Returns false if it is malformed. */
 MUST_CHECK bool entry_open(struct page_entry *entry, const struct env *env);
-/* Takes the next record of a merged slice. False: there is none. */
+/* Decodes the next record of a merged slice into `entry`. Returns false if there is none. */
 MUST_CHECK bool entry_next(struct page_entry *entry, const struct env *env, struct reader *slice);
-/* Returns how many values and items it has packed. */
+/* Packs the entry for the client's answer. Returns how many values and items it has packed. */
 unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool values,
                     struct buffer *buffer);
-/* The same for a follower, which also gets deleted keys. */
+/* Like entry_pack, but for a follower, which also gets deleted keys. */
 unsigned entry_pack_change(const struct page_entry *entry, const struct env *env, bool values,
                            unsigned partition, struct buffer *buffer);
-/* With `confirms_tombstones`, also a key that all asked owners show as deleted needs one. */
+/* Returns whether `drop` must delete this key. With `confirms_tombstones`, that includes a key
+ * which all asked owners already show as deleted. */
 bool entry_needs_delete(const struct page_entry *entry, bool confirms_tombstones);
 /* Encodes the request that deletes exactly this entry's versions, at the quorum of `drop`. */
 void entry_encode_delete(const struct page_entry *entry, const struct env *env,

@@ -9,13 +9,13 @@
  * asks for the rest in the usual way, and reports only the errors of that question.
  *
  * The slices of a batch share the bytes that a single slice may have, and the page reserves those
- * in `request_bytes` beforehand. An owner before 0.8 ignores its share. For its sake, batches begin
- * small, and allow for the largest slice that the page has seen. */
+ * in `request_bytes` beforehand. An owner before 0.8 ignores the limit of its slice. Because of
+ * such owners, batches begin small, and allow for the largest slice that the page has seen. */
 #include "node/listing/page.h"
 #include "proto/base/memory.h"
 
 enum {
-    WIDTH_FIRST = 4, /* slices in a batch */
+    WIDTH_FIRST = 4, /* the number of slices in a page's first batch */
     WIDTH_MAX = 64,
     WIDTH_GROWTH = 4,
     /* The most records that an owner reads for a whole batch. */
@@ -24,22 +24,22 @@ enum {
 
 struct early_slice {
     uint64_t first;
-    struct call *call;   /* NULL: it has ended */
-    struct buffer slice; /* empty: it has not arrived, or has failed */
+    struct call *call;   /* NULL once the call has ended */
+    struct buffer slice; /* empty until it has arrived, and after a failure */
 };
 
 struct read_ahead {
     /* What the page has taken so far. */
-    unsigned partitions; /* finished partitions that had slices */
-    unsigned uncut;      /* slices in a row that have ended with their partitions */
+    unsigned partitions; /* the number of partitions whose last slice has arrived */
+    unsigned uncut;      /* how many slices in a row have reached the end of their partition */
     uint64_t largest;    /* bytes of the largest slice */
-    unsigned width;      /* the most that the next batch may have */
+    unsigned width;      /* the most slices that the next batch may have */
     bool width_is_final; /* a wider batch was not useful */
 
-    /* The present batch. The slices before `next` are done with. */
+    /* The present batch. The slices before `next` have been used or discarded. */
     unsigned next, count, records_max;
-    unsigned misses;   /* slices that have failed, or were cut short by their share */
-    uint64_t reserved; /* in env->request_bytes */
+    unsigned misses;   /* slices that have failed, or ended early because of their size limit */
+    uint64_t reserved; /* the bytes that the batch has added to env->request_bytes */
     uint64_t held;
     bool awaited; /* the page waits for the slice `next` */
     struct early_slice slices[WIDTH_MAX];
@@ -50,7 +50,8 @@ static uint64_t partition_last(const struct listing *listing, uint64_t position)
     return position | UINT64_MAX / listing->env->config.partitions;
 }
 
-/* The start of the first partition behind `last` that may have records. 0: there is none. */
+/* Returns the first position of the next partition after `last` that may have records, or 0 if
+ * there is none. */
 static uint64_t next_start(const struct listing *listing, const struct page *page, uint64_t last)
 {
     uint64_t first = partition_last(listing, last) + 1;
@@ -137,7 +138,7 @@ void read_ahead_begin(struct listing *listing, struct page *page)
     struct slice_query query = page->query;
     unsigned width;
 
-    /* A partition that has needed several slices shows that the bucket is too large to gain. */
+    /* If a partition has needed several slices, the bucket is too large to gain from read-ahead. */
     if (!ahead || ahead->count > 0 || ahead->uncut < 2 ||
         env->request_bytes + bytes > env->config.inflight_bytes_max / 4)
         return;

@@ -14,10 +14,12 @@
 struct scan_page {
     struct buffer low, high; /* what is left of the range, as in struct scan_query */
     struct buffer cursor;
-    bool skips_deleted;            /* in the present round */
-    struct buffer group_partition; /* as a set; empty if the range is not within one group */
+    bool skips_deleted; /* Owners may leave out tombstones in the present round. */
+    /* A set with the group's partition, if the range lies within one group. Otherwise it is
+     * empty. */
+    struct buffer group_partition;
     unsigned part_count, waiting;
-    uint64_t charged; /* in env->request_bytes */
+    uint64_t charged; /* the bytes of `parts`, which count in env->request_bytes */
     struct call *calls[LOOPS_MAX];
     struct buffer parts[LOOPS_MAX];
 };
@@ -28,7 +30,8 @@ static void replace(struct buffer *buffer, struct bytes bytes)
     buffer_append(buffer, bytes.data, bytes.size);
 }
 
-/* An empty key is no bound, here and in the next function. */
+/* keep_after and keep_before narrow the range to the keys on one side of `key`. An empty key
+ * changes nothing. */
 static void keep_after(struct scan_page *scan, struct bytes key)
 {
     if (key.size == 0 || bytes_compare(key, buffer_bytes(&scan->low)) < 0)
@@ -108,7 +111,8 @@ static unsigned ask_loops(struct listing *listing, struct page *page,
     return page->scan->calls[0] != NULL;
 }
 
-/* A further round means that some keys were deleted, so it asks for more than the page lacks. */
+/* Asks for the next keys. If a page needs more than one round, some keys were deleted, so later
+ * rounds ask for more keys than the page lacks. */
 static void begin_round(struct listing *listing, struct page *page)
 {
     struct scan_page *scan = page->scan;
@@ -131,7 +135,7 @@ static void begin_round(struct listing *listing, struct page *page)
         page_finish(listing, page);
 }
 
-/* The longest beginning that the options demand of all keys. */
+/* Returns the longest prefix that all keys in the requested range must have. */
 static struct bytes common_prefix(const struct rpc_options *options)
 {
     const struct bytes after = options->after, before = options->before;
@@ -176,7 +180,8 @@ static bool is_tombstone(const struct page_entry *entry)
     return object_outlook(entry->record.object, &outlook) && outlook.deleted;
 }
 
-/* The next round begins with this key. The cursor stays before it. */
+/* Makes the next round begin with this key, and include tombstones. The client's cursor stays
+ * before the key. */
 static void stop_skipping(struct page *page, struct bytes key)
 {
     struct scan_page *scan = page->scan;
@@ -216,7 +221,8 @@ static void take_entries(struct listing *listing, struct page *page, const struc
         stop_skipping(page, entry.record.key);
 }
 
-/* False: page->failure says why the parts could not be merged. */
+/* Merges the loops' parts and adds their entries to the page. If they cannot be merged, it sets
+ * `page->failure` and returns false. */
 static bool take_parts(struct listing *listing, struct page *page)
 {
     const struct node_config *config = &listing->env->config;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The payloads of a scan between loops (deploy/manual/use/ranges.md). A query names a range of keys
- * and a set of partitions. The *part* that answers it has all records of the range's first keys in
- * those partitions, tombstones included. The sender says where it ends.
+ * and a set of partitions. Its answer is called a *part*. A part has all records of those
+ * partitions, including tombstones, from the beginning of the range up to a key that its sender
+ * chooses.
  *
  * A listing sends the same query as a *probe*. The part then has no records, and its partitions are
  * those that vote and have no record of the bucket. */
@@ -11,19 +12,24 @@
 #include "node/listing/slice.h"
 
 struct scan_query {
-    unsigned records_max; /* in all partitions of the ring; an owner sends about its share */
-    int32_t r;            /* a number or an enum rpc_quorum; owners ignore it */
+    /* The number of records wanted from the whole ring. An owner sends about the share of its
+     * partitions. */
+    unsigned records_max;
+    int32_t r; /* a number or an enum rpc_quorum; owners ignore it */
     bool values, reverse;
-    bool skips_deleted; /* owners may leave out tombstones; before 0.4 they send them */
+    bool skips_deleted; /* Owners may leave out tombstones. Releases before 0.4 send them anyway. */
     bool in_group;      /* All keys of the range lie in the one partition that `partitions` has. */
-    bool probes, registers;  /* `low` of a probe is the first partition to look at, as a u16 */
-    struct bytes bucket;     /* empty, in a probe: any */
-    struct bytes low, high;  /* low <= key < high; an empty `high` is no bound */
-    struct bytes partitions; /* a bit for each; between local loops, only with `in_group` */
+    bool probes, registers; /* In a probe, `low` holds the first partition to look at, as a u16. */
+    struct bytes bucket;    /* A probe may leave it empty, which means any bucket. */
+    struct bytes low, high; /* low <= key < high; an empty `high` is no bound */
+    /* A bit for each partition that is asked about. Between the loops of one node, it is set only
+     * with `in_group`. */
+    struct bytes partitions;
 };
 
 struct scan_part {
-    struct bytes partitions; /* those that vote, and whose records count; empty: all */
+    /* The partitions that vote, and whose records therefore count. An empty set means all. */
+    struct bytes partitions;
     /* An enum message_outcome: why some of the requested partitions do not vote. */
     uint8_t trouble;
     struct bytes last;  /* the key with which the part ends; empty: it ends with the range */
@@ -45,7 +51,8 @@ void partitions_init(struct buffer *partitions, unsigned count);
 
 unsigned partitions_count(struct bytes partitions);
 bool partitions_within(struct bytes some, struct bytes all); /* both have the same size */
-/* The first of the partitions from this one on. UINT32_MAX: there is none. */
+/* Returns the first partition in the set that is not below `from`, or UINT32_MAX if there is
+ * none. */
 unsigned partitions_next(struct bytes partitions, unsigned from);
 /* NOLINTBEGIN(bugprone-macro-parentheses): it declares `p` */
 #define PARTITIONS_FOR_EACH(p, partitions)                                                         \
@@ -55,9 +62,9 @@ unsigned partitions_next(struct bytes partitions, unsigned from);
 
 bool scan_covers(const struct scan_query *query, struct bytes key);
 
-/* Both replace `bytes`. */
+/* Both replace the content of `bytes`. */
 void scan_query_encode(const struct scan_query *query, struct buffer *bytes);
 void scan_part_encode(const struct scan_part *part, struct buffer *bytes);
 MUST_CHECK bool scan_query_decode(struct bytes bytes, struct scan_query *ret_query);
-/* It does not look at the records; merge_part_fits does. */
+/* Decodes a part without checking its records, which is the job of merge_part_fits. */
 MUST_CHECK bool scan_part_decode(struct bytes bytes, struct scan_part *ret_part);

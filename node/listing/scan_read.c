@@ -39,7 +39,8 @@ static void check_partitions(struct listing *listing, struct owner_read *read,
     }
 }
 
-/* Partitions may have lost their votes, or moved, while the disk was reading. */
+/* Sends the part. It checks the votes again, because partitions may have lost them, or moved, while
+ * the disk was reading. */
 static void read_end(struct listing *listing, struct owner_read *read)
 {
     CLEANUP(buffer_fini) struct buffer part = {0};
@@ -70,8 +71,9 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
         read_end(owner, read);
 }
 
-/* The share of `records_max` that lies in so many partitions, and about three standard deviations
- * more. So the shortest of the owners' parts rarely ends before the page is full. */
+/* Returns how many records to send for `count` of `all` partitions. That is their share of
+ * `records_max` plus about three standard deviations, so that the shortest of the owners' parts
+ * rarely ends before the page is full. */
 static unsigned records_wanted(const struct scan_query *query, unsigned count, unsigned all)
 {
     const unsigned expected = (query->records_max * count + all - 1) / all;
@@ -89,7 +91,7 @@ static struct names_cursor first_position(const struct names *names, const struc
     return query->high.size > 0 ? names_seek(names, query->high) : names_end(names);
 }
 
-/* False: the range has no further key. */
+/* Steps to the next key of the sorted index. Returns false if the range has no further key. */
 static bool next_key(const struct names *names, struct names_cursor *cursor,
                      const struct scan_query *query, struct bytes *ret_key)
 {
@@ -164,7 +166,8 @@ static enum message_outcome check_question(const struct listing *listing,
     return cluster_epoch_for(listing->cluster, message) ? MESSAGE_DONE : MESSAGE_STALE;
 }
 
-/* The payload says how far the index is built, or how much memory it needs. */
+/* Replies that the sorted index is not ready. The payload says how far it is built, or how much
+ * memory it needs. */
 static void send_without_index(struct listing *listing, uint64_t link, struct message reply,
                                const struct sorted_index *index)
 {

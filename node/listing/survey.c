@@ -24,7 +24,7 @@ enum {
     ROWS_MAX = 4096,
     STEP_MS = 1,
     DISK_CHECK_MS = 10,
-    REST_TIMES = 4, /* a result is reused for so many times the duration of its survey */
+    REST_TIMES = 4, /* a result is reused for this many times the duration of its survey */
 };
 
 struct bucket_row {
@@ -109,7 +109,8 @@ static void take_sample(void *owner, struct replica_op *op, int outcome,
     listing->survey_ms = listing->env->now_ms + STEP_MS;
 }
 
-/* False: no tag is left. */
+/* Begins to read the sample records of the next tag that has keys. Returns false if no tag is
+ * left. */
 static bool read_next_tag(struct listing *listing, struct survey *survey)
 {
     const struct tag_usage *usage;
@@ -221,7 +222,7 @@ static void pack_result(struct listing *listing, const struct auth_token *token,
     }
 }
 
-/* The client's token may have been revoked meanwhile. */
+/* The client's token is checked again, because it may have been revoked during the survey. */
 static void answer_asker(struct listing *listing, const struct asker *asker, enum rpc_error error)
 {
     struct client *client = map_get(&listing->clients->connections, asker->client);

@@ -14,7 +14,9 @@ enum {
     CURSOR_FORMAT_FROM_NOW = 2, /* the same bytes; nodes before 0.7 refuse it */
     CHECKSUM_SIZE = 4,
     RESET_DUE = 255, /* in place of a partition's number of bookmarks */
-    SLOTS = 128,     /* If a slot's number has this bit too, its new content follows. */
+    /* The size of the table. If this bit is set in a slot's number, the slot's new content
+     * follows. */
+    SLOTS = 128,
 };
 
 struct owned_bookmark {

@@ -12,11 +12,12 @@ struct follow_cursor {
     const struct layout *layout; /* Borrowed. The bookmarks are in the order of its owners. */
     unsigned region, owners;
     uint64_t cluster_id, query;
-    unsigned first, count; /* The partitions: one of a group, or all. */
+    /* The partitions that are followed: either the single one of a group, or all. */
+    unsigned first, count;
     bool caught_up;
     bool is_first;   /* The request has brought no bookmarks. */
     bool from_now;   /* A reset skips the keys that exist, and does not send them again. */
-    bool *reset_due; /* From `first` on, like the bookmarks. */
+    bool *reset_due; /* For each partition from `first` on, whether its reset is due. */
     struct bookmark *bookmarks;
 };
 
@@ -27,7 +28,8 @@ static inline struct bookmark *cursor_bookmarks(const struct follow_cursor *curs
     return &cursor->bookmarks[(size_t)(partition - cursor->first) * cursor->owners];
 }
 
-/* Whether the owner has yet to report keys from before the reset. */
+/* Returns whether the follower is still rereading the partition after a reset, so that this owner
+ * has older keys left to report. */
 static inline bool bookmark_is_copying(struct bookmark bookmark)
 {
     return bookmark.reset > bookmark.next;

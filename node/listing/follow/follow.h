@@ -2,8 +2,10 @@
  *
  * The method `follow` (node/FOLLOWING.md). node/waiting holds the request, and asks for a page
  * whenever something may have changed. The page passes through the loops of this node, and each
- * adds to it in one *round* with the owners of its partitions. During a copy it passes through
- * them twice, and the first pass takes only the *news*.
+ * adds to it in one *round* with the owners of its partitions. While the follower rereads
+ * partitions after a reset (a *copy*), the page passes through the loops twice. The first pass
+ * takes only the *news*, which are the deleted and expiring keys of partitions that are still being
+ * copied, and all changes of the others.
  *
  *     round.c       begins a round, moves the bookmarks at its end, and sends the page on
  *     questions.c   asks the owners for their changes, and decides whose answers count
@@ -27,10 +29,11 @@ enum report_state {
 
 struct report {
     uint8_t state;
-    uint8_t cause;       /* of REPORTED_VOID: an enum reset_cause */
-    uint16_t ask, count; /* an index in round->asks; the number of records */
-    uint64_t next;       /* for the new bookmark */
-    uint64_t sum;        /* of the hashes of all the partition's records */
+    uint8_t cause; /* with REPORTED_VOID, an enum reset_cause */
+    /* `ask` is an index in round->asks, and `count` is the number of `records`. */
+    uint16_t ask, count;
+    uint64_t next; /* the sequence number at which the new bookmark will stand */
+    uint64_t sum;  /* the sum of the hashes of all the partition's records */
     struct bytes records;
 };
 
@@ -51,27 +54,31 @@ static inline struct reported_record reported_record_read(struct reader *reader)
 /* One loop of an owner, and its answer for all the partitions that it was asked about. */
 struct follow_ask {
     unsigned member, loop;
-    uint64_t link; /* Later messages of the round must take the same one. */
+    uint64_t link; /* Later messages of the round must use this same link. */
     struct call *call;
-    struct buffer reports; /* u32: indexes in round->reports */
+    struct buffer reports; /* the indexes (u32) of this ask's reports in round->reports */
     struct buffer answer;
     struct bookmark now;
-    const char *trouble; /* NULL: it has answered. */
+    const char *trouble; /* Says why there is no answer. It is NULL once the owner has answered. */
     bool may_answer_soon;
 };
 
-/* A changed key. The sets have a bit for each owner of its partition. */
+/* A key that has changed. `reported`, `known` and `holders` have a bit for each owner of its
+ * partition: for those that reported the key, those whose copy has been merged, and those that hold
+ * the merged state. */
 struct follow_key {
-    unsigned row, rank; /* `rank`: its earliest place in a report */
+    unsigned row, rank; /* `rank` is the key's earliest place in any owner's report. */
     struct bytes key, object;
-    struct buffer merged; /* holds `object`, unless that looks into an answer */
+    struct buffer merged; /* owns the bytes of `object`, unless that points into an answer */
     unsigned reported, known, holders;
-    uint64_t sequences[LAYOUT_OWNERS_MAX]; /* at the owners that have reported it */
+    /* Its sequence number at each owner that has reported it. */
+    uint64_t sequences[LAYOUT_OWNERS_MAX];
     struct call *calls[LAYOUT_OWNERS_MAX];
     enum { KEY_LEFT_OUT, KEY_READING, KEY_WRITING, KEY_SETTLED } stage;
 };
 
-/* What the rounds so far have found. It goes from loop to loop as it lies in memory. */
+/* What the rounds of one page have found so far. The struct is passed from loop to loop as raw
+ * bytes. */
 struct follow_page {
     uint64_t origin; /* the link to the loop that has the client */
     unsigned first;  /* the partition whose changes come first */
@@ -79,8 +86,10 @@ struct follow_page {
     unsigned causes; /* a bit for each enum reset_cause that has made a reset due */
     bool takes_news; /* This is the first of two passes through the loops. */
     bool is_behind;
-    bool cursor_matters;  /* The client should get the new cursor even without changes. */
-    bool lacks_bookmarks; /* An owner is back, and still differs from the others. */
+    bool cursor_matters; /* The client should get the new cursor even without changes. */
+    /* An owner without a valid bookmark has answered, but could not be given one yet, for example
+     * because it still differs from the others. */
+    bool lacks_bookmarks;
     struct rpc_refusal failure;
 };
 
@@ -88,18 +97,25 @@ struct follow_round {
     struct timer timer;
     enum { ROUND_ASKING, ROUND_SETTLING, ROUND_PASSED_ON } stage;
     uint64_t link, call, hedge_ms, asking_ends_ms, deadline_ms;
-    uint64_t charged;           /* in env->request_bytes */
-    struct epoch *epoch;        /* Held, so that no purge overtakes a record of this round. */
-    struct rpc_request request; /* looks into `encoded` */
+    uint64_t charged; /* the bytes that this round has added to env->request_bytes */
+    /* The round holds a reference to the epoch, so that no purge can overtake a record that the
+     * round is handling. */
+    struct epoch *epoch;
+    struct rpc_request request; /* points into `encoded` */
     struct follow_cursor cursor;
     struct follow_page page;
-    struct buffer entries, resets; /* of the page, packed */
-    struct buffer news;            /* for each entry of the first pass: hashes of key and object */
+    /* The page's entries and its reset partitions, packed for the answer. */
+    struct buffer entries, resets;
+    /* The hashes of key and object of each entry that the first pass has added. The second pass
+     * uses them to avoid repeats. */
+    struct buffer news;
 
-    unsigned rows;          /* this loop's partitions, from page.first on around the ring */
-    struct report *reports; /* for each row, one of each owner */
+    /* The number of followed partitions that this loop has. Each is a *row*, and the rows are
+     * numbered around the ring from `page.first` on. */
+    unsigned rows;
+    struct report *reports; /* for each row, one report from each of its owners */
     struct follow_ask *asks;
-    struct follow_key *keys; /* by row, and then oldest first */
+    struct follow_key *keys; /* ordered by row, and oldest first within a row */
     unsigned ask_count, key_count, calls;
     uint64_t read_bytes;
     struct call *onward;
@@ -121,7 +137,7 @@ static inline struct report *follow_reports(const struct follow_round *round, un
     return &round->reports[(size_t)row * round->cursor.owners];
 }
 
-/* The set of the row's owners whose report has at least this state. */
+/* Returns a mask of the row's owners whose report has the state `least` or a later one. */
 static inline unsigned follow_owners(const struct follow_round *round, unsigned row,
                                      enum report_state least)
 {
@@ -163,13 +179,14 @@ void questions_take(struct listing *listing, struct follow_round *round, unsigne
                     const struct message *reply);
 bool questions_are_done(struct listing *listing, struct follow_round *round);
 void questions_end(struct follow_round *round);
-/* NULL: the owner is down, or its link has broken since the round began. */
+/* Returns the peer that was asked, or NULL if it is down or its link has broken since the round
+ * began. */
 struct peer *questions_peer(const struct listing *listing, const struct follow_round *round,
                             const struct follow_ask *ask);
 /* Notes in the page why too few of the row's owners have answered. */
 void questions_explain(const struct listing *listing, struct follow_round *round, unsigned row);
 
-/* settling.c. It is done when round->calls is 0. */
+/* settling.c. This stage has ended when `round->calls` is 0. */
 void settling_begin(struct listing *listing, struct follow_round *round);
 void settling_take(struct listing *listing, struct follow_round *round, unsigned target,
                    const struct message *reply);

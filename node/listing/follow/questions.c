@@ -46,7 +46,8 @@ static unsigned find_ask(struct listing *listing, struct follow_round *round, un
     return round->ask_count++;
 }
 
-/* Each owner may fill the share of the page that it has of the partitions. */
+/* Encodes the question for one owner. The owner may fill the same share of the page as it has of
+ * the partitions. */
 static void encode_question(const struct listing *listing, const struct follow_round *round,
                             const struct follow_ask *ask, uint64_t topic, struct buffer *question)
 {
@@ -120,7 +121,8 @@ void questions_begin(struct listing *listing, struct follow_round *round)
             buffer_append_u32(&round->asks[number].reports, row * cursor->owners + i);
         }
     }
-    if (cursor->caught_up) { /* Only then can the request wait, and needs to be woken. */
+    /* Only a follower that has caught up can wait, and so needs to be woken. */
+    if (cursor->caught_up) {
         topic = topic_of_prefix(round->epoch, round->request.bucket, round->request.options.prefix);
         subscriptions_follow(listing->replica, round->page.origin, topic);
     }

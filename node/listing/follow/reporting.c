@@ -10,7 +10,7 @@
 #include "proto/model/expiry.h"
 
 enum {
-    ASKED_SIZE = 26, /* a partition's number and its bookmark */
+    ASKED_SIZE = 26, /* the size of a partition's number and its bookmark in a question */
     /* No further partition is searched once this many entries of the index have been visited. */
     VISITED_MAX = 1 << 17,
     /* A waiting follower keeps its cursor, and so repeats its search. It gets a new cursor once the
@@ -31,7 +31,8 @@ struct reported_partition {
 struct chosen_record {
     struct store_change change;
     struct reported_partition *partition;
-    size_t offset, size; /* in the read's slice; the size is 0 if the record is not wanted */
+    /* Where the record lies in the read's slice. `size` is 0 if the record is not wanted. */
+    size_t offset, size;
 };
 
 /* An owner's work on one question. It is allocated in one block, with its partitions and

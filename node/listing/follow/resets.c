@@ -7,7 +7,8 @@
 /* Each cause is logged at most this often, because thousands of followers may share it. */
 enum { LOG_EVERY_MS = 10000 };
 
-/* A purge is named only if `keep_deletes` would have prevented the reset. */
+/* Returns the cause to report for a partition's reset. A purge is named only if `keep_deletes`
+ * would have prevented the reset. */
 static enum reset_cause cause_of(const struct follow_round *round, unsigned row,
                                  const struct bookmark *bookmarks)
 {

@@ -10,7 +10,7 @@ enum {
     FOLLOW_VALUES_MAX = 4096, /* in a page, because clients refuse answers with too many parts */
     FOLLOW_RETRY_MS = 200,
     BOOKMARK_AGAIN_MS = 1000,
-    RANDOM_ORDER_EVERY = 4, /* one page in so many begins at a random partition */
+    RANDOM_ORDER_EVERY = 4, /* one page in this many begins at a random partition */
 };
 
 static void drop_answers(struct follow_round *round)
@@ -145,8 +145,8 @@ static bool page_is_full(const struct follow_round *round)
            round->page.values >= FOLLOW_VALUES_MAX || round->entries.size >= SLICE_BYTES;
 }
 
-/* The key is not in this page. If a bookmark moved past it, that owner would never report it again,
- * and the follower would miss the change. */
+/* Keeps the owners' bookmarks before a key that is not in this page. If a bookmark moved past the
+ * key, that owner would never report it again, and the follower would miss the change. */
 static void hold_bookmarks_before(struct follow_round *round, const struct follow_key *key)
 {
     struct report *reports = follow_reports(round, key->row);
@@ -284,7 +284,8 @@ static void end_row(struct listing *listing, struct follow_round *round, unsigne
     }
 }
 
-/* The older keys get only the room that the news leave. Otherwise a slow follower would not get a
+/* Begins the second pass, which copies older keys, unless the first pass has left news behind. The
+ * older keys get only the room that the news leave. Otherwise a slow follower would not get a
  * delete before its purge, and would have to start over. A failure in the first pass may be
  * lasting, so it does not hold up the copy. */
 static bool begin_second_pass(struct follow_page *page)
@@ -377,8 +378,9 @@ static int admit_round(const struct listing *listing, struct follow_round *round
     return follow_cursor_open(&round->cursor, listing->cluster, &round->request, why);
 }
 
-/* Most pages take the partitions in the same order, so that a copy finishes one after another. Some
- * begin elsewhere, so that busy keys starve no others. */
+/* Begins a new page, or takes over the one from the previous loop. Most pages take the partitions
+ * in the same order, so that a copy finishes one partition after another. Some begin at a random
+ * one, so that busy keys cannot starve the others. */
 static void open_page(struct listing *listing, struct follow_round *round, struct bytes so_far)
 {
     struct reader reader = {.rest = so_far};

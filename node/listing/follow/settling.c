@@ -11,14 +11,17 @@
 
 #include <stdlib.h>
 
-enum { READ_BYTES_MAX = 4 * SLICE_BYTES }; /* Keys may have grown since they were reported. */
+/* A round merges no more than this many bytes of read copies, except for its first key. Keys may
+ * have grown since they were reported. */
+enum { READ_BYTES_MAX = 4 * SLICE_BYTES };
 
 struct reported_copy {
     struct reported_record record;
     unsigned owner, rank;
 };
 
-/* Merges an owner's copy into the key. False: the copy is malformed, or the result too large. */
+/* Merges an owner's copy into the key. Returns false if the copy is malformed, or the result too
+ * large. */
 static bool merge_copy(struct listing *listing, struct follow_round *round, struct follow_key *key,
                        unsigned owner, struct bytes bytes)
 {
@@ -36,7 +39,7 @@ static bool merge_copy(struct listing *listing, struct follow_round *round, stru
         }
         object_encode(joined, &merged);
         if (!bytes_equal(buffer_bytes(&merged), key->object))
-            key->holders = 0; /* They hold only the state before this merge. */
+            key->holders = 0; /* The former holders have only the state before this merge. */
         follow_charge(listing, round, merged.size);
         buffer_fini(&key->merged);
         key->merged = merged;
@@ -82,8 +85,7 @@ static void call_owners(struct listing *listing, struct follow_round *round, str
 static void advance_key(struct listing *listing, struct follow_round *round, struct follow_key *key)
 {
     /* An owner without a valid bookmark would not report the key's next change, so it does not
-     * count.
-     */
+     * count. */
     assert(((key->known | key->holders) & ~follow_owners(round, key->row, REPORTED_CUT)) == 0);
     assert(key->stage != KEY_SETTLED);
     if (follow_is_majority(round, key->holders)) {
