@@ -28,7 +28,8 @@ hinder(struct compact_report *report, bool is_final, const char *format, ...)
 
 static void report_store(const struct background *background, struct compact_report *report)
 {
-    const struct store_full_status status = store_full_status(background->replica->store);
+    const struct store_full_compaction_status status =
+        store_full_compaction_status(background->replica->store);
 
     report->left = status.left_bytes;
     report->kept_counters = status.kept_counters;
@@ -144,7 +145,7 @@ static bool ensure_store_rewrites(struct background *background)
     struct compact_steps *steps = &background->compact_steps;
 
     if (!steps->rewrites && sorted_end_erasing(background->replica)) {
-        store_full_begin(background->replica->store, background->env->effects);
+        store_full_compaction_begin(background->replica->store, background->env->effects);
         steps->rewrites = true;
     }
     return steps->rewrites;
@@ -156,7 +157,7 @@ static void begin_step(struct background *background)
 
     steps->begun_us = background->env->now_us;
     if (steps->order.step == COMPACT_CHECK)
-        store_full_look(background->replica->store, background->env->effects);
+        store_full_compaction_check_files(background->replica->store, background->env->effects);
     else if (steps->order.step == COMPACT_EXPIRED)
         begin_search(background);
     else if (steps->order.step == COMPACT_REWRITE)
@@ -233,7 +234,7 @@ static void rewrite_on(struct background *background)
     struct env *env = background->env;
 
     if (steps->owed_bytes == 0)
-        steps->owed_bytes = store_full_advance(background->replica->store, env->effects);
+        steps->owed_bytes = store_full_compaction_advance(background->replica->store, env->effects);
     while (steps->owed_bytes > 0 && env->now_ms >= steps->next_ms) {
         const uint64_t bytes = MIN(steps->owed_bytes, (uint64_t)BOOKED_BYTES);
 
@@ -252,7 +253,7 @@ static void rewrite_remains(struct background *background, struct compact_report
     report->left = 1;
     if (!ensure_store_rewrites(background))
         return;
-    (void)store_full_advance(background->replica->store, background->env->effects);
+    (void)store_full_compaction_advance(background->replica->store, background->env->effects);
     report_store(background, report);
     if (report->left > 0)
         return;

@@ -131,7 +131,7 @@ static void begin_ops(struct listing *listing, struct owner_read *read, struct s
         uint64_t size = 0;
 
         if (asked) {
-            store_expect(replica->store, &key);
+            store_set_fingerprint(replica->store, &key);
             size = store_size(replica->store, &key);
         }
         if (visited == KEYS_VISITED_MAX ||

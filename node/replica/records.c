@@ -103,7 +103,7 @@ static void start_first(struct replica *replica)
     int r;
 
     if (op->exclusive || op->skips_read) /* They look the key up more than once. */
-        store_expect(replica->store, &op->key);
+        store_set_fingerprint(replica->store, &op->key);
     op->tag = ++replica->next_tag;
     if (op->deadline_ms > 0 && replica->env->now_ms >= op->deadline_ms) {
         finish_op(replica, op, REPLICA_E_OVERLOADED, NULL);

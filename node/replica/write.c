@@ -57,7 +57,7 @@ int replica_erase(struct replica *replica, const struct merkle_item *items, unsi
     for (unsigned i = 0; i < count; i++) {
         if (!layout_owns(layout, layout_partition(layout, items[i].position),
                          (unsigned)replica->cluster->self_member)) {
-            store_note_held(replica->store, items[i].position);
+            store_note_in_transit(replica->store, items[i].position);
             recent_hand_over(replica->recent, items[i].position);
         }
     }

@@ -82,7 +82,7 @@ int store_put_unreadable(struct store *store, const struct store_record *record,
 
     assert(!store->recovery);
     mark.record.object = bytes_of(NULL, 0);
-    r = store_room_for(store, &mark.record);
+    r = store_check_room(store, &mark.record);
     if (r != 0)
         return r;
     *ret_write = store_writer_append(&store->writer, &mark, &segment, &offset);

@@ -14,7 +14,7 @@ struct entry *store_state_find(const struct store *store, const struct store_key
                             store_state_fingerprint(store, key));
 }
 
-static void count(struct store *store, const struct entry *entry, bool added)
+static void count_entry(struct store *store, const struct entry *entry, bool added)
 {
     uint64_t one = added ? 1 : -UINT64_C(1);
     const uint32_t size = entry_disk_size(entry);
@@ -29,8 +29,8 @@ static void count(struct store *store, const struct entry *entry, bool added)
     if (entry->flags & ENTRY_UNREADABLE)
         store->unreadable += one;
     store_candidates_count(store, entry, added);
-    segment = added ? store_segments_live(&store->segments, entry->segment, size)
-                    : store_segments_dead(&store->segments, entry->segment, size);
+    segment = added ? store_segments_count_live(&store->segments, entry->segment, size)
+                    : store_segments_count_dead(&store->segments, entry->segment, size);
     if (entry_is_compressed(entry)) {
         segment->saved += one * (entry_plain_size(entry) - size);
         store->segments.saved += one * (entry_plain_size(entry) - size);
@@ -51,7 +51,7 @@ bool store_state_recount(struct store *store)
     while ((entry = store_index_next(&store->index, &cursor)) != NULL) {
         if (!store_segments_find(&store->segments, entry->segment))
             return false;
-        count(store, entry, true);
+        count_entry(store, entry, true);
     }
     return tags_are_whole(&store->tags);
 }
@@ -95,21 +95,21 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
     assert(!log_is_removal(record->kind));
     store_candidates_describe(&set, record->record.object);
     if (store->full.state == FULL_SWEEPING)
-        (void)store_full_note(&store->full, record->record.object);
+        (void)store_full_compaction_note_object(&store->full, record->record.object);
     entry_set_tag(&set, entry && entry_tag(entry) ? entry_tag(entry)
                                                   : tags_choose(&store->tags, key, fingerprint));
     if (store->sorted.sets->count > 0 && key->space == STORE_OWN)
-        store_sorted_follow(store, &record->record, entry, &set);
+        store_sorted_note_write(store, &record->record, entry, &set);
     if (notices_are_used(&store->notices))
         notices_replace(store, entry, &set);
     if (entry) {
         assert(entry->sequence <= record->sequence);
-        count(store, entry, false);
+        count_entry(store, entry, false);
         *entry = set;
     } else {
         store_index_add(&store->index, &set);
     }
-    count(store, &set, true);
+    count_entry(store, &set, true);
     if (store->newest)
         store_newest_note(store, &set);
     if (key->space == STORE_HINT)
@@ -119,39 +119,39 @@ void store_state_set(struct store *store, const struct log_record *record, uint6
 void store_state_drop(struct store *store, struct entry *entry)
 {
     assert(store->recovery || !(entry->flags & ENTRY_ERASED));
-    count(store, entry, false);
+    count_entry(store, entry, false);
     if (entry->flags & ENTRY_HINT)
         store_hints_remove_sequence(&store->hints, entry->position, entry->sequence);
     notices_replace(store, entry, NULL);
     store_index_remove(&store->index, entry);
 }
 
-void store_state_unreadable(struct store *store, struct entry *entry)
+void store_state_mark_unreadable(struct store *store, struct entry *entry)
 {
     assert(!(entry->flags & ENTRY_ERASED));
     if (entry->flags & ENTRY_UNREADABLE)
         return;
-    count(store, entry, false);
+    count_entry(store, entry, false);
     entry->flags |= ENTRY_UNREADABLE;
-    count(store, entry, true);
+    count_entry(store, entry, true);
 }
 
-void store_state_readable(struct store *store, struct entry *entry, struct bytes object)
+void store_state_mark_readable(struct store *store, struct entry *entry, struct bytes object)
 {
     if (!(entry->flags & ENTRY_UNREADABLE))
         return;
-    count(store, entry, false);
+    count_entry(store, entry, false);
     entry->flags &= (uint8_t)~ENTRY_UNREADABLE;
     entry->hash = merkle_hash(entry->position, object);
     store_candidates_describe(entry, object);
-    count(store, entry, true);
+    count_entry(store, entry, true);
     store_segments_find(&store->segments, entry->segment)->stuck = false;
 }
 
 void store_state_rehash(struct store *store, struct entry *entry, struct bytes object)
 {
     assert(!store->recovery);
-    store_state_readable(store, entry, object);
+    store_state_mark_readable(store, entry, object);
     entry->hash = merkle_hash(entry->position, object);
     store_merkle_recount(store, entry->position);
 }
@@ -160,16 +160,16 @@ void store_state_move(struct store *store, struct entry *entry, uint64_t segment
                       uint32_t sizes)
 {
     assert(segment <= UINT32_MAX && offset <= UINT32_MAX);
-    count(store, entry, false);
+    count_entry(store, entry, false);
     entry->segment = (uint32_t)segment;
     entry->offset = (uint32_t)offset;
     entry->sizes = sizes & INDEX_SIZE_MAX;
     assert(entry_disk_size(entry) >= LOG_RECORD_SIZE);
-    count(store, entry, true);
+    count_entry(store, entry, true);
 }
 
-void store_state_follow(struct store *store, const struct log_record *record,
-                        struct log_location from, struct log_location to)
+void store_state_record_moved(struct store *store, const struct log_record *record,
+                              struct log_location from, struct log_location to)
 {
     struct entry *entry = store_state_find(store, &record->record.key);
 

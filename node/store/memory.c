@@ -104,5 +104,5 @@ void store_memory_turn(struct store *store, struct effects *effects)
     if (limit == 0 || writer->unsynced_bytes <= limit / 4 || store->hurried_write > writer->synced)
         return;
     store->hurried_write = writer->last_number;
-    store_writer_hurry(writer->last_number, effects);
+    store_writer_request_sync(writer->last_number, effects);
 }

@@ -114,7 +114,7 @@ struct store {
 };
 
 /* Returns 0 if the record may be appended, and otherwise STORE_E_FULL or STORE_E_FAILED. */
-MUST_CHECK int store_room_for(struct store *store, const struct store_record *record);
+MUST_CHECK int store_check_room(struct store *store, const struct store_record *record);
 
 uint32_t store_state_fingerprint(const struct store *store, const struct store_key *key);
 struct entry *store_state_find(const struct store *store, const struct store_key *key);
@@ -133,10 +133,10 @@ bool store_state_recount(struct store *store);
 void store_state_drop(struct store *store, struct entry *entry);
 
 /* Flags the entry as unreadable, because its record has turned out to be damaged. */
-void store_state_unreadable(struct store *store, struct entry *entry);
+void store_state_mark_unreadable(struct store *store, struct entry *entry);
 
 /* Clears the entry's damage flag, because its record could be read after all. */
-void store_state_readable(struct store *store, struct entry *entry, struct bytes object);
+void store_state_mark_readable(struct store *store, struct entry *entry, struct bytes object);
 
 /* Clears the entry's damage flag if it is set, and in any case computes its hash again from
  * `object`. */
@@ -147,8 +147,8 @@ void store_state_move(struct store *store, struct entry *entry, uint64_t segment
                       uint32_t sizes);
 
 /* Updates the index when a record that was not synced is written again elsewhere. */
-void store_state_follow(struct store *store, const struct log_record *record,
-                        struct log_location from, struct log_location to);
+void store_state_record_moved(struct store *store, const struct log_record *record,
+                              struct log_location from, struct log_location to);
 
 void store_state_append_removal(struct store *store, struct log_record *record);
 /* Copies a removal that compaction has found behind damage. Recovery may have missed that removal,

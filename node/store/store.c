@@ -45,7 +45,7 @@ struct store *store_new(const struct store_options *options, const struct store_
         .segment_bytes_min = store->options.segment_bytes,
         .segment_bytes = store->options.segment_bytes,
         .segments = &store->segments,
-        .moved = store_state_follow,
+        .moved = store_state_record_moved,
         .owner = store,
         .announced = true,
     };
@@ -223,12 +223,12 @@ static int lookup_for_read(const struct store *store, const struct store_key *ke
 
 void store_prefetch(const struct store *store, uint64_t position, bool writes)
 {
-    store_index_expect(&store->index, position);
+    store_index_prefetch(&store->index, position);
     if (writes)
         __builtin_prefetch(&store->tree.leaves[position >> (64 - store->tree.bits)], 1);
 }
 
-void store_expect(const struct store *store, struct store_key *key)
+void store_set_fingerprint(const struct store *store, struct store_key *key)
 {
     key->fingerprint = store_state_fingerprint(store, key);
 }
@@ -307,8 +307,8 @@ static int read_again(struct store *store, struct pending *pending, bool refused
                         "store-damaged segment=%" PRIu64 " offset=%" PRIu64
                         " hint=\"a record cannot be read; it will be repaired from peers\"",
                         pending->segment, pending->offset);
-            store_state_unreadable(store, entry);
-            store_mend_flaw(store, store_segments_find(&store->segments, entry->segment));
+            store_state_mark_unreadable(store, entry);
+            store_mend_mark_segment(store, store_segments_find(&store->segments, entry->segment));
         }
         return STORE_E_UNREADABLE;
     }
@@ -324,7 +324,7 @@ static void heal(struct store *store, const struct pending *pending, struct byte
     struct entry *entry = store_state_find(store, &pending->key);
 
     if (entry && entry->segment == pending->segment && entry->offset == pending->offset)
-        store_state_readable(store, entry, object);
+        store_state_mark_readable(store, entry, object);
 }
 
 /* A segment that was missing when the store opened is lost: peers may replace its records. */
@@ -398,7 +398,7 @@ bool store_step(struct store *store, const struct event *event, struct effects *
     else if (event->kind == EVENT_DISK_READ && event->from == store->dictionaries.tag)
         store_dictionaries_feed(store, event, effects);
     else if (event->kind == EVENT_DISK_READ && event->from == store->full.tag)
-        store_full_inspected(store, event);
+        store_full_compaction_inspected(store, event);
     else if (event->kind == EVENT_DISK_READ && (event->from & STORE_TAG_OWN))
         store_compaction_read(store, event, effects);
     else if (event->kind == EVENT_DISK_READ)
@@ -525,7 +525,7 @@ bool store_stop(struct store *store)
 
 /* --- Writing --- */
 
-int store_room_for(struct store *store, const struct store_record *record)
+int store_check_room(struct store *store, const struct store_record *record)
 {
     const struct store_options *options = &store->options;
     uint64_t size = log_record_size(record), unsynced = store_writer_unsynced(&store->writer);
@@ -562,7 +562,7 @@ int store_put(struct store *store, const struct store_record *record, uint64_t *
 
     assert(!store->recovery);
     assert(record->key.partition < store->options.partitions);
-    r = store_room_for(store, record);
+    r = store_check_room(store, record);
     if (r != 0)
         return r;
     if (store->unreadable > 0)

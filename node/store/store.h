@@ -46,8 +46,8 @@ struct store_key {
     unsigned partition;
     uint64_t position; /* ring_position of (bucket, key) */
     struct bytes bucket, key;
-    /* A second hash of the key, or 0 if it is not computed yet. store_expect sets it, and it stays
-     * valid while the store lives. */
+    /* A second hash of the key, or 0 if it is not computed yet. store_set_fingerprint sets it, and
+     * it stays valid while the store lives. */
     uint32_t fingerprint;
     /* The caller does not know bucket and key, so the record is found by position and fingerprint
      * alone. */
@@ -275,7 +275,7 @@ MUST_CHECK bool store_stop(struct store *store);
 void store_prefetch(const struct store *store, uint64_t position, bool writes);
 /* Computes the key's fingerprint and keeps it in `key`, so that later calls need not compute it
  * again. */
-void store_expect(const struct store *store, struct store_key *key);
+void store_set_fingerprint(const struct store *store, struct store_key *key);
 
 /* Reads the key's record into `*ret_record`, and returns 0 or an enum store_outcome.
  *
@@ -330,7 +330,7 @@ void store_watch_expired(struct store *store);
 /* A full compaction erases from the disk all records that are dead when it begins
  * (upkeep/full_compaction.h). */
 enum { STORE_FILE_NAME_SIZE = 64 };
-struct store_full_status {
+struct store_full_compaction_status {
     uint64_t left_bytes; /* the bytes that remain to be rewritten; 0 means that it is done */
     /* The rewritten files still have the name and the sums of a counter that was removed from a
      * map. */
@@ -345,14 +345,15 @@ struct store_full_status {
     int error;
     const char *file;
 };
-/* Both functions cancel a full compaction that is under way. store_full_look then only checks the
- * files for obstacles, whereas store_full_begin starts a new full compaction. */
-void store_full_look(struct store *store, struct effects *effects);
-void store_full_begin(struct store *store, struct effects *effects);
+/* Both functions cancel a full compaction that is under way. store_full_compaction_check_files then
+ * only checks the files for obstacles, whereas store_full_compaction_begin starts a new full
+ * compaction. */
+void store_full_compaction_check_files(struct store *store, struct effects *effects);
+void store_full_compaction_begin(struct store *store, struct effects *effects);
 /* Moves the full compaction on, and should be called periodically. Returns the size of the segments
  * that it has just handed to compaction, so that the caller can set the pace. */
-uint64_t store_full_advance(struct store *store, struct effects *effects);
-struct store_full_status store_full_status(const struct store *store);
+uint64_t store_full_compaction_advance(struct store *store, struct effects *effects);
+struct store_full_compaction_status store_full_compaction_status(const struct store *store);
 
 /* Lets the scrub read `bytes` more of the log, unless it rests or waits for the disk. It reads more
  * if it would otherwise not get through the log in time. */
@@ -427,7 +428,7 @@ MUST_CHECK int store_erase_items(struct store *store, const struct merkle_item *
                                  unsigned count, uint64_t *ret_write);
 /* Notes that a record at this position was handed to other owners. It may still be on its way, so
  * it holds up purges as a hint does. */
-void store_note_held(struct store *store, uint64_t position);
+void store_note_in_transit(struct store *store, uint64_t position);
 
 /* The receiver of hints: one loop of an owner. */
 struct store_target {

@@ -291,11 +291,12 @@ static void begin_saving(struct store *store, struct dictionary_slot *slot, stru
                             (++dictionaries->serial & SERIAL_MAX);
         uint64_t size;
 
-        dictionaries->saving.write = store_writer_aside(&store->writer, id, 0, &record, &size);
+        dictionaries->saving.write =
+            store_writer_write_aside(&store->writer, id, 0, &record, &size);
         add_file(dictionaries, id, size);
     }
     store_writer_emit(&store->writer, effects);
-    store_writer_hurry(dictionaries->saving.write, effects);
+    store_writer_request_sync(dictionaries->saving.write, effects);
 }
 
 /* Ends the saving once its write number is synced. That alone does not prove success, because the

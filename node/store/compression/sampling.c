@@ -171,7 +171,7 @@ void store_probe_read(struct store *store, const struct event *event)
 
 /* Compresses some more of the test samples, and adds their sizes to `*size`. Returns true when all
  * are done. */
-static bool test_on(struct store *store, struct dictionary *dictionary, uint64_t *size)
+static bool continue_test(struct store *store, struct dictionary *dictionary, uint64_t *size)
 {
     struct store_probe *probe = &store->probe;
     const uint64_t end = probe->tested_bytes + TEST_STEP_BYTES;
@@ -254,14 +254,14 @@ static void conclude(struct store *store, struct segment *segment, struct effect
     store_probe_fini(probe);
 }
 
-static void judge_on(struct store *store, struct segment *segment, struct effects *effects)
+static void continue_judging(struct store *store, struct segment *segment, struct effects *effects)
 {
     struct store_probe *probe = &store->probe;
     struct dictionary_slot *newest = store->dictionaries.newest;
 
     if (probe->state == PROBE_TEST_CURRENT) {
-        if (test_on(store, newest && !newest->retired ? &newest->dictionary : NULL,
-                    &probe->current_size))
+        if (continue_test(store, newest && !newest->retired ? &newest->dictionary : NULL,
+                          &probe->current_size))
             probe->state = PROBE_TRAIN;
     } else if (probe->state == PROBE_TRAIN) {
         if (count_dictionaries(store) < DICTIONARIES_MAX &&
@@ -269,7 +269,7 @@ static void judge_on(struct store *store, struct segment *segment, struct effect
             probe->state = PROBE_TEST_CANDIDATE;
         else
             conclude(store, segment, effects);
-    } else if (test_on(store, &probe->candidate, &probe->candidate_size)) {
+    } else if (continue_test(store, &probe->candidate, &probe->candidate_size)) {
         conclude(store, segment, effects);
     }
 }
@@ -290,7 +290,7 @@ void store_probe_turn(struct store *store, struct effects *effects)
     else if (probe->state == PROBE_READ)
         read_window(store, effects);
     else
-        judge_on(store, segment, effects);
+        continue_judging(store, segment, effects);
 }
 
 bool store_probe_has_work(const struct store *store)

@@ -11,7 +11,7 @@ void store_tags_add(const struct store *store, struct store_tags *tags, struct b
 {
     for (unsigned registers = 0; registers < 2; registers++) {
         const uint64_t id = store_bucket_id(bucket, registers);
-        const unsigned own = tags_own(&store->tags, id);
+        const unsigned own = tags_find_own(&store->tags, id);
 
         store_tags_set(tags, bucket_id_shared_tag(id));
         if (own)
@@ -60,7 +60,7 @@ static void choose_bits(const struct store_tag_table *table, uint64_t id,
 {
     const unsigned shared = bucket_id_shared_tag(id);
 
-    ret_bits[0] = bits_of_tag(tags_own(table, id));
+    ret_bits[0] = bits_of_tag(tags_find_own(table, id));
     ret_bits[1] = bits_of_tag(table->counts[shared] > 0 ? shared : 0);
 }
 

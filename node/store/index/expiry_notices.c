@@ -115,7 +115,7 @@ static uint32_t next_notice_s(const struct entry *entry, const struct expiry_not
     return MIN(notice->again_s, notice->given_s < first_s ? first_s : NEVER);
 }
 
-uint32_t notices_judge(struct store *store, const struct entry *entry, uint32_t wall_s)
+uint32_t notices_give_if_due(struct store *store, const struct entry *entry, uint32_t wall_s)
 {
     struct expiry_notice *notice;
     uint32_t next_s;
@@ -162,16 +162,16 @@ void store_plan_notice(struct store *store, const struct store_key *key, uint64_
     store_candidates_judge_at(&store->candidates, entry->position, again_s);
 }
 
-bool notices_owe(const struct store *store, const struct entry *entry)
+bool notices_are_pending(const struct store *store, const struct entry *entry)
 {
     return has_expiry(entry) && next_notice_s(entry, notice_of(store, entry), NEVER) != NEVER;
 }
 
-bool notices_hold(const struct store *store, const struct entry *entry, uint32_t cut_s)
+bool notices_delay_purge(const struct store *store, const struct entry *entry, uint32_t cut_s)
 {
     if (!is_followed(store, entry) || !has_expiry(entry) || memory_is_short(store))
         return false;
-    return notices_owe(store, entry) || notice_of(store, entry)->given_s >= cut_s;
+    return notices_are_pending(store, entry) || notice_of(store, entry)->given_s >= cut_s;
 }
 
 void notices_replace(struct store *store, const struct entry *former, const struct entry *set)

@@ -34,12 +34,12 @@ void store_plan_notice(struct store *store, const struct store_key *key, uint64_
 uint64_t notices_sequence(const struct store *store, const struct entry *entry);
 /* Gives the entry a notice if one is due. Returns the Unix time, in seconds, at which the entry
  * should be checked again. */
-uint32_t notices_judge(struct store *store, const struct entry *entry, uint32_t wall_s);
+uint32_t notices_give_if_due(struct store *store, const struct entry *entry, uint32_t wall_s);
 /* Returns whether the entry has an expiry for which a notice is still to come. */
-bool notices_owe(const struct store *store, const struct entry *entry);
+bool notices_are_pending(const struct store *store, const struct entry *entry);
 /* Returns whether a purge of the keys that had expired by `cut_s` must spare this entry, because
  * its followers may not have heard of the expiry yet. */
-bool notices_hold(const struct store *store, const struct entry *entry, uint32_t cut_s);
+bool notices_delay_purge(const struct store *store, const struct entry *entry, uint32_t cut_s);
 /* Updates the notices when the index entry `set` replaces `former`. Either may be NULL. */
 void notices_replace(struct store *store, const struct entry *former, const struct entry *set);
 uint64_t notices_memory(const struct store_notices *notices);

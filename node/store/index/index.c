@@ -119,7 +119,7 @@ static uint32_t seek(const struct index_shard *shard, uint64_t position)
     return slot;
 }
 
-void store_index_expect(const struct store_index *index, uint64_t position)
+void store_index_prefetch(const struct store_index *index, uint64_t position)
 {
     const struct index_shard *shard = shard_of(index, position);
     const uint32_t home = home_of(shard, position);
@@ -320,7 +320,7 @@ void store_index_reserve(struct store_index *index, unsigned number, uint32_t co
 /* Returns whether the table wastes so many slots that it should be replaced. While new keys replace
  * purged ones, each shard outgrows its slots sooner or later, and then takes twice its memory.
  * Waiting for many removals keeps the cost of the move per removal low. */
-static bool is_worn(const struct store_index *index)
+static bool table_is_wasteful(const struct store_index *index)
 {
     const struct index_table *table = &index->table;
 
@@ -343,7 +343,7 @@ struct entry *store_index_add(struct store_index *index, const struct entry *ent
     assert(entry->sizes != 0);
     if (index->table.at && index->moved < INDEX_SHARDS)
         move_next(index);
-    else if (index->count >= MAX(index->full, (uint64_t)TABLE_FROM) || is_worn(index))
+    else if (index->count >= MAX(index->full, (uint64_t)TABLE_FROM) || table_is_wasteful(index))
         begin_table(index);
     if (shard->count >= shard->capacity - shard->capacity / 32)
         move_shard_to_own_array(index, shard, grown(shard->capacity), 0);
@@ -377,7 +377,7 @@ void store_index_remove(struct store_index *index, struct entry *entry)
     index->table.removals++;
 }
 
-static void fit_apart(struct store_index *index, struct index_shard *shard)
+static void shrink_to_own_array(struct store_index *index, struct index_shard *shard)
 {
     if (shard->count > 0) {
         move_shard_to_own_array(index, shard, grown(shard->count), 0);
@@ -395,7 +395,7 @@ static void begin_shrinking(struct store_index *index)
     index->peak = 0;
     for (unsigned i = 0; i < INDEX_SHARDS; i++)
         if (index->shards[i].slots > 0 && (small || index->shards[i].count == 0))
-            fit_apart(index, &index->shards[i]);
+            shrink_to_own_array(index, &index->shards[i]);
     if (small) {
         table_free(&index->table, NULL);
         index->full = 0;

@@ -187,7 +187,7 @@ MUST_CHECK bool store_index_find_sole(const struct store_index *index, uint64_t 
                                       struct entry **ret_entry);
 
 /* Prefetches the slots around the position's home into the processor's cache. */
-void store_index_expect(const struct store_index *index, uint64_t position);
+void store_index_prefetch(const struct store_index *index, uint64_t position);
 
 /* The entry of the record that lies at this place. */
 struct entry *store_index_find_at(const struct store_index *index, uint64_t position,

@@ -107,7 +107,7 @@ static struct names_cursor seek_in_leaf(const struct names *names, unsigned inde
         index, LOWER_BOUND(i, leaf->count, bytes_compare(key_at(leaf, i), key) < 0)};
 }
 
-static bool begins_by(const struct names *names, unsigned index, struct bytes key)
+static bool leaf_begins_at_or_before(const struct names *names, unsigned index, struct bytes key)
 {
     return index < names->leaf_count && bytes_compare(key_at(names->leaves[index], 0), key) <= 0;
 }
@@ -116,8 +116,9 @@ struct names_cursor names_seek(const struct names *names, struct bytes key)
 {
     if (names->leaf_count == 0)
         return (struct names_cursor){0};
-    return seek_in_leaf(names, LOWER_BOUND(i, names->leaf_count - 1, begins_by(names, i + 1, key)),
-                        key);
+    return seek_in_leaf(
+        names, LOWER_BOUND(i, names->leaf_count - 1, leaf_begins_at_or_before(names, i + 1, key)),
+        key);
 }
 
 struct names_cursor names_end(const struct names *names)
@@ -167,7 +168,8 @@ static void find_leaves(const struct names *names, const struct bytes *keys, uns
         for (unsigned i = 0; i < count; i++)
             __builtin_prefetch(key_at(names->leaves[ret_leaves[i] + span / 2], 0).data);
         for (unsigned i = 0; i < count; i++)
-            ret_leaves[i] += begins_by(names, ret_leaves[i] + span / 2, keys[i]) * (span / 2);
+            ret_leaves[i] +=
+                leaf_begins_at_or_before(names, ret_leaves[i] + span / 2, keys[i]) * (span / 2);
     }
 }
 
@@ -184,7 +186,8 @@ void names_include(struct names *names, const struct bytes *keys, unsigned count
         if (i + 1 < count && leaves[i + 1] != leaves[i])
             mem_prefetch(names->leaves[leaves[i + 1]], sizeof(struct names_leaf));
         /* A split moves the later leaves up by one. */
-        while (names->leaf_count > before && begins_by(names, cursor.leaf + 1, keys[i]))
+        while (names->leaf_count > before &&
+               leaf_begins_at_or_before(names, cursor.leaf + 1, keys[i]))
             cursor.leaf++;
         if (names->leaf_count > 0)
             cursor = seek_in_leaf(names, cursor.leaf, keys[i]);

@@ -186,7 +186,7 @@ bool store_item_ends(const struct store *store, const struct merkle_item *item,
 
     if (!entry || entry->flags & (ENTRY_UNREADABLE | ENTRY_UNCONFIRMED))
         return false;
-    *ret_sequence = notices_owe(store, entry) ? UINT64_MAX : notices_sequence(store, entry);
+    *ret_sequence = notices_are_pending(store, entry) ? UINT64_MAX : notices_sequence(store, entry);
     *ret_bucket_id = tags_bucket_id(&store->tags, entry_tag(entry));
     return ends_one_day(entry);
 }

@@ -106,7 +106,7 @@ static enum purge_kind kind_of(const struct entry *entry)
     return PURGE_STRIP;
 }
 
-void store_note_held(struct store *store, uint64_t position)
+void store_note_in_transit(struct store *store, uint64_t position)
 {
     if (!store->candidates.shards)
         store->candidates.shards = mem_alloc(PURGE_SHARDS * sizeof(struct candidates_shard));
@@ -136,7 +136,7 @@ static void resize_ranges(struct store_candidates *candidates, unsigned bits)
     candidates->left = candidates->left ? UINT64_C(1) << bits : 0;
 }
 
-static void fit(struct store_candidates *candidates, uint64_t entries)
+static void fit_ranges(struct store_candidates *candidates, uint64_t entries)
 {
     while (entries >> candidates->bits >= RANGE_ENTRIES_MAX)
         resize_ranges(candidates, candidates->bits + 1);
@@ -153,7 +153,7 @@ void store_candidates_count(struct store *store, const struct entry *entry, bool
     const enum purge_kind kind = kind_of(entry);
 
     if (entry->flags & ENTRY_HINT) {
-        store_note_held(store, entry->position);
+        store_note_in_transit(store, entry->position);
         assert(added || candidates->shards[purge_shard(entry->position)].hints > 0);
         candidates->shards[purge_shard(entry->position)].hints += one;
     }
@@ -205,7 +205,7 @@ static void judge_range(struct store *store, uint64_t number)
         candidates->visited++;
         due_s = MIN(due_s, due ? NEVER : entry->due_s);
         if (notices_are_used(&store->notices))
-            due_s = MIN(due_s, notices_judge(store, entry, candidates->wall_s));
+            due_s = MIN(due_s, notices_give_if_due(store, entry, candidates->wall_s));
         if (due == ((entry->flags & ENTRY_DUE) != 0))
             continue;
         store_candidates_count(store, entry, false);
@@ -217,7 +217,7 @@ static void judge_range(struct store *store, uint64_t number)
 
 /* Makes the next pass check all ranges. That is needed when the clock was set back, because values
  * that had expired are live again. */
-static void doubt_all(struct store_candidates *candidates)
+static void recheck_all_ranges(struct store_candidates *candidates)
 {
     for (uint64_t i = 0; i >> candidates->bits == 0; i++)
         candidates->ranges[i].due_s = 0;
@@ -247,9 +247,9 @@ void store_expire(struct store *store, uint64_t wall_ms)
     const uint32_t wall_s = (uint32_t)MIN(wall_ms / 1000, (uint64_t)NEVER - 1);
 
     assert(!store->recovery);
-    fit(candidates, store->index.count);
+    fit_ranges(candidates, store->index.count);
     if (wall_s < candidates->wall_s)
-        doubt_all(candidates);
+        recheck_all_ranges(candidates);
     candidates->wall_s = wall_s;
     if (candidates->left == 0) {
         if (wall_s < candidates->due_s || store->now_ms < candidates->rests_until_ms)
@@ -311,7 +311,7 @@ static bool is_kept(const struct store *store, const struct entry *entry, struct
             notices_sequence(store, entry) >= kept->from)
             return true;
     }
-    return notices_hold(store, entry, (uint32_t)(cut.wall_ms / 1000));
+    return notices_delay_purge(store, entry, (uint32_t)(cut.wall_ms / 1000));
 }
 
 /* Searches the rest of one range. */

@@ -44,7 +44,7 @@ static unsigned find_tag(const struct store_tag_table *table, uint64_t id, uint6
     return 0;
 }
 
-unsigned tags_own(const struct store_tag_table *table, uint64_t id)
+unsigned tags_find_own(const struct store_tag_table *table, uint64_t id)
 {
     assert(bucket_id_is_known(id));
     return find_tag(table, id, id);
@@ -65,7 +65,7 @@ unsigned tags_choose(struct store_tag_table *table, const struct store_key *key,
                      uint32_t fingerprint)
 {
     const uint64_t id = store_key_bucket_id(key);
-    unsigned tag = id ? tags_own(table, id) : 0;
+    unsigned tag = id ? tags_find_own(table, id) : 0;
 
     if (id == 0 || tag != 0)
         return tag;
@@ -128,7 +128,7 @@ void tags_decode(struct store_tag_table *table, struct reader *reader)
         }
         table->ids[tag - STORE_TAGS] = id;
         table->taken++;
-        reader->failed |= tags_own(table, id) != tag;
+        reader->failed |= tags_find_own(table, id) != tag;
     }
 }
 

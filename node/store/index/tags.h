@@ -60,7 +60,7 @@ static inline bool tags_may_be(const struct store_tag_table *table, unsigned tag
 }
 
 /* Returns the own tag of the bucket with this id, or 0 if it has none. */
-unsigned tags_own(const struct store_tag_table *table, uint64_t id);
+unsigned tags_find_own(const struct store_tag_table *table, uint64_t id);
 /* Returns the tag for a new entry of this key. It may assign an own tag to the key's bucket. */
 unsigned tags_choose(struct store_tag_table *table, const struct store_key *key,
                      uint32_t fingerprint);

@@ -43,7 +43,8 @@ void store_segments_remove(struct store_segments *segments, uint64_t id)
     memmove(segment, segment + 1, (segments->count - index) * sizeof(*segment));
 }
 
-struct segment *store_segments_live(struct store_segments *segments, uint64_t id, uint64_t size)
+struct segment *store_segments_count_live(struct store_segments *segments, uint64_t id,
+                                          uint64_t size)
 {
     struct segment *segment = store_segments_find(segments, id);
 
@@ -53,7 +54,8 @@ struct segment *store_segments_live(struct store_segments *segments, uint64_t id
     return segment;
 }
 
-struct segment *store_segments_dead(struct store_segments *segments, uint64_t id, uint64_t size)
+struct segment *store_segments_count_dead(struct store_segments *segments, uint64_t id,
+                                          uint64_t size)
 {
     struct segment *segment = store_segments_find(segments, id);
 

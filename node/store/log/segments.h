@@ -69,8 +69,10 @@ void store_segments_remove(struct store_segments *segments, uint64_t id);
 
 /* Count `size` bytes of a segment as live, or as dead again, and return the segment. It must
  * exist. */
-struct segment *store_segments_live(struct store_segments *segments, uint64_t id, uint64_t size);
-struct segment *store_segments_dead(struct store_segments *segments, uint64_t id, uint64_t size);
+struct segment *store_segments_count_live(struct store_segments *segments, uint64_t id,
+                                          uint64_t size);
+struct segment *store_segments_count_dead(struct store_segments *segments, uint64_t id,
+                                          uint64_t size);
 void store_segments_grow(struct store_segments *segments, struct segment *segment, uint64_t size);
 
 /* Appends the list of segments to `buffer`, as the object of a LOG_SEGMENTS record. */

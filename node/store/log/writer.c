@@ -257,8 +257,8 @@ void store_writer_end(const struct store_writer *writer, uint64_t *ret_segment,
     *ret_offset = writer->segment ? writer->offset : 0;
 }
 
-uint64_t store_writer_aside(struct store_writer *writer, uint64_t file, uint64_t offset,
-                            const struct log_record *record, uint64_t *ret_size)
+uint64_t store_writer_write_aside(struct store_writer *writer, uint64_t file, uint64_t offset,
+                                  const struct log_record *record, uint64_t *ret_size)
 {
     struct write *write;
 
@@ -291,7 +291,7 @@ void store_writer_emit(struct store_writer *writer, struct effects *effects)
         emit(nth(writer, writer->emitted++), effects);
 }
 
-void store_writer_hurry(uint64_t number, struct effects *effects)
+void store_writer_request_sync(uint64_t number, struct effects *effects)
 {
     effects_add(
         effects,

@@ -74,8 +74,8 @@ uint64_t store_writer_append(struct store_writer *writer, struct log_record *rec
 /* Writes one record, as a chunk of its own, to a file beside the log. The write gets a number like
  * any other, but is never repeated: if it or an earlier write fails, its number goes to an empty
  * chunk of the log. All collected records must have been emitted before. */
-uint64_t store_writer_aside(struct store_writer *writer, uint64_t file, uint64_t offset,
-                            const struct log_record *record, uint64_t *ret_size);
+uint64_t store_writer_write_aside(struct store_writer *writer, uint64_t file, uint64_t offset,
+                                  const struct log_record *record, uint64_t *ret_size);
 
 /* Returns where the next chunk of the log will go. All collected records must have been emitted
  * before. */
@@ -88,7 +88,7 @@ void store_writer_end(const struct store_writer *writer, uint64_t *ret_segment,
 void store_writer_emit(struct store_writer *writer, struct effects *effects);
 
 /* Asks the driver to sync this write at once. */
-void store_writer_hurry(uint64_t number, struct effects *effects);
+void store_writer_request_sync(uint64_t number, struct effects *effects);
 
 void store_writer_written(struct store_writer *writer, uint64_t number);
 void store_writer_synced(struct store_writer *writer, uint64_t number);

@@ -25,7 +25,7 @@ uint64_t store_checkpoint_bytes(const struct store *store)
 
 /* Returns how far the log may grow beyond the checkpoint. By default that is four segments, or as
  * much as takes about as long to read as the checkpoint does. */
-static uint64_t behind_max(const struct store *store)
+static uint64_t replay_bytes_max(const struct store *store)
 {
     uint64_t segment = store->options.segment_bytes;
     uint64_t limit = store->options.checkpoint_bytes
@@ -75,7 +75,7 @@ bool store_checkpoint_due(const struct store *store)
         return checkpoint_fits(store);
     if (store->compaction.first_passes > 0 && !store->stopping)
         return false;
-    return store->writer.appended - store->checkpoint.base >= behind_max(store) &&
+    return store->writer.appended - store->checkpoint.base >= replay_bytes_max(store) &&
            checkpoint_fits(store);
 }
 
@@ -167,7 +167,7 @@ static void write_record(struct store *store, enum log_kind kind, uint64_t offse
     assert((kind == LOG_ROOT) == (offset == 0));
     record.record.object = buffer_bytes(&checkpoint->object);
     checkpoint->write =
-        store_writer_aside(&store->writer, checkpoint->file, offset, &record, ret_size);
+        store_writer_write_aside(&store->writer, checkpoint->file, offset, &record, ret_size);
     checkpoint->ahead += *ret_size;
 }
 
@@ -207,7 +207,7 @@ static void cut_slice(struct store *store, struct effects *effects)
     assert(store->compaction.state == COMPACTION_IDLE);
     store_writer_end(&store->writer, &checkpoint->cover_segment, &checkpoint->cover_offset);
     buffer_clear(object);
-    if (checkpoint->shard == 0 && store_sorted_cut(store, object, slice_bytes(store))) {
+    if (checkpoint->shard == 0 && store_sorted_encode_next(store, object, slice_bytes(store))) {
         append_record(store, LOG_NAMES);
         return;
     }
@@ -351,7 +351,7 @@ void store_checkpoint_turn(struct store *store, struct effects *effects)
         return;
     store_writer_emit(&store->writer, effects);
     if (store->stopping || checkpoint->state != CHECKPOINT_CUT)
-        store_writer_hurry(checkpoint->write, effects);
+        store_writer_request_sync(checkpoint->write, effects);
 }
 
 void store_checkpoint_discard(struct store *store, struct effects *effects)

@@ -173,7 +173,7 @@ static void take_removal(struct store *store, const struct scan_item *item)
 }
 
 /* Replays a record that describes the log itself: a list of segments, or of void ones. */
-static void take_note(struct store_recovery *recovery, const struct log_record *record)
+static void replay_segment_note(struct store_recovery *recovery, const struct log_record *record)
 {
     assert(record->kind == LOG_SEGMENTS || record->kind == LOG_VOID);
     if (record->kind == LOG_SEGMENTS)
@@ -200,7 +200,7 @@ static void replay_record(struct store *store, const struct scan_item *item)
         return;
     }
     if (!keyed) {
-        take_note(recovery, record);
+        replay_segment_note(recovery, record);
         return;
     }
     recovery->sequence_max = MAX(recovery->sequence_max, record->sequence);
@@ -336,7 +336,7 @@ static void add_segment(struct store *store, const struct file *file,
     segment->doubtful = known && (known->flags & CHECKPOINT_DOUBTFUL);
     segment->stuck = known && (known->flags & CHECKPOINT_STUCK);
     if (known && (known->flags & (CHECKPOINT_SEGMENT_BAD_RECORDS | CHECKPOINT_STUCK)))
-        store_mend_flaw(store, segment);
+        store_mend_mark_segment(store, segment);
 }
 
 /* Merges the files on disk with the segments that the checkpoint knows, in the order of their
@@ -378,7 +378,7 @@ static void merge_files(struct store *store)
 }
 
 /* Takes from the checkpoint the state that replaying the log up to its end would have given. */
-static void take_load(struct store *store)
+static void adopt_checkpoint(struct store *store)
 {
     struct store_recovery *recovery = store->recovery;
     const struct store_load *load = &recovery->load;
@@ -401,7 +401,7 @@ static void take_load(struct store *store)
 }
 
 /* Discards a checkpoint that does not match the log, so that the whole log is read. */
-static void forget_load(struct store *store)
+static void discard_checkpoint(struct store *store)
 {
     struct store_recovery *recovery = store->recovery;
     unsigned count = recovery->file_count;
@@ -430,14 +430,14 @@ static void begin_log(struct store *store, struct effects *effects)
     recovery->loaded = true;
     merge_files(store);
     if (recovery->load.found && !store_state_recount(store))
-        forget_load(store);
+        discard_checkpoint(store);
     if (recovery->load.found)
-        take_load(store);
+        adopt_checkpoint(store);
     begin_file(store);
     scan_log(store, effects);
 }
 
-static void load_on(struct store *store, struct effects *effects)
+static void continue_loading(struct store *store, struct effects *effects)
 {
     struct effect read = {0};
 
@@ -464,7 +464,7 @@ static void load_dictionaries(struct store *store, struct effects *effects)
     }
     store->refused |= refused != NULL;
     store->recovery->has_dictionaries = true;
-    load_on(store, effects);
+    continue_loading(store, effects);
 }
 
 static int compare_segments(const void *a, const void *b)
@@ -530,7 +530,7 @@ void store_recovery_step(struct store *store, const struct event *event, struct 
     }
     if (!recovery->loaded) {
         store_load_feed(&recovery->load, event->bytes, event->error);
-        load_on(store, effects);
+        continue_loading(store, effects);
         return;
     }
     if (event->error != 0 && recovery->scan.read_size <= SCAN_RETRY_SIZE) {

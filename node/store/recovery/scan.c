@@ -96,7 +96,7 @@ static bool at_end(const struct store_scan *scan)
     return scan->fed == scan->size;
 }
 
-static void damage(struct scan_item *item, uint64_t from, uint64_t to)
+static void report_damage(struct scan_item *item, uint64_t from, uint64_t to)
 {
     item->kind = SCAN_DAMAGE;
     item->offset = from;
@@ -151,7 +151,7 @@ static bool is_zero(const uint8_t data[static LOG_ALIGN])
 /* Searches for the next valid chunk after invalid bytes. Zeroes up to the end of the file are
  * unused space and no damage, and they are most of what is searched. The leftovers of an earlier
  * segment in a reused file are no damage either. */
-static void hunt(struct store_scan *scan, struct scan_item *item)
+static void hunt_chunk(struct store_scan *scan, struct scan_item *item)
 {
     struct bytes bytes = unscanned(scan);
 
@@ -165,7 +165,7 @@ static void hunt(struct store_scan *scan, struct scan_item *item)
         }
         if (log_decode_chunk(scan_location(scan), bytes, &chunk) == 0) {
             scan->hunting = false;
-            damage(item, scan->hunt_from, scan->at);
+            report_damage(item, scan->hunt_from, scan->at);
             return;
         }
         scan->stale = scan->stale || log_chunk_is_stale(scan_location(scan), bytes);
@@ -179,7 +179,7 @@ static void hunt(struct store_scan *scan, struct scan_item *item)
     note_nonzero(scan, bytes);
     scan->at = scan->size;
     if (scan->nonzero_end > scan->hunt_from && !scan->stale) {
-        damage(item, scan->hunt_from, scan->nonzero_end);
+        report_damage(item, scan->hunt_from, scan->nonzero_end);
         scan->nonzero_end = scan->hunt_from;
         return;
     }
@@ -205,7 +205,7 @@ static void hunt_record(struct store_scan *scan, struct scan_item *item)
             record.size <= scan->chunk_end - scan->at)
             break;
     }
-    damage(item, scan->hunt_from, scan->at);
+    report_damage(item, scan->hunt_from, scan->at);
     scan->hunting = false;
 }
 
@@ -290,7 +290,7 @@ void store_scan_next(struct store_scan *scan, struct scan_item *ret_item)
     }
     if (!scan->hunting && next_chunk(scan, ret_item))
         return;
-    hunt(scan, ret_item);
+    hunt_chunk(scan, ret_item);
 }
 
 /* Takes one step of store_scan_salvage. Returns true if `item` is ready, and false if it has only
@@ -348,7 +348,7 @@ bool store_scan_peek(const struct store_scan *scan, struct log_record *ret_recor
     return log_read_header(scan_location(scan), unscanned(scan), ret_record) == 0;
 }
 
-void store_scan_drop(struct store_scan *scan, const struct log_record *record)
+void store_scan_skip_record(struct store_scan *scan, const struct log_record *record)
 {
     assert(scan->at + record->size > scan->fed);
     buffer_clear(&scan->buffer);

@@ -74,7 +74,7 @@ void store_scan_salvage(struct store_scan *scan, struct scan_item *ret_item);
 bool store_scan_peek(const struct store_scan *scan, struct log_record *ret_record,
                      uint64_t *ret_offset);
 /* Skips the record that store_scan_peek has shown, so that the rest of it is never read. */
-void store_scan_drop(struct store_scan *scan, const struct log_record *record);
+void store_scan_skip_record(struct store_scan *scan, const struct log_record *record);
 
 /* Returns the bytes of a SCAN_RECORD item, as far as the file has them. They are valid as long as
  * the views in `item->record`. */

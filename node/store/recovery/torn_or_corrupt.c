@@ -243,7 +243,7 @@ static void judge_bad_range(struct store *store, const struct bad_range *range)
         store_segments_find(&store->segments, file->id)->lost_keys = true;
     if (fault != STORE_FAULT_RECORD)
         return;
-    store_mend_flaw(store, store_segments_find(&store->segments, file->id));
+    store_mend_mark_segment(store, store_segments_find(&store->segments, file->id));
     entry = store_state_find(store, &range->header.record.key);
     if (!entry || entry->sequence < range->header.sequence) {
         struct log_record unreadable = range->header;
@@ -252,7 +252,8 @@ static void judge_bad_range(struct store *store, const struct bad_range *range)
         unreadable.compressed = false;
         store_state_set(store, &unreadable, file->id, range->offset);
     } else if (entry->segment == file->id && entry->offset == range->offset) {
-        store_state_unreadable(store, entry); /* The checkpoint dates from before the damage. */
+        store_state_mark_unreadable(store,
+                                    entry); /* The checkpoint dates from before the damage. */
     }
 }
 
@@ -317,7 +318,7 @@ static void judge_entries(struct store *store)
         const struct file *file = store_recovery_file(store->recovery, entry->segment);
 
         if (file->absent || (uint64_t)entry->offset + entry_disk_size(entry) > file->size)
-            store_state_unreadable(store, entry);
+            store_state_mark_unreadable(store, entry);
     }
 }
 
@@ -387,7 +388,7 @@ void store_recovery_judge(struct store *store, struct effects *effects)
     store->mending |= store->lost_keys || store->corrupt_bytes > 0;
     note_voids(store);
     writer->next_sequence = MAX(recovery->sequence_max + 1, store->options.purged_below);
-    store_mend_unconfirmed(store);
+    store_mend_mark_unconfirmed(store);
     writer->next_chunk = recovery->chunk_max + 1;
     writer->next_segment = recovery->segment_max + 1;
     assert(writer->next_segment < STORE_CHECKPOINT);

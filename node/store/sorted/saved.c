@@ -69,7 +69,7 @@ static void cut_set(struct sorted_set *set, struct buffer *object, uint64_t size
     buffer_fini(&set->saved_key);
 }
 
-bool store_sorted_cut(struct store *store, struct buffer *object, uint64_t size)
+bool store_sorted_encode_next(struct store *store, struct buffer *object, uint64_t size)
 {
     const struct sorted_sets *sets = store->sorted.sets;
 
@@ -138,7 +138,7 @@ void store_sorted_replay(struct store *store, const struct log_record *record)
 
     if (entry && entry->sequence == record->sequence &&
         !(entry->flags & (ENTRY_ERASED | ENTRY_HINT)))
-        store_sorted_follow(store, &record->record, NULL, entry);
+        store_sorted_note_write(store, &record->record, NULL, entry);
 }
 
 void store_sorted_opened(struct store *store, bool damaged)

@@ -110,8 +110,8 @@ static bool is_newer_than_sets(const struct store *store, const struct entry *en
             (entry->segment == load->replay_segment && entry->offset >= load->replay_offset));
 }
 
-void store_sorted_follow(struct store *store, const struct store_record *record,
-                         const struct entry *before, const struct entry *after)
+void store_sorted_note_write(struct store *store, const struct store_record *record,
+                             const struct entry *before, const struct entry *after)
 {
     const unsigned tag = bucket_id_shared_tag(tags_bucket_id(&store->tags, entry_tag(after)));
     struct sorted_sets *sets = store->sorted.sets;

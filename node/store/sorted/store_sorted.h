@@ -24,18 +24,18 @@ struct store_sorted {
 
 /* Updates the sets when `record` becomes the newest of its key. `before` and `after` are the key's
  * old and new entries, and `before` is NULL for a new key. */
-void store_sorted_follow(struct store *store, const struct store_record *record,
-                         const struct entry *before, const struct entry *after);
+void store_sorted_note_write(struct store *store, const struct store_record *record,
+                             const struct entry *before, const struct entry *after);
 /* Adds the record's key to the set, marked as deleted if the record is a tombstone. `entry` is the
  * record's entry in the index. */
 void store_sorted_put(struct store *store, struct sorted_set *set,
                       const struct store_record *record, const struct entry *entry);
 
 /* These save the sets in a checkpoint (saved.c). Call store_sorted_begin_round when the checkpoint
- * begins. Each store_sorted_cut then encodes the object of the next LOG_NAMES record, of about
- * `size` bytes, and returns false if no keys are left. */
+ * begins. Each store_sorted_encode_next then encodes the object of the next LOG_NAMES record, of
+ * about `size` bytes, and returns false if no keys are left. */
 void store_sorted_begin_round(struct store *store);
-MUST_CHECK bool store_sorted_cut(struct store *store, struct buffer *object, uint64_t size);
+MUST_CHECK bool store_sorted_encode_next(struct store *store, struct buffer *object, uint64_t size);
 bool store_sorted_wants_round(const struct store *store);
 /* Empties the sets at a start. `from_checkpoint` says whether they will be filled from a
  * checkpoint, or by replaying the whole log. */

@@ -55,15 +55,15 @@ static void copy_live(struct store *store, const struct log_record *record, bool
         damaged = !store_decompress(store, &store->codec, &plain);
     copy.keeps_crc = !damaged;
     if (damaged) {
-        store_state_unreadable(store, entry);
+        store_state_mark_unreadable(store, entry);
         copy.kind = LOG_UNREADABLE;
         copy.compressed = false;
         copy.record.object = bytes_of(NULL, 0);
     } else if (copy.kind == LOG_PUT) {
-        store_state_readable(store, entry, plain.record.object);
+        store_state_mark_readable(store, entry, plain.record.object);
         /* In a checkpoint from before 0.6, a large map with a removed counter awaits no purge. */
         if (store->full.state == FULL_SWEEPING &&
-            store_full_note(&store->full, plain.record.object) &&
+            store_full_compaction_note_object(&store->full, plain.record.object) &&
             !(entry->flags & (ENTRY_DELETED | ENTRY_SURPLUS | ENTRY_DUE)))
             store_candidates_review(store, entry, plain.record.object);
         store_rewrite_record(store, entry, plain.record.object, &copy);
@@ -135,12 +135,12 @@ static int compare_items(const void *a, const void *b)
 
 /* Prefetches a held record and its entry. The records are held in the order of the log, so the next
  * one on the ring is unlikely to be in the processor's cache. */
-static void expect_item(const struct store *store, const struct compaction_item *item)
+static void prefetch_item(const struct store *store, const struct compaction_item *item)
 {
     const struct buffer *held = &store->compaction.held;
 
     mem_prefetch(held->data + item->at, MIN(held->size - item->at, (size_t)BYTES_AHEAD));
-    store_index_expect(&store->index, item->position);
+    store_index_prefetch(&store->index, item->position);
 }
 
 static void copy_bucket(struct store *store, uint32_t first)
@@ -161,7 +161,7 @@ static void copy_bucket(struct store *store, uint32_t first)
         qsort(compaction->sorted, count, sizeof(struct compaction_item *), compare_items);
     for (unsigned i = 0, expected = 0; i < count; i++) {
         while (expected < count && expected < i + COUNT_AHEAD)
-            expect_item(store, compaction->sorted[expected++]);
+            prefetch_item(store, compaction->sorted[expected++]);
         copy_item(store, compaction->sorted[i]);
     }
 }
@@ -188,7 +188,7 @@ static void mark_lost(struct store *store)
 
         if (segment->live == 0 && !segment_has_damage(segment))
             continue;
-        store_mend_flaw(store, segment);
+        store_mend_mark_segment(store, segment);
         any = segment->stuck = true;
     }
     if (any)
@@ -264,10 +264,10 @@ static void end_copies(struct store *store, struct effects *effects)
     if (compaction->victims.count == 0)
         end_compaction(store);
     else
-        store_writer_hurry(compaction->write, effects);
+        store_writer_request_sync(compaction->write, effects);
 }
 
-static void copy_on(struct store *store, struct effects *effects)
+static void continue_copying(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
@@ -313,7 +313,7 @@ static void hold_if_live(struct store *store, const struct scan_item *item)
         compaction->damaged_at = MIN(compaction->damaged_at, item->offset);
     if (log_is_removal(item->record.kind)
             ? !item->object_damaged && store_reorder_is_last_round(&store->reorder)
-            : store_reorder_holds(&store->reorder, position) &&
+            : store_reorder_round_covers(&store->reorder, position) &&
                   store_index_find_at(&store->index, position, compaction->scan.segment,
                                       item->offset) != NULL)
         store_held_add(compaction, item);
@@ -363,7 +363,7 @@ static struct scan_item take_records(struct store *store)
         is_key = item->kind == SCAN_RECORD &&
                  (item->record.kind < LOG_SEGMENTS || item->record.kind == LOG_PURGE);
         if (is_key)
-            store_index_expect(&store->index, item->record.record.key.position);
+            store_index_prefetch(&store->index, item->record.record.key.position);
         if (is_key && ++count < COUNT_AHEAD)
             continue;
         for (unsigned i = 0; i < count; i++)
@@ -392,7 +392,7 @@ static bool skip_dead_value(struct store *store)
         compaction->short_read += offset + record.size - compaction->scan.fed;
         return false;
     }
-    store_scan_drop(&compaction->scan, &record);
+    store_scan_skip_record(&compaction->scan, &record);
     return true;
 }
 
@@ -419,7 +419,7 @@ static void scan_victims(struct store *store, struct effects *effects)
             const uint64_t whole_to = MIN(item.whole_to, compaction->damaged_at);
 
             if (whole_to < current_victim(store)->end)
-                store_mend_found(store, current_victim(store), whole_to, effects);
+                store_mend_report_damage(store, current_victim(store), whole_to, effects);
             if (++compaction->victim == compaction->victims.count)
                 break;
             begin_victim(store);
@@ -485,14 +485,14 @@ static void read_victim(struct store *store, struct effects *effects)
     compaction->state = COMPACTION_WAIT;
 }
 
-static void work_on(struct store *store, struct effects *effects)
+static void continue_pass(struct store *store, struct effects *effects)
 {
     struct store_compaction *compaction = &store->compaction;
 
     if (compaction->budget == 0 || !store_pace_may_copy(store) || store_stalled(store))
         return;
     if (compaction->state == COMPACTION_COPY)
-        copy_on(store, effects);
+        continue_copying(store, effects);
     else if (compaction->state == COMPACTION_READ)
         read_victim(store, effects);
 }
@@ -575,11 +575,11 @@ void store_compaction_turn(struct store *store, struct effects *effects)
         forget_segments(store);
     if (compaction->state == COMPACTION_IDLE)
         begin_compaction(store, effects);
-    work_on(store, effects);
+    continue_pass(store, effects);
 }
 
 /* A read error does not prove damage: the segment is tried again later. */
-static void let_rest(struct store *store)
+static void postpone_victim(struct store *store)
 {
     assert(store->compaction.state == COMPACTION_WAIT);
     current_victim(store)->rests_until_ms = store->now_ms + REST_MS;
@@ -595,11 +595,11 @@ void store_compaction_read(struct store *store, const struct event *event, struc
         return;
     /* A segment that was missing when the store opened reads as an empty one. */
     if (event->error != 0 && !(event->error == ENOENT && current_victim(store)->lost_keys)) {
-        let_rest(store);
+        postpone_victim(store);
         return;
     }
     compaction->cached = event->took_us == 0;
     store_scan_feed(&compaction->scan, event->bytes, 0);
     scan_victims(store, effects);
-    work_on(store, effects);
+    continue_pass(store, effects);
 }

@@ -22,13 +22,13 @@ static void inspect(struct store *store, struct effects *effects)
         bytes_of(NULL, 0));
 }
 
-void store_full_look(struct store *store, struct effects *effects)
+void store_full_compaction_check_files(struct store *store, struct effects *effects)
 {
     store->full = (struct store_full){.state = FULL_INSPECTING};
     inspect(store, effects);
 }
 
-void store_full_begin(struct store *store, struct effects *effects)
+void store_full_compaction_begin(struct store *store, struct effects *effects)
 {
     assert(!store->recovery);
     store->full = (struct store_full){
@@ -38,7 +38,7 @@ void store_full_begin(struct store *store, struct effects *effects)
     inspect(store, effects);
 }
 
-void store_full_inspected(struct store *store, const struct event *event)
+void store_full_compaction_inspected(struct store *store, const struct event *event)
 {
     struct store_full *full = &store->full;
 
@@ -54,7 +54,7 @@ void store_full_inspected(struct store *store, const struct event *event)
         full->state = FULL_IDLE;
 }
 
-bool store_full_note(struct store_full *full, struct bytes bytes)
+bool store_full_compaction_note_object(struct store_full *full, struct bytes bytes)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(context_fini) struct context scattered = {0};
@@ -90,7 +90,7 @@ static bool needs_new_dictionary(const struct store *store, const struct segment
            (segment->dictionaries & store_dictionaries_retired(store));
 }
 
-bool store_full_holds(const struct store *store, const struct segment *segment)
+bool store_full_compaction_defers(const struct store *store, const struct segment *segment)
 {
     return store->full.state == FULL_SWEEPING && segment == store->segments.at &&
            needs_new_dictionary(store, segment) && !store_space_is_short(store);
@@ -137,7 +137,7 @@ static enum store_full_obstacle obstacle_of(const struct store *store,
 
 /* Hands the next segments to compaction, once it has finished the former ones. Returns their size,
  * for the budget of background work. */
-static uint64_t sweep_on(struct store *store, unsigned count)
+static uint64_t continue_sweep(struct store *store, unsigned count)
 {
     const struct segment *oldest = store->segments.at;
     uint64_t bytes = 0;
@@ -193,7 +193,7 @@ static void end_saving(struct store *store, struct effects *effects)
     full->state = FULL_SYNCING;
 }
 
-uint64_t store_full_advance(struct store *store, struct effects *effects)
+uint64_t store_full_compaction_advance(struct store *store, struct effects *effects)
 {
     struct store_full *full = &store->full;
     const bool synced = full->write <= store->writer.synced;
@@ -210,7 +210,7 @@ uint64_t store_full_advance(struct store *store, struct effects *effects)
         full->state = FULL_SWEEPING;
         inspect(store, effects); /* later segments may become spares again */
     } else if (full->state == FULL_SWEEPING && count_to_sweep(store) > 0) {
-        return sweep_on(store, count_to_sweep(store));
+        return continue_sweep(store, count_to_sweep(store));
     } else if (full->state == FULL_SWEEPING) {
         end_sweep(store);
     } else if (full->state == FULL_SAVING) {
@@ -224,15 +224,15 @@ uint64_t store_full_advance(struct store *store, struct effects *effects)
     return 0;
 }
 
-struct store_full_status store_full_status(const struct store *store)
+struct store_full_compaction_status store_full_compaction_status(const struct store *store)
 {
     const struct store_full *full = &store->full;
     const bool sweeps = full->state == FULL_DROPPING || full->state == FULL_SWEEPING;
     const unsigned count = sweeps ? count_to_sweep(store) : 0;
-    struct store_full_status status = {.left_bytes = full->state != FULL_IDLE,
-                                       .kept_counters = full->kept_counters,
-                                       .error = full->error,
-                                       .file = full->file};
+    struct store_full_compaction_status status = {.left_bytes = full->state != FULL_IDLE,
+                                                  .kept_counters = full->kept_counters,
+                                                  .error = full->error,
+                                                  .file = full->file};
 
     for (unsigned i = 0; i < count; i++)
         status.left_bytes += store->segments.at[i].size;

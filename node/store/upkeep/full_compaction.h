@@ -41,17 +41,17 @@ struct store_full {
     uint64_t retry_ms; /* the next inspection does not begin earlier */
     int error;         /* the result of the last inspection, as in EFFECT_DISK_INSPECT */
     char file[STORE_FILE_NAME_SIZE];
-    bool kept_counters; /* as in struct store_full_status */
+    bool kept_counters; /* as in struct store_full_compaction_status */
 };
 
 /* Checks whether an object still has the remains of a removed counter. If so, it sets
  * `kept_counters` and returns true. Call it for each object that is copied or written during
  * FULL_SWEEPING. Writes count too, because a write carries the counter on, and the record that it
  * replaces is then never copied. */
-bool store_full_note(struct store_full *full, struct bytes bytes);
+bool store_full_compaction_note_object(struct store_full *full, struct bytes bytes);
 /* Returns whether ordinary compaction must leave the segment alone until its new dictionary is
  * ready. Otherwise compaction could keep moving its records to newer segments, which the sweep
  * would never catch up with. */
 struct segment;
-bool store_full_holds(const struct store *store, const struct segment *segment);
-void store_full_inspected(struct store *store, const struct event *event);
+bool store_full_compaction_defers(const struct store *store, const struct segment *segment);
+void store_full_compaction_inspected(struct store *store, const struct event *event);

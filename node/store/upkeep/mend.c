@@ -5,15 +5,15 @@
 
 #include <inttypes.h>
 
-void store_mend_flaw(struct store *store, struct segment *segment)
+void store_mend_mark_segment(struct store *store, struct segment *segment)
 {
     segment->has_bad_records = store->mending = store->compaction.look = true;
 }
 
 /* The holes from a machine crash are known and are not logged. But they could hide damage, so their
  * segment is copied too. */
-void store_mend_found(struct store *store, struct segment *segment, uint64_t offset,
-                      struct effects *effects)
+void store_mend_report_damage(struct store *store, struct segment *segment, uint64_t offset,
+                              struct effects *effects)
 {
     if (!segment_has_damage(segment) && offset + segment->loose < segment->end) {
         effects_log(effects, LOG_ERROR,
@@ -21,7 +21,7 @@ void store_mend_found(struct store *store, struct segment *segment, uint64_t off
                     " hint=\"the log has damaged bytes; peers' copies repair them\"",
                     segment->id, offset);
     }
-    store_mend_flaw(store, segment);
+    store_mend_mark_segment(store, segment);
 }
 
 static void set_unconfirmed(struct store *store, struct entry *entry, bool unconfirmed)
@@ -32,7 +32,7 @@ static void set_unconfirmed(struct store *store, struct entry *entry, bool uncon
     store_candidates_count(store, entry, true);
 }
 
-void store_mend_unconfirmed(struct store *store)
+void store_mend_mark_unconfirmed(struct store *store)
 {
     const struct store_options *options = &store->options;
     const uint64_t below = MAX(store->lost_keys ? options->purged_below : 0,
@@ -109,7 +109,7 @@ void store_mend_mark_lost(struct store *store)
 
     assert(store->mending);
     for (struct entry *entry; (entry = next_stuck(store, &cursor));)
-        store_state_unreadable(store, entry);
+        store_state_mark_unreadable(store, entry);
 }
 
 /* Erases a lost entry with a removal record. Otherwise the next start would find an older record of

@@ -20,14 +20,15 @@ struct store;
 struct effects;
 
 /* Marks a segment as having damage whose keys are all known, so that compaction copies it. */
-void store_mend_flaw(struct store *store, struct segment *segment);
-/* Like store_mend_flaw, but also logs `store-damaged` if this is the segment's first damage. */
-void store_mend_found(struct store *store, struct segment *segment, uint64_t offset,
-                      struct effects *effects);
+void store_mend_mark_segment(struct store *store, struct segment *segment);
+/* Like store_mend_mark_segment, but also logs `store-damaged` if this is the segment's first
+ * damage. */
+void store_mend_report_damage(struct store *store, struct segment *segment, uint64_t offset,
+                              struct effects *effects);
 /* Marks the entries in stuck segments as unreadable, because their records are lost. It visits the
  * whole index. */
 void store_mend_mark_lost(struct store *store);
 void store_mend_tick(struct store *store, struct effects *effects);
 /* Marks old records as unconfirmed when the store opens, if it has lost records or comes from an
  * old backup. Their keys may have been purged since, and a lost record may have hidden them. */
-void store_mend_unconfirmed(struct store *store);
+void store_mend_mark_unconfirmed(struct store *store);

@@ -39,7 +39,8 @@ static bool is_due(const struct store *store, const struct segment *segment)
     return segment_is_scattered(segment) && segment->live > 0 &&
            !(store->options.reorder_eagerly && segment->copied > segment->size / 2) &&
            !segment_has_damage(segment) && !segment->doubtful &&
-           !store_victims_must_stay(store, segment) && !store_full_holds(store, segment);
+           !store_victims_must_stay(store, segment) &&
+           !store_full_compaction_defers(store, segment);
 }
 
 /* Reordering waits for a running probe (compression/sampling.h), so that one pass can both compress
@@ -99,7 +100,7 @@ void store_reorder_tick(struct store *store)
 /* Copies that share a segment with many puts would be reordered again. So the log goes on in a new
  * segment between the two. A segment of copies stays, so it must fill half of its file. One of puts
  * may be much smaller, because it is rewritten soon anyway. */
-static void part_from(struct store *store, bool copies)
+static void separate_copies_from_puts(struct store *store, bool copies)
 {
     const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
     const unsigned part = copies || store->options.reorder_eagerly ? 2 : 2 * SCATTER_PART;
@@ -119,7 +120,7 @@ static void begin_pass(struct store *store, const struct store_victims *victims)
     reorder->rounds =
         store->options.reorder_eagerly ? 2 : (unsigned)MIN(rounds, (uint64_t)ROUNDS_MAX);
     reorder->round = 0;
-    part_from(store, false);
+    separate_copies_from_puts(store, false);
     reorder->runs = true;
     reorder->begun_ms = store->now_ms;
     reorder->fresh_bytes = fresh_bytes(store);
@@ -159,10 +160,10 @@ void store_reorder_choose(struct store *store, struct store_victims *victims)
     if (victims->count > 0)
         begin_pass(store, victims);
     else if (store_space_allows_growth(store, store->writer.segment_bytes))
-        part_from(store, true);
+        separate_copies_from_puts(store, true);
 }
 
-bool store_reorder_holds(const struct store_reorder *reorder, uint64_t position)
+bool store_reorder_round_covers(const struct store_reorder *reorder, uint64_t position)
 {
     return !reorder->runs || (position >> 32) * reorder->rounds >> 32 == reorder->round;
 }

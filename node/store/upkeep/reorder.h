@@ -23,7 +23,7 @@ struct store_reorder {
     /* The pass that is under way, and the figures at its beginning. */
     bool runs;
     uint64_t begun_ms, fresh_bytes, spent_bytes, live_bytes;
-    unsigned round, rounds; /* see store_reorder_holds */
+    unsigned round, rounds; /* see store_reorder_round_covers */
     uint64_t lead;          /* the bytes that the pass must read or copy for each fresh byte */
 };
 
@@ -35,7 +35,7 @@ void store_reorder_choose(struct store *store, struct store_victims *victims);
  * cannot hold its victims in memory reads them in several rounds, and copies one part of the ring
  * in each. That makes the sorted runs in the log no longer, but a reader meets fewer of them at a
  * time, and needs less cache. Any other pass has one round, which covers all positions. */
-bool store_reorder_holds(const struct store_reorder *reorder, uint64_t position);
+bool store_reorder_round_covers(const struct store_reorder *reorder, uint64_t position);
 bool store_reorder_is_last_round(const struct store_reorder *reorder);
 /* Whether the pass must hurry, because too many puts would otherwise land between its copies. */
 bool store_reorder_is_behind(const struct store *store);

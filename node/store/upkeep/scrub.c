@@ -123,12 +123,12 @@ static void check_record(struct store *store, struct segment *segment, struct sc
         item->object_damaged = !store_decompress(store, &store->codec, &item->record);
     }
     if (item->object_damaged)
-        store_mend_found(store, segment, item->offset, effects);
+        store_mend_report_damage(store, segment, item->offset, effects);
     if (!entry || item->record.kind != LOG_PUT)
         return;
     store->scrub.tagged |= tags_improve(store, entry, &record->key);
     if (item->object_damaged) {
-        store_state_unreadable(store, entry);
+        store_state_mark_unreadable(store, entry);
     } else if (entry->hash != merkle_hash(entry->position, record->object) ||
                (entry->flags & ENTRY_UNREADABLE)) {
         store_state_rehash(store, entry, record->object);
@@ -160,7 +160,7 @@ static bool check_bytes(struct store *store, const struct event *event, struct e
          store_scan_salvage(&scrub->scan, &item))
         check_record(store, segment, &item, effects);
     if (item.whole_to < (item.kind == SCAN_END ? scrub->end : item.offset))
-        store_mend_found(store, segment, item.whole_to, effects);
+        store_mend_report_damage(store, segment, item.whole_to, effects);
     if (item.kind == SCAN_END && scrub->whole_segment && !segment_has_damage(segment) &&
         !segment->doubtful)
         segment->dictionaries = scrub->dictionaries;

@@ -75,7 +75,7 @@ static uint64_t copy_space_limit(const struct store *store)
 /* Returns whether the free space is at least `space_limit`. Copying can use up much space before
  * the disk is measured again. So data that was stored since the last measurement is subtracted, as
  * if all loops had stored as much. */
-static bool is_above(const struct store *store, uint64_t space_limit)
+static bool free_space_reaches(const struct store *store, uint64_t space_limit)
 {
     const uint64_t live = store->segments.live, added = live - MIN(live, store->measured_live);
 
@@ -93,7 +93,7 @@ static uint64_t spare_space_limit(const struct store *store)
 /* Lowers a limit on free space by the size of the tombstones. A new owner needs the tombstones, or
  * an older value could win on it. If they counted as data, a cluster that tombstones have filled
  * could never replace the member that their purge waits for. */
-static uint64_t without_tombstones(const struct store *store, uint64_t usual)
+static uint64_t limit_less_tombstones(const struct store *store, uint64_t usual)
 {
     const uint64_t dead = store_dead_bytes(store) * store->options.loops;
 
@@ -102,12 +102,13 @@ static uint64_t without_tombstones(const struct store *store, uint64_t usual)
 
 bool store_may_copy(const struct store *store)
 {
-    return is_above(store, without_tombstones(store, copy_space_limit(store)));
+    return free_space_reaches(store, limit_less_tombstones(store, copy_space_limit(store)));
 }
 
 bool store_may_hint(const struct store *store)
 {
-    return is_above(store, copy_space_limit(store) + store->hints.bytes * store->options.loops);
+    return free_space_reaches(store,
+                              copy_space_limit(store) + store->hints.bytes * store->options.loops);
 }
 
 bool store_may_repair(const struct store *store)
@@ -115,7 +116,7 @@ bool store_may_repair(const struct store *store)
     const uint64_t usual =
         MAX(margin_of(store) / 2, reserve_of(store) + store->writer.segment_bytes);
 
-    return is_above(store, without_tombstones(store, usual));
+    return free_space_reaches(store, limit_less_tombstones(store, usual));
 }
 
 bool store_may_rewrite(const struct store *store)
@@ -131,7 +132,7 @@ bool store_space_allows_growth(const struct store *store, uint64_t bytes)
 {
     const uint64_t growth = bytes + 2 * store->writer.segment_bytes;
 
-    return is_above(store, copy_space_limit(store) + growth * store->options.loops);
+    return free_space_reaches(store, copy_space_limit(store) + growth * store->options.loops);
 }
 
 bool store_space_is_short(const struct store *store)
@@ -172,7 +173,7 @@ static uint64_t room_above(const struct store *store, uint64_t disk_limit, uint6
 
 uint64_t store_room_bytes(const struct store *store, uint64_t freed_bytes)
 {
-    return room_above(store, without_tombstones(store, copy_space_limit(store)), freed_bytes);
+    return room_above(store, limit_less_tombstones(store, copy_space_limit(store)), freed_bytes);
 }
 
 uint64_t store_spare_bytes(const struct store *store, uint64_t freed_bytes)

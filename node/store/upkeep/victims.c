@@ -123,7 +123,7 @@ static unsigned find_candidates(const struct store *store, bool sweep,
 
         if (!store_writer_has_closed(&store->writer, segment->id))
             break;
-        if (store_full_holds(store, segment)) {
+        if (store_full_compaction_defers(store, segment)) {
             sweep = false;
             continue;
         }

@@ -450,7 +450,7 @@ static bool update_copy(struct sim_cluster *cluster, struct register_key *held,
         copy->life = part->machine->life;
         copy->part = part;
         copy->at = held->at;
-        store_expect(node->replica.store, &copy->at);
+        store_set_fingerprint(node->replica.store, &copy->at);
         buffer_clear(&copy->unsynced);
     }
     entry = store_state_find(node->replica.store, &copy->at);

@@ -189,7 +189,7 @@ static bool damage_key(const struct step *step)
     struct workload_order read = order_of(step->node, RPC_GET);
     const struct entry *entry;
 
-    store_expect(store, &at);
+    store_set_fingerprint(store, &at);
     entry = store_state_find(store, &at);
     disk_write(&machine->parts[part_of(step)->number].disk, entry->segment,
                entry->offset + entry_disk_size(entry) - INTO_OBJECT, bytes_of_string("?"));

@@ -518,7 +518,7 @@ static bool tree_shows(const struct rig *rig, unsigned number, int outcome)
     unsigned count =
         tree.items(tree.context, (struct merkle_range){key.position, 64}, items, RIG_KEYS);
 
-    store_expect(rig->store, &key);
+    store_set_fingerprint(rig->store, &key);
     for (unsigned i = 0; i < count; i++) {
         if (items[i].fingerprint == key.fingerprint)
             return outcome != STORE_E_ABSENT && items[i].hash == merkle_hash(key.position, object);

@@ -142,7 +142,7 @@ static inline int rig_remove(struct rig *rig, struct store_key *key, uint64_t *r
 
     if (key->space == STORE_HINT || key->partition % 2 == 0)
         return store_erase(rig->store, key, ret_write);
-    store_expect(rig->store, key);
+    store_set_fingerprint(rig->store, key);
     while (count > 0 && items[count - 1].fingerprint != key->fingerprint)
         count--;
     return store_erase_items(rig->store, &items[count ? count - 1 : 0], count > 0, ret_write);

@@ -247,14 +247,15 @@ static void test_switching_off_removes_a_dictionary_that_only_dead_records_need(
     rig_fini(&rig);
 }
 
-static struct store_full_status compact_fully(unsigned seconds)
+static struct store_full_compaction_status compact_fully(unsigned seconds)
 {
-    store_full_begin(rig.store, &rig.effects);
-    for (unsigned i = 0; i < seconds && !rig.dead && store_full_status(rig.store).left_bytes; i++) {
-        (void)store_full_advance(rig.store, &rig.effects);
+    store_full_compaction_begin(rig.store, &rig.effects);
+    for (unsigned i = 0;
+         i < seconds && !rig.dead && store_full_compaction_status(rig.store).left_bytes; i++) {
+        (void)store_full_compaction_advance(rig.store, &rig.effects);
         wait_s(1);
     }
-    return store_full_status(rig.store);
+    return store_full_compaction_status(rig.store);
 }
 
 static void test_a_full_compaction_replaces_every_file_when_there_is_room(void **state)
@@ -287,13 +288,13 @@ static void test_a_full_compaction_keeps_the_records_compressed(void **state)
     (void)state;
     start_compressed();
     for (unsigned run = 0; run < 3; run++) {
-        store_full_begin(rig.store, &rig.effects);
-        for (unsigned i = 0; i < 60 && store_full_status(rig.store).left_bytes; i++) {
-            (void)store_full_advance(rig.store, &rig.effects);
+        store_full_compaction_begin(rig.store, &rig.effects);
+        for (unsigned i = 0; i < 60 && store_full_compaction_status(rig.store).left_bytes; i++) {
+            (void)store_full_compaction_advance(rig.store, &rig.effects);
             wait_s(1);
             assert_int_equal(count_compressed(), KEYS);
         }
-        assert_int_equal(store_full_status(rig.store).left_bytes, 0);
+        assert_int_equal(store_full_compaction_status(rig.store).left_bytes, 0);
     }
     assert_fine(rig_check(&rig));
     rig_fini(&rig);
@@ -308,16 +309,16 @@ static void test_a_full_compaction_removes_a_checkpoint_that_it_cannot_replace(v
     stop(true);
     rig_open(&rig);
     assert_int_equal(list_files(STORE_CHECKPOINT, STORE_DICTIONARY, files), 1);
-    store_full_begin(rig.store, &rig.effects);
-    for (unsigned i = 0; i < 60 && store_full_status(rig.store).left_bytes; i++) {
-        (void)store_full_advance(rig.store, &rig.effects);
+    store_full_compaction_begin(rig.store, &rig.effects);
+    for (unsigned i = 0; i < 60 && store_full_compaction_status(rig.store).left_bytes; i++) {
+        (void)store_full_compaction_advance(rig.store, &rig.effects);
         if (rig.store->full.state == FULL_SAVING && !rig.full) {
             rig.full = true;
             rig.fail_write = rig.writes + 1;
         }
         wait_s(1);
     }
-    assert_int_equal(store_full_status(rig.store).left_bytes, 0);
+    assert_int_equal(store_full_compaction_status(rig.store).left_bytes, 0);
     assert_int_equal(list_files(STORE_CHECKPOINT, STORE_DICTIONARY, files), 0);
     rig_end(&rig, RIG_POWER_LOSS);
     rig_open(&rig);

@@ -169,7 +169,7 @@ static void test_hints_and_dropped_keys_count_as_held(void **state)
     since = mark();
     assert_int_equal(rig_put(&rig, STORE_OWN, 0, 10), 0);
     assert_false(holds(since));
-    store_note_held(rig.store, 0);
+    store_note_in_transit(rig.store, 0);
     assert_true(holds(since));
 }
 
