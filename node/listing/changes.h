@@ -69,8 +69,8 @@ void changes_page_take(struct listing *listing, struct page *page, const struct 
 
 /* Decodes a question that this node has encoded. */
 struct changes_query changes_query_of(struct bytes question);
-bool changes_open(struct bytes question, struct bytes partitions, struct bytes answer,
-                  struct scan_part *ret_part);
+bool changes_decode_answer(struct bytes question, struct bytes partitions, struct bytes answer,
+                           struct scan_part *ret_part);
 bool changes_merge(struct bytes question, struct merge_parts parts, struct buffer *ret_answer,
                    struct rpc_refusal *why);
 

@@ -29,8 +29,8 @@ static bool has_fitting_copies(const struct changes_query *query, struct bytes a
     return !reader.failed && slice_last(answer) >= bytes_load64(query->ranges.data);
 }
 
-bool changes_open(struct bytes question, struct bytes partitions, struct bytes answer,
-                  struct scan_part *ret_part)
+bool changes_decode_answer(struct bytes question, struct bytes partitions, struct bytes answer,
+                           struct scan_part *ret_part)
 {
     const struct changes_query query = changes_query_of(question);
 

@@ -277,7 +277,7 @@ static void pack_result(struct listing *listing, struct page *page, struct bytes
 
 /* If the gather has missed its quorum because of damage at the first position, this changes the
  * query to ask for the damaged record's name, and returns true. */
-static bool asks_for_damage(struct changes_page *changes, const struct rpc_refusal *failure)
+static bool prepare_damage_query(struct changes_page *changes, const struct rpc_refusal *failure)
 {
     struct changes_query *query = &changes->query;
     uint8_t *range = changes->question + query->names.size;
@@ -297,7 +297,7 @@ void changes_page_take(struct listing *listing, struct page *page, const struct 
         pack_result(listing, page, reply->payload);
     } else {
         page_take_refusal(page, reply);
-        if (asks_for_damage(page->changes, &page->failure)) {
+        if (prepare_damage_query(page->changes, &page->failure)) {
             ask_owners(listing, page);
             return;
         }

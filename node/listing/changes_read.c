@@ -139,7 +139,7 @@ static enum message_outcome vote_for(struct listing *listing, const struct chang
 {
     const struct layout *layout = listing->cluster->layout;
 
-    return layout ? listing_vote(listing, layout_partition(layout, first_position(query)))
+    return layout ? listing_check_vote(listing, layout_partition(layout, first_position(query)))
                   : MESSAGE_NOT_READY;
 }
 

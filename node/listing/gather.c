@@ -173,7 +173,8 @@ static struct ask *unsent_ask(struct gather *gather, unsigned member, const stru
 }
 
 /* The member's partitions that lack an answer, and that it was not asked about. */
-static struct bytes untried(struct listing *listing, struct gather *gather, unsigned member)
+static struct bytes untried_partitions(struct listing *listing, struct gather *gather,
+                                       unsigned member)
 {
     const struct bytes owned = ownership_of_member(listing, gather->layout, member);
     const uint8_t *lacking = set_at(gather, SET_LACKING);
@@ -222,9 +223,10 @@ static void choose_owners(struct listing *listing, struct gather *gather, unsign
     unsigned count = 0;
 
     for (unsigned member = 0; member < gather->layout->member_count; member++) {
-        const unsigned partition = region_of(gather, member) == region
-                                       ? partitions_next(untried(listing, gather, member), 0)
-                                       : UINT32_MAX;
+        const unsigned partition =
+            region_of(gather, member) == region
+                ? partitions_next(untried_partitions(listing, gather, member), 0)
+                : UINT32_MAX;
         const struct peer *peer;
         uint64_t cost;
 
@@ -236,7 +238,7 @@ static void choose_owners(struct listing *listing, struct gather *gather, unsign
     }
     qsort(ranks, count, sizeof(*ranks), compare_ranks);
     for (unsigned i = 0; i < count; i++) {
-        const struct bytes partitions = untried(listing, gather, (uint16_t)ranks[i]);
+        const struct bytes partitions = untried_partitions(listing, gather, (uint16_t)ranks[i]);
 
         if (partitions_next(partitions, 0) == UINT32_MAX)
             continue;

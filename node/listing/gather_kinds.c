@@ -134,7 +134,7 @@ static const struct gather_kind changes_kind = {.question = MESSAGE_FIND_CHANGES
                                                 .answer = MESSAGE_CHANGES_FOUND,
                                                 .too_old = CANNOT("serve backups"),
                                                 .cost = slice_cost,
-                                                .open = changes_open,
+                                                .open = changes_decode_answer,
                                                 .merge = changes_merge};
 
 struct gather_scope gather_scope_of(const struct listing *listing, const struct message *message)

@@ -8,7 +8,8 @@ static enum message_outcome check_position(struct listing *listing, uint64_t pos
 {
     const struct layout *layout = listing->cluster->layout;
 
-    return layout ? listing_vote(listing, layout_partition(layout, position)) : MESSAGE_NOT_READY;
+    return layout ? listing_check_vote(listing, layout_partition(layout, position))
+                  : MESSAGE_NOT_READY;
 }
 
 /* Sends the slice. It checks the partition's vote again, because the partition may have lost it, or

@@ -46,7 +46,7 @@ struct bytes ownership_held(struct listing *listing)
 
 /* A slice also implies that all other keys in its range are absent, so only a partition that votes
  * may answer. */
-enum message_outcome listing_vote(struct listing *listing, unsigned partition)
+enum message_outcome listing_check_vote(struct listing *listing, unsigned partition)
 {
     const struct store_key key = {.space = STORE_OWN, .partition = partition};
 
@@ -64,6 +64,6 @@ bool listing_votes_in_all(struct listing *listing, struct bytes partitions)
     const unsigned first = partitions_next(partitions, 0);
 
     return first != UINT32_MAX && !listing->replica->votes.catching_up &&
-           listing_vote(listing, first) == MESSAGE_DONE &&
+           listing_check_vote(listing, first) == MESSAGE_DONE &&
            partitions_within(partitions, ownership_held(listing));
 }

@@ -49,9 +49,9 @@ struct bytes ownership_of_member(struct listing *listing, const struct layout *l
 struct bytes ownership_held(struct listing *listing);
 /* Returns MESSAGE_DONE if this loop has the partition and its answer counts toward a quorum. Any
  * other outcome says why it does not. */
-enum message_outcome listing_vote(struct listing *listing, unsigned partition);
+enum message_outcome listing_check_vote(struct listing *listing, unsigned partition);
 /* A quick check that this loop votes in all these partitions. If it returns false, some may still
- * vote, so the caller must ask listing_vote for each. */
+ * vote, so the caller must ask listing_check_vote for each. */
 bool listing_votes_in_all(struct listing *listing, struct bytes partitions);
 
 /* owner_read.c: an owner's work on one slice or part. */

@@ -30,7 +30,7 @@ static void check_partitions(struct listing *listing, struct owner_read *read,
         listing_votes_in_all(listing, buffer_bytes(&read->partitions)))
         return;
     PARTITIONS_FOR_EACH (p, buffer_bytes(&read->partitions)) {
-        enum message_outcome outcome = listing_vote(listing, p);
+        enum message_outcome outcome = listing_check_vote(listing, p);
 
         if (outcome == MESSAGE_DONE && index && !index->complete[p])
             outcome = MESSAGE_UNREADABLE;
@@ -208,7 +208,7 @@ static void answer_probe(struct listing *listing, uint64_t link, struct message 
 
     partitions_init(&empty, listing->env->config.partitions);
     PARTITIONS_FOR_EACH (p, query->partitions) {
-        if (p >= first && listing_vote(listing, p) == MESSAGE_DONE &&
+        if (p >= first && listing_check_vote(listing, p) == MESSAGE_DONE &&
             is_empty(listing, &selection, p))
             partitions_add(&empty, p);
     }

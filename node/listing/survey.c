@@ -321,7 +321,7 @@ void listing_survey(struct listing *listing, struct client *client,
         survey = listing->survey = mem_alloc(sizeof(*survey));
         survey->begun_ms = listing->survey_ms = listing->env->now_ms;
         for (unsigned i = 0; i < listing->env->config.partitions; i++) {
-            survey->votes[i] = listing_vote(listing, i) == MESSAGE_DONE;
+            survey->votes[i] = listing_check_vote(listing, i) == MESSAGE_DONE;
             survey->partitions += survey->votes[i];
         }
     }

@@ -47,11 +47,11 @@ struct reporting {
     struct reported_partition partitions[];
 };
 
-static enum report_state standing(struct listing *listing, const struct reporting *work,
-                                  const struct reported_partition *partition)
+static enum report_state check_bookmark(struct listing *listing, const struct reporting *work,
+                                        const struct reported_partition *partition)
 {
     if (partition->number >= listing->env->config.partitions ||
-        listing_vote(listing, partition->number) != MESSAGE_DONE)
+        listing_check_vote(listing, partition->number) != MESSAGE_DONE)
         return REPORTED_NONE;
     return bookmarks_is_valid(listing->replica, partition->bookmark, partition->number,
                               work->search.bucket_id)
@@ -121,7 +121,7 @@ static void send_reports(struct listing *listing, struct owner_read *read)
         const struct reported_partition *partition = &work->partitions[i];
         const bool has_read = record < end && record->partition == partition;
         const enum report_state now =
-            has_read ? standing(listing, work, partition) : REPORTED_WHOLE;
+            has_read ? check_bookmark(listing, work, partition) : REPORTED_WHOLE;
 
         buffer_append_u8(&answer, (uint8_t)MIN(partition->state, now));
         buffer_append_u64(&answer, partition->next);
@@ -214,7 +214,7 @@ static struct reporting *plan_reports(struct listing *listing, struct change_sea
     for (struct reported_partition *at = work->partitions; at < work->partitions + count; at++) {
         *at = (struct reported_partition){.number = reader_u16(asked), .next = work->now.next};
         at->bookmark = bookmark_read(asked);
-        at->state = standing(listing, work, at);
+        at->state = check_bookmark(listing, work, at);
         if (at->state != REPORTED_NONE)
             at->sum = store_partition_sum(store, at->number).hash;
         if (at->state == REPORTED_VOID) /* The follower may get a bookmark of this moment. */

@@ -68,8 +68,8 @@ static void merge(struct fixture *f, size_t compared)
                                                  .sums = bytes_of(sums, compared * 8)},
                          &question);
     for (unsigned i = 0; i < 2; i++) {
-        assert_true(changes_open(buffer_bytes(&question), bytes_of(NULL, 0),
-                                 buffer_bytes(&f->answers[i]), &parts[i]));
+        assert_true(changes_decode_answer(buffer_bytes(&question), bytes_of(NULL, 0),
+                                          buffer_bytes(&f->answers[i]), &parts[i]));
     }
     assert_true(changes_merge(buffer_bytes(&question),
                               (struct merge_parts){.at = parts, .count = 2}, &f->merged, &why));
