@@ -29,7 +29,7 @@ static bool is_full(const struct requests *requests, const struct client *client
            client->tenant->bytes + charge > max / 16 || used + charge > max + max / 8;
 }
 
-/* Why a request is refused. A formatted text is kept in `room`. */
+/* The reason for a refusal. `text` points to a constant, or to `room` if it had to be formatted. */
 struct why {
     const char *text;
     char room[RPC_MESSAGE_SIZE_MAX];
@@ -255,7 +255,8 @@ static void start_request(struct requests *requests, struct request *request,
     queueing_start(requests, request, client);
 }
 
-/* `options` are the client's own, without the bucket's defaults. */
+/* Whether the request is a *blind* write, which reads nothing first and returns no values.
+ * `options` are the client's own, without the bucket's defaults. */
 static bool is_blind(const struct request *request, const struct rpc_options *options)
 {
     return request->writes && !options->return_body && !options->retry &&

@@ -13,12 +13,12 @@
 enum {
     ANSWER_KEPT_MAX = 256 << 10,
     ANSWER_LARGE_SIZE = 16 << 10, /* an answer this large is handed to the driver without a copy */
-    ANSWER_SIZE_MAX = FRAME_SIZE_MAX - 1024, /* so that a forwarding node can wrap it */
+    ANSWER_SIZE_MAX = FRAME_SIZE_MAX - 1024, /* leaves room for a forwarding node's header */
     FEW_VERSIONS = 16,                       /* this many fit in an array on the stack */
 };
 
-/* A request may wait for the sync that is under way, and then for its own. The other owners'
- * disks are taken to be like this one. */
+/* Estimates how long the request waits for syncs: for the one that is under way, and then for its
+ * own. The other owners' disks are assumed to be as fast as this one. */
 static uint64_t syncs_us_of(const struct requests *requests, const struct request *request)
 {
     const bool syncs =

@@ -71,7 +71,7 @@ static const char *write_verdict(const struct requests *requests, const struct r
     return target->down ? "down" : failure(requests, request, i, target->outcome == MESSAGE_DONE);
 }
 
-/* What became of one target. */
+/* One line of the explanation, which says how one node has answered. */
 struct line {
     const char *node, *role, *verdict;
     uint64_t asked_us, answered_us;

@@ -225,7 +225,8 @@ static bool coordinates(const struct request *request)
            (preflist->self < (int)preflist->list.owner_count || request->forwarded_here);
 }
 
-/* If most disks are slow, the few fit owners could not coordinate all writes. */
+/* Whether another owner with a healthy disk can coordinate the write. It is false if most disks are
+ * slow, because the few fit owners could not coordinate all writes. */
 static bool has_fit_owner(const struct requests *requests, const struct request *request)
 {
     const int owner = forwarding_cheapest_owner(requests, request);

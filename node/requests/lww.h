@@ -22,7 +22,7 @@ struct lww_write {
 /* Returns the write's timestamp, or 0 for a late attempt that a newer write has replaced. */
 uint64_t lww_timestamp_us(const struct lww_write *write);
 
-/* Convert between Unix time and a version's stamp: 48 bits of milliseconds, 16 of their
- * fraction. */
+/* These convert between Unix time and a version's stamp, which has 48 bits for the milliseconds and
+ * 16 for their fraction. */
 uint64_t lww_stamp_of_us(uint64_t unix_us);
 uint64_t lww_us_of_stamp(uint64_t stamp);

@@ -17,14 +17,15 @@ void request_release(struct requests *requests, struct request *request);
 void request_refuse_client(struct requests *requests, struct request_answer to,
                            const struct rpc_request *request, enum rpc_error error,
                            const char *why);
-/* Admits a queued request again, since the cluster may have changed. False: it has failed. */
+/* Checks the admission of a queued request again, since the cluster may have changed. Returns false
+ * after answering with an error. */
 MUST_CHECK bool admission_renew(struct requests *requests, struct request *request);
 /* Whether a get should go back into the queue: its `size` is larger than expected, and unsent
  * answers are piling up. */
 bool request_outgrows_answers(const struct requests *requests, const struct request *request,
                               uint64_t size);
-/* Withdraws this attempt, and queues the request again. False: its client is not connected to this
- * loop. */
+/* Withdraws the attempt `first`, and queues the get again with room for an answer of `size` bytes.
+ * Returns false if its client is not connected to this loop. */
 MUST_CHECK bool request_queue_again(struct requests *requests, struct request *first,
                                     uint64_t size);
 
@@ -32,11 +33,12 @@ MUST_CHECK bool request_queue_again(struct requests *requests, struct request *f
 /* Begins, queues or refuses an admitted request. `client` is NULL if it is not from a client. */
 void queueing_start(struct requests *requests, struct request *request,
                     const struct client *client);
-/* Whether peers' requests have become too slow for one with this timeout. That takes a sender
- * without a window: a node before 0.9, or another region. */
+/* Whether to refuse a peer's request with this timeout, because peers' requests have become too
+ * slow. That happens only if a sender has no window of its own: a node before 0.9, or another
+ * region. */
 bool queueing_refuses_peer(struct requests *requests, uint32_t timeout_ms);
-/* Weighs a write by its record. A crowd of small changes to one large key would otherwise all begin
- * before the first has shown what they cost. */
+/* Lets a write count in the window by the size of its stored record. Many small changes to one
+ * large key would otherwise all begin before the first has shown what they cost. */
 void queueing_weigh_record(struct requests *requests, struct request *request);
 void queueing_await_memory(struct requests *requests, struct request *request);
 enum request_next queueing_wake(struct requests *requests, struct request *request);
@@ -59,10 +61,11 @@ void request_wait_for_disk(struct requests *requests, struct request *request, b
 void request_stop_asking(struct request *request);
 void request_stop_waiting(struct requests *requests, struct request *request);
 uint32_t request_remaining_ms(const struct requests *requests, const struct request *request);
-/* NULL: the target is this node, or is not known. */
+/* Returns the peer for entry `target` of the preference list, or NULL if that is this node or is
+ * not known. */
 struct peer *requests_peer(const struct requests *requests, const struct key_preflist *preflist,
                            unsigned target);
-/* The same for an index among the members of the preference list's epoch. */
+/* Like requests_peer, but `member` is an index among the members of the preference list's epoch. */
 struct peer *requests_member_peer(const struct requests *requests,
                                   const struct key_preflist *preflist, int member);
 bool request_target_down(const struct requests *requests, const struct request *request,
@@ -120,8 +123,9 @@ enum request_next forwarding_hop(struct requests *requests, struct request *requ
 enum request_next forwarding_reply(struct requests *requests, struct request *request,
                                    const struct message *message);
 enum request_next forwarding_lost(struct requests *requests, struct request *request);
-/* Of these owners, by bit, the usable peer with the lowest rank (node/peers/rank.h), or -1. Being
- * behind counts only for a read, because any copy can take a write. */
+/* Returns the usable peer with the lowest rank (node/peers/rank.h) among `owners`, a bit mask of
+ * the preference list, or -1. A peer that is behind ranks worse only if `reads` is set, because any
+ * copy can take a write. */
 int requests_best_owner(const struct requests *requests, const struct key_preflist *preflist,
                         uint32_t owners, bool reads);
 /* What most writes use as `choose_owner` and `fail_unreachable`. */
@@ -132,7 +136,8 @@ enum request_next forwarding_wake(struct requests *requests, struct request *req
                                   bool half);
 
 /* answer.c */
-struct buffer *answer_buffer(struct requests *requests); /* empty, for the next answer */
+/* Returns the loop's buffer for answers, emptied. */
+struct buffer *answer_buffer(struct requests *requests);
 /* Like answer_buffer, but with the head of a successful answer. The caller packs the result. */
 struct buffer *answer_begin(struct requests *requests, const struct request *request);
 /* Packs the entry "values". With the option `head`, packs "siblings" and "sizes" instead. */
@@ -143,7 +148,7 @@ void answer_pack_typed(struct requests *requests, const struct request *request,
                        const struct object *object, struct map_writer *map);
 /* The context that covers the object, for answer_pack_context. NULL: the object is too large. */
 struct context *answer_context(struct requests *requests, const struct object *object);
-/* Packs "context"; nil for NULL. */
+/* Packs the entry "context", which is nil if `context` is NULL. */
 void answer_pack_context(const struct requests *requests, const struct request *request,
                          struct context *context, struct map_writer *map);
 void request_answer(struct requests *requests, struct request *request,
@@ -154,7 +159,7 @@ void request_withdraw(struct requests *requests, struct request *request);
 __attribute__((format(printf, 5, 6))) enum request_next
 request_fail(struct requests *requests, struct request *request, enum rpc_error error,
              const struct rpc_details *details, const char *format, ...);
-/* The same for RPC_MEMORY_FULL or RPC_DISK_FULL, with a message that names the cause. */
+/* Like request_fail, for RPC_MEMORY_FULL or RPC_DISK_FULL. The message names the cause. */
 enum request_next request_fail_for_room(struct requests *requests, struct request *request,
                                         enum rpc_error error, const struct rpc_details *details);
 /* Tells the peer that forwarded the request that nothing was done here, so that it may ask another
@@ -169,7 +174,7 @@ void answer_note_outright(enum rpc_error error, struct rpc_details *details);
 enum request_next request_lack_feature(struct requests *requests, struct request *request,
                                        const char *what, const char *old, bool may_refuse);
 
-/* explain.c: packs an entry of the answer's map. */
+/* explain.c: packs the answer's entry "explain". */
 void explain_pack(const struct requests *requests, const struct request *request,
                   struct map_writer *map);
 /* Appends name:role:verdict:us for each node that was asked, for the log. */

@@ -11,7 +11,8 @@ struct answer_counts {
     /* Nodes whose reply is expected, without those that are down or slow. */
     unsigned pending_owners, pending_fallbacks;
     unsigned slow_owners; /* Owners whose reply is late, but may still come. */
-    /* Owners that were asked, except those absent or catching up. At most `n` are wanted. */
+    /* Owners that were asked, except those that are absent or catching up. At most `n` are
+     * wanted. */
     unsigned asked_owners;
     /* Owners that are down, late or have refused. A fallback may stand in for each. */
     unsigned absent_owners;
@@ -464,7 +465,7 @@ static bool ask_first_owners(struct read_quorum *read, uint64_t now_us,
     return true;
 }
 
-/* Returns false if a digest differs from the object. */
+/* Compares the digests that have arrived with the object. Returns false if one differs. */
 static bool accept_digests(struct read_quorum *read)
 {
     for (unsigned i = 0; read->has_merged && i < read->owner_count; i++) {
@@ -479,7 +480,8 @@ static bool accept_digests(struct read_quorum *read)
     return true;
 }
 
-/* After false, read_quorum_step passes the same reply to on_reply again, which is harmless. */
+/* If this returns false, read_quorum_step passes the same reply to on_reply again, which is
+ * harmless. */
 bool read_quorum_step_short(struct read_quorum *read, const struct read_event *event)
 {
     const struct read_target *target = &read->targets[event->target];

@@ -63,7 +63,8 @@ struct read_target {
     /* An owner reports damage. In READ_REFUSED it cannot read its record. In READ_ABSENT it has
      * lost a record, perhaps this key's. */
     bool damaged;
-    bool untracked;    /* Its memory of request ids begins after the first attempt of this retry. */
+    /* The node remembers request ids only from after the first attempt of this retry. */
+    bool untracked;
     bool digest_asked; /* The node was asked for a digest, and not for its object. */
     bool is_item_hash; /* The digest is the merkle_hash of its object, in `digest.low`. */
     uint8_t state;     /* An enum read_state. */
@@ -216,7 +217,7 @@ static inline bool read_quorum_was_unanimous(const struct read_quorum *read)
 /* Copies the object that the read `borrows`, so that the caller can free it. */
 void read_quorum_keep(struct read_quorum *read);
 
-/* Only for read_quorum.c. */
+/* These two are in read_replies.c, and only read_quorum.c calls them. */
 void read_replies_merge(struct read_quorum *read, struct read_target *target,
                         const struct read_event *event);
 void read_replies_renew_digest(struct read_quorum *read);
@@ -230,7 +231,7 @@ bool read_quorum_shows(const struct read_quorum *read);
 /* Returns true if every owner in this region has answered, none has a readable copy, and at least
  * one reports damage. */
 bool read_quorum_lost_here(const struct read_quorum *read);
-/* The same, and no other region has a copy either. */
+/* Like read_quorum_lost_here, but no other region may have a copy either. */
 bool read_quorum_lost(const struct read_quorum *read);
 /* Whether this region was searched completely: for the context's writes, or without a context, for
  * any copy of the key. */

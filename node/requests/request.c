@@ -103,7 +103,7 @@ void request_charge(struct requests *requests, struct request *request, uint64_t
 void request_stop_asking(struct request *request)
 {
     if (read_quorum_was_unanimous(&request->read_quorum))
-        return; /* Everybody has replied. */
+        return; /* All nodes that were asked have replied. */
     regions_end(request);
     for (unsigned i = 0; i < request->preflist.list.count; i++) {
         if (request->read_calls[i])

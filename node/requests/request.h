@@ -28,13 +28,13 @@ struct request_admission {
     uint64_t charged;  /* bytes that count against its client until it is answered */
     uint64_t expected; /* bytes that it will probably need, which also count against the client */
     TAILQ_ENTRY(request) in_queue; /* while it waits for memory */
-    struct window *window;         /* in which it has `share`; NULL: none */
+    struct window *window;         /* The window in which the request holds `share`, or NULL. */
     struct window_share share;
     enum request_queue_kind queue;
     bool first; /* it is a client's first request, which does not wait for memory */
     bool blind; /* a write that reads nothing first and returns no values */
     bool begun;
-    bool counted; /* a get that was queued again: its first attempt was counted */
+    bool counted; /* This get was queued again, and the metrics have its first attempt. */
 };
 
 struct request_forwarding {
@@ -42,8 +42,9 @@ struct request_forwarding {
     struct peer *hop; /* another loop of this node, which has the key and gets the whole request */
     uint32_t tried;   /* the targets that were asked to coordinate, by bit */
     uint32_t refusal; /* enum message_outcome: why the last one refused */
-    uint8_t refusals[PREFLIST_MAX]; /* the same for each target */
-    const char *too_old;            /* a node that was passed over, because it knows no levels */
+    uint8_t refusals[PREFLIST_MAX]; /* the reason of each target's refusal */
+    /* The name of a node that was skipped, because it knows no consistency levels. */
+    const char *too_old;
     bool spares_disk; /* this owner has a slow disk, and coordinates only if no better one does */
 };
 
@@ -65,9 +66,10 @@ struct local_read {
 };
 
 struct request_reading {
-    bool started;            /* request->read_quorum is valid */
-    bool hedged;             /* the time to ask one more node has passed */
-    bool impatient;          /* the read before a write no longer insists on the first `n` owners */
+    bool started; /* request->read_quorum is valid */
+    bool hedged;  /* the time to ask one more node has passed */
+    /* The read before a write has stopped waiting for the first `n` owners. */
+    bool impatient;
     bool expired;            /* its time is over, so no other region is asked any more */
     bool decided;            /* it has its outcome, and waits for no other region any more */
     bool seeks_copy;         /* it serves another region, whose own copies are all damaged */
@@ -92,7 +94,8 @@ struct request_writing {
     uint8_t list_count; /* the preference list's length before a read extended it, or 0 */
     bool started;       /* the own copy is changed, and request->write_quorum is valid */
     bool waits_written, waits_synced; /* it is in requests->unwritten, or ->unsynced */
-    bool was_applied;      /* another attempt was applied, so only spread what was read */
+    /* Another attempt was applied, so this one only replicates what it has read. */
+    bool was_applied;
     bool found_damage;     /* the own copy is damaged, or is a damage marker */
     bool replaces_damage;  /* no owner has a readable copy, so the write starts the key anew */
     bool replaces_content; /* a put with `whole` has found other values or items */
@@ -126,13 +129,16 @@ struct request_proposing {
 struct request_increments {
     struct request_queue riders; /* valid while writing.riders > 0 */
     struct request *leader;      /* its leader in REQUEST_RIDING; NULL once it has left */
-    int64_t value;               /* a rider's answer; for a leader, the sum of its riders */
-    uint64_t expires_ms;         /* when a leader's increments expire */
+    /* For a rider, the counter's value for its answer. For a leader, the sum of its riders'
+     * amounts. */
+    int64_t value;
+    uint64_t expires_ms; /* when a leader's increments expire */
 };
 
 struct request_regions {
     struct relays *relays; /* NULL: it waits for no other region */
-    /* If a relayed write is from an earlier epoch: the epoch of its arrival; else NULL. */
+    /* For a relayed write from an earlier epoch, the epoch in which it has arrived. Otherwise
+     * NULL. */
     struct epoch *late_in;
     uint64_t stamp; /* if relayed: the epoch in which its coordinator began it */
 };
@@ -148,12 +154,14 @@ struct request {
     unsigned n, r, w, pr, pw, dw;
     struct key_preflist preflist;
     struct timer timer;
+    /* `half_ms` is the time at which half of the timeout has passed. */
     uint64_t begun_us, deadline_ms, half_ms;
     uint64_t sent_ms; /* the client sent its first attempt at this time or before */
-    uint64_t held;    /* its bytes in env->request_bytes, including objects, until it is freed */
-    uint16_t busy;    /* its unfinished replica operations; it cannot be freed before they end */
+    /* The bytes that it counts in env->request_bytes until it is freed, including objects. */
+    uint64_t held;
+    uint16_t busy; /* its unfinished replica operations; it cannot be freed before they end */
     bool writes, answered;
-    bool done;                   /* it is freed when it is no longer busy */
+    bool done;                   /* it has ended, and is freed once `busy` is 0 */
     bool half_told;              /* its stage was told that half of the timeout has passed */
     bool has_context;            /* `context` is valid */
     bool forwarded_here;         /* another node has forwarded it */
@@ -162,7 +170,7 @@ struct request {
     bool in_doubt;               /* an earlier attempt may still take effect */
     TAILQ_ENTRY(request) in_all; /* also links the free requests */
 
-    /* An operation that never enters a stage leaves that part all zeroes. */
+    /* Each of these belongs to one stage, and stays all zeroes if the request never enters it. */
     struct request_admission admission;
     struct request_forwarding forwarding;
     struct request_answer answer;

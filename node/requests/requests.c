@@ -325,7 +325,8 @@ void requests_reply(struct requests *requests, const struct call_for *call,
     request_advance(requests, request, next);
 }
 
-/* A lost read or copy counts as refused. A lost coordinator may have applied the write. */
+/* A lost call for a read or a copy counts as a refusal. A forwarded write is different, because its
+ * coordinator may have applied it. */
 void requests_failed(struct requests *requests, const struct call_for *call, unsigned outcome)
 {
     struct request *request = call->owner;
@@ -457,7 +458,8 @@ void requests_fini(struct requests *requests)
 
     proposers_fini(requests);
     key_batches_fini(requests);
-    /* first, or releasing an increment would start those combined with it. */
+    /* All requests leave their stages first. Otherwise, releasing an increment would start those
+     * that are combined with it. */
     TAILQ_FOREACH(request, &requests->all, in_all)
     {
         if (stages[request->stage].leave)

@@ -46,22 +46,24 @@ struct requests {
     unsigned count, free_count;
     struct request_queue queued;    /* requests that wait for memory to begin */
     struct fair_queue fair_queue;   /* requests that wait for room in `window` */
-    unsigned queued_count;          /* in these two */
+    unsigned queued_count;          /* the requests in `queued` and `fair_queue` */
     struct request_queue unwritten; /* requests that wait until this node's copy is written */
     struct request_queue unsynced;  /* requests that wait until it is synced */
     struct timers timers;
     struct window window;       /* for the requests of this loop's clients */
-    struct window peers_window; /* for all others */
-    uint64_t overrun_until_ms;  /* a request has lately waited in vain */
-    uint64_t refused_us;        /* when a client was last refused at once with `overloaded` */
+    struct window peers_window; /* for requests from other nodes and loops */
+    /* Until then the loop counts as overrun, because a queued request has lately waited in vain. */
+    uint64_t overrun_until_ms;
+    uint64_t refused_us; /* when a client was last refused at once with `overloaded` */
     struct proposers proposers;
     struct {
-        struct key_batch_list beginning, begun; /* with keys still to begin, and without */
+        /* The batches that still have keys to begin, and those whose keys have all begun. */
+        struct key_batch_list beginning, begun;
     } batches;
     bool leaving;              /* the node is about to leave the cluster, and admits no more */
     uint64_t expected_bytes;   /* memory reserved for the requests that have begun */
-    uint64_t hedge_credit;     /* in thousandths of a request */
-    uint64_t checks_until_ms;  /* the end of the second that `checks` counts */
+    uint64_t hedge_credit;     /* How many hedged reads may be sent, in thousandths. */
+    uint64_t checks_until_ms;  /* when the second ends in which `checks` is counted */
     unsigned checks;           /* gets that read_repair_chance has chosen to ask all owners */
     uint64_t linking_until_ms; /* until then, requests wait for the first links after a start */
     uint64_t short_gets;       /* gets that took only the fast path (read_quorum.h) */
@@ -93,28 +95,31 @@ bool requests_continue_batches(struct requests *requests);
 /* Begins a request that a peer has sent in a FORWARD or RELAY message. */
 void requests_begin_forwarded(struct requests *requests, uint64_t link,
                               const struct message *message);
-void requests_begin_queued(struct requests *requests); /* as many as there is room for */
+/* Begins as many queued requests as there is room for. */
+void requests_begin_queued(struct requests *requests);
 /* Tells the client why its request is not begun. */
 void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,
                      enum rpc_error error, const char *why);
 void requests_heal(struct requests *requests, struct damaged_key damaged);
 
-/* Report what became of a call to a peer: it was answered, it was lost, or the peer is down. */
+/* These report what became of a call to a peer: it was answered, it was lost, or the peer is
+ * down. */
 void requests_reply(struct requests *requests, const struct call_for *call,
                     const struct message *message);
 void requests_failed(struct requests *requests, const struct call_for *call, unsigned outcome);
 void requests_down(struct requests *requests, const struct call_for *call);
-/* The same for a register's call. `reply` is NULL if none will come. */
+/* These report the end of a call in a register's round. `reply` is NULL if none will come. */
 void requests_joined(struct requests *requests, const struct call_for *call,
                      const struct message *reply);
 void requests_join_down(struct requests *requests, const struct call_for *call);
-/* The same for a relay. */
+/* Reports the end of a call to a relay in another region. */
 void requests_relayed(struct requests *requests, const struct arrival *end);
-void requests_durable(struct requests *requests); /* the disk has written or synced more */
+/* Call it when the disk has written or synced more. */
+void requests_durable(struct requests *requests);
 /* Wakes the requests whose own copy is written or synced. Call it after each turn of the event
  * loop, because a write that has changed nothing may get no disk event. */
 void requests_written(struct requests *requests);
-void requests_wake(struct requests *requests); /* timers are due */
+void requests_wake(struct requests *requests); /* handles the timers that are due */
 uint64_t requests_wake_ms(const struct requests *requests);
 /* When the oldest request began, or UINT64_MAX if there is none. */
 uint64_t requests_oldest_us(const struct requests *requests);

@@ -69,7 +69,7 @@ static struct held_up find_held_up(const struct requests *requests, const struct
     assert(!request->writing.started || request->preflist.self >= 0);
     if (!request->admission.begun || request->forwarding.hop)
         longest.us = requests->env->now_us - request->begun_us;
-    else /* its wait in the queue */
+    else /* the time that it waited in the queue */
         longest.us = request->admission.share.begun_us - request->begun_us;
     consider(&longest, requests->env->config.name, request->writing.begun_us,
              request->writing.started

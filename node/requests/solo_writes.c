@@ -6,9 +6,9 @@
 #include "node/requests/writing.h"
 #include "proto/model/solo.h"
 
-/* Refuses a write that needs more nodes than this one, before it is stored. Stored but failed, it
- * could replace an acknowledged value, and both could be lost. Or it could reach the owners after
- * its client has repeated and deleted it elsewhere. */
+/* Refuses a write that needs more nodes than this one, before it is stored. If it were stored and
+ * then failed, it could replace an acknowledged value, and both could be lost. Or it could reach
+ * the owners after its client has repeated and deleted it elsewhere. */
 enum request_next solo_refuse(struct requests *requests, struct request *request)
 {
     const unsigned needed = MAX(MAX(request->w, request->pw), MAX(request->dw, 2U));

@@ -174,7 +174,8 @@ static enum request_next fail(struct requests *requests, struct request *request
                                 : read_owners(request);
     const struct rpc_details details = {.needed = __builtin_popcount(owners) / 2 + 1,
                                         .got = __builtin_popcount(possible & owners),
-                                        .may_apply = true, /* only a relay reports this */
+                                        /* only a relayed write-back reports this detail */
+                                        .may_apply = true,
                                         .retry_after_ms = RETRY_LATER_MS};
     const enum rpc_error error = request->write_back.overloaded ? RPC_OVERLOADED : RPC_UNAVAILABLE;
 

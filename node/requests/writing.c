@@ -450,9 +450,9 @@ void writing_plan_read(struct requests *requests, struct request *request,
     }
 }
 
-/* Whether the key has dropped ids, and the owners that stored a first attempt may all have
- * forgotten it. Silent owners alone are no reason, because a retry must work while they are down.
- */
+/* Whether the key has discarded old request ids, and the owners that stored a first attempt may all
+ * have forgotten it. Silent owners alone are no reason, because a retry must work while they are
+ * down. */
 static bool owners_lost_track(const struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;

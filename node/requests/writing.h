@@ -23,7 +23,8 @@ void writing_plan(struct requests *requests, struct request *request);
 /* Sends request->object to the other nodes. Call it after writing_plan, once this node's copy is
  * changed. */
 enum request_next writing_spread(struct requests *requests, struct request *request);
-/* A quorum has made progress or failed: answers the client if the outcome is now known. */
+/* Answers the client if the outcome is now known. Call it when a quorum has made progress or
+ * failed. */
 enum request_next writing_go_on(struct requests *requests, struct request *request);
 enum request_next writing_wake(struct requests *requests, struct request *request, bool over,
                                bool half);
@@ -60,7 +61,7 @@ void writing_answer_nothing_stored(struct requests *requests, struct request *re
 /* Fails a write that is not stored, because its quorum is out of reach. Returns REQUEST_ENDS. */
 enum request_next writing_refuse(struct requests *requests, struct request *request);
 
-/* solo_writes.c */
+/* solo_writes.c: whether this node alone can make the write's quorum. */
 static inline bool solo_is_enough(const struct request *request)
 {
     return request->w <= 1 && request->pw <= 1 && request->dw <= 1 &&

@@ -65,7 +65,7 @@ static void send_results(struct requests *requests, const struct key_batch *batc
     struct buffer *answer = answer_buffer(requests);
 
     if (unwritten && requests->replica->disk_failed)
-        return; /* the connection was closed, as for every answer that waited for the disk */
+        return; /* clients_close_all has closed the connection */
     rpc_answer_begin(answer, batch->id);
     pack_map(answer, 1);
     pack_entry_array(answer, "results", batch->keys.count);

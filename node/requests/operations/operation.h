@@ -47,7 +47,7 @@ struct operation {
 
     size_t counter;       /* the offset of its request count in struct counters */
     bool judges_expiry;   /* for a write: its result depends on which values have expired */
-    uint64_t no_defaults; /* options that ignore a bucket's defaults */
+    uint64_t no_defaults; /* the options that never take a bucket's default */
     void (*preflist)(const struct cluster *cluster, struct epoch *epoch, struct bytes bucket,
                      struct bytes key, struct key_preflist *ret_preflist);
     /* Optional: returns the request's epoch. The default is the current one. */
@@ -61,8 +61,8 @@ struct operation {
 
     /* --- for forwarding.c --- */
 
-    /* Returns the target that should coordinate the request, or -1. NULL if requests are never
-     * forwarded. */
+    /* Returns the target that should coordinate the request, or -1. This member is NULL if requests
+     * are never forwarded. */
     int (*choose_owner)(const struct requests *requests, const struct request *request);
     enum request_next here; /* the next step if that target is this node */
     enum request_next (*fail_unreachable)(struct requests *requests, struct request *request);
@@ -97,8 +97,9 @@ struct operation {
     uint64_t (*hash_content)(const struct request *request);
     /* Uses the result of a read from a quorum. Returns false after answering with an error. */
     bool (*after_read)(struct requests *requests, struct request *request);
-    /* Changes the object. REQUEST_WRITES: store it. REQUEST_READS: nothing was changed; call again
-     * after a read from a quorum. REQUEST_ENDS: an error was sent. */
+    /* Changes the object. Returns REQUEST_WRITES if it is to be stored, and REQUEST_ENDS after
+     * sending an error. REQUEST_READS means that nothing was changed, and that it must be called
+     * again after a read from a quorum. */
     enum request_next (*apply)(struct requests *requests, struct request *request,
                                struct object_change *change);
     /* Packs the method's own entries of the answer's map, given the changed object. */

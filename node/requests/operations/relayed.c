@@ -120,7 +120,8 @@ static void own_merge_run(void *owner, struct replica_op *op, int outcome,
                                   : merge_and_spread(owner, request, outcome, record));
 }
 
-/* Returns false if it has refused the request. */
+/* Prepares a relayed write or write-back. Returns false after refusing it, if this node is not an
+ * owner. */
 static bool begins_to_store(struct requests *requests, struct request *request)
 {
     if (!preflist_is_own(&request->preflist)) {

@@ -50,8 +50,11 @@ struct region_quorum {
 struct relays {
     bool writes;
     struct region_quorum quorum;
+    /* Bit masks of the regions that may still answer, have met their quorum, were searched
+     * completely, and did not answer in time. */
     unsigned open, met, searched, late;
-    struct relays *of_read; /* in a write-back: the relays of its read, which the answer reports */
+    /* In a write-back, the relays of the preceding read, which the answer reports. */
+    struct relays *of_read;
     struct relay at[REGIONS_MAX];
 };
 
@@ -65,14 +68,15 @@ enum request_next relays_spread(struct requests *requests, struct request *reque
 void relays_ask(struct requests *requests, struct request *request, bool writes, int32_t quorum);
 /* Whether the results of the read show that enough regions have `merged` (write_back.h). */
 bool relays_hold(const struct request *request, struct bytes merged);
-/* Ends the read. Unless enough regions have `merged`, it sends request->object to the others. */
+/* Ends the read's calls to other regions. Unless enough regions have `merged`, it sends
+ * request->object to those that lack it. */
 void relays_write_back(struct requests *requests, struct request *request, struct bytes merged);
 bool relays_agree(const struct request *request); /* whether enough regions have succeeded */
 bool relays_may_agree(const struct request *request);
 uint64_t relays_wake_ms(const struct request *request);
 enum request_next relays_wake(struct requests *requests, struct request *request);
 void relays_expire(struct request *request); /* stops waiting for regions that have not answered */
-/* The first region of the set that has failed; -1: none has. */
+/* Returns the first region in the bit mask `regions` that has failed, or -1. */
 int relays_failed(const struct request *request, unsigned regions);
 /* Answers with the error `stale`, which begins with `what`, and says why that region has failed. */
 void relays_fail_stale(struct requests *requests, struct request *request, const char *what,

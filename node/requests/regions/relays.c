@@ -11,7 +11,8 @@
 #include <stdio.h>
 
 enum {
-    SILENT_MS = 100, /* after this plus two round trips, the region's next owner is asked too */
+    /* A region's next owner is asked too after this time plus two round trips without an answer. */
+    SILENT_MS = 100,
     /* A relay's timeout is shorter by this plus a round trip, so that its own error arrives in
      * time. */
     MARGIN_MS = 100,
@@ -239,8 +240,9 @@ static struct call *call_relay(struct requests *requests, struct request *reques
     return call;
 }
 
-/* Returns the best owner that is not in `asked`, and adds it there; or -1. Queues do not count, so
- * that a key's writes normally take one path, and arrive in their order. */
+/* Returns the best owner that is not in `asked` and adds it there, or returns -1. The length of an
+ * owner's queue is ignored, so that a key's writes normally take one path, and arrive in their
+ * order. */
 static int take_next_owner(const struct requests *requests, const struct key_preflist *preflist,
                            unsigned *asked)
 {

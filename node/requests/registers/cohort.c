@@ -6,7 +6,7 @@
 #include "node/requests/registers/private.h"
 
 enum {
-    /* bounded, because each write searches the ids of those before it. */
+    /* A cohort's size is limited, because each write searches the ids of those before it. */
     COHORT_REQUESTS_MAX = 512,
     COHORT_SHOWN_MAX = 4 << 20, /* the most bytes in the answers to one cohort's gets */
 };

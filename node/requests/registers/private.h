@@ -56,10 +56,11 @@ struct proposer {
     uint64_t no_quorum_ms; /* when turns began to lack a quorum; 0: the last one had one */
     /* Until then, the last successful client is expected to write again. */
     uint64_t busy_until_ms;
-    bool has_led;             /* the last turn ended with an accepted proposal */
-    bool outbid;              /* an owner has promised a higher ballot than the own record shows */
-    struct ballot highest;    /* the highest promise in any reply */
-    struct ballot yielded_to; /* the last ballot of another region that it has let go first */
+    bool has_led;          /* the last turn ended with an accepted proposal */
+    bool outbid;           /* an owner has promised a higher ballot than the own record shows */
+    struct ballot highest; /* the highest promise in any reply */
+    /* The ballot of the last proposer in another region that this one has let go first. */
+    struct ballot yielded_to;
     uint64_t yields_until_ms;
 
     /* The present turn. */
@@ -79,8 +80,9 @@ struct proposer {
     uint64_t predecessor; /* the hash of this node's record before the round; 0: none */
     owner_bits unasked;   /* a read asks these owners only if the others do not suffice */
     struct call *calls[VOTERS_MAX];
-    struct buffer delta;  /* of the proposal; empty: all owners get the whole record */
-    struct buffer whole;  /* the proposal, for an owner that lacks the delta's base */
+    /* The proposal as a delta. If it is empty, all owners get the whole record. */
+    struct buffer delta;
+    struct buffer whole;  /* The whole proposal, for an owner that lacks the delta's base. */
     owner_bits got_delta; /* the owners that were sent only the delta */
     /* The log write that must be synced before this node's vote counts; 0: none. */
     uint64_t own_write;

@@ -333,8 +333,9 @@ static bool holds_ballot(const struct requests *requests, const struct proposer 
            !proposer->outbid;
 }
 
-/* Whether a read round can confirm this node's record. Not if a later ballot was promised: the
- * record may then have come by anti-entropy, and its state may never have been accepted. */
+/* Whether a read round can confirm this node's record. It cannot if a later ballot was promised,
+ * because the record may then have come by anti-entropy, and its state may never have been
+ * accepted. */
 static bool may_read(const struct proposer *proposer, const struct register_record *own, bool found)
 {
     return register_settled(own) && found == (proposer->predecessor != 0);

@@ -54,8 +54,9 @@ struct round {
     bool awaits_holder; /* see round_await_holder */
     bool all_suffice, holder_objects;
     uint64_t holder_run;
-    unsigned last;                /* the owner that has replied last */
-    uint8_t refusals[VOTERS_MAX]; /* by owner: its message_outcome; MESSAGE_ABSENT: no vote */
+    unsigned last; /* the owner that has replied last */
+    /* For each owner, its enum message_outcome. MESSAGE_ABSENT means that it does not vote. */
+    uint8_t refusals[VOTERS_MAX];
 };
 
 void round_init(struct round *round, enum round_kind kind, const struct voters *voters);

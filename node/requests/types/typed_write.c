@@ -136,7 +136,7 @@ static void note_edit(struct requests *requests, const struct editor *editor,
         change->minted = rules->actor;
     if (!editor->minted_counter)
         return;
-    /* Drop unused counter actors from the version vector. This node's has just written, so it
+    /* Drop unused counter actors from the version vector. This node's actor has just written, so it
      * stays. */
     (void)typed_trim(change->object, replica_idle_max(requests->replica));
     requests->env->counters.counter_folds += editor->folds;

@@ -12,7 +12,8 @@ void typed_plan_read(struct requests *requests, struct request *request,
 void typed_after_read(struct request *request);
 /* Merges all that the request has read into the coordinator's copy. */
 void typed_join_read(struct requests *requests, struct request *request, struct object *object);
-uint8_t typed_item_flags(const struct request *request); /* for struct edit_rules */
+/* Returns the version flags for the request's new items (`flags` of struct edit_rules). */
+uint8_t typed_item_flags(const struct request *request);
 /* Ensures that the object has all items that the request's context covers, by reading other owners
  * if necessary. Returns as operation.apply does. */
 enum request_next typed_cover(struct requests *requests, struct request *request,
