@@ -18,11 +18,15 @@ struct disk_watch {
     enum disk_health health;
     uint64_t slow_until_ms;
     struct {
-        uint64_t mean_us;        /* a moving average of capped samples */
-        uint64_t moved_awake_ms; /* when one last finished, or none was under way */
+        uint64_t mean_us; /* a moving average of capped samples */
+        /* When work of this kind last finished or none was under way, on the clock
+         * peers->awake_ms. */
+        uint64_t moved_awake_ms;
     } work[DISK_WORK_KINDS];
 };
 
-struct effects_quoted disk_watch_name(const struct replica *replica); /* the quoted data_dir */
+/* Returns the setting data_dir, quoted for the log. */
+struct effects_quoted disk_watch_name(const struct replica *replica);
 void disk_watch_finished(struct replica *replica, enum disk_work work, uint64_t took_us);
-void disk_watch_judge(struct replica *replica); /* at each tick, and when the store fails */
+/* Updates `health`. Call it at each tick, and when the store fails. */
+void disk_watch_judge(struct replica *replica);

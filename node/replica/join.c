@@ -44,8 +44,9 @@ int replica_write_register(struct replica *replica, const struct store_key *key,
     return replica_write(replica, &stored);
 }
 
-/* A register's read is answered from the index. A Paxos accept needs no disk read either if this
- * owner has the record that the proposal was made from, because the proposal replaces it. */
+/* Whether the request can be served without reading the disk. A read of a register is answered from
+ * the index. A Paxos accept needs no read either if this owner has the record that the proposal was
+ * made from, because the proposal replaces it. */
 bool join_skips_read(const struct replica_op *op, uint64_t predecessor, struct bytes sent)
 {
     struct register_record record;

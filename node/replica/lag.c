@@ -11,7 +11,7 @@ static void note_drop(struct drops *drops, uint64_t at_ms)
     drops->last_ms = MAX(drops->last_ms, at_ms);
 }
 
-/* Regions may have been renumbered, so each takes the time of the oldest write that any may
+/* Regions may have been renumbered, so each gets the time of the oldest write that any region may
  * lack. */
 void lag_start(struct replica *replica)
 {

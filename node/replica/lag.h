@@ -27,9 +27,9 @@ struct lag {
     bool started_behind;      /* the loop started behind, and has not caught up in its region yet */
 };
 
-/* A write made at `written_ms` has not reached this member's region. */
+/* Notes that a write made at `written_ms` has not reached this member's region. */
 void lag_drop(struct replica *replica, uint64_t member_id, uint64_t written_ms);
-/* This loop has got writes of unknown age that the other regions may lack. */
+/* Notes that this loop has got writes of unknown age, which the other regions may lack. */
 void lag_inherit(struct replica *replica);
 /* This fallback has coordinated a write, so its hints may hold writes that other regions lack. */
 void lag_note_unrelayed_hint(struct replica *replica);
@@ -39,4 +39,5 @@ void lag_compared(struct replica *replica, struct peer *peer, uint64_t asked_ms,
                   const struct message *reply);
 /* The age of this loop's oldest write that the region may lack. */
 uint64_t replica_region_lag_ms(const struct replica *replica, unsigned region);
-bool lag_is_known(const struct replica *replica, unsigned region); /* false: it may be longer */
+/* Returns false if the lag may be longer than replica_region_lag_ms says. */
+bool lag_is_known(const struct replica *replica, unsigned region);

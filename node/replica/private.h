@@ -5,7 +5,7 @@
 
 #include "node/replica/replica.h"
 
-/* replica.c: shares out the memory that the keys leave free */
+/* replica.c: divides the memory that the keys leave free among the buffers and the request ids. */
 void replica_limit_memory(struct replica *replica);
 
 /* Whether the store has failed, and some acknowledged writes exist only in memory. */
@@ -18,7 +18,7 @@ static inline bool replica_writes_at_risk(const struct replica *replica)
 struct reply_link {
     uint64_t unsent; /* bytes of large records that were read for it and are not sent yet */
     struct replica_list waiting; /* reads of large records that it has no room for */
-    uint64_t handoff_period;     /* for handoff_grant */
+    uint64_t handoff_period;     /* handoff_grant's state for this link */
 };
 
 /* records.c */
@@ -28,9 +28,11 @@ struct replica_op *replica_list_take(struct replica_list *list); /* removes the 
 void replica_list_move(struct replica_list *to, struct replica_list *from);
 void replica_read_done(struct replica *replica, const struct store_result *result);
 
-/* large_replies.c. NULL: the link is gone, or leads to a local loop. */
+/* large_replies.c: finds or creates the state for a link. Returns NULL if the link is gone, or
+ * leads to another loop of this node. */
 struct reply_link *reply_link_of(struct replica *replica, uint64_t id);
-/* True: the operation now waits until its link has room for a large record. */
+/* Queues a read of a large record if its link has no room for the reply, and returns whether it has
+ * done so. */
 bool replica_waits_for_link(struct replica *replica, struct replica_op *op);
 void replica_count_unsent(struct replica *replica, struct replica_op *op, uint64_t size);
 
@@ -40,7 +42,7 @@ void serve_free_ops(struct replica_op *op);
 /* A Paxos proposer's request for a register. */
 struct join_request {
     uint64_t predecessor;
-    struct bytes record; /* or a delta; empty for a read */
+    struct bytes record; /* the proposer's record or a delta of it; empty for a read */
 };
 
 /* join.c. join_skips_read says whether the index alone can answer the request. join_serve fills in
@@ -61,9 +63,9 @@ void markers_put_nameless(struct replica *replica, uint64_t position);
  * have lost data too. */
 void markers_check_partitions(struct replica *replica);
 
-/* mint.c: returns a bit mask of which of `mint` and the two actors derived from it (twin_of) are in
- * the version vector. If one drops out, the record needs a new actor, or that counter would begin
- * at 1 again. */
+/* mint.c: returns a bit each for `mint` and its two derived actors (twin_of), which is set if that
+ * actor is in the version vector. If one of them drops out, the record needs a new actor, or that
+ * counter would begin at 1 again. */
 unsigned replica_minters(const struct object *object, struct actor mint);
 
 /* damaged_names.c */
@@ -71,12 +73,12 @@ void damaged_names_tick(struct replica *replica);
 void damaged_names_fini(struct damaged_names *names);
 
 /* sorted.c */
-void sorted_opened(struct replica *replica); /* the store has opened */
+void sorted_opened(struct replica *replica); /* Call it when the store has opened. */
 void sorted_tick(struct replica *replica);
 void sorted_make_room(struct replica *replica);
 /* Appends the indexes that are in use, for store/state and for peers. */
 void sorted_list(const struct replica *replica, struct buffer *list);
-/* Adds the indexes of a list from sorted_list. `awaited`: the node is not ready until they are
+/* Adds the indexes of a list from sorted_list. With `awaited`, the node is not ready until they are
  * built. */
 void sorted_adopt(struct replica *replica, struct bytes list, bool awaited);
 void sorted_save(struct replica *replica, struct buffer *saved);
@@ -86,7 +88,8 @@ void sorted_fini(struct replica *replica);
 /* sorted_build.c */
 void sorted_step(struct replica *replica);
 void sorted_begin_pass(struct replica *replica, struct sorted_index *index);
-/* A damage marker without a name was stored. It may stand for a key of any bucket. */
+/* Marks the partition as incomplete in all indexes, because a damage marker without a name was
+ * stored there. That marker may stand for a key of any bucket. */
 void sorted_note_nameless(struct replica *replica, unsigned partition);
 bool sorted_is_idle(const struct replica *replica, const struct sorted_index *index);
 /* Detaches the index from the reads that are under way. */
@@ -97,7 +100,8 @@ void horizon_enter_epoch(struct replica *replica);
 void horizon_forget(struct replica *replica);
 void horizon_tick(struct replica *replica);
 
-/* lag.c: after a start or a change of owners, any region may lack writes. */
+/* lag.c: notes that every other region may lack writes. Call it after a start or a change of
+ * owners. */
 void lag_start(struct replica *replica);
 
 /* trust.c */

@@ -23,15 +23,16 @@ struct replica_op {
     /* Optional. If it returns true, `item_hash` is enough, and `run` is called at once with
      * REPLICA_UNREAD. */
     bool (*skips_read)(void *owner, struct replica_op *op);
-    uint64_t item_hash; /* set for skips_read */
-    void *owner;        /* the module that began it */
+    uint64_t item_hash; /* the record's hash from the index, set before skips_read is called */
+    void *owner;        /* the module that began the operation */
     uint64_t tag;
     uint64_t link;           /* for a peer's read: the link of the reply */
     uint64_t deadline_ms;    /* for a peer's read: when the peer stops waiting, or 0 */
     uint64_t large;          /* the bytes that it adds to the link's `unsent` */
     struct replica_op *next; /* the next operation that waits for the same key */
-    struct replica_op
-        *last; /* in the holder of the key's lock: the last waiter, or itself. NULL in a waiter. */
+    /* The operation that holds the key's lock points here to the last waiter, or to itself if
+     * there is none. In a waiter it is NULL. */
+    struct replica_op *last;
     struct replica_op *behind; /* the next in a struct replica_list */
 };
 
@@ -69,6 +70,6 @@ bool replica_locked(const struct replica *replica, const struct store_key *key);
 /* The last exclusive operation of this position that has not run yet, or NULL. */
 struct replica_op *replica_last_in_line(const struct replica *replica, const struct store_key *key);
 void replica_turn_begin(struct replica *replica);
-/* Starts the operations that were begun. Without `all`, it waits until enough have gathered to
- * prefetch them together. */
+/* Starts the operations that were begun. Unless `all` is set, it waits until enough have gathered
+ * to prefetch them together. */
 void replica_start(struct replica *replica, bool all);

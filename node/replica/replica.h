@@ -43,14 +43,16 @@ struct replica {
     bool disk_mended;  /* the failed store has saved all its writes, so a restart loses nothing */
     bool disk_stalled; /* a write found no space, so no answer may wait for the disk */
     uint64_t doubted_write;           /* a sync has failed for the writes up to this one */
-    uint64_t free_bytes, total_bytes; /* of the disk; 0: not known */
+    uint64_t free_bytes, total_bytes; /* the disk's space, or 0 if it is not known */
     enum store_space_limit logged_space_limit;
-    bool no_copies, no_repair; /* the disk last had no room for copies, or for repair */
-    bool holds_copies; /* no partitions are copied here, while an old store uses the memory */
+    /* At the last check, the disk had no room for hints and new partitions, or none for repair. */
+    bool no_copies, no_repair;
+    /* No partitions may be copied to this loop, because an old store still uses the memory. */
+    bool holds_copies;
 
     /* records.c */
     struct map locks; /* the operation that holds each key's lock, by position and space */
-    struct replica_list starting; /* begun, and not looked up yet */
+    struct replica_list starting; /* operations that have begun, but are not looked up yet */
     struct replica_list large;    /* reads of large records, put off to the next turn */
     struct replica_list crowded;  /* writes that wait until a sync has freed memory */
     struct map reads;             /* the operations that wait for the disk, by tag */
@@ -59,11 +61,13 @@ struct replica {
 
     /* kinds/, retries/news.c, mint.c */
     struct recent *recent;
-    struct buffer news; /* the request ids that the present write brings, as struct recent_put */
+    struct buffer news;            /* the request ids of the present write, as struct recent_put */
     struct object local, incoming; /* a decoded record, and the peer's object to merge into it */
+    /* The `run` of the actors that this loop creates. It is random, and new at each start. */
     uint64_t run;
-    struct buffer solo_runs; /* the runs begun while cut off (proto/model/solo.h) */
-    uint32_t next_e;         /* the number of the last actor that this run has created */
+    /* The runs that began while this node was cut off from all members (proto/model/solo.h). */
+    struct buffer solo_runs;
+    uint32_t next_e; /* the number of the last actor that this run has created */
     uint64_t register_writes[REGISTER_WRITE_SLOTS]; /* the last write to a register, by position */
     /* The last epoch in which a write left metadata for a later epoch to remove; see
      * replica_note_unfolded. */
@@ -74,8 +78,9 @@ struct replica {
     /* serve.c, large_replies.c, hint_intake.c */
     struct replica_op *free_op; /* unused operations, chained by `next` */
     unsigned free_op_count;
-    unsigned late_ops;      /* operations under way that began in the previous epoch */
-    uint64_t peer_requests; /* since the start, without background work */
+    unsigned late_ops; /* operations under way that began in the previous epoch */
+    /* How many requests peers have sent since the start, without background work. */
+    uint64_t peer_requests;
     struct map reply_links; /* struct reply_link, by link */
     uint64_t unsent;        /* the unsent bytes of large replies, on all links */
     struct handoff_receiver hint_receiver;
@@ -120,26 +125,29 @@ void hint_intake_count(struct replica *replica, enum message_outcome outcome);
 /* Whether this fallback has no memory to spare for a hint that no quorum needs. */
 bool hint_intake_declines(const struct replica *replica, const struct store_key *key);
 
-/* For peers' requests that node/requests serves. The first function counts them. The others bracket
- * a *late* one, which began in the previous epoch. Handover and purging wait for all late ones. */
+/* These are for peers' requests that node/requests serves. The first function counts such a
+ * request. Call the other two at the beginning and the end of a *late* one, which began in the
+ * previous epoch. Handover and purging wait for all late requests. */
 void replica_count_peer_request(struct replica *replica);
 void replica_begin_late_op(struct replica *replica);
 void replica_end_late_op(struct replica *replica);
 
 /* --- limits --- */
 
-/* While the index of an old store takes memory, no partitions are copied here. */
+/* These stop and resume the copying of partitions to this loop. It must stop while the index of an
+ * old store takes memory. */
 void replica_hold_copies(struct replica *replica);
 void replica_stop_holding_copies(struct replica *replica);
 
-/* What stays in memory for the keys: the store's index, the hints, and the sorted indexes. */
+/* Returns the memory that the keys take: the store's index, the hints, and the sorted indexes. */
 static inline uint64_t replica_key_memory(const struct replica *replica)
 {
     return (replica->store ? store_key_memory(replica->store) : 0) +
            sorted_memory(&replica->sorted);
 }
 
-uint64_t replica_memory(const struct replica *replica); /* approximate: index, ids and buffers */
+/* Estimates the loop's whole memory: the index, the request ids and the buffers. */
+uint64_t replica_memory(const struct replica *replica);
 
 static inline unsigned replica_idle_max(const struct replica *replica)
 {
@@ -162,5 +170,5 @@ void replica_tick(struct replica *replica);
 bool replica_idle(const struct replica *replica);
 /* Whether the keys have used up their share of memory_max, so that new ones are refused. */
 bool replica_memory_is_full(const struct replica *replica);
-void replica_take_settings(struct replica *replica); /* after a reload */
+void replica_take_settings(struct replica *replica); /* Call it after a reload. */
 void replica_fini(struct replica *replica);

@@ -13,7 +13,8 @@ enum {
 /* A request of a peer, while it is under way. */
 struct peer_op {
     struct replica_op op;
-    struct epoch *epoch; /* referenced, so that the next epoch is not announced before this ends */
+    /* The operation holds a reference, so that the next epoch is not announced before it ends. */
+    struct epoch *epoch;
     bool late, partial;
     uint64_t link, id;
     uint32_t flags;

@@ -10,19 +10,20 @@
 struct replica;
 
 struct store_files {
-    uint32_t features;           /* the features that store/FORMAT names */
-    bool has_state;              /* the store is not new */
-    bool has_served;             /* store/state has the layout */
-    bool recovered;              /* the store has caught up once */
-    bool lost_history;           /* the store has lost records that peers may have */
-    bool machine_crashed;        /* the boot id changed without a clean stop */
-    bool crash_unnoted;          /* the log does not record that crash yet (store_options) */
-    bool log_noted;              /* store/state names a segment of this run */
-    uint64_t note_ms;            /* when a failed store next tries to save store/state */
-    uint64_t stored_incarnation; /* this and `log_end` are from store/state at the start */
+    uint32_t features;    /* the features that store/FORMAT names */
+    bool has_state;       /* the store is not new */
+    bool has_served;      /* the node has served, so store/state has the layout */
+    bool recovered;       /* the store has caught up once */
+    bool lost_history;    /* the store has lost records that peers may have */
+    bool machine_crashed; /* the boot id changed without a clean stop */
+    bool crash_unnoted;   /* the log does not record that crash yet (store_options) */
+    bool log_noted;       /* store/state names a segment of this run */
+    uint64_t note_ms;     /* when a failed store next tries to save store/state */
+    /* This field and the next three are as store/state had them at the start. */
+    uint64_t stored_incarnation;
     struct store_log_end log_end;
-    struct store_scrub_place scrub;             /* likewise */
-    uint64_t stored_epoch;                      /* in store/state at the start */
+    struct store_scrub_place scrub;
+    uint64_t stored_epoch;
     uint64_t purged_below, outdated_below;      /* as in struct store_options */
     struct buffer withheld_runs, member_stores; /* as in struct state_file */
 };

@@ -26,7 +26,7 @@ void subscriptions_add(struct replica *replica, uint64_t link, const struct mess
 void subscriptions_follow(struct replica *replica, uint64_t link, uint64_t topic);
 void subscriptions_note_write(struct replica *replica, const struct store_key *key);
 void subscriptions_notify(struct replica *replica); /* sends the notices for this turn's writes */
-/* Another owner has written: tells the local loops. */
+/* Passes another owner's notice of a write on to the subscribed loops of this node. */
 void subscriptions_relay(struct replica *replica, uint64_t position);
 void subscriptions_tick(struct replica *replica);
 void subscriptions_fini(struct replica *replica);

@@ -28,9 +28,9 @@ MUST_CHECK int replica_reclaim(struct replica *replica, const struct store_recor
                                uint64_t wall_ms);
 /* Call it before a typed object is written: store/FORMAT must name the feature first. */
 void replica_note_typed(struct replica *replica, const struct object *object);
-/* Each notes that a write left metadata that only a later epoch can remove, so that node/epochs.c
- * asks for one. `unfolded`: a counter has too many subtotals. `unshed`: a key still holds a removed
- * counter. `crowded`: it holds many. */
+/* Each of these notes that a write has left metadata that only a later epoch can remove, so that
+ * node/epochs.c asks for one. "Unfolded" means that a counter has too many subtotals. "Unshed"
+ * means that a key still holds a removed counter, and "crowded" that it holds many. */
 void replica_note_unfolded(struct replica *replica, uint64_t epoch);
 void replica_note_unshed(struct replica *replica, uint64_t epoch);
 void replica_note_crowded(struct replica *replica, uint64_t epoch);
@@ -44,8 +44,8 @@ struct replica_merge {
     bool changed;        /* set if the record was written */
 };
 
-/* Whether the disk has room for an object that anti-entropy, handover or a hint brings. `found`: as
- * for replica_merge. */
+/* Whether the disk has room for an object that anti-entropy, handover or a hint brings. `found` is
+ * the stored record, or NULL. */
 bool replica_may_fetch(const struct replica *replica, const struct replica_merge *merge,
                        const struct store_record *found);
 /* An object from another node. The fields are those of a MESSAGE_APPLY. */
@@ -69,7 +69,8 @@ bool replica_may_replace(struct replica *replica, struct bytes successor);
 MUST_CHECK int replica_merge(struct replica *replica, struct replica_merge *merge,
                              const struct store_record *found);
 
-bool replica_makes_room(const struct object *object); /* true if it has no live value */
+/* Whether the object has no live value. Writing such an object frees space. */
+bool replica_makes_room(const struct object *object);
 /* Whether memory_max forbids this object. Tombstones and keys that exist are always let in. */
 bool replica_no_room(const struct replica *replica, const struct store_key *key,
                      const struct object *object);
@@ -82,9 +83,9 @@ struct actor replica_actor_for(struct replica *replica, const struct store_recor
 void replica_check_evidence(struct replica *replica, const struct store_record *record,
                             const struct object *local, const struct version_vector *incoming);
 
-/* Call it before a write that this node may acknowledge alone. True: the loop has no link to any
- * member, so its writes are now marked as *solo*. It can hand those back if it is removed meanwhile
- * (proto/model/solo.h). */
+/* Call it before a write that this node may acknowledge alone. Returns true if the loop has no link
+ * to any member. Its writes are then marked as *solo*, so that it can hand them to the owners if it
+ * is removed meanwhile (proto/model/solo.h). */
 bool replica_go_solo(struct replica *replica);
 
 /* Unmarks the solo writes. Call it before another member can get a record: the others may then

@@ -41,7 +41,7 @@ static void drop_repaired(struct replica *replica)
         if (store_is_damaged(replica->store, &name.item))
             continue;
         names->at[i] = names->at[--names->count];
-        names->at[names->count] = name; /* its buffer is reused */
+        names->at[names->count] = name; /* keep its buffer for the next name */
     }
 }
 

@@ -3,7 +3,8 @@
 
 enum {
     GIVE_UP_MS = 10000, /* all members remove their damage markers within this time */
-    LATELY_MS = 10000,  /* a peer that recovered together with this loop asks this soon */
+    /* A peer that has recovered together with this loop asks for its keys within this time. */
+    LATELY_MS = 10000,
     ERASED_TOGETHER = 256,
 };
 

@@ -11,7 +11,7 @@
 /* A record that cannot be read, and that a read of the other owners should replace. */
 struct damaged_key {
     struct buffer names; /* bucket, then key */
-    size_t bucket_size;  /* 0: no key is reported */
+    size_t bucket_size;  /* the size of the bucket in `names`; 0: no key is reported */
     uint64_t hint_for;   /* the owner for which the record is a hint, or 0 */
 };
 
@@ -22,7 +22,7 @@ struct damaged_names {
     struct damaged_name {
         struct merkle_item item;
         struct buffer names; /* bucket, then key; empty if the damage has destroyed them */
-        size_t bucket_size;  /* 0 for a register */
+        size_t bucket_size;  /* the size of the bucket in `names`; 0 for a register */
     } at[DAMAGED_NAMES_MAX];
     unsigned count;
     uint64_t position, resume_ms; /* where and when the search goes on */
@@ -65,12 +65,13 @@ struct bytes replica_answer_old_marker(const struct replica *replica, const stru
 /* Stores a fetched record if it is a marker without a name. False: it is something else. */
 bool replica_take_nameless_marker(struct replica *replica, const struct exchange_record *record);
 /* Whether this loop may lack the same keys that the peer `asker` has lost. That is so while this
- * loop is catching up, or has just caught up at the same time as that peer. */
+ * loop is catching up, or if it has just caught up at the same time as that peer. */
 bool replica_may_share_loss(const struct replica *replica, uint64_t asker);
 void replica_note_recovering_peer(struct replica *replica, uint64_t id);
 /* Removes all own damaged records and markers, so that their keys count as absent. */
 void replica_give_up_damaged(struct replica *replica);
 void replica_report_damaged(struct replica *replica, const struct store_key *key,
                             uint64_t hint_for);
-/* Takes the reported key. Its names are borrowed. */
+/* Returns the key that replica_report_damaged has noted, and clears the report. The names still
+ * belong to the replica. */
 struct damaged_key replica_take_damaged(struct replica *replica);

@@ -11,7 +11,7 @@ enum {
 
 struct followed_bucket {
     uint64_t id, floor;
-    bool asked; /* in this run */
+    bool asked; /* a follower has asked for the bucket in this run */
 };
 
 /* The high bit keeps the run from being 0, which means that there is no bookmark. */

@@ -17,8 +17,9 @@ enum { FORMER_RUNS_MAX = 16 };
 struct bookmark {
     uint64_t run;  /* Identifies the owner's start that made it. 0: there is no bookmark. */
     uint64_t next; /* The records below this sequence number have been reported. */
-    /* While the follower rereads the partition after a reset: it needs no more tombstones below
-     * this sequence number, so they may be purged. It is 0 once `next` has reached it. */
+    /* Is set while the follower rereads the partition after a reset. The follower needs no
+     * tombstones below this sequence number, so they may be purged. It is 0 once `next` has reached
+     * it. */
     uint64_t reset;
 };
 
@@ -27,8 +28,9 @@ struct bookmark {
 struct bookmarks {
     uint64_t *partition_floors;
     uint64_t bucket_floors[STORE_TAGS]; /* By shared tag. Entry 0 applies to all buckets. */
-    /* A followed bucket has a floor of its own instead, which the purges of other buckets leave
-     * alone. A purged entry that had only a shared tag raises `unknown_floors`, which count too. */
+    /* A followed bucket has a floor of its own in `followed`, which purges in other buckets do not
+     * raise. If only the shared tag of a purged record is known, the purge raises `unknown_floors`,
+     * which apply to followed buckets too. */
     struct map followed; /* struct followed_bucket, by its id */
     uint64_t unknown_floors[STORE_TAGS];
     /* This node's earlier runs since its last crash, latest first, with their last sequence
@@ -46,17 +48,20 @@ enum reset_cause bookmarks_why_void(const struct replica *replica, struct bookma
 
 /* A follower has asked for the bucket, so its expiries must be reported. */
 void bookmarks_note_follower(struct replica *replica, uint64_t bucket_id);
-/* The same for a bucket with `keep_deletes`, which gets its own floor however many are followed. */
+/* Like bookmarks_note_follower, for a bucket with `keep_deletes`. It gets a floor of its own,
+ * however many buckets are followed. */
 void bookmarks_note_kept(struct replica *replica, uint64_t bucket_id);
-/* Call it before the records are erased. */
+/* Voids the bookmarks that the erasure of these records makes invalid. Call it before they are
+ * erased. */
 void bookmarks_note_erased(struct replica *replica, const struct merkle_item *items,
                            unsigned count);
 void bookmarks_void(struct replica *replica, unsigned partition);
 void bookmarks_void_all(struct replica *replica);
-/* Call it when the owners have changed. */
+/* Voids the bookmarks of the partitions that this loop does not own. Call it when the owners have
+ * changed. */
 void bookmarks_void_unowned(struct replica *replica);
 
-/* For store/state. Only a clean stop saves the bookmarks. */
+/* These encode and decode the bookmarks for store/state. Only a clean stop saves them. */
 void bookmarks_save(const struct replica *replica, struct buffer *saved);
 void bookmarks_load(struct replica *replica, struct bytes saved);
 void bookmarks_store_opened(struct replica *replica, bool is_whole);

@@ -36,7 +36,8 @@ static void add_moment(struct buffer *moments, uint64_t wall_ms, uint64_t sequen
     assert(time_at(moments, size - MOMENT_SIZE) == wall_ms); /* Thinning keeps the newest. */
 }
 
-/* Every record younger than `age_ms` has at least the returned sequence number. */
+/* Returns a sequence number such that every record younger than `age_ms` has at least that
+ * number. */
 static uint64_t first_younger(const struct buffer *moments, uint64_t wall_ms, uint64_t age_ms)
 {
     uint64_t sequence = 0;

@@ -12,11 +12,13 @@ struct replica;
 struct kept_deletes {
     struct buffer moments; /* Pairs of u64, oldest first: a Unix time, and the next sequence. */
     uint64_t next_ms;
+    /* Until this epoch, the setting is suspended because another owner lacks room. */
     uint64_t crowding_until_epoch;
     bool gives_way; /* The setting is suspended, because a purge is needed. */
 };
 
-/* Tells the store what to keep. `compacts`: `shoal compact` waits for a purge. */
+/* Tells the store which tombstones to keep. `compacts` says that `shoal compact` waits for a purge,
+ * which suspends the setting. */
 void kept_deletes_tick(struct replica *replica, bool compacts);
 /* Call it when another owner has no room for this loop's tombstones. It suspends `keep_deletes` for
  * a while. */

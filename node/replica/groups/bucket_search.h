@@ -19,4 +19,5 @@ struct bucket_search {
 };
 
 void bucket_search_tick(struct replica *replica);
-enum bucket_verdict bucket_search_verdict(const struct replica *replica); /* in the present epoch */
+/* Returns the result of the present epoch's search. */
+enum bucket_verdict bucket_search_verdict(const struct replica *replica);

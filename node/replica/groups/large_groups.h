@@ -38,5 +38,5 @@ const struct large_group *large_group_of(const struct replica *replica, struct b
                                          struct bytes key);
 /* How full the group is, as a percentage of the nearer limit. */
 unsigned large_group_percent(const struct replica *replica, const struct large_group *group);
-/* How full the fullest of those groups is, or 0 if there is none. */
+/* Returns large_group_percent of the fullest large group, or 0 if there is none. */
 unsigned large_groups_fill_percent(const struct replica *replica);

@@ -18,7 +18,7 @@ MUST_CHECK int plain_keys_strip(struct replica *replica, const struct store_reco
 MUST_CHECK int plain_keys_reclaim(struct replica *replica, const struct store_record *found,
                                   uint64_t wall_ms);
 
-/* data_types.c: further steps for an object that is `typed`. */
+/* data_types.c: the additional steps of a merge for a counter, set or map. */
 bool data_types_may_replace(struct replica *replica, const struct object *object);
 bool data_types_trim(struct replica *replica, struct object *merged, struct store_record *record);
 

@@ -38,7 +38,8 @@ int register_records_merge(struct replica *replica, struct replica_merge *merge,
     if (register_has_value(&joined) && replica_no_room_for_register(replica, merge->key) &&
         !headroom_may_overdraw(replica, merge->key))
         return REPLICA_E_MEMORY;
-    if (is_marker || register_join(&incoming, &joined)) { /* else the peer's bytes are reused */
+    /* Encode the result only if it differs from what the peer has sent. */
+    if (is_marker || register_join(&incoming, &joined)) {
         buffer_clear(&replica->env->scratch);
         register_encode(&joined, &replica->env->scratch);
         encoded = buffer_bytes(&replica->env->scratch);

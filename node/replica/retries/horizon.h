@@ -13,8 +13,9 @@ struct replica;
 struct horizon {
     uint64_t epoch; /* all records from before this epoch have reached this loop; 0: unknown */
     uint64_t next;  /* the horizon once the running comparison ends; 0: none runs */
-    /* `common` is a horizon of all members, and so old that every valid backup has its records too.
-     * Whatever a member wrote before it had them has reached this loop. 0: unknown. */
+    /* `common` is a horizon that all members have reached, and it is so old that every valid backup
+     * has its records too. Everything that a member wrote before it had those records has reached
+     * this loop. It is 0 if unknown. `next_common` replaces it when the running comparison ends. */
     uint64_t common, next_common;
     bool syncs; /* the comparison is done, and waits until `write` is synced */
     uint64_t write;

@@ -18,7 +18,7 @@ struct __attribute__((packed)) slot {
 
 /* Open addressing: an id's hash selects its slot, or the next free one. */
 struct table {
-    uint64_t last_ms; /* when it took its last id */
+    uint64_t last_ms; /* when the last id was added */
     uint32_t count;
     struct slot slots[SLOTS];
 };
@@ -27,7 +27,7 @@ struct table {
  * inserts go to one table. Only a retry searches them all. */
 struct recent {
     uint8_t key[HASH_KEY_SIZE];
-    uint64_t lost_ms; /* when the last dropped table took its last id */
+    uint64_t lost_ms; /* `last_ms` of the table that was dropped last */
     unsigned count, count_max, newest_count;
     struct slot newest[NEWEST_MAX];          /* counted in tables[0], but not inserted yet */
     struct table *tables[RECENT_TABLES_MAX]; /* newest first; tables[0] is being filled */

@@ -28,15 +28,16 @@ struct recent_put recent_put_of(const struct version *version);
 
 struct recent *recent_new(const uint8_t key[static HASH_KEY_SIZE]); /* the key must be secret */
 void recent_free(struct recent *recent);
-uint64_t recent_memory(const struct recent *recent); /* bytes */
+uint64_t recent_memory(const struct recent *recent); /* in bytes */
 /* Beyond this many bytes the set forgets its oldest ids early, which recent_forgot reports. */
 void recent_limit_memory(struct recent *recent, uint64_t bytes);
 void recent_add(struct recent *recent, uint64_t position, const struct recent_put *put,
                 uint64_t now_ms);
-/* The record at this position was lost. Its ids no longer count, nor do new ones for a while. At
- * worst a retry is applied again. */
+/* Notes that the record at this position was lost. Its ids no longer count, nor do new ones for a
+ * while. At worst a retry is applied again. */
 void recent_forget(struct recent *recent, uint64_t position, uint64_t now_ms);
-bool recent_lost_record(const struct recent *recent, uint64_t position); /* see recent_forget */
+/* Whether recent_forget has recently been called for this position. */
+bool recent_lost_record(const struct recent *recent, uint64_t position);
 /* Forgets the ids of a record that was handed over with its partition. Otherwise, if the key
  * returned, a value that had not arrived yet would look replaced. */
 void recent_hand_over(struct recent *recent, uint64_t position);

@@ -90,7 +90,7 @@ static unsigned find_oldest(const struct sorted_indexes *sorted, bool with_keys,
 
 struct holding {
     uint64_t amount;
-    unsigned oldest; /* the number of its least recently used index */
+    unsigned oldest; /* the tenant's least recently used index */
 };
 
 /* Chooses the non-empty index to drop next. An idle one goes first, and the result is then 0.

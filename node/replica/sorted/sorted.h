@@ -28,13 +28,14 @@ enum sorted_state { SORTED_BUILDING, SORTED_READY, SORTED_TOO_LARGE };
 struct sorted_index {
     struct sorted_set set;
     enum sorted_state state;
-    bool configured;                      /* the bucket's settings ask for it */
-    bool awaited;                         /* the node is not ready until this index is built */
-    bool listed;                          /* store/state lists it */
-    uint64_t used_wall_ms, saved_wall_ms; /* its last scan, and that time as saved in store/state */
-    uint64_t tenant;                      /* equal for the buckets of one token; 0: not known yet */
-    uint64_t needed_bytes;                /* with SORTED_TOO_LARGE: its estimated size */
-    uint64_t retry_ms, pause_ms;          /* when to try building again (or 0), and the backoff */
+    bool configured; /* the bucket's settings ask for it */
+    bool awaited;    /* the node is not ready until this index is built */
+    bool listed;     /* store/state lists it */
+    /* The time of the index's last scan, and that time as it is saved in store/state. */
+    uint64_t used_wall_ms, saved_wall_ms;
+    uint64_t tenant;             /* equal for the buckets of one token; 0: not known yet */
+    uint64_t needed_bytes;       /* with SORTED_TOO_LARGE: its estimated size */
+    uint64_t retry_ms, pause_ms; /* when to try building again (or 0), and the backoff */
 
     /* A *pass* is under way: it reads the keys of the partitions that are not `complete`. */
     bool in_pass;
@@ -75,7 +76,7 @@ static inline uint64_t sorted_memory(const struct sorted_indexes *sorted)
     return sorted->sets.bytes + sorted->fixed_bytes;
 }
 
-/* The part of the memory for keys that the indexes leave free for new keys. */
+/* The indexes leave 1/SORTED_RESERVE_PART of the keys' memory free for new keys. */
 enum { SORTED_RESERVE_PART = 16 };
 
 /* Finds the buckets that clients want to scan, but whose indexes do not fit. */
@@ -103,7 +104,7 @@ static inline uint64_t sorted_wake_ms(const struct sorted_indexes *sorted)
     return sorted->busy && !sorted->portion && !sorted->sets.reading ? sorted->step_ms : UINT64_MAX;
 }
 
-/* sorted_peers.c: the message `indexes`. */
+/* sorted_peers.c: these ask peers which indexes they have, and answer that question. */
 void sorted_ask_peers(struct replica *replica);
 void sorted_serve_peer(struct replica *replica, uint64_t link, const struct message *request);
 void sorted_peer_answered(struct replica *replica, const struct arrival *end);

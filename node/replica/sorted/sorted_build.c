@@ -25,7 +25,7 @@ enum {
 };
 
 struct sorted_portion {
-    struct sorted_index *index; /* NULL: it was dropped */
+    struct sorted_index *index; /* NULL if the index was dropped meanwhile */
     uint64_t last;              /* the last position that it covers */
     unsigned waiting;
     struct replica_op reads[];

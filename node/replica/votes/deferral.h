@@ -15,7 +15,7 @@
 struct replica;
 
 void deferral_tick(struct replica *replica);
-/* Whether all that this loop has still to fetch can wait until after the move. */
+/* Whether all partitions that this loop still has to fetch can wait until after the move. */
 bool deferral_ends_copy(const struct replica *replica);
 /* Whether the loop has no room, and must fetch something that cannot wait
  * (node/control/stuck_move.c). */

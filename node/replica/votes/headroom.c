@@ -11,7 +11,9 @@ enum {
     NEAR_PART = 4,        /* a limit is near when less than 1/4 of the memory or disk is left */
     CLOGGED_MS = 2000,    /* how long compaction gets to make room, after purge_delay */
     PURGE_KEYS_MIN = 100, /* fewer tombstones free too little to be worth an epoch */
-    TOLD_MS = 30000,      /* longer than the pause between two comparisons with one partner */
+    /* How long headroom_has_held_back stays true. It is longer than the pause between two
+     * comparisons with one partner. */
+    TOLD_MS = 30000,
 };
 
 static uint64_t fetch_limit(const struct replica *replica)

@@ -10,13 +10,16 @@
 
 /* The last part of the keys' memory, which anti-entropy leaves to clients. */
 struct headroom {
-    uint64_t taken;   /* keys that anti-entropy has stored in the headroom in this epoch */
-    uint64_t held_ms; /* when it last held a record back; 0: there has been room since */
+    uint64_t taken; /* keys that anti-entropy has stored in the headroom in this epoch */
+    /* When a fetched record was last refused for lack of memory, or 0 if there has been room
+     * since. */
+    uint64_t held_ms;
     uint64_t full_ms; /* when the disk last had no room for a key that this loop lacks; 0: never */
     uint64_t clogged_ms; /* since when tombstones have left no room for a move, or 0 */
 };
 
-/* Whether a fetched record must not be stored now. */
+/* Whether a record that anti-entropy has fetched must be skipped for now, to leave memory for
+ * clients. */
 bool headroom_holds_back(struct replica *replica, const struct replica_merge *merge);
 void headroom_note_full_disk(struct replica *replica); /* a fetched key did not fit on the disk */
 /* Whether a fetched record was lately refused for lack of memory or disk. */

@@ -23,7 +23,8 @@ enum distrust {
 };
 
 struct trust {
-    enum distrust distrust;  /* never DISTRUST_LOST: `catching_up` says that */
+    /* It is never DISTRUST_LOST, because votes.catching_up records that case. */
+    enum distrust distrust;
     uint64_t starts;         /* the count of starts, as in store/state */
     bool objected;           /* a member knew a later start than this one */
     uint64_t first_sequence; /* records below it are from before this run */

@@ -52,7 +52,8 @@ void votes_check(struct replica *replica)
                    why);
 }
 
-/* Hints belong to none of this loop's partitions, so they count only when all partitions vote. */
+/* A hint belongs to none of this loop's partitions, so an answer from a hint counts only when all
+ * partitions vote. */
 bool replica_votes(const struct replica *replica, const struct store_key *key)
 {
     return !replica->votes.catching_up || (replica->votes.repair && key->space == STORE_OWN &&

@@ -13,8 +13,10 @@ struct replica;
 
 struct votes {
     struct repair *repair; /* NULL until the node serves; anti_entropy.c carries out its effects */
-    uint8_t *good_copies;  /* counts by partition, for `repair`; from background/repair_status.c */
-    bool catching_up;      /* some partition does not vote */
+    /* For each partition, how many good copies the cluster has. background/repair_status.c counts
+     * them, and `repair` reads them. */
+    uint8_t *good_copies;
+    bool catching_up; /* some partition does not vote */
     char catching_up_why[96];
     uint64_t losses;     /* counts data losses and owner changes, for replica_ballot_run */
     bool told_older;     /* a peer has said in this run that the store is an older copy */
@@ -26,13 +28,15 @@ struct votes {
 bool replica_votes(const struct replica *replica, const struct store_key *key);
 bool replica_votes_on_registers(const struct replica *replica, const struct store_key *key);
 struct merkle_owner replica_merkle_owner(const struct replica *replica);
-void votes_check(struct replica *replica); /* sets `catching_up`, and why */
+void votes_check(struct replica *replica); /* Updates `catching_up` and `catching_up_why`. */
 /* Creates replica->votes.repair, and renews it when the owners change. */
 void votes_start(struct replica *replica);
 /* Tells anti-entropy of an event that causes no effects. */
 void votes_note(struct replica *replica, struct repair_event event);
-void votes_lose(struct replica *replica, unsigned partition); /* the store has lost data */
-/* Repair begins with the partitions that have the fewest good copies in the cluster. */
+/* Takes the partition's vote away, because the store has lost some of its data. */
+void votes_lose(struct replica *replica, unsigned partition);
+/* Notes how many good copies the partition has in the cluster. Repair begins with the partitions
+ * that have the fewest. */
 void votes_note_good_copies(struct replica *replica, unsigned partition, unsigned count);
 void votes_lose_key(struct replica *replica, uint64_t position);
 void votes_lose_all(struct replica *replica);
