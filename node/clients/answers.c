@@ -7,7 +7,7 @@
 #include <inttypes.h>
 
 enum {
-    SLOW_LINES_MAX = 5, /* per second: one slow node delays many requests */
+    SLOW_LINES_MAX = 5, /* The limit for one second, because one slow node delays many requests. */
     SLOW_WINDOW_MS = 1000,
 };
 

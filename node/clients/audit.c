@@ -35,7 +35,8 @@ static void append_arguments(struct buffer *text, struct bytes packed)
     }
 }
 
-/* `detail` is the value of a last field, and is escaped already. */
+/* Writes the audit line. Its last field is called `label` and has the value `detail`, which must be
+ * escaped already. */
 static void log_request(struct clients *clients, const struct client *client,
                         const struct rpc_request *request, const char *label, struct buffer *detail)
 {

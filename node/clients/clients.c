@@ -5,8 +5,11 @@
 #include "proto/base/memory.h"
 
 enum {
-    EXPECTED_BYTES = 1 << 20,       /* of a new client's requests, so that few begin at once */
-    EXPECTED_BLIND_BYTES = 2 << 10, /* of its blind writes, whose size is known */
+    /* The memory that a new client's request is assumed to need. It is high, so that few begin at
+     * once. */
+    EXPECTED_BYTES = 1 << 20,
+    /* The same for a write that reads nothing first, and whose size is therefore known. */
+    EXPECTED_BLIND_BYTES = 2 << 10,
     FAILED_BYTES = 64 << 10,
     REFUSED_LOG_MS = 1000,
 };
@@ -232,7 +235,8 @@ void clients_closed(struct clients *clients, const struct event *event)
     if (!client)
         return;
     client_join(clients, client, -1);
-    clients->tokenless.connections--; /* nothing reads its other sums */
+    /* The other sums of `tokenless` stay too high, but nothing reads them. */
+    clients->tokenless.connections--;
     mem_free(client);
 }
 

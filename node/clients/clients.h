@@ -13,44 +13,56 @@
 struct client {
     uint64_t id;
     struct address address;
-    unsigned requests; /* unanswered */
-    uint64_t bytes;    /* of those requests, and what they are expected to take besides */
-    /* Memory that its next request may need for objects and the answer. [1]: for a blind write. */
+    unsigned requests; /* How many of its requests have no answer yet. */
+    /* The size of the unanswered requests, plus the memory that they will probably need. */
+    uint64_t bytes;
+    /* The memory that the client's next request may need for objects and the answer. Index 1 is for
+     * blind writes, which read nothing first and return no values, and index 0 for all others. */
     uint64_t expected[2];
-    uint64_t taken[2];  /* what its last successful request has needed of that */
-    bool measured;      /* one was answered: `expected` is more than a guess */
-    bool string_errors; /* as its hello asked */
-    bool internal;      /* it came through listen_internal */
+    /* The memory that the last successful request needed, indexed like `expected`. */
+    uint64_t taken[2];
+    bool measured;      /* A request was answered, so `expected` is more than a guess. */
+    bool string_errors; /* The client has asked in its hello for errors as plain strings. */
+    bool internal;      /* The client has connected to the address `listen_internal`. */
     bool paused;
-    bool half_closed;      /* by the client: it is closed when all is answered */
-    int token;             /* index in clients->auth; -1: it has shown none */
-    struct tenant *tenant; /* of that token */
+    /* The client has finished sending. The node closes the connection after the last answer. */
+    bool half_closed;
+    /* The token's index in clients->auth, or -1 if there is no valid token. */
+    int token;
+    struct tenant *tenant; /* The account of all clients with that token. */
     uint64_t held[SHARES];
     unsigned wrong_tokens;
-    uint64_t tokenless_ms; /* since when it was seen without a token; 0: it was not */
+    /* When the client was first seen without a valid token, or 0 while it has one. */
+    uint64_t tokenless_ms;
     uint8_t token_digest[AUTH_DIGEST_SIZE];
-    bool showed_token;                       /* token_digest is set */
-    char token_name[AUTH_NAME_SIZE_MAX + 1]; /* stays when it is revoked; "": it was never valid */
+    bool showed_token; /* token_digest is set */
+    /* The token's name, which is kept after a revocation. It is "" if the token was never valid. */
+    char token_name[AUTH_NAME_SIZE_MAX + 1];
     struct {
-        uint64_t walk, ms; /* a hash of the walk that was logged last, and when */
+        /* A hash of the method and bucket of the last page that audit_page logged, and the time of
+         * that line. */
+        uint64_t walk, ms;
     } audited;
 };
 
 struct clients {
     struct env *env;
-    struct map connections; /* the driver's number: struct client */
+    struct map connections; /* struct client, by the driver's connection number */
     struct auth auth;       /* empty: clients need no token */
-    struct tenant *tenants; /* by the index in `auth` */
+    struct tenant *tenants; /* one for each token, indexed like `auth` */
     struct tenant tokenless;
     uint64_t tokens_checked_ms;
-    char tokens_error[NODE_ERROR_SIZE]; /* why client_auth_file could not be reloaded; "": it was */
-    uint64_t tokens_digest;             /* of the file in use */
-    bool tokens_changed;                /* at its last loading */
-    uint64_t refused_log_ms[RPC_ERROR_COUNT]; /* by error: not before */
+    /* Why client_auth_file could not be reloaded, or "" if the last reload succeeded. */
+    char tokens_error[NODE_ERROR_SIZE];
+    uint64_t tokens_digest; /* The digest of the client_auth_file that is in use. */
+    bool tokens_changed;    /* That file had changed when it was last loaded. */
+    /* For each error code, the earliest time at which it may be logged again. */
+    uint64_t refused_log_ms[RPC_ERROR_COUNT];
     struct {
-        uint64_t window_ms; /* in which `lines` lines told of slow requests */
+        /* The start of the second in which `lines` slow requests were logged. */
+        uint64_t window_ms;
         unsigned lines;
-        uint64_t unlogged; /* since the last such line */
+        uint64_t unlogged; /* The slow requests that were not logged since the last line. */
     } slow;
     struct top top;
 };
@@ -62,18 +74,20 @@ static inline void client_take_options(struct client *client, const struct rpc_o
         client->string_errors = options->string_errors;
 }
 
-/* False: the client's token does not allow the request, and the client was told. The request's
- * method is 0 if it could not be decoded. */
+/* Whether the client's token allows the request. If it does not, this sends the error. The
+ * request's method is 0 if it could not be decoded. */
 MUST_CHECK bool clients_allow(struct clients *clients, struct client *client,
                               const struct rpc_request *request);
-/* Logs who gives this command to the cluster, unless it asks only for a plan. */
+/* Logs which client has sent this administrative command, unless it asks only for a plan. */
 void audit_command(struct clients *clients, const struct client *client,
                    const struct rpc_request *request);
-/* Logs who asks for this page, if it belongs to an export, a backup or a drop. */
+/* Logs which client asks for this page of a listing, if it belongs to an export, a backup or a
+ * drop. */
 void audit_page(struct clients *clients, struct client *client, const struct rpc_request *request);
 /* Escapes a key for the log. Keys may be secrets, so it is hidden without admin_shows_names. */
 void clients_append_key(const struct clients *clients, struct buffer *text, struct bytes key);
-/* Counts a request for the client's token. False: it is past a rate, and the client was told. */
+/* Counts a request for the client's token. Returns false, after sending the error, if the token has
+ * exceeded a rate limit. */
 MUST_CHECK static inline bool clients_count(struct clients *clients, struct client *client,
                                             const struct rpc_request *request, uint64_t keys,
                                             uint64_t bytes)
@@ -89,7 +103,8 @@ void clients_refuse(struct clients *clients, const struct client *client,
                     const struct rpc_request *request, const char *message,
                     const struct rpc_details *details);
 
-/* `may_apply` of a request that is refused before it begins: only an earlier attempt may. */
+/* Returns the error detail `may_apply` for a request that is refused before it begins. A write may
+ * then take effect only if it is a retry, through its earlier attempt. */
 static inline int client_may_apply(const struct rpc_request *request)
 {
     return rpc_methods[request->method].role == AUTH_WRITE ? request->options.retry : RPC_UNSAID;
@@ -99,19 +114,23 @@ static inline int client_may_apply(const struct rpc_request *request)
 const struct auth_token *client_token(const struct clients *clients, const struct client *client);
 void clients_send(struct clients *clients, uint64_t client, const struct buffer *buffer,
                   struct after after);
-/* The same, without a copy if it can: `buffer` may be exchanged for an empty one. */
+/* Like clients_send, but avoids a copy if it can. `buffer` may be exchanged for an empty one. */
 void clients_give(struct clients *clients, uint64_t client, struct buffer *buffer,
                   struct after after);
-void client_check_limits(struct clients *clients, struct client *client); /* pauses or resumes it */
-/* An unanswered request keeps a half-closed connection open. */
+/* Pauses reading from the client while it is at a limit, and resumes it afterwards. */
+void client_check_limits(struct clients *clients, struct client *client);
+/* Call the first when a request begins, and the second when it is answered. An unanswered request
+ * keeps a half-closed connection open. */
 void client_owe_answer(struct client *client);
 void client_answered(struct clients *clients, struct client *client);
-/* The same for a request that holds memory. A client at its limits is paused. */
+/* Like client_owe_answer and client_answered, for a request that holds `bytes` of memory. A client
+ * at its limits is paused. */
 void client_charge(struct clients *clients, struct client *client, uint64_t bytes);
 void client_discharge(struct clients *clients, struct client *client, uint64_t bytes);
-/* Updates `expected` with the bytes that a request has taken. `done`: it did not fail. */
+/* Updates client->expected with the memory that a request has `taken`. `done` is false if the
+ * request has failed. */
 void client_measure(struct client *client, bool blind, uint64_t taken, bool done);
-/* Counts the error, and logs each kind now and then. */
+/* Counts an error for a client of this loop, and logs each error code at most once a second. */
 void client_note_error(struct clients *clients, enum rpc_error error, const char *message,
                        uint64_t client);
 /* Appends the answer to `top`, with as much as the client's token may see. */
@@ -119,10 +138,12 @@ void clients_pack_top(const struct clients *clients, const struct client *client
                       struct buffer *packed);
 void clients_sample(struct clients *clients, uint64_t client, struct top_request request);
 
-/* answers.c. Each handler calls this when it answers, unless its method is for one key. */
+/* Counts an answer with its latency, and logs it if it was slow (answers.c). Each handler calls
+ * this when it answers, unless its method is for one key. */
 void clients_count_answer(struct clients *clients, enum rpc_method method, enum rpc_error code,
                           uint64_t begun_us, struct bytes bucket);
-/* Counts a slow request. True: the caller logs it, with the number of those that were left out. */
+/* Counts a slow request, and returns whether the caller should log it. If so, `ret_unlogged` gets
+ * the number of slow requests that were not logged since the last line. */
 MUST_CHECK bool clients_note_slow(struct clients *clients, uint64_t *ret_unlogged);
 
 static inline bool clients_is_slow(const struct clients *clients, uint64_t took_us)
@@ -136,10 +157,11 @@ void clients_init(struct clients *clients, struct env *env);
 void clients_opened(struct clients *clients, const struct event *event);
 void clients_half_closed(struct clients *clients, const struct event *event);
 void clients_closed(struct clients *clients, const struct event *event);
-/* After a disk failure: answers that waited for the disk are dropped, so their clients must know.
- */
+/* Closes all connections after a disk failure. The answers that waited for the disk are dropped,
+ * and their clients would otherwise go on waiting. */
 void clients_close_all(struct clients *clients);
-/* Closes all connections, so that the clients say hello again. `asking` gets its answers first. */
+/* Closes all connections, so that the clients say hello again. The connection `asking` is closed
+ * only after its answers. */
 void clients_make_reconnect(struct clients *clients, uint64_t asking);
 void clients_fini(struct clients *clients);
 
@@ -148,5 +170,6 @@ MUST_CHECK bool tokens_load(struct clients *clients, struct bytes text);
 void tokens_reload(struct clients *clients, struct bytes text);
 void tokens_reload_failed(struct clients *clients, struct bytes why);
 void tokens_tick(struct clients *clients); /* closes connections that show no token */
-/* If the client is allowed in, the driver no longer closes it to make room for others. */
+/* Tells the driver if the client has a valid token or needs none. The driver then no longer closes
+ * its connection to make room for others. */
 void tokens_tell_driver(struct clients *clients, const struct client *client);

@@ -22,7 +22,7 @@ enum { PREPARED_WRITES_MAX = 4000, PREPARED_S = 5 };
 
 struct told_use {
     uint8_t digest[AUTH_DIGEST_SIZE];
-    uint32_t index; /* in the sender's list */
+    uint32_t index; /* the token's index in the sending loop's list */
     uint32_t unused;
     uint64_t amounts[AUTH_RATES];
 };
@@ -153,7 +153,8 @@ void rates_tell(struct clients *clients)
     }
 }
 
-/* During a reload the loops may have different lists, and that use is forgiven. */
+/* During a reload, the loops may have different lists of tokens. The use of a token that does not
+ * match is then not charged. */
 void rates_take(struct clients *clients, struct bytes told)
 {
     struct told_use entry;

@@ -54,7 +54,8 @@ void client_join(struct clients *clients, struct client *client, int token)
     client->token = token;
 }
 
-/* A changed rate forgives what was used beyond the old one. */
+/* Carries over the account of the old token with the same name. If its rates have changed, only the
+ * counts are kept, so use beyond the old rates is forgiven. */
 static void inherit(const struct clients *clients, const struct auth_token *token,
                     struct tenant *tenant)
 {
@@ -101,7 +102,7 @@ void tenants_observe(const struct clients *clients, struct metrics *metrics)
         const unsigned index = MIN(i, (unsigned)METRICS_TOKENS_MAX);
         struct metrics_token *row = &metrics->tokens.at[index];
 
-        /* No token has a dot in its name. */
+        /* The name "other.tokens" cannot collide, because no token has a dot in its name. */
         (void)snprintf(row->name, sizeof(row->name), "%s",
                        i < METRICS_TOKENS_MAX ? clients->auth.at[i].name : "other.tokens");
         metrics_token_add(row, &clients->tenants[i].counts, clients->tenants[i].connections);

@@ -12,53 +12,64 @@ struct client;
 struct clients;
 struct metrics;
 
-/* What a connection holds until an answer, apart from requests for keys. */
+/* The limited resources that a connection holds until an answer: waiting gets, their memory,
+ * listings and scans. Requests for keys are counted separately. */
 enum shared { SHARE_WAITS, SHARE_WAIT_BYTES, SHARE_LISTS, SHARE_SCANS, SHARES };
 
 struct tenant {
-    unsigned connections, requests; /* the sums over its clients, like the next two */
+    /* These two, `bytes` and `held` are sums over all clients with the token. */
+    unsigned connections, requests;
     uint64_t bytes, held[SHARES];
     struct token_counts counts;
 
     bool has_rates;
-    /* The time until which its use has consumed each rate. The last is for hello, ping and layout.
-     */
+    /* For each rate limit, the time until which the token has used up its allowance. The last entry
+     * is for hello, ping and layout. */
     uint64_t used_until_ns[AUTH_RATES + 1];
-    uint64_t untold[AUTH_RATES]; /* use that the other loops do not know of */
-    uint64_t turn_ns;            /* when the last refused request was told to come back */
-    uint64_t answer_bytes;       /* of the last answer */
-    /* So many writes may pass the rate of requests until that time, because their reads have. */
+    /* For each rate limit, the use that has not been reported to the other loops yet. */
+    uint64_t untold[AUTH_RATES];
+    uint64_t turn_ns;      /* when the last refused request was told to come back */
+    uint64_t answer_bytes; /* the size of the last answer */
+    /* Until `prepared_until_ns`, this many writes may exceed the request rate, because the reads
+     * that fetched their contexts were admitted (rates_note_read_first). */
     uint64_t prepared_writes, prepared_until_ns;
 };
 
-/* Whether a holder of `held` may take more of something of which `used` of `max` are taken. It gets
- * at most seven eighths of what the others leave. */
+/* Whether a user that has `held` units of a resource may take more, when `used` of `max` units are
+ * taken in all. A user gets at most seven eighths of what the others leave. */
 static inline bool share_has_room(uint64_t held, uint64_t used, uint64_t max)
 {
     return used < max && (held == 0 || held < 7 * (max - used - 1));
 }
 
-/* The same for a connection and for its token. */
+/* Applies share_has_room to the client's token if there are several tokens, and otherwise to its
+ * connection. */
 bool client_has_share(const struct clients *clients, const struct client *client, enum shared share,
                       uint64_t used, uint64_t max);
 void client_hold(struct client *client, enum shared share, int64_t change);
-/* Whether its token may have this connection, which it has just been given. */
+/* Whether the token that the client has just shown is still within its share of the connections. */
 bool client_may_stay(const struct clients *clients, const struct client *client);
-/* Moves all that it holds to the token with this index; -1: to none. */
+/* Moves the client, and all that it holds, to the account of the token with this index. With -1,
+ * the client has no token afterwards. */
 void client_join(struct clients *clients, struct client *client, int token);
-/* Takes `auth`. Tokens that keep their names keep their counts. Clients are left without a token.
- */
+/* Replaces the list of tokens, and takes ownership of `auth`. Tokens that keep their names keep
+ * their counts. All clients are left without a token. */
 void tenants_replace(struct clients *clients, struct auth auth);
-/* A number for the first token with a list of buckets that has this one; 1: there is none. */
+/* Returns a number that identifies the bucket's tenant: the first token that is limited to certain
+ * buckets and reaches this one. Returns 1 if there is no such token. */
 uint64_t tenants_of_bucket(const struct clients *clients, struct bytes bucket);
 void tenants_observe(const struct clients *clients, struct metrics *metrics);
 
-/* rates.c, for tenants with `has_rates`. False: the client was told to come back later. */
+/* Checks a request against the token's rate limits, and charges it (rates.c). Call it only for a
+ * tenant with `has_rates`. Returns false after telling the client to come back later. */
 MUST_CHECK bool rates_admit(struct clients *clients, struct client *client,
                             const struct rpc_request *request, uint64_t keys, uint64_t bytes);
 void rates_spend(struct clients *clients, const struct client *client, enum auth_rate rate,
                  uint64_t amount);
-/* It has begun a get with `head`, as clients send one before an overwrite or a delete. */
+/* Notes that the client has begun a get with `head`, as clients send before an overwrite or a
+ * delete. One write may then exceed the request rate. */
 void rates_note_read_first(const struct clients *clients, const struct client *client);
-void rates_tell(struct clients *clients); /* the other loops */
+/* Each loop reports its tokens' use to the other loops with the first function, and they charge it
+ * with the second. */
+void rates_tell(struct clients *clients);
 void rates_take(struct clients *clients, struct bytes told);

@@ -38,7 +38,8 @@ static void find_token(struct clients *clients, struct client *client)
     tokens_tell_driver(clients, client);
 }
 
-/* Open connections follow the file: when their token is changed, removed or restored. */
+/* Open connections are checked again, because their token may have been changed, removed or
+ * restored. */
 void tokens_reload(struct clients *clients, struct bytes text)
 {
     if (clients->auth.count == 0 || !tokens_load(clients, text))
@@ -107,8 +108,9 @@ static const char *denial_code(const struct client *client, const char *needs)
     return client->showed_token ? "unknown_token" : "no_token";
 }
 
-/* The log limits each code by itself, so clients without a token cannot hide the refusals of
- * others. No part of an unknown token is logged: it may be a secret for something else. */
+/* The log has a separate rate limit for each code, so clients without a token cannot hide the
+ * refusals of others. No part of an unknown token is logged: it may be a secret for something
+ * else. */
 static void log_denial(struct clients *clients, const struct client *client,
                        const struct rpc_request *request, const char *needs)
 {
@@ -207,7 +209,7 @@ bool clients_allow(struct clients *clients, struct client *client,
         return false;
     }
     if (request->method == RPC_NO_METHOD)
-        return true; /* refused anyway, by name */
+        return true; /* the caller refuses an unknown method */
     role = rpc_methods[request->method].role;
     if (request->options.force && role != AUTH_OPERATE)
         role = AUTH_ADMIN;

@@ -8,8 +8,11 @@
 
 enum {
     SAMPLES_PER_SECOND = 100,
-    SAMPLES_PER_DOUBLING = 128, /* of the gap, when the load rises within a second */
-    SAMPLES_OF_HOT_KEY = 4,     /* with fewer, it may be any key of an even load */
+    /* The gap doubles after this many samples in one second, because the load has risen. */
+    SAMPLES_PER_DOUBLING = 128,
+    /* A key with fewer samples is not shown, because it may have been drawn by chance from an even
+     * load. */
+    SAMPLES_OF_HOT_KEY = 4,
 };
 
 /* A sample, or the sum of several. In a buffer, its bucket and key follow it. */
@@ -165,8 +168,9 @@ static void pack_client_names(const struct top_request *request, struct buffer *
 
 struct ranking {
     int (*compare)(const void *left, const void *right); /* equal samples make one row */
-    uint64_t (*score)(const struct row *row);            /* 0: it is left out */
-    void (*pack_names)(const struct top_request *request, struct buffer *packed); /* as entries */
+    uint64_t (*score)(const struct row *row);            /* a row with score 0 is left out */
+    /* Packs the names of a row as entries of a map. */
+    void (*pack_names)(const struct top_request *request, struct buffer *packed);
 };
 
 /* Sorts the samples, and returns the number of rows. The last place of `best` is scratch. */

@@ -25,15 +25,18 @@
 enum { TOP_WINDOW_MS = 10000, TOP_SLOW_US = 10000, TOP_ROWS_MAX = 20 };
 
 struct top_sampler {
-    uint64_t left, gap, mean_gap; /* requests: until the next sample, between it and the last */
-    uint64_t end_ms;              /* of the present second */
-    uint64_t requests, samples;   /* in that second */
-    struct buffer seconds[TOP_WINDOW_MS / 1000 + 1]; /* a ring */
+    /* Numbers of requests: until the next sample, between the last sample and the next, and between
+     * two samples on average. */
+    uint64_t left, gap, mean_gap;
+    uint64_t end_ms;            /* when the present second ends */
+    uint64_t requests, samples; /* in that second */
+    /* The samples of each recent second, used as a ring buffer. */
+    struct buffer seconds[TOP_WINDOW_MS / 1000 + 1];
 };
 
-/* All zeroes is empty. */
+/* The samples of one loop. A zeroed struct is valid and empty. */
 struct top {
-    struct top_sampler samplers[2]; /* fast, slow */
+    struct top_sampler samplers[2]; /* for fast requests, and for slow ones */
     struct prng prng;
 };
 
@@ -62,14 +65,16 @@ static inline bool top_wants(struct top *top, uint64_t now_ms, uint64_t took_us)
 void top_add(struct top *top, const struct top_request *request);
 void top_fini(struct top *top);
 
-/* Appends the samples of the window. Those of several loops may follow each other. */
+/* Appends the samples of the last TOP_WINDOW_MS. The samples of several loops may be
+ * concatenated. */
 void top_samples(const struct top *top, uint64_t now_ms, struct buffer *samples);
 
-/* Takes the next of those, and how many reads and writes it stands for. False: there is none. */
+/* Reads the next sample that top_samples has appended. `ret_requests` gets the numbers of reads and
+ * of writes that it stands for. Returns false at the end. */
 bool top_next(struct reader *samples, struct bytes *ret_bucket, uint64_t ret_requests[static 2]);
 
 struct top_viewer {
-    const struct auth_token *token; /* sees its buckets, NULL: all */
+    const struct auth_token *token; /* Only this token's buckets are shown. With NULL, all are. */
     bool names;                     /* false: the rows have only numbers */
 };
 void top_pack(struct bytes samples, struct top_viewer viewer, struct buffer *packed);
