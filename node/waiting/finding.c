@@ -7,8 +7,9 @@ static bool is_named(struct bytes name, const char *text)
     return bytes_equal(name, bytes_of_string(text));
 }
 
-/* The answer to a get ends with `changed` and `next_expiry_ms` (get_pack_version). The answer for a
- * register has neither: it may come from a node before 0.3. */
+/* Decodes the result of a read. That of a get ends with the entries `changed` and `next_expiry_ms`
+ * (get_pack_version). That of a register has neither, because it may come from a node before
+ * 0.3. */
 static bool decode_result(struct bytes result, struct finding *finding)
 {
     struct reader reader = {.rest = result};

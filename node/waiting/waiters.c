@@ -7,20 +7,24 @@
 
 enum {
     RETRY_MS = 1000,
-    EXPECTED_BYTES = 1 << 20,    /* of the first answers, so that few reads begin at once */
-    ANSWERS_BYTES_MAX = 4 << 20, /* made of one read; further waiters get the next one */
-    MODEST_BYTES = 32 << 10,     /* a client may get so much even while answers pile up */
+    /* The assumed size of the first answers. It is high, so that few reads begin at once. */
+    EXPECTED_BYTES = 1 << 20,
+    /* The most bytes of answers that one read produces. Further waiters get the next read. */
+    ANSWERS_BYTES_MAX = 4 << 20,
+    /* A client may get this many bytes of answers even while unsent answers pile up. */
+    MODEST_BYTES = 32 << 10,
 };
 
 /* --- answers --- */
 
-/* Each waiter counts its whole watch, because any of them keeps it. */
+/* Returns the memory that a waiter counts against its client. That includes the whole watch,
+ * because any one waiter keeps it alive. */
 static int64_t share_bytes(const struct waiter *waiter)
 {
     return (int64_t)(sizeof(*waiter) + sizeof(*waiter->watch) + waiter->watch->size);
 }
 
-/* The watch stays, even without waiters. */
+/* Removes and frees the waiter, but not its watch, even if that has no waiters left. */
 static void remove_waiter(struct waiting *waiting, struct waiter *waiter)
 {
     struct waiting_client *owner = waiter->client;
@@ -72,7 +76,8 @@ static void fail_waiter(struct waiting *waiting, struct waiter *waiter, enum rpc
     watch_free_if_empty(waiting, watch);
 }
 
-/* A wait is no latency, so `top` gets the time of the last read, and the histograms nothing. */
+/* Counts the answer. The time spent waiting is not latency, so `top` gets only the duration of the
+ * last read, and the histograms get nothing. */
 static void count_answer(struct waiting *waiting, const struct waiter *waiter,
                          const struct finding *finding)
 {
@@ -112,8 +117,9 @@ static void answer_waiter(struct waiting *waiting, struct waiter *waiter,
     remove_waiter(waiting, waiter);
 }
 
-/* A change or an error ends every wait that began before the read. Otherwise the read only answers
- * those whose wait had ended before it. A waiter whose answer has no room gets the next read. */
+/* Answers the waiters that this read concerns. After a change or an error, those are all that
+ * arrived before the read began. Otherwise they are those whose wait had ended by then. A waiter
+ * whose answer has no room gets the next read. */
 static void answer_queue(struct waiting *waiting, struct waiter_queue *queue,
                          const struct finding *finding, bool changed)
 {
@@ -243,7 +249,8 @@ static bool refuse(struct waiting *waiting, const struct client *client,
     return true;
 }
 
-/* A follower must get a newer cursor before a purge can void the one that it has. */
+/* Returns how long the request may wait. A `follow` waits at most half of purge_delay, because its
+ * client must get a newer cursor before a purge can void the present one. */
 static uint32_t wait_of(const struct node_config *config, const struct rpc_request *request)
 {
     return request->method == RPC_FOLLOW ? MIN(request->options.wait_ms, config->purge_delay_ms / 2)
@@ -335,7 +342,8 @@ void waiting_check_rights(struct waiting *waiting, struct client *client)
     }
 }
 
-/* Each waiter has a timer. */
+/* Returns some waiter, or NULL if none is left. It takes one from the timers, since each waiter has
+ * a timer. */
 static struct waiter *any_waiter(struct waiting *waiting)
 {
     struct timer *timer = timers_pop(&waiting->waiter_timers, UINT64_MAX);

@@ -29,14 +29,15 @@ struct waiting {
     struct map by_client;   /* struct waiting_client */
     struct map by_position; /* struct watched_key */
     struct timers waiter_timers, watch_timers;
-    TAILQ_HEAD(, watch) due; /* they read as soon as there is room */
-    unsigned count;          /* of requests */
+    TAILQ_HEAD(, watch) due; /* the watches that read as soon as there is room */
+    unsigned count;          /* how many requests wait */
     uint64_t bytes;
-    unsigned reads;          /* under way */
-    unsigned recent_reads;   /* of those, the ones that are not slow */
+    unsigned reads; /* how many reads are under way */
+    /* How many of those count against the memory limit. Reads that take long stop counting. */
+    unsigned recent_reads;
     uint64_t read_ms;        /* when the last one began */
-    bool holds_answers;      /* the last reads were in vain, because answers piled up */
-    uint64_t expected_bytes; /* of the answer to the next read */
+    bool holds_answers;      /* Waiters were left unanswered, because unsent answers pile up. */
+    uint64_t expected_bytes; /* the estimated size of the next read's answer */
     uint64_t poll_ms;        /* the longest time between two reads of a watch; 0: not known */
     uint64_t renew_ms;       /* when to make all watches subscribe again; 0: they need not */
     uint64_t wake_ms;        /* waiting_wake has work from this time on */
@@ -45,19 +46,23 @@ struct waiting {
 void waiting_init(struct waiting *waiting, struct peers *peers, struct clients *clients);
 void waiting_fini(struct waiting *waiting);
 
-/* A client's `follow`, or its `get` or `register_get` with `wait_ms`. */
+/* Begins a client's `follow`, or its `get` or `register_get` with `wait_ms`. */
 void waiting_begin(struct waiting *waiting, struct client *client,
                    const struct rpc_request *request);
-/* The client has half-closed its connection, which looks the same as a close: its waits end now. */
+/* Ends the client's waits now. Call it when the client has half-closed its connection, which cannot
+ * be told from a close. */
 void waiting_hurry(struct waiting *waiting, uint64_t client);
-void waiting_forget(struct waiting *waiting, uint64_t client); /* its connection is closed */
-/* The client's token or its rights may have changed. */
+/* Drops the requests of a client whose connection is closed. */
+void waiting_forget(struct waiting *waiting, uint64_t client);
+/* Refuses the client's waiting requests that its token no longer allows. */
 void waiting_check_rights(struct waiting *waiting, struct client *client);
-void waiting_stop(struct waiting *waiting); /* the node stops: refuses all */
+void waiting_stop(struct waiting *waiting); /* Fails all requests, because the node stops. */
 
-void waiting_notice(struct waiting *waiting, uint64_t position); /* an owner has written there */
-void waiting_renew(struct waiting *waiting); /* subscriptions may be lost, or at former owners */
-/* The end of a CALL_WAIT. `reply` NULL: none will come. */
+/* Call it when an owner has written a record at this position. */
+void waiting_notice(struct waiting *waiting, uint64_t position);
+/* Makes all watches subscribe again soon. Call it when links or owners have changed. */
+void waiting_renew(struct waiting *waiting);
+/* Handles the end of a watch's read (CALL_WAIT). `reply` is NULL if none will come. */
 void waiting_reply(struct waiting *waiting, const struct call_for *call,
                    const struct message *reply);
 void waiting_run_timers(struct waiting *waiting);

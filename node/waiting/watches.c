@@ -5,20 +5,26 @@
 #include "proto/model/register.h"
 
 enum {
-    POLL_MS = 5000,      /* half of the life of a subscription */
-    POLL_OLD_MS = 1000,  /* while a member is too old to send notices */
-    RENEW_AFTER_MS = 50, /* links come up in groups */
+    /* The longest time between two reads of a watch. It is half of the life of a subscription. */
+    POLL_MS = 5000,
+    POLL_OLD_MS = 1000, /* The same while a member's release is too old to send notices. */
+    /* Subscriptions are renewed after this delay, because several links often come up together. */
+    RENEW_AFTER_MS = 50,
     RENEW_WITHIN_MS = 1000,
-    SHARED_AMONG = 8, /* so many of a key's latest watches are compared with a new request */
-    FREE_MISSES = 8,  /* each owner sends a notice, and the first ones may come too early */
+    SHARED_AMONG = 8, /* A new request is compared with this many of its key's latest watches. */
+    /* This many notices in a row cause a read without a pause. Each owner sends one, and the first
+     * ones may come before a read can see the write. */
+    FREE_MISSES = 8,
     PAUSE_MS_MAX = 100,
     QUIET_US = 1000000,
     EXPIRY_PAUSE_MS_MAX = 500,
-    MARGIN_MS = 20, /* the error of a read should arrive before its waiters time out */
+    /* A read's timeout is shorter by this, so that its error arrives before its waiters time
+     * out. */
+    MARGIN_MS = 20,
     READS_MAX = 256,
     READS_BYTES_MAX = 8 << 20,
     CROWDED_MS = 10,
-    BLOCKED_MS_MAX = 100, /* by slow reads, or by answers that pile up */
+    BLOCKED_MS_MAX = 100, /* Slow reads and unsent answers block new reads for at most this long. */
 };
 
 static uint32_t timeout_of(const struct node_config *config, const struct rpc_request *request)
@@ -71,7 +77,8 @@ static struct watch *watch_new(struct waiting *waiting, struct bytes encoded,
     return watch;
 }
 
-/* Sets only the position, for which a follower has its topic, and the partition. */
+/* Fills in a preference list for a `follow`. It sets only the partition and the position, which for
+ * a follower is its topic. */
 static void follower_preflist(const struct cluster *cluster, const struct rpc_request *request,
                               struct key_preflist *ret_preflist)
 {
@@ -121,7 +128,8 @@ void watch_free_if_empty(struct waiting *waiting, struct watch *watch)
 
     if (!TAILQ_EMPTY(&watch->waiting) || !TAILQ_EMPTY(&watch->ending))
         return;
-    if (watch->call) /* the read counts until it ends */
+    /* The read goes on without its watch, and counts against the limits until it ends. */
+    if (watch->call)
         watch->call->owner = NULL;
     else if (watch->is_due)
         TAILQ_REMOVE(&waiting->due, watch, in_due);
@@ -152,7 +160,8 @@ static void read_within(struct waiting *waiting, struct watch *watch, uint64_t d
     timers_set(&waiting->watch_timers, &watch->timer, at_ms);
 }
 
-/* The clock of a register's proposer decides its expiry, and may be behind this node's. */
+/* A value may still exist after `expires_ms`, because the clock of a register's proposer decides
+ * its expiry and may be behind this node's. The watch then reads again after a pause. */
 void watch_plan(struct waiting *waiting, struct watch *watch, uint64_t expires_ms)
 {
     const uint64_t wall_ms = waiting->env->wall_ms, poll_ms = waiting->poll_ms;
@@ -167,7 +176,8 @@ void watch_plan(struct waiting *waiting, struct watch *watch, uint64_t expires_m
         read_within(waiting, watch, 1 + MIN(wall_ms - expires_ms, (uint64_t)EXPIRY_PAUSE_MS_MAX));
 }
 
-/* A record can be written all the time without a change that a get shows. */
+/* After many notices in a row the reads are delayed, because a record can be written all the time
+ * without a change that a get shows. */
 void waiting_notice(struct waiting *waiting, uint64_t position)
 {
     const struct watched_key *key = map_get(&waiting->by_position, map_key(position));
@@ -230,7 +240,8 @@ static void subscribe(struct waiting *waiting, const struct watch *watch, const 
     peers_send(waiting->peers, loop->interactive.link, &message, (struct after){0});
 }
 
-/* False: too much waits for the loop that has the key. */
+/* Sends the watch's read to the loop that has the key. Returns false if too much is queued for that
+ * loop. */
 static bool begin_read(struct waiting *waiting, struct watch *watch)
 {
     struct peer *loop = loop_for(waiting->peers, watch->partition);
@@ -241,7 +252,7 @@ static bool begin_read(struct waiting *waiting, struct watch *watch)
                               .timeout_ms = watch->timeout_ms -
                                             MIN(watch->timeout_ms / 10, (uint32_t)MARGIN_MS)};
 
-    if (watch->method == RPC_FOLLOW) /* Its rounds subscribe. */
+    if (watch->method == RPC_FOLLOW) /* It subscribes by itself. */
         message.kind = MESSAGE_FOLLOW;
     else if (!TAILQ_EMPTY(&watch->waiting))
         subscribe(waiting, watch, loop);
@@ -262,7 +273,8 @@ static bool begin_read(struct waiting *waiting, struct watch *watch)
     return true;
 }
 
-/* Many keys may change at once, and a read may bring megabytes. */
+/* Whether another read may begin. Reads are limited because many keys may change at once, and a
+ * read may bring megabytes. */
 static bool has_room(const struct waiting *waiting)
 {
     const struct env *env = waiting->env;
