@@ -7,10 +7,12 @@
 enum {
     THREAT_MS = 250,
     LARGE_BYTES_MIN = 64 * 1024,
-    KEY_BYTES_MAX = 60, /* an index that takes more for a key is about to shrink */
+    /* The most index memory to assume for a key. An index that takes more is about to shrink. */
+    KEY_BYTES_MAX = 60,
 };
 
-/* Returns the number of keys that `moved_bytes` stands for. */
+/* Counts the owned partitions, and during a move the bytes in all others (`moved_bytes`). Returns
+ * the number of keys in those others. */
 static uint64_t count_partitions(const struct node *node, struct capacity *capacity)
 {
     const struct layout *layout = node->cluster.layout;
@@ -63,7 +65,8 @@ static void count_large_partitions(const struct node *node, uint64_t moved_keys,
     }
 }
 
-/* Hints and dictionaries share the limit with the index, so they are taken off it. */
+/* Returns the memory of the index, and its limit. Hints and dictionaries share the memory for keys
+ * with the index, so their size is subtracted from the limit. */
 static struct capacity_memory memory_of(const struct node *node)
 {
     const uint64_t index = store_index_memory(node->replica.store);
@@ -73,9 +76,11 @@ static struct capacity_memory memory_of(const struct node *node)
         .limit_bytes = MAX(node->env.limits.key_bytes, others + 1) - others, .used_bytes = index};
 }
 
-/* The sorted indexes move with the keys, and a plan without room for them would end all scans. They
- * are not in `used_bytes`, because they give way before a key is refused. An index that was dropped
- * already does not count: keeping the replicas from being restored would not bring it back. */
+/* Estimates the memory of the own keys and of their tombstones. That includes the sorted indexes,
+ * because they move with the keys, and a plan without room for them would end all scans. Those
+ * indexes are not in `used_bytes`, because they give way before a key is refused. An index that was
+ * dropped already does not count: keeping the replicas from being restored would not bring it
+ * back. */
 static void count_keys(const struct replica *replica, uint64_t moved_keys,
                        struct capacity_memory *memory)
 {
@@ -93,8 +98,8 @@ static void count_keys(const struct replica *replica, uint64_t moved_keys,
         MIN((uint64_t)(own * (double)status.dead_keys / (double)status.keys), memory->own_bytes);
 }
 
-/* The bytes that were counted so far are uncompressed. A plan adds `moved_bytes` to the free space,
- * so it needs what they take on this disk. */
+/* Corrects the figures for compression, because they were counted uncompressed. A plan adds
+ * `moved_bytes` to the free space, so it needs their size on this disk. */
 static void count_compression(const struct store *store, struct capacity *capacity)
 {
     struct store_status status;
@@ -145,7 +150,8 @@ void capacity_report(struct node *node)
               bytes_of(&capacity, sizeof(capacity)));
 }
 
-/* The control gives an absent member up before the tombstones that wait for it fill this loop. */
+/* Tells the control how soon tombstones will fill this loop, because they cannot be purged while a
+ * member is absent. The control gives that member up before then. */
 void capacity_report_threat(struct node *node)
 {
     struct note note = {.kind = NOTE_THREAT};

@@ -38,7 +38,8 @@ void epochs_ignore(struct node *node, uint64_t serial, struct bytes ids)
     cluster_ignore(&node->cluster, ids);
     node->epochs.serial = serial;
     peers_follow_layout(&node->peers);
-    receive_peer(node); /* their calls end before the control hears of it */
+    /* End the calls to the ignored members before the control gets the report. */
+    receive_peer(node);
     epochs_report(node);
 }
 
@@ -91,7 +92,8 @@ static uint32_t progress_flags(struct node *node)
         flags |= NOTE_BUCKET_NOT_EMPTY;
     if (has_drained(node))
         flags |= NOTE_HANDED_OVER;
-    /* Each start adds a share to counters, and makes the epoch's age count from 0 again. */
+    /* Ask for an early epoch if a purge is urgent, or if a counter has too many subtotals after a
+     * restart. Each start adds a subtotal, and makes the epoch's age count from 0 again. */
     if (purge.hurry ||
         (purge.may_hurry &&
          (replica->crowded_in == epoch->number || headroom_wants_purge(replica) ||
@@ -116,7 +118,8 @@ static uint64_t linked_strays(const struct node *node)
     return linked & ~unlinked;
 }
 
-/* A member that gossip shows, and to which this loop has no link. UINT64_MAX: there are several. */
+/* Returns the id of a member that gossip shows as alive, but to which this loop has no link.
+ * Returns 0 if there is none, and UINT64_MAX if there are several. */
 static uint64_t unlinked_member(const struct node *node)
 {
     uint64_t id = 0;

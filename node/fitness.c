@@ -3,7 +3,8 @@
  * Gathers the reasons for which this loop makes its node unfit (node/base/fitness.h). */
 #include "node/machine.h"
 
-/* A store that hovers at a limit would otherwise change the verdict at every tick. */
+/* A reason stays this long after it has ceased. A store that hovers at a limit would otherwise
+ * change the verdict at every tick. */
 enum { REASON_STAYS_MS = 2000 };
 
 static unsigned find_lack_of_room(const struct node *node)

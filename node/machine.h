@@ -14,6 +14,8 @@
 #include "ring/capacity.h"
 #include "ring/progress.h"
 
+/* A wait until the log is synced up to `write`, the last write at the time when some condition
+ * began to hold. */
 struct sync_wait {
     bool begun;
     uint64_t write;
@@ -30,32 +32,36 @@ struct node {
     struct waiting waiting;
     struct background background;
     struct loop_status loops[LOOPS_MAX]; /* what each loop told the others last */
-    struct epoch_progress progress;      /* as the control told it last */
+    /* The progress of the epoch, as the control last reported it. */
+    struct epoch_progress progress;
     struct forecaster forecast;
     struct findings findings;
     struct capacity capacity; /* as the control was told last */
-    uint64_t threat_told_ms;  /* the last NOTE_THREAT */
+    uint64_t threat_told_ms;  /* when the last NOTE_THREAT was sent */
     bool asks_control;        /* a NOTE_COMMAND has no answer yet */
     uint64_t asked_control_us;
     struct {
-        uint64_t next_ms;          /* the next `reload` not before */
-        uint64_t client, begun_us; /* of the last one */
+        uint64_t next_ms;          /* the earliest time for the next `reload` */
+        uint64_t client, begun_us; /* the client and start of the last one */
     } reload;
     struct {
         uint64_t asked_ms;
-        unsigned turn; /* who is asked for the layout next */
+        unsigned turn; /* the index of the member to ask next */
     } layout_fetch;
     struct {
         struct note told; /* the last NOTE_EPOCH_FACTS */
-        uint64_t serial;  /* of the last NOTE_IGNORE */
+        uint64_t serial;  /* the serial number of the last NOTE_IGNORE */
         struct sync_wait ended, copied, searched;
         struct buffer held;     /* peers' requests that wait until this loop enters their epoch */
-        uint64_t later_told_ms; /* of the last NOTE_LATER_EPOCH */
-        uint64_t join_until_ms; /* a new member holds requests so long; 0: none has come */
+        uint64_t later_told_ms; /* when the last NOTE_LATER_EPOCH was sent */
+        /* Until this time, a new member that does not serve yet holds its peers' requests. It is 0
+         * until the first request arrives. */
+        uint64_t join_until_ms;
     } epochs;
     struct {
-        unsigned unfit;    /* this loop's reasons, without those of disk_watch.h */
-        uint64_t found_ms; /* when all of them were last found to hold */
+        /* Why this loop is unfit, as bits of enum unfit, without the reasons of disk_watch.h. */
+        unsigned unfit;
+        uint64_t found_ms; /* when all those reasons were last found to hold */
         struct unreached unreached;
     } fitness; /* as the control was told last */
     struct {
@@ -68,7 +74,7 @@ struct node {
     } stopping;
 };
 
-/* node.c: the life cycle, as the control orders it */
+/* The steps of the loop's life cycle, which the control orders (node.c). */
 void node_open_store(struct node *node, const struct note *note);
 void node_drain(struct node *node);
 void node_close_store(struct node *node);
@@ -76,22 +82,25 @@ void node_close_store(struct node *node);
 void receive_client(struct node *node, const struct event *event);
 void receive_answer(struct node *node, const struct note *note, struct bytes bytes);
 void receive_client_garbage(struct node *node, const struct address *from, struct bytes why);
-void receive_peer(struct node *node);      /* all that has arrived */
-void receive_peer_held(struct node *node); /* looks at the requests that wait for their epoch */
+void receive_peer(struct node *node); /* Handles all messages that have arrived from peers. */
+/* Serves those of the peers' held requests that need no longer wait for their epoch. */
+void receive_peer_held(struct node *node);
 void receive_control(struct node *node, const struct event *event);
 
-/* reload.c. A refusal is packed into `answer`; otherwise the client is answered later. */
+/* Begins a client's `reload` (reload.c). If it is refused, the error is packed into `answer`.
+ * Otherwise the client is answered later. */
 void reload_begin(struct node *node, struct client *client, uint32_t id, struct buffer *answer);
 void receive_reload(struct node *node, const struct event *event);
 
-void fitness_tick(struct node *node);              /* It needs a store. */
-unsigned fitness_of_loop(const struct node *node); /* bits of enum unfit */
+void fitness_tick(struct node *node); /* The store must exist. */
+/* Returns why this loop is unfit, as bits of enum unfit. */
+unsigned fitness_of_loop(const struct node *node);
 
 void layout_fetch_tick(struct node *node);
 void layout_fetch_answer(struct node *node, uint64_t link, const struct message *question);
 void layout_fetch_learned(struct node *node, struct bytes encoded);
 
-void epochs_enter(struct node *node, struct epoch *epoch); /* takes the reference */
+void epochs_enter(struct node *node, struct epoch *epoch); /* takes over the reference to `epoch` */
 void epochs_ignore(struct node *node, uint64_t serial, struct bytes ids);
 void epochs_report(struct node *node);
 

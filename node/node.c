@@ -8,7 +8,7 @@
 
 enum {
     DRAIN_MS = 5000,   /* how long a stopping node waits for its requests */
-    END_MS = 1000,     /* and then for its last sync */
+    END_MS = 1000,     /* how long it then waits for its last sync */
     OPENING_MS = 1000, /* between two reports on how much of the store is read */
 };
 
@@ -20,8 +20,8 @@ static int load_files(struct node *node, char ret_error[static NODE_ERROR_SIZE])
         return NODE_E_CONFIG;
     if (config->auth_file.data && !tokens_load(&node->clients, config->auth_file))
         return node_refuse(ret_error, "client_auth_file holds no tokens, or a line that is none");
-    config->auth_file = config->cluster_file = config->state_file =
-        bytes_of(NULL, 0); /* borrowed */
+    /* The driver has only lent these files' contents. */
+    config->auth_file = config->cluster_file = config->state_file = bytes_of(NULL, 0);
     return 0;
 }
 
@@ -51,7 +51,7 @@ void node_free(struct node *node)
 {
     if (!node)
         return;
-    /* First, because the modules above own some of the operations that it walks. */
+    /* The replica goes first, because it walks operations that the higher modules own and free. */
     replica_fini(&node->replica);
     requests_fini(&node->requests);
     listing_fini(&node->listing);
@@ -95,10 +95,10 @@ static void tell_facts(struct node *node)
               bytes_of(&node->fitness.unreached, sizeof(node->fitness.unreached)));
 }
 
-/* Tells the other modules what the store has reached. */
+/* Tells the other modules that the store has opened, failed, or written more. */
 static void spread_store_news(struct node *node, bool had_failed)
 {
-    assert(node->replica.disk_failed || !had_failed); /* it lasts until a restart */
+    assert(node->replica.disk_failed || !had_failed); /* A disk failure lasts until a restart. */
     if (node->replica.disk_failed && !had_failed) {
         clients_close_all(&node->clients);
         peers_close_all(&node->peers);
@@ -165,8 +165,8 @@ void node_drain(struct node *node)
                 node->requests.count);
 }
 
-/* Once no request is under way, or after DRAIN_MS: a last checkpoint, so that the next start need
- * not read the log. */
+/* Writes a last checkpoint, so that the next start need not read the log. It waits until no request
+ * is under way, but at most DRAIN_MS. */
 static void check_drained(struct node *node)
 {
     bool idle =
@@ -183,7 +183,8 @@ static void check_drained(struct node *node)
     tell_facts(node);
 }
 
-/* Peers may still have written until they heard that this node leaves. */
+/* Stops the loop once its last writes are synced. Peers may have sent some until they heard that
+ * this node leaves. */
 static void check_ended(struct node *node)
 {
     bool synced = node->replica.synced >= node->replica.appended;
@@ -241,7 +242,8 @@ void node_close_store(struct node *node)
     check_ended(node);
 }
 
-/* Modules never call upward: they leave what they want done, and it is taken from them here. */
+/* Modules never call upward, but queue the work that they want done. This function carries it
+ * out. */
 static inline void settle_once(struct node *node, bool turn_ends)
 {
     if (node->peers.arrival_count > 0)
@@ -383,7 +385,7 @@ static void dispatch(struct node *node, const struct event *event)
     case EVENT_REFUSED:
     case EVENT_SEEDS:
     case EVENT_STOP:
-        assert(false); /* node_step's; the control's */
+        assert(false); /* node_step handles the first, and the control the others */
         break;
     }
 }
@@ -410,7 +412,8 @@ uint64_t node_wake_ms(const struct node *node)
 
     wake_ms = MIN(wake_ms, listing_wake_ms(&node->listing));
     wake_ms = MIN(wake_ms, node->waiting.wake_ms);
-    if (sorted_wake_ms(&node->replica.sorted) > node->env.now_ms) /* else node_has_work */
+    /* If that time has come already, node_has_work reports it. */
+    if (sorted_wake_ms(&node->replica.sorted) > node->env.now_ms)
         wake_ms = MIN(wake_ms, sorted_wake_ms(&node->replica.sorted));
     return MIN(wake_ms, background_wake_ms(&node->background));
 }

@@ -17,40 +17,46 @@
 struct node;
 struct metrics; /* node/metrics/metrics.h */
 
-/* A negative value or, for contents that do not fit the configuration, an outcome with a sentence
- * in `ret_error`: what is wrong, with which file, and what to do. Copies what it keeps. */
+/* Creates the machine, and copies what it keeps of `config`. If the files on disk do not fit the
+ * configuration, it returns NODE_E_CONFIG, and `ret_error` says what is wrong, with which file, and
+ * what to do. */
 MUST_CHECK int node_new(const struct node_config *config, struct node **ret_node,
                         char ret_error[static NODE_ERROR_SIZE]);
 void node_free(struct node *node);
 
 void node_step(struct node *node, const struct event *event, struct effects *effects);
-uint64_t node_wake_ms(const struct node *node); /* monotonic; UINT64_MAX: nothing is due */
-/* Something is to be done in the next turn, which should begin without waiting for events. */
+/* Returns the monotonic time of the next tick, or UINT64_MAX if nothing is due. */
+uint64_t node_wake_ms(const struct node *node);
+/* Whether the loop has work for its next turn, so that the driver should not wait for events. */
 bool node_has_work(const struct node *node);
-/* True if it has just refused requests as overloaded. The driver then reads less from clients,
- * which leaves more time for the requests under way. */
+/* Whether the loop has just refused requests as overloaded. The driver then reads less from
+ * clients, which leaves more time for the requests under way. */
 bool node_refuses(const struct node *node);
-/* How much of large requests the driver should read now. The others wait in their sockets. */
+/* Returns how many bytes of large requests the driver should read now. The rest waits in the
+ * sockets. */
 uint64_t node_intake_bytes(const struct node *node);
-/* For the driver's own buffers, too. They change slowly, with the number of keys. */
+/* Returns the memory limits for buffers, which the driver's own buffers obey too. They change
+ * slowly, with the number of keys. */
 const struct buffer_limits *node_buffer_limits(const struct node *node);
 
 /* What the driver is to do next with the loop's old store, if config.old_store_bytes said that
  * there is one (node/background/rescue.h). It asks every few milliseconds until nothing is left. */
 enum old_store_work node_old_store_work(const struct node *node);
-/* As member_stores_compare. The driver asks this before it carries out OLD_STORE_DELETE. If it
- * keeps the store instead, its EVENT_OLD_STORE has the error EEXIST. */
+/* Calls member_stores_compare with this loop's view of the cluster. The driver asks this before it
+ * carries out OLD_STORE_DELETE. If it keeps the store instead, its EVENT_OLD_STORE has the error
+ * EEXIST. */
 enum member_stores_verdict node_compare_stores(const struct node *node, struct bytes list,
                                                struct bytes layout);
 
 /* For the admin port (node/status/observe.c): metrics, readiness, and the packed `status`. */
 void node_metrics(const struct node *node, struct metrics *ret_metrics);
 bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
-/* Why this loop has not caught up, as a constant text. NULL: it has. */
+/* Returns a constant text that says why this loop has not caught up, or NULL if it has. */
 const char *node_lacks(const struct node *node);
 /* Whether the cluster is restoring the replicas of a member that was lost, replaced or wiped. */
 bool node_sees_restoration(const struct node *node);
-/* False: some member is away or unfit, so requests would fail if another one were stopped. */
+/* Whether one more member may be stopped. That is false while a member is away or unfit, because
+ * requests would then fail. */
 bool node_can_spare_member(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 void node_status(const struct node *node, struct buffer *packed);
 void node_top_samples(const struct node *node, struct buffer *samples); /* node/clients/top.h */

@@ -41,7 +41,8 @@ static uint64_t estimate_copy_ms(const struct node *node, const struct loop_stat
                sum->ring_reads > 0 ? budget_disk_ms(sum->ring_reads, sum->live_bytes) : 0);
 }
 
-/* One at a time: a plan takes the time of the control, which must also answer probes. */
+/* Passes a command to the control, but only one at a time. Planning takes the control's time, and
+ * it must also answer gossip's probes. */
 static void ask_control(struct node *node, struct client_call *call)
 {
     struct client *client = call->client;
@@ -252,8 +253,8 @@ void receive_client_garbage(struct node *node, const struct address *from, struc
                 (int)why.size, (const char *)why.data);
 }
 
-/* To declare the groups that a bucket has already changes nothing, and the layout shows them to any
- * token for that bucket. */
+/* Any token for a bucket may declare the groups that the bucket has already. That changes nothing,
+ * and the layout shows them to such a token anyway. */
 static bool token_allows(struct node *node, struct client *client,
                          const struct rpc_request *request)
 {
@@ -266,7 +267,8 @@ static bool token_allows(struct node *node, struct client *client,
     return clients_allow(&node->clients, client, request);
 }
 
-/* False: the client was told. A request that the token does not allow uses its rates, too. */
+/* Checks the token's rates and rights, and returns false after sending an error. A request that the
+ * token does not allow uses its rates too. */
 static bool token_admits(struct node *node, struct client *client,
                          const struct rpc_request *request, bool valid, const struct event *event)
 {

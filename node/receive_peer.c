@@ -232,8 +232,10 @@ static const struct {
 
 /* --- dispatch --- */
 
-/* Writes need a new member from the epoch that adds it, but it must sync that epoch before it
- * serves. A wiped node may wait for an absent member, so only the first requests are held. */
+/* Whether this node is new and will serve in a moment, so that its peers' requests should be held.
+ * Writes need a new member from the epoch that adds it, but it must sync that epoch before it
+ * serves. A wiped node may have to wait for an absent member, so requests are held only for the
+ * first JOIN_MS. */
 static bool is_about_to_serve(struct node *node)
 {
     if (node->env.phase >= NODE_SERVING || node->replica.files.has_served || node->cluster.is_out)
@@ -243,7 +245,8 @@ static bool is_about_to_serve(struct node *node)
     return node->env.now_ms < node->epochs.join_until_ms;
 }
 
-/* An epoch takes a few round trips to come from another site. */
+/* Returns how long a request may wait for its epoch, which takes a few round trips to come from
+ * another site. */
 static uint64_t hold_ms(const struct node *node, uint64_t link)
 {
     const struct peer *sender = peer_of(&node->peers, peers_link_node(&node->peers, link));
@@ -251,8 +254,8 @@ static uint64_t hold_ms(const struct node *node, uint64_t link)
     return HOLD_MS + (sender ? 4 * round_trip_far_ms(&sender->round_trip) : 0);
 }
 
-/* The sender may have entered an epoch with other owners before this loop has. True: the request
- * waits for that epoch. */
+/* Holds a request whose sender has entered an epoch with other owners before this loop, or that
+ * comes just before this node serves. Returns whether it is held. */
 static bool hold_for_epoch(struct node *node, uint64_t link, const struct message *request,
                            uint64_t since_ms)
 {
@@ -292,8 +295,9 @@ static void on_request(struct node *node, const struct arrival *arrival, uint64_
     const struct message *request = arrival->message;
     struct message foreign;
 
-    /* A late hello or refusal is ignored. Above all it is no contact with a member, which would end
-     * the solo writes: a member that has given this node up may dial it, and then refuse it. */
+    /* A late hello or refusal is ignored. It must not count as contact with a member, which would
+     * end the solo writes, because a member that has given this node up may dial it and then refuse
+     * it. */
     if (!handlers[request->kind].serve)
         return;
     if (replica_is_solo(&node->replica) && arrival->from_member && !(arrival->link & LOCAL_LINK))
