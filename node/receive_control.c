@@ -105,7 +105,7 @@ static void take_note(struct node *node, unsigned from, const struct note *note,
         loops_take_status(node, from - MACHINE_LOOP, bytes);
         break;
     case NOTE_TOKEN_USE:
-        rates_take(&node->clients, bytes);
+        rates_charge_reported(&node->clients, bytes);
         break;
     case NOTE_FIGURES:
         findings_take_figures(node, bytes);

@@ -152,7 +152,7 @@ static void serve_join(struct node *node, uint64_t link, const struct message *r
 static void end_join(struct node *node, const struct arrival *end)
 {
     if (end->call.kind == CALL_JOIN)
-        requests_joined(&node->requests, &end->call, end->message);
+        requests_join_reply(&node->requests, &end->call, end->message);
 }
 
 static void serve_watch(struct node *node, uint64_t link, const struct message *request)

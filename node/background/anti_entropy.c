@@ -193,7 +193,7 @@ void anti_entropy_question(struct background *background, uint64_t link,
 
     assert(message->kind == MESSAGE_EXCHANGE);
     if (message->flags & MESSAGE_HOLDS_BACK)
-        kept_deletes_crowd_peer(background->replica);
+        kept_deletes_note_peer_full(background->replica);
     if (message->flags & MESSAGE_HOLDS_BACK && background->purge)
         purge_lead_all(background->purge);
     if (ready && question.size > 1 && question.data[0] == EXCHANGE_PASS_ON &&

@@ -234,7 +234,7 @@ void clients_closed(struct clients *clients, const struct event *event)
     assert(event->kind == EVENT_CLIENT_CLOSED);
     if (!client)
         return;
-    client_join(clients, client, -1);
+    client_move_to_token(clients, client, -1);
     /* The other sums of `tokenless` stay too high, but nothing reads them. */
     clients->tokenless.connections--;
     mem_free(client);

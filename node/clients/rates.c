@@ -32,7 +32,8 @@ static uint64_t cost_ns(uint64_t amount, uint64_t per_s)
     return per_s ? (uint64_t)MIN((double)amount * SECOND_NS / (double)per_s, 1e15) : 0;
 }
 
-static void use(const struct clients *clients, uint64_t *until_ns, uint64_t amount, uint64_t per_s)
+static void charge_rate(const struct clients *clients, uint64_t *until_ns, uint64_t amount,
+                        uint64_t per_s)
 {
     *until_ns = MAX(*until_ns, clients->env->now_us * 1000) + cost_ns(amount, per_s);
 }
@@ -40,8 +41,8 @@ static void use(const struct clients *clients, uint64_t *until_ns, uint64_t amou
 void rates_spend(struct clients *clients, const struct client *client, enum auth_rate rate,
                  uint64_t amount)
 {
-    use(clients, &client->tenant->used_until_ns[rate], amount,
-        client_token(clients, client)->per_s[rate]);
+    charge_rate(clients, &client->tenant->used_until_ns[rate], amount,
+                client_token(clients, client)->per_s[rate]);
     client->tenant->untold[rate] += amount;
 }
 
@@ -119,7 +120,7 @@ bool rates_admit(struct clients *clients, struct client *client, const struct rp
         return false;
     }
     if (rate == UPKEEP) {
-        use(clients, &tenant->used_until_ns[UPKEEP], 1, UPKEEP_PER_S);
+        charge_rate(clients, &tenant->used_until_ns[UPKEEP], 1, UPKEEP_PER_S);
         return true;
     }
     tenant->prepared_writes -= prepared ? keys : 0;
@@ -130,7 +131,7 @@ bool rates_admit(struct clients *clients, struct client *client, const struct rp
     return true;
 }
 
-void rates_tell(struct clients *clients)
+void rates_report_use(struct clients *clients)
 {
     const struct node_config *config = &clients->env->config;
     CLEANUP(buffer_fini) struct buffer told = {0};
@@ -155,7 +156,7 @@ void rates_tell(struct clients *clients)
 
 /* During a reload, the loops may have different lists of tokens. The use of a token that does not
  * match is then not charged. */
-void rates_take(struct clients *clients, struct bytes told)
+void rates_charge_reported(struct clients *clients, struct bytes told)
 {
     struct told_use entry;
 
@@ -165,7 +166,7 @@ void rates_take(struct clients *clients, struct bytes told)
             memcmp(entry.digest, clients->auth.at[entry.index].digest, sizeof(entry.digest)) != 0)
             continue;
         for (unsigned i = 0; i < AUTH_RATES; i++)
-            use(clients, &clients->tenants[entry.index].used_until_ns[i], entry.amounts[i],
-                clients->auth.at[entry.index].per_s[i]);
+            charge_rate(clients, &clients->tenants[entry.index].used_until_ns[i], entry.amounts[i],
+                        clients->auth.at[entry.index].per_s[i]);
     }
 }

@@ -35,7 +35,7 @@ bool client_may_stay(const struct clients *clients, const struct client *client)
     return share_has_room(client->tenant->connections - 1, others, max);
 }
 
-void client_join(struct clients *clients, struct client *client, int token)
+void client_move_to_token(struct clients *clients, struct client *client, int token)
 {
     struct tenant *from = client->tenant;
     struct tenant *to = token < 0 ? &clients->tokenless : &clients->tenants[token];
@@ -76,7 +76,7 @@ void tenants_replace(struct clients *clients, struct auth auth)
     struct tenant *tenants = mem_alloc(auth.count * sizeof(*tenants));
 
     MAP_FOR_EACH (struct client, client, &clients->connections)
-        client_join(clients, client, -1);
+        client_move_to_token(clients, client, -1);
     for (unsigned i = 0; i < auth.count; i++)
         inherit(clients, &auth.at[i], &tenants[i]);
     auth_fini(&clients->auth);

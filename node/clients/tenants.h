@@ -51,7 +51,7 @@ void client_hold(struct client *client, enum shared share, int64_t change);
 bool client_may_stay(const struct clients *clients, const struct client *client);
 /* Moves the client, and all that it holds, to the account of the token with this index. With -1,
  * the client has no token afterwards. */
-void client_join(struct clients *clients, struct client *client, int token);
+void client_move_to_token(struct clients *clients, struct client *client, int token);
 /* Replaces the list of tokens, and takes ownership of `auth`. Tokens that keep their names keep
  * their counts. All clients are left without a token. */
 void tenants_replace(struct clients *clients, struct auth auth);
@@ -71,5 +71,5 @@ void rates_spend(struct clients *clients, const struct client *client, enum auth
 void rates_note_read_first(const struct clients *clients, const struct client *client);
 /* Each loop reports its tokens' use to the other loops with the first function, and they charge it
  * with the second. */
-void rates_tell(struct clients *clients);
-void rates_take(struct clients *clients, struct bytes told);
+void rates_report_use(struct clients *clients);
+void rates_charge_reported(struct clients *clients, struct bytes told);

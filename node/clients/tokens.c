@@ -31,7 +31,7 @@ bool tokens_load(struct clients *clients, struct bytes text)
 static void find_token(struct clients *clients, struct client *client)
 {
     assert(client->showed_token);
-    client_join(clients, client, auth_find(&clients->auth, client->token_digest));
+    client_move_to_token(clients, client, auth_find(&clients->auth, client->token_digest));
     if (client->token < 0)
         return;
     memcpy(client->token_name, clients->auth.at[client->token].name, sizeof(client->token_name));
@@ -78,7 +78,7 @@ static void close_tokenless(struct clients *clients, const struct client *client
 
 void tokens_tick(struct clients *clients)
 {
-    rates_tell(clients);
+    rates_report_use(clients);
     if (clients->auth.count == 0 || clients->env->now_ms < clients->tokens_checked_ms + CHECK_MS)
         return;
     clients->tokens_checked_ms = clients->env->now_ms;
@@ -155,7 +155,7 @@ static void close_surplus(struct clients *clients, struct client *client,
     client->tenant->counts.errors++;
     clients_refuse(clients, client, request, message,
                    &RPC_RETRY_AFTER(CROWDED_RETRY_MS, RPC_UNSAID));
-    client_join(clients, client, -1);
+    client_move_to_token(clients, client, -1);
     client->showed_token = false;
     client->token_name[0] = '\0';
     effects_signal(clients->env->effects, EFFECT_CLIENT_CLOSE, client->id);

@@ -16,14 +16,14 @@ static const struct {
     [DISK_READS] = {"reads", 250, 2000},
 };
 
-struct effects_quoted disk_watch_name(const struct replica *replica)
+struct effects_quoted disk_watch_quoted_dir(const struct replica *replica)
 {
     const char *data_dir = replica->env->config.data_dir;
 
     return effects_quote(data_dir ? data_dir : "");
 }
 
-static void find_slow(struct replica *replica, enum disk_work work, uint64_t took_ms)
+static void mark_disk_slow(struct replica *replica, enum disk_work work, uint64_t took_ms)
 {
     struct disk_watch *watch = &replica->disk;
     const struct env *env = replica->env;
@@ -33,7 +33,8 @@ static void find_slow(struct replica *replica, enum disk_work work, uint64_t too
                     "disk-slow data_dir=\"%s\" loop=%u slow=%s ms=%" PRIu64
                     " hint=\"requests go around this node where they can; check the disk, its "
                     "limits, and what else uses it\"",
-                    disk_watch_name(replica).text, env->config.loop, limits[work].name, took_ms);
+                    disk_watch_quoted_dir(replica).text, env->config.loop, limits[work].name,
+                    took_ms);
     }
     watch->slow_until_ms = env->now_ms + SLOW_HOLD_MS;
 }
@@ -48,7 +49,7 @@ void disk_watch_finished(struct replica *replica, enum disk_work work, uint64_t 
     replica->disk.work[work].moved_awake_ms = replica->peers->awake_ms;
     *mean_us = (3 * *mean_us + MIN(took_us, 2 * slow_us)) / 4;
     if (*mean_us > slow_us)
-        find_slow(replica, work, took_us / 1000);
+        mark_disk_slow(replica, work, took_us / 1000);
 }
 
 /* A write that waits for disk space does not count. It is not the disk's fault, and has an alarm of
@@ -73,7 +74,7 @@ static enum disk_health find_health(struct replica *replica)
         if (!is_under_way(replica, work))
             *moved_ms = awake_ms;
         if (awake_ms >= *moved_ms + limits[work].overdue_ms)
-            find_slow(replica, work, awake_ms - *moved_ms);
+            mark_disk_slow(replica, work, awake_ms - *moved_ms);
         /* One unreadable sector does not keep a node from writing. */
         hangs |= work != DISK_READS && awake_ms >= *moved_ms + DISK_HUNG_MS;
     }
@@ -97,6 +98,6 @@ void disk_watch_judge(struct replica *replica)
         effects_log(env->effects, LOG_ERROR,
                     "disk-hangs data_dir=\"%s\" loop=%u hint=\"a write or a sync has not returned "
                     "for %d s; this node goes on as soon as it does\"",
-                    disk_watch_name(replica).text, env->config.loop, DISK_HUNG_MS / 1000);
+                    disk_watch_quoted_dir(replica).text, env->config.loop, DISK_HUNG_MS / 1000);
     }
 }

@@ -26,7 +26,7 @@ struct disk_watch {
 };
 
 /* Returns the setting data_dir, quoted for the log. */
-struct effects_quoted disk_watch_name(const struct replica *replica);
+struct effects_quoted disk_watch_quoted_dir(const struct replica *replica);
 void disk_watch_finished(struct replica *replica, enum disk_work work, uint64_t took_us);
 /* Updates `health`. Call it at each tick, and when the store fails. */
 void disk_watch_judge(struct replica *replica);

@@ -99,7 +99,7 @@ static void follow_store(struct replica *replica)
             "works again, the file system has turned read-only or shut down: stop the node, "
             "unmount the file system and mount it again. If the device is broken, copy what is "
             "readable to a new one\"",
-            disk_watch_name(replica).text);
+            disk_watch_quoted_dir(replica).text);
         disk_watch_judge(replica);
     }
     if (status.mended && !replica->disk_mended) {

@@ -88,8 +88,8 @@ static bool twin_is_ahead(const struct version_vector *clock, const struct versi
 /* Detects that the store has lost data. Only this record raises its actor's counter, so no peer
  * should have a higher one. If one has, all records get new actors, and all partitions stop
  * voting. */
-void replica_check_evidence(struct replica *replica, const struct store_record *record,
-                            const struct object *local, const struct version_vector *incoming)
+void replica_detect_lost_history(struct replica *replica, const struct store_record *record,
+                                 const struct object *local, const struct version_vector *incoming)
 {
     if (!replica_may_mint(replica, record))
         return;

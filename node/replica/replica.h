@@ -149,7 +149,7 @@ static inline uint64_t replica_key_memory(const struct replica *replica)
 /* Estimates the loop's whole memory: the index, the request ids and the buffers. */
 uint64_t replica_memory(const struct replica *replica);
 
-static inline unsigned replica_idle_max(const struct replica *replica)
+static inline unsigned replica_idle_actors_max(const struct replica *replica)
 {
     const unsigned knob = replica->env->config.counter_idle_max;
 

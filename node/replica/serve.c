@@ -193,13 +193,13 @@ static uint32_t retry_flags(struct replica *replica, const struct peer_op *read,
     uint32_t flags = 0;
 
     if (object_has_request(object, id, NULL) ||
-        (read->took_before && replica_took(replica, key, id)))
+        (read->took_before && replica_has_applied(replica, key, id)))
         flags |= MESSAGE_REQUEST_ID;
     if (recent_forgot(replica->recent, id, replica->env->now_ms, replica->env->wall_ms))
         flags |= MESSAGE_FORGOTTEN;
     if (replica_missed_id(replica, key, id))
         flags |= MESSAGE_UNTRACKED;
-    if (replica_clears_retry(replica, key, id))
+    if (replica_rules_out_purge(replica, key, id))
         flags |= MESSAGE_UNPURGED;
     return flags;
 }
@@ -363,7 +363,7 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
         op->op.deadline_ms =
             replica->env->now_ms + (message->timeout_ms ? message->timeout_ms : TIMEOUT_MS_MAX);
         op->took_before = (message->flags & MESSAGE_REQUEST_ID) &&
-                          replica_took(replica, key, &message->request_id);
+                          replica_has_applied(replica, key, &message->request_id);
         op->asked_in = cluster_stamp_number(message->epoch);
         op->horizon = message->flags & MESSAGE_HORIZON ? replica->horizon.epoch : 0;
         op->op.link = message->flags & MESSAGE_DIGEST && !message->predecessor ? 0 : link;

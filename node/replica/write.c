@@ -79,8 +79,9 @@ int replica_merge(struct replica *replica, struct replica_merge *merge,
 int replica_strip(struct replica *replica, const struct store_record *found, uint64_t wall_ms)
 {
     assert(found->key.space == STORE_OWN);
-    return register_is_record(found->object) ? register_records_empty(replica, found, wall_ms)
-                                             : plain_keys_strip(replica, found, wall_ms);
+    return register_is_record(found->object)
+               ? register_records_drop_expired(replica, found, wall_ms)
+               : plain_keys_strip(replica, found, wall_ms);
 }
 
 int replica_reclaim(struct replica *replica, const struct store_record *found, uint64_t wall_ms)
@@ -88,13 +89,14 @@ int replica_reclaim(struct replica *replica, const struct store_record *found, u
     /* A former owner erases records without their locks, so this one may be gone by now. */
     if (store_size(replica->store, &found->key) == 0)
         return STORE_E_ABSENT;
-    return register_is_record(found->object) ? register_records_empty(replica, found, wall_ms)
-                                             : plain_keys_reclaim(replica, found, wall_ms);
+    return register_is_record(found->object)
+               ? register_records_drop_expired(replica, found, wall_ms)
+               : plain_keys_reclaim(replica, found, wall_ms);
 }
 
 /* --- what there is room for --- */
 
-bool replica_makes_room(const struct object *object)
+bool object_has_no_live_value(const struct object *object)
 {
     for (unsigned i = 0; i < object->version_count; i++)
         if (!(object->versions[i].flags & VERSION_DELETED))
@@ -105,7 +107,7 @@ bool replica_makes_room(const struct object *object)
 bool replica_no_room(const struct replica *replica, const struct store_key *key,
                      const struct object *object)
 {
-    return replica_memory_is_full(replica) && !replica_makes_room(object) &&
+    return replica_memory_is_full(replica) && !object_has_no_live_value(object) &&
            store_size(replica->store, key) == 0;
 }
 

@@ -69,8 +69,8 @@ bool replica_may_replace(struct replica *replica, struct bytes successor);
 MUST_CHECK int replica_merge(struct replica *replica, struct replica_merge *merge,
                              const struct store_record *found);
 
-/* Whether the object has no live value. Writing such an object frees space. */
-bool replica_makes_room(const struct object *object);
+/* Whether the object is empty or has only tombstones. Writing such an object frees space. */
+bool object_has_no_live_value(const struct object *object);
 /* Whether memory_max forbids this object. Tombstones and keys that exist are always let in. */
 bool replica_no_room(const struct replica *replica, const struct store_key *key,
                      const struct object *object);
@@ -80,8 +80,8 @@ bool object_fits(const struct object *object);
 /* --- new dots (mint.c) --- */
 
 struct actor replica_actor_for(struct replica *replica, const struct store_record *record);
-void replica_check_evidence(struct replica *replica, const struct store_record *record,
-                            const struct object *local, const struct version_vector *incoming);
+void replica_detect_lost_history(struct replica *replica, const struct store_record *record,
+                                 const struct object *local, const struct version_vector *incoming);
 
 /* Call it before a write that this node may acknowledge alone. Returns true if the loop has no link
  * to any member. Its writes are then marked as *solo*, so that it can hand them to the owners if it

@@ -106,9 +106,9 @@ static inline enum rpc_error check_membership(const struct requests *requests, b
 
 /* Returns why a request is refused, or RPC_OK. A request from another region (`relay`) is admitted
  * even if this node is leaving, or its region does not serve yet. */
-static enum rpc_error admission(const struct requests *requests, const struct rpc_request *request,
-                                uint64_t charge, const struct client *client, bool relay,
-                                struct why *ret_why)
+static enum rpc_error check_admission(const struct requests *requests,
+                                      const struct rpc_request *request, uint64_t charge,
+                                      const struct client *client, bool relay, struct why *ret_why)
 {
     enum rpc_error error;
 
@@ -299,7 +299,7 @@ void requests_begin(struct requests *requests, struct client *client,
     uint32_t timeout_ms;
 
     if (!hop)
-        error = admission(requests, decoded, charge, client, false, &why);
+        error = check_admission(requests, decoded, charge, client, false, &why);
     else if (is_full(requests, client, charge)) /* the loop that has the key checks the rest */
         error = refuse_full(requests, &why);
     if (error != RPC_OK) {
@@ -363,7 +363,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
         assert(false); /* the other loop has decoded the same bytes */
         return;
     }
-    error = admission(requests, &decoded, charge, NULL, false, &why);
+    error = check_admission(requests, &decoded, charge, NULL, false, &why);
     if (error != RPC_OK) {
         struct rpc_details details = RPC_RETRY_AFTER(retry_after_ms(error), decoded.options.retry);
 
@@ -415,7 +415,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     if (fits && requests->cluster->layout && !cluster_epoch_for(requests->cluster, message))
         reply.outcome = MESSAGE_STALE;
     else if (fits)
-        error = admission(requests, &decoded, charge, NULL, relay, &why);
+        error = check_admission(requests, &decoded, charge, NULL, relay, &why);
     if (error == RPC_OK && queueing_refuses_peer(requests, message->timeout_ms))
         error = RPC_OVERLOADED;
     if (error != RPC_NOT_READY)

@@ -87,8 +87,10 @@ bool change_was_applied(const struct request *request, const struct object *obje
 static bool took_attempt(const struct requests *requests, const struct request *request)
 {
     assert(request->options.retry);
-    return replica_took(requests->replica, &request->writing.op.key, &request->writing.name) ||
-           replica_took(requests->replica, &request->writing.op.key, &request->options.request_id);
+    return replica_has_applied(requests->replica, &request->writing.op.key,
+                               &request->writing.name) ||
+           replica_has_applied(requests->replica, &request->writing.op.key,
+                               &request->options.request_id);
 }
 
 bool change_find_attempt(struct requests *requests, struct request *request,

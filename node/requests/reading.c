@@ -348,9 +348,9 @@ enum request_next reading_own_copy(struct requests *requests, struct request *re
         event.date = replica_date(requests->replica, record);
     }
     if (request->options.retry) {
-        event.applied = replica_took(requests->replica, key, &request->writing.name);
+        event.applied = replica_has_applied(requests->replica, key, &request->writing.name);
         event.untracked = replica_missed_id(requests->replica, key, &request->writing.name);
-        event.unpurged = replica_clears_retry(requests->replica, key, &request->writing.name);
+        event.unpurged = replica_rules_out_purge(requests->replica, key, &request->writing.name);
     }
     next = take_reply(requests, request, &event);
     if (request->read_quorum.borrows && next != REQUEST_ENDS)

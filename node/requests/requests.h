@@ -109,8 +109,8 @@ void requests_reply(struct requests *requests, const struct call_for *call,
 void requests_failed(struct requests *requests, const struct call_for *call, unsigned outcome);
 void requests_down(struct requests *requests, const struct call_for *call);
 /* These report the end of a call in a register's round. `reply` is NULL if none will come. */
-void requests_joined(struct requests *requests, const struct call_for *call,
-                     const struct message *reply);
+void requests_join_reply(struct requests *requests, const struct call_for *call,
+                         const struct message *reply);
 void requests_join_down(struct requests *requests, const struct call_for *call);
 /* Reports the end of a call to a relay in another region. */
 void requests_relayed(struct requests *requests, const struct arrival *end);

@@ -119,9 +119,10 @@ static enum request_next change_object(struct requests *requests, struct request
     }
     replica_clear_news(replica);
     if (request->has_context)
-        replica_check_evidence(replica, change->record, object, &request->context.clock);
+        replica_detect_lost_history(replica, change->record, object, &request->context.clock);
     if (request->reading.started)
-        replica_check_evidence(replica, change->record, object, &request->read_quorum.merged.clock);
+        replica_detect_lost_history(replica, change->record, object,
+                                    &request->read_quorum.merged.clock);
     next = request->operation->apply(requests, request, change);
     if (next != REQUEST_WRITES)
         return next;
@@ -181,7 +182,7 @@ static int store_object(struct requests *requests, struct request *request,
                   request->writing.siblings);
     histogram_add(&requests->env->counters.put_bytes, &histogram_bytes, request->object.size);
     record.object = buffer_bytes(&request->object);
-    record.essential = replica_makes_room(object);
+    record.essential = object_has_no_live_value(object);
     if (found && !requests->replica->disk_stalled && found->target_count == record.target_count &&
         bytes_equal(found->object, record.object)) {
         /* Nothing changes, but the record may not be written yet. */

@@ -221,8 +221,8 @@ void waiting_run_timers(struct waiting *waiting)
 /* --- admission --- */
 
 /* Sends the refusal and returns true if the request cannot wait. */
-static bool refuse(struct waiting *waiting, const struct client *client,
-                   const struct rpc_request *request)
+static bool refuse_if_cannot_wait(struct waiting *waiting, const struct client *client,
+                                  const struct rpc_request *request)
 {
     const struct env *env = waiting->env;
     const struct cluster *cluster = waiting->peers->cluster;
@@ -264,7 +264,7 @@ void waiting_begin(struct waiting *waiting, struct client *client,
     struct waiter *waiter;
     struct watch *watch;
 
-    if (refuse(waiting, client, request))
+    if (refuse_if_cannot_wait(waiting, client, request))
         return;
     if (!owner) {
         owner = mem_alloc(sizeof(*owner));

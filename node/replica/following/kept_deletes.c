@@ -102,7 +102,7 @@ void kept_deletes_tick(struct replica *replica, bool compacts)
     store_keep_deletes(replica->store, kept_from);
 }
 
-void kept_deletes_crowd_peer(struct replica *replica)
+void kept_deletes_note_peer_full(struct replica *replica)
 {
     if (replica->cluster->epoch)
         replica->kept_deletes.crowding_until_epoch = replica->cluster->epoch->number + 2;

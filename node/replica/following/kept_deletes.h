@@ -22,5 +22,5 @@ struct kept_deletes {
 void kept_deletes_tick(struct replica *replica, bool compacts);
 /* Call it when another owner has no room for this loop's tombstones. It suspends `keep_deletes` for
  * a while. */
-void kept_deletes_crowd_peer(struct replica *replica);
+void kept_deletes_note_peer_full(struct replica *replica);
 void kept_deletes_store_opened(struct replica *replica);

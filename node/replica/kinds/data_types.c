@@ -65,9 +65,9 @@ bool data_types_trim(struct replica *replica, struct object *merged, struct stor
 
     /* Do not trim if expired versions could return, or the owners would keep dropping and
      * refetching them. */
-    if (merged->clock.count > replica_idle_max(replica) && typed_trim_revives(merged, other))
+    if (merged->clock.count > replica_idle_actors_max(replica) && typed_trim_revives(merged, other))
         return false;
-    if (!typed_trim(merged, replica_idle_max(replica)))
+    if (!typed_trim(merged, replica_idle_actors_max(replica)))
         return false;
     if (replica_minters(merged, record->mint) != minted)
         record->mint = (struct actor){0};

@@ -27,5 +27,5 @@ void register_records_note_write(struct replica *replica, const struct store_rec
 MUST_CHECK int register_records_merge(struct replica *replica, struct replica_merge *merge,
                                       const struct store_record *found);
 /* replica_strip and replica_reclaim for a register: both drop its expired value. */
-MUST_CHECK int register_records_empty(struct replica *replica, const struct store_record *found,
-                                      uint64_t wall_ms);
+MUST_CHECK int register_records_drop_expired(struct replica *replica,
+                                             const struct store_record *found, uint64_t wall_ms);

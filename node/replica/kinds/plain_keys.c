@@ -140,7 +140,7 @@ static int store_merged(struct replica *replica, struct replica_merge *merge,
         return REPLICA_E_MEMORY;
     if (!object_fits(result->merged))
         return REPLICA_E_OVERLOADED; /* refused until a client resolves its siblings */
-    record->essential = replica_makes_room(result->merged);
+    record->essential = object_has_no_live_value(result->merged);
     record->object = result->is_incoming ? merge->object : encode(replica, result->merged);
     r = replica_write(replica, record);
     merge->changed = r == 0;
@@ -158,7 +158,7 @@ int plain_keys_merge(struct replica *replica, struct replica_merge *merge,
     /* An empty object is a damage marker: the peer's copy of the key is unreadable. */
     if (!found && merge->key->space == STORE_OWN && object_empty(incoming))
         return replica_put_damage_marker(replica, merge->key);
-    replica_check_evidence(replica, found, local, &incoming->clock);
+    replica_detect_lost_history(replica, found, local, &incoming->clock);
     if (!merge->replaces || !incoming->typed)
         replica_find_news(replica, merge->key, local, incoming);
     decide_merge(replica, merge, found, &result);
@@ -186,7 +186,7 @@ int plain_keys_strip(struct replica *replica, const struct store_record *found, 
     if (replica_minters(object, record.mint) != minted)
         record.mint = (struct actor){0};
     record.object = encode_local(replica);
-    record.essential = replica_makes_room(object);
+    record.essential = object_has_no_live_value(object);
     return replica_write(replica, &record);
 }
 

@@ -49,8 +49,8 @@ int register_records_merge(struct replica *replica, struct replica_merge *merge,
     return r;
 }
 
-int register_records_empty(struct replica *replica, const struct store_record *found,
-                           uint64_t wall_ms)
+int register_records_drop_expired(struct replica *replica, const struct store_record *found,
+                                  uint64_t wall_ms)
 {
     struct buffer *emptied = &replica->env->scratch;
     struct register_record record;

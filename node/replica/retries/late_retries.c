@@ -87,8 +87,8 @@ bool replica_missed_id(const struct replica *replica, const struct store_key *ke
             sent_ms + AGE_MS_MAX > env->wall_ms);
 }
 
-bool replica_clears_retry(const struct replica *replica, const struct store_key *key,
-                          const struct request_id *id)
+bool replica_rules_out_purge(const struct replica *replica, const struct store_key *key,
+                             const struct request_id *id)
 {
     const struct purge_times *times = &replica->purge_times;
     const struct cluster *cluster = replica->cluster;

@@ -7,7 +7,7 @@
 /* Whether the record still reflects every request that this node remembers applying to it. A hint
  * may not, because it is removed on delivery. Nor may a record in a partition that is being copied
  * here, because an earlier copy may have been dropped. */
-static bool keeps_what_it_took(const struct replica *replica, const struct store_key *key)
+static bool reflects_applied_requests(const struct replica *replica, const struct store_key *key)
 {
     const struct cluster *cluster = replica->cluster;
     const unsigned self = (unsigned)cluster->self_member;
@@ -54,7 +54,8 @@ void replica_find_news(struct replica *replica, const struct store_key *key, str
         if (version_is_item(version) && !(version->flags & VERSION_NAMED))
             continue;
         if ((version->flags & VERSION_RETRY) && !object_empty(local) &&
-            own_attempt_is_replaced(local, incoming, version) && keeps_what_it_took(replica, key) &&
+            own_attempt_is_replaced(local, incoming, version) &&
+            reflects_applied_requests(replica, key) &&
             recent_has_put(replica->recent, key->position, &put))
             object_bury(local, id);
         buffer_append(&replica->news, &put, sizeof(put));
@@ -88,8 +89,9 @@ void replica_remember_news(struct replica *replica, const struct store_key *key,
 }
 
 /* It is false for a record that was damaged and replaced (recent_forget). */
-bool replica_took(const struct replica *replica, const struct store_key *key,
-                  const struct request_id *id)
+bool replica_has_applied(const struct replica *replica, const struct store_key *key,
+                         const struct request_id *id)
 {
-    return keeps_what_it_took(replica, key) && recent_has(replica->recent, key->position, id);
+    return reflects_applied_requests(replica, key) &&
+           recent_has(replica->recent, key->position, id);
 }

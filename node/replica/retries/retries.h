@@ -18,8 +18,8 @@ struct purge_times {
 
 /* Whether this request was recently applied to the record. The answer holds only for the record's
  * present state. */
-bool replica_took(const struct replica *replica, const struct store_key *key,
-                  const struct request_id *id);
+bool replica_has_applied(const struct replica *replica, const struct store_key *key,
+                         const struct request_id *id);
 /* Whether this node may have applied the request without remembering it: the id is from before its
  * start, before it came to own the key, or before it lost the key's record. */
 bool replica_missed_id(const struct replica *replica, const struct store_key *key,
@@ -40,6 +40,6 @@ void replica_remember_news(struct replica *replica, const struct store_key *key,
 /* Whether the first attempt is old enough to have been deleted and purged. */
 bool replica_retry_is_late(const struct replica *replica, const struct request_id *id);
 /* Whether this owner knows that the key was not purged since the first attempt of a late retry. */
-bool replica_clears_retry(const struct replica *replica, const struct store_key *key,
-                          const struct request_id *id);
+bool replica_rules_out_purge(const struct replica *replica, const struct store_key *key,
+                             const struct request_id *id);
 void replica_note_purge(struct replica *replica, uint64_t position);

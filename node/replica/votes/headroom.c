@@ -87,7 +87,7 @@ bool headroom_wants_purge(const struct replica *replica)
 /* Whether this loop may exceed its memory limit a little, which it may if its live keys alone would
  * fit. Owners full of tombstones are slightly over their limit, so a replacement of the same size
  * could not finish copying from them. The purge that would make room waits for that copy. */
-static bool has_overdraft(const struct replica *replica)
+static bool may_exceed_memory_limit(const struct replica *replica)
 {
     const uint64_t used = store_key_memory(replica->store), limit = replica->env->limits.key_bytes;
     struct store_status store;
@@ -102,13 +102,14 @@ static bool has_overdraft(const struct replica *replica)
 bool headroom_may_overdraw(const struct replica *replica, const struct store_key *key)
 {
     return key->space == STORE_OWN && replica->votes.repair &&
-           repair_must_fetch(replica->votes.repair, key->partition) && has_overdraft(replica);
+           repair_must_fetch(replica->votes.repair, key->partition) &&
+           may_exceed_memory_limit(replica);
 }
 
 bool headroom_takes_handoff(const struct replica *replica, const struct store_key *key)
 {
     return key->space == STORE_OWN && replica->cluster->epoch->stage == EPOCH_COPYING &&
-           has_overdraft(replica);
+           may_exceed_memory_limit(replica);
 }
 
 static bool tombstones_stop_move(const struct replica *replica)
@@ -121,7 +122,7 @@ static bool tombstones_stop_move(const struct replica *replica)
     store_status(replica->store, &store);
     if (store_purge_frees_memory(&store) &&
         store_key_memory(replica->store) > replica->env->limits.key_bytes &&
-        !has_overdraft(replica))
+        !may_exceed_memory_limit(replica))
         return true;
     return store_purge_frees_disk(&store) &&
            !(merkle_copies_fall(epoch->from, epoch->to) ? store_may_repair(replica->store)

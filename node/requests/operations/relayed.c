@@ -122,7 +122,7 @@ static void own_merge_run(void *owner, struct replica_op *op, int outcome,
 
 /* Prepares a relayed write or write-back. Returns false after refusing it, if this node is not an
  * owner. */
-static bool begins_to_store(struct requests *requests, struct request *request)
+static bool admit_relayed_write(struct requests *requests, struct request *request)
 {
     if (!preflist_is_own(&request->preflist)) {
         (void)request_refuse(requests, request, MESSAGE_STALE);
@@ -138,7 +138,7 @@ static bool begins_to_store(struct requests *requests, struct request *request)
 
 static enum request_next relayed_write_start(struct requests *requests, struct request *request)
 {
-    if (!begins_to_store(requests, request))
+    if (!admit_relayed_write(requests, request))
         return REQUEST_ENDS;
     request->writing.op.run = own_merge_run;
     request->writing.op.skips_read = request->writing.predecessor ? replaces_unread : NULL;
@@ -163,7 +163,7 @@ static void relayed_answer_write_back(struct requests *requests, struct request 
 static enum request_next relayed_write_back_start(struct requests *requests,
                                                   struct request *request)
 {
-    return begins_to_store(requests, request) ? REQUEST_WRITES_BACK : REQUEST_ENDS;
+    return admit_relayed_write(requests, request) ? REQUEST_WRITES_BACK : REQUEST_ENDS;
 }
 
 static const struct operation relayed_write_back_operation = {

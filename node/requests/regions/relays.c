@@ -262,8 +262,8 @@ static int take_next_owner(const struct requests *requests, const struct key_pre
     return best;
 }
 
-static void send_alone(struct requests *requests, struct request *request, unsigned region,
-                       struct message *message)
+static void relay_unawaited_to(struct requests *requests, struct request *request, unsigned region,
+                               struct message *message)
 {
     const struct key_preflist preflist = preflist_in(requests, request, region);
     unsigned asked = 0;
@@ -383,7 +383,7 @@ void relays_write_back(struct requests *requests, struct request *request, struc
     begin_asking(requests, request, relays);
 }
 
-static void write_alone(struct requests *requests, struct request *request)
+static void relay_unawaited(struct requests *requests, struct request *request)
 {
     const struct epoch *epoch = request->preflist.epoch;
     struct message message = message_for(requests, request);
@@ -391,7 +391,7 @@ static void write_alone(struct requests *requests, struct request *request)
     for (unsigned left = others_among(request, regions_with_owners(epoch->from) |
                                                    regions_with_owners(epoch->to));
          left; left &= left - 1)
-        send_alone(requests, request, (unsigned)__builtin_ctz(left), &message);
+        relay_unawaited_to(requests, request, (unsigned)__builtin_ctz(left), &message);
 }
 
 enum request_next relays_spread(struct requests *requests, struct request *request,
@@ -407,7 +407,7 @@ enum request_next relays_spread(struct requests *requests, struct request *reque
     }
     /* The copies that the client waits for leave first. */
     next = writing_step(requests, request, start);
-    write_alone(requests, request);
+    relay_unawaited(requests, request);
     return next;
 }
 

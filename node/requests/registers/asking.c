@@ -223,8 +223,8 @@ static bool learn(struct proposer *proposer, struct bytes encoded)
     return true;
 }
 
-void requests_joined(struct requests *requests, const struct call_for *call,
-                     const struct message *reply)
+void requests_join_reply(struct requests *requests, const struct call_for *call,
+                         const struct message *reply)
 {
     struct proposer *proposer = call->owner;
     struct round *round = &proposer->round;
@@ -252,5 +252,5 @@ void requests_join_down(struct requests *requests, const struct call_for *call)
     struct proposer *proposer = call->owner;
 
     call_abandon(proposer->calls[call->target]);
-    requests_joined(requests, call, NULL);
+    requests_join_reply(requests, call, NULL);
 }

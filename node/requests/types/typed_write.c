@@ -64,7 +64,7 @@ enum request_next typed_cover(struct requests *requests, struct request *request
                         "later, or read the key again");
 }
 
-static bool read_another_owner(const struct request *request)
+static bool has_read_another_owner(const struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
 
@@ -96,7 +96,7 @@ enum request_next typed_catch_up(struct requests *requests, struct request *requ
     if (!request->reading.started)
         return REQUEST_READS;
     typed_join_read(requests, request, change->object);
-    if (lost && request->change.counts && request->pw > 0 && !read_another_owner(request)) {
+    if (lost && request->change.counts && request->pw > 0 && !has_read_another_owner(request)) {
         return request_fail(requests, request, RPC_UNAVAILABLE,
                             &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
                             "this node is catching up, and no other owner has told it the count; "
@@ -138,7 +138,7 @@ static void note_edit(struct requests *requests, const struct editor *editor,
         return;
     /* Drop unused counter actors from the version vector. This node's actor has just written, so it
      * stays. */
-    (void)typed_trim(change->object, replica_idle_max(requests->replica));
+    (void)typed_trim(change->object, replica_idle_actors_max(requests->replica));
     requests->env->counters.counter_folds += editor->folds;
     if (editor->unfolded > (knob ? knob : COUNTER_SHARES_MAX))
         replica_note_unfolded(requests->replica, rules->epoch);

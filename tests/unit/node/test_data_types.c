@@ -376,8 +376,8 @@ static void test_a_mere_copy_keeps_its_idle_twins(void **state)
 
     item_changes_add(&editor.changes, (struct item_change){.adds = ITEM_COUNTER, .amount = 1});
     assert_null(edit_change(&editor, &object, DATA_COUNTER, &rules));
-    for (struct actor idle = {.run = 2, .e = 1}; idle.e <= replica_idle_max(replica(f, 0)) + 1;
-         idle.e++)
+    for (struct actor idle = {.run = 2, .e = 1};
+         idle.e <= replica_idle_actors_max(replica(f, 0)) + 1; idle.e++)
         version_vector_add(&object.clock, (struct dot){twin_of(idle, TWIN_COUNTERS), 1});
     object_encode(&object, &encoded);
     copy.object = buffer_bytes(&encoded);

@@ -581,7 +581,7 @@ static void test_one_node_can_purge_kept_deletes_to_make_room(void **state)
     write_keys(f, 0, "defghijk", "2");
     write_keys(f, 0, "bcdefghijk", NULL);
     for (unsigned i = 0; i < 100; i++) {
-        kept_deletes_crowd_peer(replica_of(f, 1));
+        kept_deletes_note_peer_full(replica_of(f, 1));
         node_rig_run(&f->rig, 100);
     }
     assert_int_equal(records_at(f, 0), 1);
