@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Estimates when a job ends, from how fast the work that is left has lately shrunk. */
+ * Estimates when a job will end, from the rate at which its remaining work has recently shrunk. */
 #pragma once
 
 #include "proto/base/base.h"
 
 struct countdown {
     uint64_t left, changed_ms;
-    double done, took_ms; /* sums in which each earlier step counts less */
+    /* The work done and the time it took. In both sums, older steps count less. */
+    double done, took_ms;
 };
 
-/* Returns the milliseconds until nothing is left; 0: nothing is left, or no rate is known yet. */
+/* Records that `left` units of work remain, and returns the estimated milliseconds until the end.
+ * Returns 0 if nothing is left, or if no rate is known yet. */
 static inline uint64_t countdown_ms(struct countdown *countdown, uint64_t left, uint64_t now_ms)
 {
     const double kept = 0.875, since_ms = (double)(now_ms - countdown->changed_ms);

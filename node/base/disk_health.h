@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How well a node's disk works. Each loop judges its own share (node/replica/disk_watch.h), which
- * counts toward the node's verdict of fitness (fitness.h). The member record has the disk's health
- * beside that verdict, because it is all that nodes before 0.8 know. */
+ * How well a node's disk works. Each loop judges its own use of the disk
+ * (node/replica/disk_watch.h), and the result counts toward the node's fitness (fitness.h). The
+ * member record still has the disk's health as a field of its own, because nodes before 0.8 know no
+ * other reasons for being unfit. */
 #pragma once
 
-/* The numbers are those in the member record. A node takes one that it does not know for slow. */
+/* These numbers are sent in the member record. A node treats an unknown number as DISK_SLOW. */
 enum disk_health {
     DISK_WELL,
-    DISK_SLOW,   /* requests go around this node where they can */
-    DISK_FAILED, /* it reports I/O errors, or has finished no write or sync for DISK_HUNG_MS */
-    DISK_FULL,   /* the node cannot save its small files, so it only serves reads */
+    DISK_SLOW, /* requests go around this node where they can */
+    /* The disk reports I/O errors, or has finished no write or sync for DISK_HUNG_MS. */
+    DISK_FAILED,
+    DISK_FULL, /* the node cannot save its small files, so it only serves reads */
     DISK_HEALTH_COUNT
 };
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Features that older versions cannot take part in. A cluster gets one when all its members have
- * it, and keeps it (node/control/features.c). Requests ask cluster_lacks_feature first. A store
- * names in its FORMAT the features of which it has had records, which keeps older versions away. */
+ * Features that older versions cannot take part in. A cluster turns a feature on when all its
+ * members support it, and never turns it off (node/control/features.c). A request that needs one
+ * asks cluster_lacks_feature first. Once a store has held records of a feature, its file FORMAT
+ * names that feature, so that older versions refuse to open it. */
 #pragma once
 
 #include <stdint.h>
@@ -23,7 +24,7 @@ enum feature {
 
 enum { FEATURES_KNOWN = (1 << FEATURE_COUNT) - 1 }; /* sets of features have a bit for each */
 
-/* For store/FORMAT and the clients' `hello`. */
+/* Returns the feature's name, as store/FORMAT and the answer to `hello` show it. */
 static inline const char *feature_name(enum feature feature)
 {
     static const char *const names[FEATURE_COUNT] = {

@@ -11,7 +11,8 @@
 
 #include "proto/base/base.h"
 
-/* From the mildest to the gravest. The member record has these bits in another order. */
+/* The reasons for being unfit, from the mildest to the gravest. The member record has these bits in
+ * another order. */
 enum unfit {
     UNFIT_SLOW = 1 << 0,
     UNFIT_DISK_SLOW = 1 << 1,
@@ -28,26 +29,28 @@ enum {
     UNFIT_ALL = (1 << UNFIT_REASONS) - 1,
     /* For these reasons a node misses writes, so the loss of another one would fail requests. */
     UNFIT_MISSES_WRITES = UNFIT_ALL & ~(UNFIT_SLOW | UNFIT_DISK_SLOW),
-    /* Clients are told these. Each of them measures the delay of its own connections. */
+    /* Clients are told these reasons. They notice a slow node by measuring it themselves. */
     UNFIT_TOLD_TO_CLIENTS = UNFIT_ALL & ~UNFIT_SLOW,
-    /* For these it may take long to acknowledge a copy. */
+    /* For these reasons a node may take long to acknowledge a write. */
     UNFIT_SICK_DISK = UNFIT_DISK_SLOW | UNFIT_READ_ONLY | UNFIT_DISK_FAILED,
     UNREACHED_MAX = 4,
 };
 
-/* Running members of a node's region to which it has no working link. There may be more. */
+/* The running members of a node's region to which it has no working link. The list holds only the
+ * first UNREACHED_MAX of them. */
 struct unreached {
     uint64_t ids[UNREACHED_MAX]; /* The unused ones are 0, and come last. */
 };
 
-/* A reason in words. The cause is a clause with the node's name in its middle. */
+/* The texts for one reason. `before_name`, the node's name and `after_name` together form a clause
+ * that gives the cause. */
 struct unfit_text {
-    const char *word;  /* for programs */
-    const char *about; /* as in the advice of `status` */
+    const char *word;  /* the reason's name, for programs */
+    const char *about; /* the field `about` of the advice in `status` */
     const char *before_name, *after_name, *cure;
 };
 
-/* The set must not be empty. */
+/* Returns the index of the gravest reason's bit. `reasons` must not be 0. */
 static inline unsigned unfit_gravest_bit(unsigned reasons)
 {
     return 31 - (unsigned)__builtin_clz(reasons);

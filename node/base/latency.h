@@ -6,8 +6,10 @@
 #include "proto/base/base.h"
 
 struct latency {
-    uint64_t mean_us; /* exponentially weighted, 1/8 */
-    uint64_t p95_us;  /* a running quantile: up 19 small steps for each one that it goes down */
+    uint64_t mean_us; /* a moving average in which each new sample weighs 1/8 */
+    /* A running estimate of the 95th percentile. A higher sample raises it by 19 steps, and a lower
+     * one lowers it by one step. */
+    uint64_t p95_us;
 };
 
 static inline void latency_add(struct latency *latency, uint64_t sample_us)

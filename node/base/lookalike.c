@@ -42,7 +42,7 @@ static const char *lookalike_name(unsigned code)
     return NULL;
 }
 
-/* All of them take two or three bytes in UTF-8. */
+/* All lookalikes take two or three bytes in UTF-8. */
 struct lookalike lookalike_find(const char *text)
 {
     for (const uint8_t *at = (const uint8_t *)text; *at; at++) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The frame of `cluster` and `store/state` (node/store/FORMAT.md): magic and version in front, a
- * digest at the end. */
+ * The framing of the files `cluster` and `store/state` (node/store/FORMAT.md). Each begins with a
+ * magic number and a version, and ends with a digest. */
 #pragma once
 
 #include "node/base/effect.h"
@@ -10,7 +10,8 @@
 void small_file_begin(struct buffer *contents, uint64_t magic);
 /* Appends the digest. */
 void small_file_end(struct buffer *contents);
-/* Ends `contents` and emits its replacement. */
+/* Appends the digest to `contents`, and emits the effect that replaces the file with them. */
 void small_file_replace(struct effects *effects, enum node_file file, struct buffer *contents);
-/* Checks the frame; *ret_reader is at what follows the version. */
+/* Checks the magic number, the version and the digest. `*ret_reader` then reads what follows the
+ * version. */
 MUST_CHECK bool small_file_open(struct bytes file, uint64_t magic, struct reader *ret_reader);

@@ -3,7 +3,7 @@
 
 #include "proto/base/memory.h"
 
-enum { CHILDREN = 4 }; /* of a heap's entry: they lie side by side */
+enum { CHILDREN = 4 }; /* the children of each heap entry, which lie side by side */
 
 static void set_entry(struct timers *timers, unsigned index, struct timers_entry entry)
 {
@@ -22,7 +22,7 @@ static void rise(struct timers *timers, unsigned index)
     set_entry(timers, index, entry);
 }
 
-/* The earliest below `index`, or `index` where there is none. */
+/* Returns the child of `index` with the earliest deadline, or `index` if it has no children. */
 static unsigned earliest_child(const struct timers *timers, unsigned index)
 {
     unsigned first = index * CHILDREN + 1, end = MIN(first + CHILDREN, timers->count);

@@ -8,10 +8,10 @@
 #include "proto/base/base.h"
 
 struct timer {
-    unsigned position; /* in the heap, from 1; 0: not in it */
+    unsigned position; /* its index in the heap plus 1; 0: the timer is not set */
 };
 
-struct timers { /* all zeroes: none */
+struct timers { /* all zeroes is an empty heap */
     unsigned count, capacity;
     struct timers_entry {
         uint64_t at_ms;
@@ -19,8 +19,12 @@ struct timers { /* all zeroes: none */
     } * at;
 };
 
-void timers_set(struct timers *timers, struct timer *timer, uint64_t at_ms); /* adds or moves */
-void timers_cancel(struct timers *timers, struct timer *timer);              /* may be absent */
-uint64_t timers_next_ms(const struct timers *timers);                        /* UINT64_MAX: none */
-struct timer *timers_pop(struct timers *timers, uint64_t now_ms);            /* NULL: none is due */
+/* Sets the timer's deadline, whether or not it had one. */
+void timers_set(struct timers *timers, struct timer *timer, uint64_t at_ms);
+/* Does nothing if the timer is not set. */
+void timers_cancel(struct timers *timers, struct timer *timer);
+/* Returns the earliest deadline, or UINT64_MAX if there is none. */
+uint64_t timers_next_ms(const struct timers *timers);
+/* Removes and returns the earliest timer if it is due, or else returns NULL. */
+struct timer *timers_pop(struct timers *timers, uint64_t now_ms);
 void timers_fini(struct timers *timers);
