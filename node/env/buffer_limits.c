@@ -4,9 +4,9 @@
 enum {
     PROCESS_BYTES = 6 << 20,  /* code, stacks, gossip and the admin port */
     LOOP_BYTES = 2 << 20,     /* a loop's buffers of fixed size */
-    RESERVE_BYTES = 56 << 20, /* of a loop's memory, that keys may not take, ... */
-    RESERVE_PERCENT = 60,     /* ... or this, if it is less */
-    ROOM_MIN = 16 << 20,      /* with less, values of 1 MiB would hardly move */
+    RESERVE_BYTES = 56 << 20, /* keys may not take this much of a loop's memory, ... */
+    RESERVE_PERCENT = 60,     /* ... or this percentage of it, if that is less */
+    ROOM_MIN = 16 << 20,      /* with less room, values of 1 MiB would hardly get through */
     WAITING_BYTES_MAX = 256 << 20,
 };
 
@@ -26,8 +26,9 @@ static uint64_t room_of(const struct node_config *config, uint64_t key_bytes)
     return MAX(config->memory_max - MIN(taken, config->memory_max), (uint64_t)ROOM_MIN);
 }
 
-/* No load fills all shares at once: what is left is for copies in passing and for the allocator. A
- * limit that the operator has set holds even if it is larger than its share. */
+/* The shares need not add up to the room, because no load fills all of them at once. The rest is
+ * for short-lived copies and for the allocator. A limit that the operator has set holds even if it
+ * is larger than its share. */
 struct buffer_limits buffer_limits_of(const struct node_config *config, uint64_t key_bytes)
 {
     const uint64_t room = room_of(config, key_bytes);

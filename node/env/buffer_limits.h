@@ -10,28 +10,31 @@
 
 #include "node/env/config.h"
 
-enum { BUFFER_LIMITS_TLS_PART = 4 }; /* divides what the keys leave */
+enum { BUFFER_LIMITS_TLS_PART = 4 }; /* TLS connections get a quarter of the room */
 
+/* The most bytes that each use of memory may take. */
 struct buffer_limits {
-    uint64_t key_bytes; /* index and hints; past it new keys are refused */
+    uint64_t key_bytes; /* the index and the hints; beyond this, new keys are refused */
     uint64_t room;
-    uint64_t inflight; /* requests of clients; and as much for those of peers */
-    uint64_t client;   /* the part of one connection in that */
+    uint64_t inflight; /* clients' requests in progress; those of peers get as much again */
+    uint64_t client;   /* the share of `inflight` that one connection may use */
     uint64_t unsent;   /* answers that clients have not read */
     uint64_t partial;  /* requests that have not arrived whole */
-    uint64_t peer;     /* for one link: replies; read repair; calls whose sender has given up */
-    uint64_t reads;    /* from the disk */
-    uint64_t tls;      /* TLS connections of clients */
+    /* The limit for each link, both on its unsent replies and on its calls that nobody waits for,
+     * such as read repair. Other calls are refused only at twice as many such bytes. */
+    uint64_t peer;
+    uint64_t reads; /* disk reads in progress */
+    uint64_t tls;   /* TLS connections of clients */
     uint64_t handshakes;
-    uint64_t waiting; /* requests that wait for a change; half as much for subscriptions */
-    uint64_t ids;     /* of recent puts */
+    uint64_t waiting; /* requests that wait for a change; subscriptions get half as much */
+    uint64_t ids;     /* the request ids of recent puts */
     uint64_t spare;   /* an empty buffer, or a list of free structs, that is kept for reuse */
     struct store_memory_limits store;
 };
 
-/* `key_bytes`: what index and hints take now. */
+/* Computes the limits for an index and hints that now take `key_bytes`. */
 struct buffer_limits buffer_limits_of(const struct node_config *config, uint64_t key_bytes);
 
-/* `key_bytes`, and their part of the room that is reserved for buffers. `status` shows at least
- * this, so that its figure reaches `memory_max` when new keys are refused. */
+/* Returns `key_bytes` plus a proportional part of the memory that is reserved for buffers. `status`
+ * shows at least this much, so that its figure reaches `memory_max` when new keys are refused. */
 uint64_t buffer_limits_key_claim(const struct node_config *config, uint64_t key_bytes);

@@ -9,8 +9,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-/* Members compare this digest. Options after ttl_ms count only where a bucket sets them, so that
- * a version with a new option still agrees with older versions. */
+/* Members compare this digest. Options that were introduced after ttl_ms count only if a bucket
+ * sets them, so that a version with a new option still computes the same digest as older
+ * versions. */
 uint64_t node_config_buckets(const struct node_config *config)
 {
     const uint64_t always = rpc_options_per_bucket() & (2 * RPC_OPTION_TTL_MS - 1);

@@ -13,27 +13,31 @@ enum {
     NODE_BUCKETS_MAX = 64,
 };
 
-/* A duration whose setting has this as its maximum also takes the word `never`. */
+/* A setting for a duration that has this maximum also accepts the word `never`. */
 #define DURATION_NEVER UINT32_MAX
 
-/* Advice for a store that lacks a part. It never says to delete the rest: that may be the last
- * copy. */
+/* The advice in errors about a store that lacks some of its files. It never says to delete the
+ * other files, because they may hold the last copy of some keys. */
 #define NODE_STORE_LOST                                                                            \
     "restore it, or move the store away: this node then refills it from its peers"
 
 /* Defaults of a bucket's requests, from the configuration. */
 struct node_bucket {
     char name[BUCKET_SIZE_MAX + 1];
-    struct rpc_options options; /* `set` says which */
-    bool sorted, sorted_given;  /* the node keeps its sorted index, also without scans */
-    uint64_t keep_deletes_ms;   /* Tombstones stay at least so long, for followers. */
+    struct rpc_options options; /* `options.set` says which of them are configured */
+    /* With `sorted`, the node keeps the bucket's sorted index even if nobody scans it. The fields
+     * with `_given` say that the configuration names the setting. */
+    bool sorted, sorted_given;
+    /* Tombstones stay at least this long, so that clients of `follow` see the deletes. */
+    uint64_t keep_deletes_ms;
     bool keep_deletes_given;
 };
 
 struct config_list {
     unsigned count;
     const char *at[CONFIG_LIST_MAX];
-    char *origins[CONFIG_LIST_MAX]; /* of each value, for messages; only the daemon sets them */
+    /* Where each value was set, for error messages. Only the daemon fills these in. */
+    char *origins[CONFIG_LIST_MAX];
 };
 
 enum tls_mode { TLS_OFF, TLS_OPTIONAL, TLS_REQUIRED, TLS_AUTO };
@@ -58,7 +62,8 @@ struct node_config {
     char *cluster_key_file;
     bool insecure, join;
     uint32_t partitions, n_max, epoch_ms, purge_delay_ms;
-    uint32_t give_up_after_ms; /* 0, which only tests set: the node does not even prepare for it */
+    /* Only tests set this to 0. The node then does not even prepare for giving a member up. */
+    uint32_t give_up_after_ms;
     struct config_list expect, seeds;
 
     char *listen_node, *advertise_node, *listen_client, *advertise_client, *listen_admin;
@@ -75,7 +80,7 @@ struct node_config {
     uint32_t group_keys_max;
     uint64_t group_bytes_max;
     uint64_t value_bytes_max, object_bytes_max, inflight_bytes_max, client_bytes_max;
-    uint64_t memory_max; /* the daemon replaces 0 by its own limit; to the core, 0 is no limit */
+    uint64_t memory_max; /* The daemon replaces 0 with a default. To the core, 0 means no limit. */
     uint32_t nodes_per_machine;
     uint64_t repair_bytes_per_second;
     uint64_t wan_rate;          /* the daemon divides it among the loops; 0: no limit */
@@ -88,10 +93,12 @@ struct node_config {
     unsigned bucket_count;
     const struct node_bucket *buckets;
 
-    /* Only tests set these, to reach the limits of registers. 0: as in register_state.h. */
+    /* Only tests set these, to reach the limits of registers. 0 stands for the limit in
+     * register_state.h. */
     uint32_t register_receipts_max, register_epoch_versions;
     bool register_deltas_always; /* even a record with few receipts is sent as a delta */
-    /* The same for data types. 0: as in proto/model/typed.h, and 1,024 joined increments. */
+    /* Only tests set these, to reach the limits of data types. 0 stands for the limit in
+     * proto/model/typed.h, or for 1,024 in `counter_joined_max`. */
     uint32_t type_items_max, counter_idle_max, counter_shares_max, counter_joined_max;
     uint32_t context_bytes_max;
 
@@ -100,46 +107,58 @@ struct node_config {
     struct address node_address;                      /* links and datagrams reach this node here */
     char client_host_port[NODE_ADVERTISE_SIZE_MAX];   /* clients that route reach it here */
     char internal_host_port[NODE_ADVERTISE_SIZE_MAX]; /* the same for listen_internal, or "" */
-    bool unadvertised; /* it names no address, so clients stay at the one that they were given */
-    bool
-        has_seeds; /* it stays true if a reload removes them, or a new node would found a cluster */
-    bool trust_store;           /* --trust-store: this start is no restore */
+    /* The node advertises no client address, so clients stay at the one that they were given. */
+    bool unadvertised;
+    /* Whether seeds are configured. It stays true if a reload removes them, because a new node
+     * would otherwise form a cluster of its own. */
+    bool has_seeds;
+    /* With --trust-store, the operator promises that the store was not restored from a copy. */
+    bool trust_store;
     const uint8_t *cluster_key; /* CLUSTER_KEY_SIZE bytes, or NULL for insecure = true */
     struct bytes auth_file;     /* content of client_auth_file; data NULL: clients need no token */
+    /* The settings inflight_bytes_max, client_bytes_max and unsynced_bytes_max, if the operator has
+     * set them. Otherwise they are 0. */
     struct {
         uint64_t inflight, client, unsynced;
-    } chosen; /* these three limits again, if the operator has set them; else 0 */
+    } chosen;
 
     /* The driver draws these at random at each start. */
     uint64_t run;          /* tells the actors of this start from those of all others */
-    uint64_t seed;         /* of decisions that need not be secret */
+    uint64_t seed;         /* seeds the random choices that need not be secret */
     uint64_t new_store_id; /* used if the store is new */
 
     /* The driver finds these in the program, on the machine and on the disk. */
-    uint64_t node_id;                                   /* from the identity file; never 0 */
-    char commit[24];                                    /* that the program was built from */
-    bool aes;                                           /* this machine can open AES records */
-    char boot_id[64];                                   /* of this machine's boot; "" if unknown */
-    struct bytes cluster_file, format_file, state_file; /* data NULL: there is none */
-    bool state_copied, log_copied;                      /* as in node/io/disk/originals.h */
+    uint64_t node_id; /* from the identity file; never 0 */
+    /* The commit from which the program was built. */
+    char commit[24];
+    bool aes; /* this machine can decrypt AES */
+    /* Identifies this machine's present boot; "" if unknown. */
+    char boot_id[64];
+    /* The contents of the small files. `data` is NULL for a file that does not exist. */
+    struct bytes cluster_file, format_file, state_file;
+    /* Whether store/state or the log seems to be a copy (node/io/disk/originals.h). */
+    bool state_copied, log_copied;
     unsigned segment_count;
     const struct store_segment *segments;
-    uint64_t old_store_bytes; /* not 0: this loop has a store from before it was given up */
+    /* The size of the store that this loop had before its node was given up, or 0 if none is
+     * left. */
+    uint64_t old_store_bytes;
     /* Not NULL: the last run ended because a small file found no space, and this constant text has
      * the cause and the remedy. This run is then read-only (node/control/disks.c). */
     const char *read_only;
 };
 
-/* The result of the last reload. Each number is a set of settings (settings.h). */
+/* The result of the last reload. Each number has one bit for each setting (settings.h). */
 struct reload_report {
     uint64_t applied;
-    uint64_t needs_restart;      /* they differ from the values in use */
+    uint64_t needs_restart;      /* changed settings that take effect only at a start */
     uint64_t overridden;         /* a variable or a flag replaces the file's value */
     char error[NODE_ERROR_SIZE]; /* why nothing was applied; "": the file is usable */
 };
 
-/* Also copies `expect`, the key, the buckets and the list of segments. A setting that is 0, and
- * cannot be, gets its default: a test sets only the fields that it cares about. */
+/* Copies the configuration, including `expect`, the key, the buckets and the list of segments. A
+ * setting that is 0 although its minimum is higher gets its default. So a test sets only the fields
+ * that it cares about. */
 void node_config_copy(struct node_config *config, const struct node_config *from);
 void node_config_fini(struct node_config *config);
 /* Two digests of the buckets' defaults. `status` shows the nodes at which they differ. The first

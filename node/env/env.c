@@ -32,12 +32,13 @@ void env_take_settings(struct env *env, struct bytes encoded)
 void env_limit_buffers(struct env *env, uint64_t key_bytes)
 {
     env->limits = buffer_limits_of(&env->config, key_bytes + env->tls.memory_bytes);
-    /* TLS connections stay for long, so keys cannot count on their memory. */
+    /* TLS connections are long-lived, so their memory is not available for keys. */
     env->limits.key_bytes -= MIN(env->limits.key_bytes, env->tls.memory_bytes);
     env->limits.tls += env->tls.memory_bytes / BUFFER_LIMITS_TLS_PART;
     env->config.inflight_bytes_max = MIN(env->inflight_setting, env->limits.inflight);
     env->config.client_bytes_max = MIN(env->client_setting, env->limits.client);
-    /* A share of little memory is full at a modest load, which must not be refused. */
+    /* With little memory, even a modest load fills the share for requests. Such a load should wait
+     * in the sockets instead of being refused. */
     env->intake_max =
         env->limits.inflight < env->inflight_setting ? env->limits.inflight / 2 : UINT64_MAX;
     if (env->scratch.capacity > env->limits.spare)

@@ -17,40 +17,50 @@ enum { CLUSTER_ID_SIZE = 17 };
 struct env {
     enum node_phase phase;
     uint64_t now_ms, now_us, busy_us, started_ms;
-    uint64_t wall_ms, wall_us;    /* the cluster's time (node/peers/cluster_time.h) */
-    uint64_t wall_uncertainty_ms; /* it may be so far ahead; UINT64_MAX: no other clock was heard */
-    bool wall_is_known;           /* it rests on the clocks of most members, and is no guess */
+    uint64_t wall_ms, wall_us; /* the cluster's time (node/peers/cluster_time.h) */
+    /* `wall_ms` may be ahead by this much. It is UINT64_MAX while no other clock has been heard. */
+    uint64_t wall_uncertainty_ms;
+    /* Most members' clocks have confirmed `wall_ms`, so it is not a guess. */
+    bool wall_is_known;
     uint64_t store_id, incarnation; /* incarnation 0: not known yet */
     uint64_t start; /* INCARNATION_STEP times the loop's count of starts, plus a random part */
-    struct node_config config; /* with its own copies of what it points to */
+    struct node_config config; /* owns copies of the data that it points to */
     unsigned unfit;            /* the whole node's verdict, as bits of enum unfit; 0: it is fit */
     struct tls_report tls;
     struct reload_report reload;
-    struct buffer_limits limits; /* they also lower two limits in `config`: env_limit_buffers */
-    uint64_t inflight_setting, client_setting; /* these two as they were configured */
-    uint64_t intake_max;  /* with more `request_bytes`, requests wait in the clients' sockets */
-    bool answers_pile_up; /* as the present event says */
+    /* env_limit_buffers sets these, and lowers `inflight_bytes_max` and `client_bytes_max` in
+     * `config` to match. */
+    struct buffer_limits limits;
+    /* The settings `inflight_bytes_max` and `client_bytes_max` before they were lowered. */
+    uint64_t inflight_setting, client_setting;
+    /* While `request_bytes` exceeds this, further requests wait in the clients' sockets. */
+    uint64_t intake_max;
+    bool answers_pile_up; /* copied from the present event (struct event) */
     struct cluster_keys keys;
     uint32_t key_ids[CLUSTER_KEYS_MAX]; /* the primary first; none if insecure */
     unsigned key_count;
-    char cluster_id[CLUSTER_ID_SIZE]; /* for clients: the first layout's digest in hexadecimal; "":
-                                         none yet */
+    /* The id that clients see, which is the first layout's digest in hexadecimal. It is "" until
+     * there is a layout. */
+    char cluster_id[CLUSTER_ID_SIZE];
 
     /* Any module may change these. */
-    struct effects *effects; /* of the present step */
+    struct effects *effects; /* the effects of the present step */
     bool facts_changed;      /* the control gets a NOTE_FACTS when the step ends */
     struct prng prng;
-    uint64_t backup_done_ms;   /* a backup tool last reported success then; 0: none has */
+    uint64_t backup_done_ms;   /* when a backup tool last reported success; 0: never */
     uint64_t backup_failed_ms; /* the same for a failure */
-    uint64_t purge_blocker;    /* the member that purging waits for, at the last tick; 0: none */
-    uint64_t request_bytes;    /* held by requests */
-    uint64_t peer_bytes;       /* held by peers' operations that wait for the disk or a key */
-    struct budget budget;      /* of background work */
-    struct buffer scratch;     /* for bytes that are used at once */
+    /* The id of the member that purging waited for at the last tick, or 0. */
+    uint64_t purge_blocker;
+    uint64_t request_bytes; /* the memory that clients' requests hold */
+    /* The memory that peers' operations hold while they wait for the disk or a key. */
+    uint64_t peer_bytes;
+    struct budget budget;  /* limits the background work */
+    struct buffer scratch; /* a temporary buffer, which any other module may overwrite */
     struct counters counters;
 };
 
-/* A Unix time that has surely passed. Only what had expired by then may be destroyed. */
+/* Returns a Unix time that has surely passed. Only values that had expired by then may be
+ * destroyed. */
 static inline uint64_t env_passed_ms(const struct env *env)
 {
     return env->wall_ms - MIN(env->wall_ms, env->wall_uncertainty_ms);
@@ -59,7 +69,8 @@ static inline uint64_t env_passed_ms(const struct env *env)
 void env_init(struct env *env, const struct node_config *config);
 /* Takes the bytes of EVENT_SETTINGS. The caller then calls env_limit_buffers. */
 void env_take_settings(struct env *env, struct bytes encoded);
-/* Sets `limits` for keys that take so much memory, and with them `inflight_bytes_max` and
- * `client_bytes_max`. Call it between steps: it may free `scratch`. */
+/* Recomputes `limits` for an index and hints that take `key_bytes`, and with them
+ * `inflight_bytes_max` and `client_bytes_max`. Call it only between steps, because it may free
+ * `scratch`. */
 void env_limit_buffers(struct env *env, uint64_t key_bytes);
 void env_fini(struct env *env);

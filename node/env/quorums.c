@@ -13,8 +13,10 @@
  * regions, instead of a majority of all replicas. Two such quorums overlap just as well, and a
  * region can still refill a lost disk from its own replicas (node/REGIONS.md). */
 static const struct level {
-    int32_t nodes, owners; /* in the client's region; `owners` also in each other one that counts */
-    int32_t regions;       /* replaces `nodes` if there are other regions; 0: it does not */
+    /* How many nodes, and how many owners among them, must answer in the client's region. `owners`
+     * also applies to each other region that counts toward the quorum. */
+    int32_t nodes, owners;
+    int32_t regions; /* if not 0, replaces `nodes` when there are several regions */
 } levels[CONSISTENCY_END] = {
     [CONSISTENCY_ANY] = {1, 0, 0},
     [CONSISTENCY_ONE] = {1, 1, 0},
@@ -36,8 +38,8 @@ void quorums_take_defaults(struct rpc_options *options, const struct rpc_options
     rpc_options_copy(options, of_bucket, of_bucket->set & ~options->set & ~except);
 }
 
-/* A request that names a smaller `r` or `w` than its bucket's level must get it. Those nodes still
- * have to be owners. */
+/* Returns `pr` or `pw` for a request that names its own `r` or `w` in a bucket with a level. A
+ * smaller number than the level's is honoured, but those nodes still have to be owners. */
 static int32_t owners_among(int32_t nodes, const struct level *level, unsigned n)
 {
     if (rpc_quorum_of(nodes, n) >= rpc_quorum_of(level->owners, n))
@@ -70,7 +72,7 @@ static const char *source_of(const struct rpc_options *options, const struct rpc
     return of_bucket && of_bucket->set & option ? "the bucket's settings" : "the default";
 }
 
-/* The level that alone has set this option, or CONSISTENCY_NONE. */
+/* Returns the level if nothing else has determined this option, or else CONSISTENCY_NONE. */
 static enum consistency level_behind(const struct rpc_options *options, enum rpc_option option)
 {
     if (option & (RPC_OPTION_R | RPC_OPTION_PR))
@@ -107,7 +109,8 @@ struct quorum_origin quorums_origin(const struct rpc_options *options,
     (void)snprintf(origin.label, sizeof(origin.label), "%s=", row->name);
     if (options->consistency != CONSISTENCY_NONE && option != RPC_OPTION_N &&
         option & RPC_OPTIONS_OF_LEVEL & ~options->set) {
-        source = "the bucket's consistency level"; /* of which the request has changed a part */
+        /* The request has overridden another part of that level. */
+        source = "the bucket's consistency level";
         word = consistency_name(options->consistency);
     }
     size = snprintf(origin.text, sizeof(origin.text), "; %s comes from %s%s%s%s", row->name, source,

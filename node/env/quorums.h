@@ -30,8 +30,9 @@ void quorums_take_defaults(struct rpc_options *options, const struct rpc_options
  * `n` replicas in this region, and `has_regions` says that the cluster has other regions too. */
 void quorums_expand_level(struct rpc_options *options, unsigned n, bool has_regions);
 
-/* Return the level at which a request reads or writes. That is CONSISTENCY_NONE if it has no level,
- * or if its own options have changed that half of its bucket's level. */
+/* These two return the level at which a request reads or writes. That is CONSISTENCY_NONE if the
+ * request has no level, or if it overrides its bucket's level with quorums of its own for that
+ * direction. */
 static inline enum consistency quorums_read_level(const struct rpc_options *options)
 {
     return options->set & (RPC_OPTION_N | RPC_OPTION_R | RPC_OPTION_PR) ? CONSISTENCY_NONE
@@ -61,7 +62,7 @@ struct quorum_shortfall {
     char text[112];
 };
 
-/* Begins a message for an origin that has a subject: `the consistency level "all" needs 3 owners,
- * but only 2`. `who` is a plural. */
+/* Returns the beginning of an error message, such as `the consistency level "all" needs 3 owners,
+ * but only 2`. The origin must have a `subject`. `who` is a plural noun, such as "owners". */
 struct quorum_shortfall quorums_shortfall(const struct quorum_origin *origin, unsigned needed,
                                           const char *who, unsigned got);

@@ -11,16 +11,18 @@
 
 enum {
     SETTINGS_MAX = 64,
-    SETTINGS_BUCKETS = SETTINGS_MAX - 1, /* in a set of settings, the bit of all [bucket NAME] */
+    /* In a set of settings, this bit stands for all sections [bucket NAME]. */
+    SETTINGS_BUCKETS = SETTINGS_MAX - 1,
     PER_MILLION = 1000000,
 };
 
-/* A reload writes a live number into every copy of struct node_config. A module that keeps a value
- * derived from it must renew that in node/reload.c. Only the control's thread may read a live text.
- */
+/* A reload changes a live setting without a restart. If it is a number, the reload writes it into
+ * every copy of struct node_config, and a module that keeps a value derived from it must renew that
+ * in node/reload.c. If it is a text, only the control's thread may read it. */
 enum setting_change { SETTING_AT_START, SETTING_LIVE };
 
-/* Each comment gives the type of the field. The numbers come last. */
+/* Each comment gives the type of the setting's field in struct node_config. The numeric kinds must
+ * come last. */
 enum setting_kind {
     SETTING_NAME = 1,   /* char[max + 1] */
     SETTING_PATH,       /* char * */
@@ -40,13 +42,13 @@ struct setting {
     const char *key;
     enum setting_change change;
     enum setting_kind kind;
-    size_t offset;     /* in struct node_config */
-    uint64_t min, max; /* of a number, or of a text's size */
+    size_t offset;     /* the offset of its field in struct node_config */
+    uint64_t min, max; /* the range of a number, or of a text's length */
     struct {
         uint64_t number;
         const char *text; /* NULL: empty */
     } by_default;
-    const char *help; /* "=TITLE\n" before it begins a group */
+    const char *help; /* The line for --help. A prefix "=TITLE\n" begins a new group of settings. */
 };
 
 const struct setting *setting_at(unsigned index);    /* NULL: past the last */
@@ -59,9 +61,11 @@ bool setting_is_number(const struct setting *setting);
 uint64_t setting_number(const struct setting *setting, const struct node_config *config);
 void setting_set_number(const struct setting *setting, struct node_config *config, uint64_t number);
 
-/* A set of settings has a bit for each row. Returns the name of its lowest. */
+/* Returns the name of the first setting in a set, which has one bit for each row of the table. */
 const char *settings_first_name(uint64_t settings);
 
-/* The live numbers, `has_seeds`, `chosen` and the buckets, for another thread of this process. */
+/* Encodes the live numeric settings, `has_seeds`, `chosen` and the buckets, to pass them to another
+ * thread of this process. */
 void settings_encode_live(const struct node_config *config, struct buffer *buffer);
-void settings_take_live(struct node_config *config, struct bytes encoded); /* it owns its buckets */
+/* Applies what settings_encode_live has encoded. It frees the former buckets of `config`. */
+void settings_take_live(struct node_config *config, struct bytes encoded);
