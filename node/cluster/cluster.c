@@ -122,8 +122,8 @@ void cluster_forget(struct cluster *cluster, uint64_t id)
             (size_t)(cluster->members + cluster->member_count - member) * sizeof(*member));
 }
 
-/* A new region takes no write until all members have switched layouts, because a member with the
- * old layout leaves it out of `each_quorum` reads. */
+/* A new region takes no writes until all members have switched layouts, because a member with the
+ * old layout would leave that region out of its `each_quorum` reads. */
 static void check_region_serves(struct cluster *cluster)
 {
     const struct epoch *epoch = cluster->epoch;

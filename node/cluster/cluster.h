@@ -32,11 +32,12 @@ struct cluster {
     struct buffer ignored;          /* ids of the members that this node wants removed */
     int self_member;                /* this node's index in the layout, or -1 */
     unsigned region;                /* this node's region; 0 while it is no member */
-    unsigned home_region;           /* cluster_home_region of `epoch` */
+    unsigned home_region;           /* the result of cluster_home_region for `epoch` */
     bool region_serves;             /* see cluster_region_serves */
     struct buffer expect;           /* the sorted names in the setting `expect`, one per line */
     char forming[256];              /* why the cluster has not formed yet */
-    /* This node has a duplicate, was removed, or has outdated data, so it sends nothing. */
+    /* This node sends nothing any more, because another process has its identity, it was removed,
+     * or its data is outdated. */
     bool is_out;
     bool has_duplicate; /* another process had this identity first */
     struct {
@@ -87,12 +88,13 @@ void cluster_register_preflist(const struct cluster *cluster, struct epoch *epoc
                                struct key_preflist *ret_preflist);
 
 /* Whether all keys with this prefix belong to one group, and therefore lie in one partition. If so,
- * their positions have the same group_shared_bits as the prefix's epoch_position. */
+ * it sets `*ret_partition`. The keys' positions then agree with the prefix's epoch_position in the
+ * bits of group_shared_bits. */
 bool cluster_prefix_partition(const struct cluster *cluster, struct bytes bucket,
                               struct bytes prefix, unsigned *ret_partition);
 
-/* Refills `preflist` with the key's nodes in another region, which must have owners in some
- * layout. */
+/* Refills `preflist` with the key's nodes in another region. That region must have owners in at
+ * least one of the epoch's layouts. */
 void cluster_preflist_in(const struct cluster *cluster, struct key_preflist *preflist,
                          unsigned region);
 
@@ -101,8 +103,8 @@ void cluster_preflist_in(const struct cluster *cluster, struct key_preflist *pre
 void cluster_home_owners(const struct cluster *cluster, const struct epoch *epoch,
                          unsigned partition, struct preflist *ret_list);
 
-/* Appends the region's members that own nothing, as far as there is room. They may still have
- * records. */
+/* Appends the region's members of weight 0, as far as the list has room. They own nothing, but may
+ * still hold records from earlier. */
 void preflist_add_former_owners(const struct cluster *cluster, struct key_preflist *preflist);
 
 static inline bool preflist_is_own(const struct key_preflist *preflist)
@@ -151,10 +153,11 @@ static inline const char *cluster_lacks_feature(const struct cluster *cluster, e
     return cluster->lacking[feature];
 }
 
-/* False: the node is no member, or this node wants it removed. */
+/* Whether messages from that node count. They do not if it is no member, or if this node wants it
+ * removed. */
 bool cluster_listens_to(const struct cluster *cluster, uint64_t id);
 
-/* NULL: gossip has not reported that node. */
+/* Returns what gossip has reported of that node, or NULL if it has not reported it. */
 const struct cluster_member *cluster_find(const struct cluster *cluster, uint64_t id);
 /* Whether the node is missing from the layout. */
 bool cluster_is_stray(const struct cluster *cluster, uint64_t id);

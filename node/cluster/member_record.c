@@ -51,7 +51,8 @@ uint64_t member_tokens_digest(const struct auth *auth)
     return sum;
 }
 
-/* The record had its other reasons before 0.9, so the mildest one follows them. */
+/* The member record had the other reasons before 0.9 added UNFIT_SLOW, so that one takes the
+ * highest bit there. */
 enum { RECORD_SLOW = 1 << 7 };
 
 static unsigned unfit_to_record(unsigned unfit)

@@ -43,10 +43,11 @@ enum member_flag {
     MEMBER_SERVING = 1 << 0,     /* answers requests */
     MEMBER_CATCHING_UP = 1 << 1, /* some of its partitions do not vote */
     MEMBER_STOPPING = 1 << 2,
-    MEMBER_EPOCHS = 1 << 3,   /* it understands announcements of epochs */
-    MEMBER_JOIN = 1 << 4,     /* it asks to be added */
-    MEMBER_REMOVED = 1 << 5,  /* it knows that it was removed, and refuses all links */
-    MEMBER_DATES = 1 << 6,    /* its contexts carry an epoch; a node without that cannot be added */
+    MEMBER_EPOCHS = 1 << 3,  /* it understands announcements of epochs */
+    MEMBER_JOIN = 1 << 4,    /* it asks to be added */
+    MEMBER_REMOVED = 1 << 5, /* it knows that it was removed, and refuses all links */
+    /* Its contexts carry an epoch. A node without this flag cannot be added. */
+    MEMBER_DATES = 1 << 6,
     MEMBER_CAPACITY = 1 << 7, /* it reports its capacity, and understands which members are full */
     MEMBER_REGION = 1 << 8,   /* its settings name a region */
     MEMBER_UNCOMPARED = 1 << 9, /* it has damage, or partitions that do not vote on registers */
@@ -63,19 +64,20 @@ struct member_pace {
     enum budget_pace pace;
 };
 
-/* In the order of a start. The loops run only in the last stage. */
+/* The stages of opening a store, in the order in which a start goes through them. The loops run
+ * only in the last stage. */
 enum opening_stage {
     OPENING_NONE,
-    OPENING_COPIES, /* for another number of loops */
+    OPENING_COPIES, /* the store is being copied, because the number of loops has changed */
     OPENING_SYNCS,
     OPENING_READS,
     OPENING_STAGES,
 };
 
-/* How far a start has come with its store. A quick start reports nothing. */
+/* How far a starting node has come with opening its store. A quick start reports nothing. */
 struct member_opening {
     enum opening_stage stage;
-    unsigned thousandths; /* of that stage */
+    unsigned thousandths; /* how much of that stage is done */
 };
 
 struct member_meta {
@@ -83,8 +85,8 @@ struct member_meta {
     char zone[ZONE_SIZE_MAX + 1];
     char region[REGION_NAME_SIZE_MAX + 1];   /* "": the default one */
     char client[MEMBER_CLIENT_SIZE_MAX + 1]; /* where clients reach it */
-    /* Its advertise_internal, or "". This and `client` together are limited to
-     * MEMBER_CLIENT_SIZE_MAX. */
+    /* The node's setting advertise_internal, or "". This and `client` together may have at most
+     * MEMBER_CLIENT_SIZE_MAX bytes. */
     char internal[MEMBER_CLIENT_SIZE_MAX + 1];
     uint32_t weight;
     uint32_t flags; /* enum member_flag */
@@ -101,8 +103,10 @@ struct member_meta {
     uint32_t port_step; /* loop i listens on the node port and the client port plus i * port_step */
     char version[MEMBER_VERSION_SIZE_MAX + 1]; /* of its software; "": not reported */
     uint64_t tokens_digest; /* of its client tokens, or MEMBER_NO_TOKENS; 0: not reported */
-    uint64_t room_bytes; /* its free bytes (struct capacity) at its start; needs MEMBER_CAPACITY */
-    uint64_t memory_bytes; /* the limit of its index at its start; 0: not reported */
+    /* Its free disk space at its start, as in struct capacity. Valid only with MEMBER_CAPACITY. */
+    uint64_t room_bytes;
+    /* The memory limit of its index at its start, or 0 if it is not reported. */
+    uint64_t memory_bytes;
     struct member_pace pace;
     bool has_pace; /* set by the decoder if the record has a known pace */
     enum disk_health disk;
@@ -111,14 +115,14 @@ struct member_meta {
     struct member_opening opening;
 };
 
-/* A number that grows during a start, from one stage to the next too. */
+/* Returns the progress as one number, which keeps growing from one stage to the next. */
 static inline unsigned member_opening_rank(struct member_opening opening)
 {
     return 1001 * opening.stage + opening.thousandths;
 }
 
-/* The member's address to give to a client. `internal`: the client came through an internal
- * port. */
+/* Returns the member's address for a client. `internal` says that the client came through an
+ * internal port. */
 static inline const char *member_client_address(const struct member_meta *meta, bool internal)
 {
     return internal && meta->internal[0] ? meta->internal : meta->client;

@@ -22,7 +22,7 @@ enum member_stores_verdict {
 bool member_stores_is_stale(struct bytes list, const struct cluster *cluster, uint64_t id);
 void member_stores_update(struct buffer *list, const struct cluster *cluster);
 
-/* Checks whether the members still have the stores in `list`. That and the encoded `layout` come
- * from the old store's file `state`. */
+/* Checks whether the members still have the stores in `list`. Both `list` and the encoded `layout`
+ * come from the file `state` of this node's old store. */
 enum member_stores_verdict member_stores_compare(struct bytes list, struct bytes layout,
                                                  const struct cluster *cluster);

@@ -16,8 +16,8 @@ static inline unsigned regions_with_owners(const struct layout *layout)
     return regions;
 }
 
-/* The regions that may count for the quorum `word`. `each_quorum` does without a region whose
- * members were all given up. */
+/* Returns the regions that may count toward the quorum `word`. For `each_quorum`, a region whose
+ * members were all given up is left out. */
 static inline unsigned regions_counted(const struct epoch *epoch, int32_t word)
 {
     const struct layout *layout = epoch->from;
