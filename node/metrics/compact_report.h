@@ -5,9 +5,10 @@
 
 #include "proto/base/base.h"
 
-/* The numbers are on the wire. */
+/* The steps of a run. Each comment says what holds when the step has ended. The numbers are sent
+ * between nodes, so do not change them. */
 enum compact_step {
-    COMPACT_CHECK,    /* no old store is in the way */
+    COMPACT_CHECK,    /* no member keeps an old store beside its present one */
     COMPACT_HINTS,    /* every delete has reached an owner */
     COMPACT_COMPARE,  /* every delete has reached all owners, and overridden values are dropped */
     COMPACT_REQUESTS, /* no request that has read an outdated replica is under way */
@@ -20,20 +21,25 @@ enum compact_step {
 
 enum { COMPACT_OBSTACLE_SIZE = 240 };
 
+/* Tells a node which step of which run to carry out. */
 struct compact_order {
-    uint64_t run; /* names one `shoal compact`; 0: there was none */
+    uint64_t run; /* the id of one `shoal compact`; 0: there has been none */
     uint64_t step;
     uint64_t begun_wall_ms;
-    uint64_t drops_overridden; /* all members can (node/background/overridden.c) */
-    uint64_t taken_ms;         /* by this node; its loops follow the latest order */
+    /* All members can delete overridden values (node/background/overridden.c). */
+    uint64_t drops_overridden;
+    uint64_t taken_ms; /* When this node got the order. Its loops follow the latest one. */
 };
 
 struct compact_report {
     uint64_t run, step;
-    uint64_t left;                        /* in the step's own unit; 0: the step is done */
-    uint64_t dead_keys;                   /* that wait for their purge */
-    uint64_t kept_counters;               /* the rewritten files have a removed counter */
-    uint64_t kept_values;                 /* keys with a hidden value that a reader may still get */
-    uint64_t is_final;                    /* waiting will not remove the obstacle */
-    char obstacle[COMPACT_OBSTACLE_SIZE]; /* continues "node a ..."; "": there is none */
+    /* The remaining work, in the step's own unit; 0: it is done. */
+    uint64_t left;
+    uint64_t dead_keys; /* tombstones that wait for their purge */
+    /* The rewritten files still hold a counter that was removed from a map. */
+    uint64_t kept_counters;
+    uint64_t kept_values; /* keys with a hidden value that a reader may still get */
+    uint64_t is_final;    /* waiting will not remove the obstacle */
+    /* What hinders the step, worded to follow "node NAME". It is "" if nothing does. */
+    char obstacle[COMPACT_OBSTACLE_SIZE];
 };

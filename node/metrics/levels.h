@@ -18,7 +18,7 @@ enum level_count {
     LEVEL_FALLBACK_WRITES, /* The owners alone had not met the quorum. */
     LEVEL_SAMPLED,
     LEVEL_STALE_AFTER_ONE,    /* Some owner had something newer than the answer. */
-    LEVEL_STALE_AFTER_QUORUM, /* A majority of the owners may have had it. */
+    LEVEL_STALE_AFTER_QUORUM, /* A majority of the owners may have had something newer. */
     LEVEL_COUNTS,
 };
 
@@ -26,7 +26,8 @@ struct level_counts {
     uint64_t of[LEVEL_ROWS][LEVEL_COUNTS];
 };
 
-/* Returns the counts of a request that has waited for so many `nodes`. */
+/* Returns the row of counts for a request with this level. Without a level, the row depends on
+ * `nodes`, the number of nodes that the request waited for. */
 static inline uint64_t *level_counts_of(struct level_counts *counts, enum consistency level,
                                         unsigned nodes)
 {

@@ -61,7 +61,7 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
         memcpy(sum->catching_up, part->catching_up, sizeof(sum->catching_up));
 }
 
-/* Both list the layout's members, in its order. */
+/* Merges what two loops know of the same peer. */
 static void add_peer(struct metrics_peer *sum, const struct metrics_peer *part)
 {
     sum->routed_around = sum->routed_around || part->routed_around;
@@ -76,7 +76,7 @@ static void add_peer(struct metrics_peer *sum, const struct metrics_peer *part)
     sum->hints_age_us = MAX(sum->hints_age_us, part->hints_age_us);
 }
 
-/* Of two ages, where 0 stands for "never". */
+/* Returns the smaller of two ages, where 0 stands for "never". */
 static uint64_t younger(uint64_t a, uint64_t b)
 {
     return a && b ? MIN(a, b) : MAX(a, b);
@@ -106,8 +106,8 @@ static const char *method_name(unsigned method)
     return method == 0 ? "unknown" : rpc_method_text((enum rpc_method)method);
 }
 
-/* The methods on data show every code, so that their first error is seen as an increase. The others
- * show only the errors that have happened. */
+/* Methods that read or write data show a series for every error code, so that the first such error
+ * appears as an increase. The other methods show only the errors that have happened. */
 static void requests_text(const struct counters *counters, struct buffer *text)
 {
     static const char name[] = "shoal_requests_total";

@@ -12,26 +12,27 @@
 #include "proto/metrics/exposition.h"
 #include "ring/layout.h"
 
-/* What must be the same on all nodes. */
+/* The settings that should be the same on all nodes. A difference in the last three is only
+ * reported, and does not keep a node out. */
 enum member_setting {
     MEMBER_PARTITIONS,
     MEMBER_N_MAX,
-    MEMBER_BUCKETS,   /* defaults of requests: only shown */
-    MEMBER_AUTH_FILE, /* one asks clients for tokens, the other does not: only shown */
-    MEMBER_TOKENS,    /* both ask, but their files allow different things: only shown */
+    MEMBER_BUCKETS,   /* the buckets' defaults for requests */
+    MEMBER_AUTH_FILE, /* only one of two nodes asks clients for tokens */
+    MEMBER_TOKENS,    /* both ask for tokens, but their files allow different things */
     MEMBER_SETTINGS,
 };
 extern const char *const member_setting_names[MEMBER_SETTINGS];
 
 /* The link to another region, as in node/peers/paths.h. */
 struct region_link {
-    uint64_t round_trip_ms, queue_ms;               /* the highest of the loops */
-    uint64_t sent_bytes_per_s, fetched_bytes_per_s; /* their sum */
+    uint64_t round_trip_ms, queue_ms;               /* the maximum over the node's loops */
+    uint64_t sent_bytes_per_s, fetched_bytes_per_s; /* the sum over the node's loops */
 };
 
-/* The largest of the sorted indexes that are in use, and were dropped for lack of memory. */
+/* Describes the largest sorted index that clients use but that was dropped for lack of memory. */
 struct dropped_index {
-    uint64_t count; /* of all such indexes; 0: the other fields are 0 too */
+    uint64_t count; /* how many such indexes there are; if 0, the other fields are 0 too */
     uint64_t needed_bytes, bucket_size;
     uint8_t bucket[BUCKET_SIZE_MAX + 1];
 };
@@ -39,13 +40,13 @@ struct dropped_index {
 /* The present state of one loop, or the sum over a node's loops. `status` and the metrics show it.
  */
 struct loop_status {
-    /* These add up. */
+    /* The fields before `space_limit` are summed over the loops, word by word. */
     uint64_t gets, puts, deletes, forwarded, errors, hedges, repairs,
-        handed_off; /* of the counters */
+        handed_off; /* copied from struct counters */
     uint64_t clients, requests, request_bytes, requests_queued, calls, operation_bytes;
     uint64_t reads, locked_keys, unwritten, unsynced, memory_bytes, memory_max;
     uint64_t keys, live_bytes, log_bytes, segments, unreadable_keys, corrupt_bytes, compactions;
-    uint64_t saved_bytes; /* by compression */
+    uint64_t saved_bytes; /* the bytes that compression saves */
     uint64_t scrubs, scrub_pending_bytes;
     uint64_t scattered_bytes, ring_reads, reordered_bytes; /* as in struct store_status */
     uint64_t sorted_indexes, sorted_bytes;
@@ -53,22 +54,25 @@ struct loop_status {
     uint64_t plain_clients, tls_clients;
     uint64_t hints, hint_bytes;
     uint64_t purge_waiting, strip_waiting, unconfirmed, purged, dead_bytes;
-    uint64_t disk_slow, disk_failed, machine_crashed; /* loops */
-    uint64_t untrusted;                               /* partitions that do not vote on registers */
+    /* The numbers of loops to which each applies. */
+    uint64_t disk_slow, disk_failed, machine_crashed;
+    uint64_t untrusted; /* partitions that do not vote on registers */
     struct report_copies copies;
-    /* Of the last seconds, by method (node/status/failures.c). */
+    /* The answers and failures of the last seconds, by method (node/status/failures.c). */
     uint64_t recent_answers[METRICS_METHODS], recent_failures[METRICS_METHODS];
-    /* These do not. */
+    /* The fields from here on are not summed. loop_status_add combines them. */
     uint64_t space_limit;                             /* enum store_space_limit */
     uint64_t distrust;                                /* enum distrust */
     uint64_t purge_since_ms, purge_blocker;           /* as in struct purge_status */
     uint64_t memory_left_ms, disk_left_ms, threat_ms; /* as in struct forecast */
-    uint64_t scrub_age_ms;               /* since the last pass ended; the longest of the loops */
+    /* The time since the scrub last finished a pass, as the maximum over the loops. */
+    uint64_t scrub_age_ms;
     uint64_t region_lag_ms[REGIONS_MAX]; /* by the index of the region */
     uint64_t region_lag_unknown;         /* a bit for each region */
     struct region_link region_links[REGIONS_MAX];
     uint64_t routed_around[LAYOUT_MEMBERS_MAX / 64]; /* a bit for each member */
-    char catching_up[96];                            /* why; "": it is not */
+    /* Why the loop refills its store; "": it does not. */
+    char catching_up[96];
     uint64_t group_percent; /* How full the fullest group is; 0 if none is near its limits. */
     uint64_t
         failure_codes[METRICS_METHODS]; /* a bit for each enum rpc_error in `recent_failures` */
@@ -80,7 +84,7 @@ struct loop_status {
     uint8_t damaged_keys[2048]; /* node/status/damaged_keys.c; the longest name fits */
 };
 
-/* The smaller of two times, where 0 means that there is none. */
+/* Returns the smaller of two times, where 0 stands for no time at all. */
 static inline uint64_t loop_status_sooner(uint64_t one_ms, uint64_t other_ms)
 {
     return one_ms && other_ms ? MIN(one_ms, other_ms) : one_ms + other_ms;
@@ -115,7 +119,7 @@ struct metrics {
     uint64_t purge_waiting_ms;
     uint64_t backup_age_ms;         /* 0: no backup was reported since the start */
     uint64_t backup_failure_age_ms; /* the same for a failed one */
-    /* of the node as a whole, not of its parts */
+    /* The remaining fields describe the whole node, not one loop. */
     const char *commit; /* NULL: not known */
     unsigned phase;     /* enum node_phase */
     bool ready, removed, tokens_stale, settings_stale;
@@ -125,14 +129,17 @@ struct metrics {
         bool holds;
     } unfit[METRICS_UNFIT_MAX];
     struct {
-        bool unusable, overdue; /* its files; the certificate in use */
+        /* `unusable`: the certificate's files cannot be used. `overdue`: the certificate in use
+         * should have been renewed. */
+        bool unusable, overdue;
         uint64_t days_left;
     } tls;
     bool has_aside; /* the data directory has a store that was set aside */
     struct {
         uint64_t state; /* enum give_up_state */
         uint64_t in_s, members;
-        bool lacks_room; /* for the replicas of some member, should it be lost */
+        /* If some member were lost, the others would lack room for its replicas. */
+        bool lacks_room;
     } give_up;
     uint64_t layout_version;
     struct {
@@ -152,10 +159,10 @@ struct metrics {
     struct metrics_peer peers[LAYOUT_MEMBERS_MAX]; /* the layout's other members */
 };
 
-/* Adds what another part of the same node has counted and holds. */
+/* Adds the metrics of another loop of the same node to `sum`. */
 void metrics_add(struct metrics *sum, const struct metrics *part);
 
-/* Appends all of it in the text format of exposition.h. */
+/* Appends all metrics in the text format of exposition.h. */
 void metrics_text(const struct metrics *metrics, struct buffer *text);
-/* The part of it about regions. */
+/* Appends only the metrics about regions. */
 void metrics_regions_text(const struct metrics *metrics, struct buffer *text);

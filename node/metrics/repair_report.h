@@ -17,28 +17,32 @@
 
 #include "proto/base/bytes.h"
 
-/* The numbers are on the wire: only append. */
+/* The fields of one node's report. Their numbers are sent between nodes, so only append new
+ * ones. */
 enum report_field {
-    REPORT_PARTITIONS, /* that it owns; of these: */
+    REPORT_PARTITIONS, /* the partitions that the node owns; the next three are parts of them */
     REPORT_BEHIND,
     REPORT_RECOVERING,
-    REPORT_UNCOMPARED, /* since the last `repair` */
+    REPORT_UNCOMPARED, /* not compared with all other owners since the last `repair` */
     REPORT_BEHIND_BYTES,
-    REPORT_FETCHED, /* records, since the last `repair` */
+    REPORT_FETCHED, /* the records fetched since the last `repair` */
     REPORT_FAILED,
     REPORT_STALLED_LOOPS,
-    /* Of the next four the highest of a node's loops counts. The others add up. */
-    REPORT_BEHIND_MS, /* ages; 0: none */
+    /* A node's report has the maximum over its loops for the next four fields and for
+     * REPORT_LEFT_MS. The other fields are sums. */
+    REPORT_BEHIND_MS, /* this and the next field are ages; 0: there is none */
     REPORT_OLDEST_MS,
-    REPORT_WAITS_FOR, /* 1 + the index of an owner that it cannot compare with; 0: none */
-    REPORT_CHANGED,   /* the epoch in which stage or members last changed; 0: they never did */
-    REPORT_INCOMING,  /* partitions that it gets in this copying epoch */
+    /* 1 plus the layout index of an owner with which the node cannot compare, or 0. */
+    REPORT_WAITS_FOR,
+    REPORT_CHANGED,  /* the epoch in which stage or members last changed; 0: they never did */
+    REPORT_INCOMING, /* partitions that it gets in this copying epoch */
     REPORT_UNCOPIED,
     REPORT_HANDOVER_KEYS,
-    REPORT_LEFT_MS, /* until it has fetched and handed over all, of its slowest loop; 0: unknown */
-    REPORT_DAMAGED, /* unreadable records and damage markers */
-    REPORT_COPIED_BYTES, /* that it has of the incoming partitions */
-    REPORT_BYTES_PER_S,  /* at which it copies or refills */
+    /* The time until the slowest loop has fetched and handed over everything, or 0 if unknown. */
+    REPORT_LEFT_MS,
+    REPORT_DAMAGED,      /* unreadable records and damage markers */
+    REPORT_COPIED_BYTES, /* the bytes of the incoming partitions that have arrived */
+    REPORT_BYTES_PER_S,  /* the rate at which the node copies or refills */
     REPORT_FIELDS,
 };
 
@@ -46,22 +50,25 @@ struct repair_report {
     uint64_t of[REPORT_FIELDS];
 };
 
-/* A good copy is on an owner that answers and is not behind in that partition. */
+/* Counts the partitions that lack good copies. A copy is good if its owner answers and is not
+ * behind in that partition. */
 struct report_copies {
     uint64_t partitions_degraded, partitions_below_quorum; /* of the whole cluster */
-    uint64_t keys_degraded, keys_below_quorum; /* one owner counts the keys of each partition */
+    /* The keys in those partitions. Only one owner of each partition counts them. */
+    uint64_t keys_degraded, keys_below_quorum;
     uint64_t registers_stopped; /* partitions in which the voting owners are no majority */
 };
 
-/* The last survey of one loop. */
+/* The result of a loop's last look at all its partitions. */
 struct loop_report {
     struct repair_report report;           /* without the ages, so that it rarely changes */
     uint64_t behind_since_ms, compared_ms; /* as in struct repair_status */
     struct report_copies copies;
-    uint64_t registers_lack; /* the id of an owner that such a partition lacks; 0: there is none */
-    uint64_t demanded_ms;    /* the last `repair` that this loop has begun */
-    uint64_t given_up_ms;    /* the last one with `lost` */
-    uint64_t valid;          /* 0: the loop does not serve yet */
+    /* The id of an owner that a partition in `registers_stopped` is missing, or 0. */
+    uint64_t registers_lack;
+    uint64_t demanded_ms; /* the time of the last `repair` that this loop has begun */
+    uint64_t given_up_ms; /* the same for a `repair` with the option `lost` */
+    uint64_t valid;       /* 0: the loop does not serve yet */
 };
 
 void repair_report_add(struct repair_report *sum, const struct repair_report *part);
@@ -75,6 +82,6 @@ struct report_parts {
 
 void repair_report_encode(const struct repair_report *report, struct report_parts parts,
                           struct buffer *buffer);
-/* Skips the additions of later versions. The parts are views. */
+/* Decodes a report, and skips what later versions have appended. The parts point into `bytes`. */
 MUST_CHECK bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
                                      struct report_parts *ret_parts);

@@ -14,7 +14,7 @@ void metrics_token_add(struct metrics_token *sum, const struct token_counts *cou
     sum->connections += connections;
 }
 
-/* During a reload the loops may have different lists. */
+/* Matches the tokens by name, because the loops may have different lists during a reload. */
 void metrics_tokens_add(struct metrics_tokens *sum, const struct metrics_tokens *part)
 {
     for (unsigned i = 0; i < sum->count; i++) {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The metrics by token. */
+ * The metrics that are kept for each client token. */
 #pragma once
 
 #include "proto/wire/auth.h"
 
-/* Later tokens of the file share one row. */
+/* This many tokens get metrics of their own. All further tokens of the file share one entry. */
 enum { METRICS_TOKENS_MAX = 100 };
 
 struct token_counts {
