@@ -221,7 +221,8 @@ bool call_answered(struct peers *peers, struct lane *lane, const struct message 
         return false;
     if (message->kind == MESSAGE_READ_REPLY) /* late replies count too */
         latency_add(&lane->peer->latency, peers->env->now_us - call->sent_us);
-    /* If the round has ended without this peer, a later write must bring it the whole record. */
+    /* The peer lacked the state on which a register's delta builds. The round may end without it,
+     * so later writes must bring it the whole record. */
     if (message->kind == MESSAGE_JOINED && (message->flags & MESSAGE_BEHIND))
         lane->peer->no_deltas_until_ms = peers->env->now_ms + NO_DELTAS_MS;
     if (call->kind == CALL_PING && lane == &lane->peer->interactive)

@@ -15,7 +15,7 @@ enum {
 struct clocks {
     int64_t least_us[LAYOUT_MEMBERS_MAX], most_us[LAYOUT_MEMBERS_MAX];
     unsigned count, members;
-    const struct peer *teller; /* a member that has an agreed time; NULL: none has answered */
+    const struct peer *teller; /* a member that reports an agreed cluster time, or NULL */
     bool awaited, some_away;
 };
 

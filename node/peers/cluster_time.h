@@ -19,12 +19,14 @@ enum {
 /* Each offset is a Unix time minus the monotonic clock. */
 struct cluster_time {
     int64_t offset_us, own_offset_us; /* of the cluster's time, and of this machine's wall clock */
-    uint64_t asked_ms;                /* answers to pings from before this time do not count */
-    uint64_t update_ms;               /* the next update, unless an answer comes sooner */
+    /* When all members were last asked anew. Answers to earlier pings do not count. */
+    uint64_t asked_ms;
+    uint64_t update_ms; /* the next update, unless an answer comes sooner */
     /* How far apart the clocks are, if no majority decides between them. Otherwise 0. */
     uint64_t disputed_ms;
-    bool known;     /* the time was agreed at some moment of this run */
-    bool agreed;    /* `known`, and this node's clocks have not stepped or stalled since */
+    bool known; /* the time was agreed at some moment of this run */
+    /* The time is `known`, and this node's clocks have not stepped or stalled since. */
+    bool agreed;
     bool awaited;   /* the time is not agreed, but an answer may come soon */
     bool some_away; /* a member does not answer */
 };

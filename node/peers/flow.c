@@ -6,7 +6,7 @@ enum {
     STEP_BYTES = 1 << 9, /* added in each round, so that small windows catch up with large ones */
     ROUND_MS_MIN = 50,   /* the shortest round, because samples come no faster */
     CALM_ROUNDS = 5,     /* after this many rounds without a queue, growth speeds up ... */
-    FASTER_PERCENT = 4,  /* ... by this much in each further round, ... */
+    FASTER_PERCENT = 4,  /* ... by this percentage in each further round, ... */
     FAST_PERCENT = 32,   /* ... up to this much per round */
     SMOOTHING_MS = 100,  /* the rate is averaged over this time plus a round trip */
     PEAK_MS = 2000,      /* the time in which the peak rate fades */

@@ -12,9 +12,9 @@
 #include "proto/base/base.h"
 
 struct flow {
-    uint64_t first, least; /* the initial window, and an optional floor for it */
+    uint64_t first, least; /* the initial window, and the smallest one (0: the default) */
     uint64_t window;
-    uint64_t delivered;               /* bytes since the last tick */
+    uint64_t delivered;               /* the bytes delivered since the last tick */
     uint64_t bytes_per_s, peak_per_s; /* the smoothed rate, and its recent maximum */
     uint64_t empty_ms;                /* when a probe last met no queue at all */
     uint64_t queued_ms;               /* when the network last had a queue; 0: never */
@@ -23,7 +23,7 @@ struct flow {
 /* A measurement of the network's queue. `passed_ms` is the time since the previous one. */
 struct flow_sample {
     uint64_t now_ms, passed_ms, round_trip_ms, queue_ms, target_ms;
-    bool may_grow; /* the window is in use, and the latest probe alone shows no long queue */
+    bool may_grow; /* The window is being used, and the latest single probe shows no long queue. */
 };
 
 struct flow flow_new(uint64_t first);
@@ -34,7 +34,8 @@ void flow_adjust(struct flow *flow, struct flow_sample sample);
 bool flow_is_calm(const struct flow *flow, uint64_t now_ms, uint64_t round_trip_ms);
 /* Whether the rate has risen with the window. Otherwise the window grows only slowly. */
 bool flow_has_kept_up(const struct flow *flow, uint64_t round_trip_ms);
-/* The window never exceeds what the measured rate delivers in this time. */
+/* Returns the time that bounds the window: it never exceeds the initial window plus what the
+ * measured rate delivers in this time. */
 uint64_t flow_horizon_ms(uint64_t round_trip_ms);
 /* Returns the pause that must follow a message of this size. It is 0 unless the message exceeds the
  * window. */

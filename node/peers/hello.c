@@ -12,9 +12,10 @@
 /* What a member said in its last hello. */
 struct last_hello {
     uint64_t incarnation, store_id;
-    bool older;                /* that process runs on an older copy of its data directory */
-    bool forgets;              /* it is `older` and read-only, so its next start will not know */
-    uint64_t good_incarnation; /* of the last process that was not `older` */
+    bool older; /* that process runs on an older copy of its data directory */
+    /* That process is `older` and read-only, so it cannot record that for its next start. */
+    bool forgets;
+    uint64_t good_incarnation; /* the incarnation of the last process that was not `older` */
 };
 
 static uint64_t known_start(const struct peers *peers, uint64_t id, unsigned loop)

@@ -15,7 +15,7 @@ enum {
     PING_MS = 300, /* the least time between two pings on one link */
     DIAL_MS_MIN = 100,
     DIAL_MS_MAX = 2000,
-    DIALS_SILENT = 5, /* failed dials before a warning: a second or two */
+    DIALS_SILENT = 5, /* failed dials before a warning, which take a second or two */
 };
 
 static bool lane_is_bulk(const struct lane *lane)

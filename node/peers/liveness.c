@@ -30,7 +30,7 @@ static uint32_t silence_ms(const struct peer *peer)
 }
 
 /* Pings idle links, to learn quickly whether this node itself is cut off. If the others remove it,
- * it can later hand back only the writes that it took after it knew (replica_go_solo). */
+ * it can later deliver only the writes that it took after noticing that (replica_go_solo). */
 static void probe_idle_links(struct peers *peers)
 {
     if (peers->env->config.give_up_after_ms == 0)
@@ -44,7 +44,8 @@ static void check_silence(struct peers *peers, struct peer *peer)
 {
     uint64_t since_ms = peer_silent_since_ms(peers, peer);
     bool silent = since_ms + silence_ms(peer) <= peers->awake_ms;
-    /* The peer may itself be waiting for a silent node. Then it still answers a ping. */
+    /* A quiet peer may only be waiting for a silent third node. A ping shows that, because the peer
+     * still answers it. */
     bool quiet = since_ms + SILENCE_MS / 2 <= peers->awake_ms;
 
     assert(!peer->local);
@@ -66,7 +67,7 @@ static void check_silence(struct peers *peers, struct peer *peer)
         lane_close(peers, &peer->interactive);
 }
 
-/* Gives up very old calls, because even a peer that answers others may have dropped them. */
+/* Gives up very old calls, because a peer may have dropped some calls while it answers others. */
 static void check_age(struct peers *peers, const struct lane *lane)
 {
     assert(TAILQ_EMPTY(&lane->calls) == (lane->outstanding == 0));

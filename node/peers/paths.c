@@ -28,7 +28,7 @@ struct passage {
     struct path *path;
     struct passages *in; /* its list; NULL: it is overdue, or was dropped */
     struct flow *flow;   /* NULL: it was not sent */
-    uint64_t bytes;      /* including the expected reply */
+    uint64_t bytes;      /* the size of the request and its expected reply */
     uint64_t since_ms;   /* when it entered its list */
     uint64_t patience_ms;
     struct buffer frame; /* the encoded message, while it waits */
@@ -304,7 +304,7 @@ void paths_tick(struct peers *peers, uint64_t passed_ms)
 
 /* --- requests --- */
 
-/* A path that delivers nothing is broken rather than full. */
+/* A path that delivers nothing counts as broken, not as full, so it does not refuse requests. */
 bool path_is_full(const struct peers *peers, unsigned region, uint64_t bytes, bool reads)
 {
     const struct path *path = &peers->paths[region];

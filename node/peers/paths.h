@@ -36,19 +36,24 @@ struct passages {
  * between the two clocks. */
 struct probe_bases {
     int64_t ms[PATH_BOTH + 1][PATH_PERIODS]; /* the present period first */
-    uint64_t period;                         /* 0: this process of the peer has answered no probe */
-    unsigned open;                           /* probes without an answer */
+    /* The number of the present period, or 0 if the peer has answered no probe since its start. */
+    uint64_t period;
+    unsigned open; /* probes without an answer */
 };
 
 struct path {
-    struct flow awaited, alone, repair; /* `repair` flows from the region to this loop */
-    struct flow served;                 /* repair data sent to partners without flow control */
+    /* The flows of calls that a client waits for, of calls that none waits for, and of the repair
+     * data that this loop fetches from the region. */
+    struct flow awaited, alone, repair;
+    /* The repair data for partners that have no flow control of their own. */
+    struct flow served;
     struct passages waiting[PATH_CLASSES], awaited_sent, alone_sent;
-    uint64_t alone_ms;      /* no PATH_ALONE call is sent before this time */
-    uint64_t delivered_ms;  /* when a call that a client waits for was last answered */
-    uint64_t full_until_ms; /* until then the path counts as full, after long waits */
-    uint64_t reply_bytes;   /* the smoothed size of a read's reply */
-    int64_t repeat_bytes;   /* the budget for sending a request again */
+    uint64_t alone_ms;     /* no PATH_ALONE call is sent before this time */
+    uint64_t delivered_ms; /* when a call that a client waits for was last answered */
+    /* After calls have waited long, the path counts as full until this time. */
+    uint64_t full_until_ms;
+    uint64_t reply_bytes; /* the smoothed size of a read's reply */
+    int64_t repeat_bytes; /* the budget for sending a request again */
 
     uint64_t round_trip_ms;
     uint32_t queue_ms[PATH_BOTH + 1][PATH_SAMPLES]; /* the last samples, by direction */
@@ -62,7 +67,8 @@ struct path {
 /* Whether a request that a client would wait for must be refused. `bytes` is the size of its
  * value. */
 bool path_is_full(const struct peers *peers, unsigned region, uint64_t bytes, bool reads);
-/* Whether the budget and the queues allow sending a request to a second owner. */
+/* Whether a request may be sent again, to a second owner in that region. That needs empty queues,
+ * and some of `repeat_bytes` left. */
 bool path_may_repeat(const struct peers *peers, unsigned region);
 void path_note_repeat(struct peers *peers, unsigned region, uint64_t bytes);
 
@@ -82,15 +88,15 @@ unsigned path_note_served(const struct peers *peers, const struct peer *partner,
 
 /* --- status --- */
 
-/* Rates and bytes cover only this loop, so they may be summed over loops and nodes. Times may
- * not. */
+/* What `status` shows of one path. The rates and bytes cover only this loop, so they may be summed
+ * over loops and nodes. The times must not be summed. */
 struct path_figures {
-    uint64_t round_trip_ms;       /* without queues; 0: no member there answers */
+    uint64_t round_trip_ms;       /* excluding queues; 0: no member of the region answers */
     uint64_t sent_bytes_per_s;    /* the requests that the region has confirmed */
-    uint64_t fetched_bytes_per_s; /* by repair */
+    uint64_t fetched_bytes_per_s; /* what repair has fetched from the region */
     uint64_t queue_ms;     /* how long a write for the region waits, here and in the network */
     uint64_t queued_bytes; /* the bytes that wait in this loop */
 };
 
-/* All zeroes for this node's region. */
+/* Returns the figures of the path to that region, or all zeroes for this node's own region. */
 struct path_figures path_figures(const struct peers *peers, unsigned region);

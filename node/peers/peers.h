@@ -22,11 +22,13 @@
 /* A call on a bulk link times out after 5 s plus its transfer time at 1 Mbit/s. */
 enum { CALL_TIMEOUT_MS = 5000, SLOWEST_BYTES_PER_MS = 128 };
 
+/* What this loop has measured of a peer's wall clock. */
 struct peer_wall {
-    struct remote_clock bounds; /* relative to this node's monotonic clock */
-    uint64_t asked_ms;          /* when the last answered ping or hello was sent */
-    int64_t time_ahead_ms;      /* with `has_time`: the peer's cluster time minus its wall clock */
-    int64_t offset_ms; /* relative to this node's wall clock; positive: the peer's is ahead */
+    /* Bounds on how far that clock is ahead of this node's monotonic clock. */
+    struct remote_clock bounds;
+    uint64_t asked_ms;     /* when the last answered ping or hello was sent */
+    int64_t time_ahead_ms; /* with `has_time`: the peer's cluster time minus its wall clock */
+    int64_t offset_ms;     /* the peer's wall clock minus this node's */
     bool has_time;
     bool differs; /* the offset is so large that an operator should act */
 };
@@ -36,7 +38,8 @@ struct lane {
     struct peer *peer;
     uint64_t link;          /* 0: not connected */
     bool dialling, greeted; /* greeted: the peer's hello was accepted */
-    bool down;              /* it was silent while it owed a reply; the next byte clears this */
+    /* The peer was silent while it owed a reply. Its next byte clears this. */
+    bool down;
     bool pinging;
     bool port_closed; /* the peer's machine has refused the last dial */
     unsigned dial_failures;
@@ -45,35 +48,44 @@ struct lane {
     uint64_t incarnation;      /* of the process that said hello on this link */
     uint64_t heard_awake_ms;   /* when the last byte arrived */
     uint64_t pinged_awake_ms;
-    uint64_t ended_bytes;               /* of the calls that have ended since the last tick */
+    /* The size of the calls that have ended since the last tick. */
+    uint64_t ended_bytes;
     TAILQ_HEAD(call_queue, call) calls; /* oldest first */
     unsigned outstanding;
     uint64_t outstanding_bytes;
-    uint64_t unawaited_bytes; /* the part that nobody waits for, such as read repair */
-    uint64_t late_bytes;      /* the part that is overdue in another region */
-    char refusal[256];        /* why either side refused the link, or "" */
+    /* The part of `outstanding_bytes` that nobody waits for, such as read repair. */
+    uint64_t unawaited_bytes;
+    /* The part of `outstanding_bytes` that another region should have answered by now. */
+    uint64_t late_bytes;
+    char refusal[256]; /* why either side refused the link, or "" */
 };
 
 /* The backlog on the interactive link to a peer in this region (backlog.c). */
 struct backlog {
     uint64_t bytes_per_s, round_trip_ms;
     uint64_t until_awake_ms;
-    bool slow; /* the link carries less than is sent; holds until `until_awake_ms` */
+    /* The link carries less than this loop sends. That is assumed until `until_awake_ms`. */
+    bool slow;
 };
 
 /* How late a peer answers (slowness.c). Times are in `awake_ms`. */
 struct slowness {
-    uint64_t distance_us;              /* the least round trip of this period and the last */
-    uint64_t least_us, period_ends_ms; /* of this period */
-    uint64_t mean_us;                  /* how much longer its recent pings have taken */
-    uint64_t complains_until_ms;       /* until then, its pings say that this node is slow */
-    bool suspected;                    /* a reply was late, and no pong has been prompt since */
-    bool late;                         /* this node complains to it */
+    /* The shortest round trip in this period and the previous one. */
+    uint64_t distance_us;
+    /* The shortest round trip in this period alone, and the period's end. */
+    uint64_t least_us, period_ends_ms;
+    /* By how much its recent pings have exceeded `distance_us`. */
+    uint64_t mean_us;
+    /* The peer has complained that this node is slow. That counts until this time. */
+    uint64_t complains_until_ms;
+    bool suspected; /* a reply was late, and no pong has been prompt since */
+    bool late;      /* this node's pings tell the peer that it is slow */
 };
 
 /* Whether this loop is slow (slowness.c). */
 struct own_slowness {
-    uint64_t limit_us;      /* it complains to the peers whose `mean_us` is higher */
+    /* The loop complains to each peer whose `mean_us` is above this limit. */
+    uint64_t limit_us;
     uint64_t idle_awake_ms; /* when it last had time to spare */
     uint64_t overloaded_until_ms, blameless_ms, until_ms;
     bool slow;
@@ -93,10 +105,10 @@ struct peer {
     bool needed;           /* it shares partitions with this loop */
     bool local;            /* needs no connection, and is never down */
     bool gone;             /* gossip says dead, left or removed */
-    bool ignored;          /* it is being removed: no request goes to it */
+    bool ignored;          /* it is being removed, so no request goes to it */
     bool behind;           /* it may have missed writes, and anti-entropy has not caught it up */
     unsigned unfit;        /* its own verdict, as bits of enum unfit; 0: it is fit */
-    uint32_t verdict_rank; /* what that adds to its rank (rank.h) */
+    uint32_t verdict_rank; /* what `unfit` adds to its rank (rank.h) */
     struct address address;
     uint64_t features; /* from its hello */
     struct latency latency;
@@ -114,7 +126,9 @@ struct peer {
     struct peer_wall wall;
     /* For a peer in another region: it has everything that this loop held at this time. */
     uint64_t compared_ms;
-    uint64_t no_deltas_until_ms; /* it has lacked the base of a register's delta */
+    /* Until this time the peer gets registers as whole records, because it could not apply a
+     * delta. */
+    uint64_t no_deltas_until_ms;
 };
 
 /* Why a call was made. One kind of message can serve several purposes. */
@@ -163,11 +177,13 @@ struct call {
     unsigned target;
     uint64_t bytes; /* the approximate size of its frame */
     uint64_t sent_awake_ms, sent_us;
-    uint64_t late_awake_ms;    /* when it times out on a bulk link */
+    uint64_t late_awake_ms;    /* when the call times out, if it is on a bulk link */
     struct passage *passage;   /* its entry in the path to another region, or NULL */
     TAILQ_ENTRY(call) in_lane; /* also links the free calls */
 };
 
+/* What peers_next can return. Each comment begins with the fields of struct arrival that are
+ * set. */
 enum arrival_kind {
     ARRIVAL_REQUEST = 1, /* link, message, from_member */
     ARRIVAL_REPLY,       /* link, message, peer, call: the call has ended */
@@ -185,7 +201,7 @@ struct arrival {
     uint8_t asked;    /* with `call`: the enum message_kind of its request */
     bool from_member; /* its sender is a member (cluster_listens_to) */
     uint64_t link, call_id;
-    uint64_t sent_us;              /* with `call`: when that was sent */
+    uint64_t sent_us;              /* with `call`: when the call was sent */
     const struct message *message; /* lives until the step ends */
     struct peer *peer;
     struct call_for call;
@@ -193,7 +209,9 @@ struct arrival {
 
 struct member_peers {
     unsigned loops;
-    struct peer *at[LOOPS_MAX]; /* by loop; NULL: it shares no partitions, or is this node */
+    /* The member's loops. An entry is NULL if that loop shares no partition with this one, or if
+     * the member is this node. */
+    struct peer *at[LOOPS_MAX];
 };
 
 /* This loop's links to the members of its region (connectivity.c). */
@@ -201,7 +219,8 @@ struct connectivity {
     unsigned unfit; /* UNFIT_CUT_OFF, UNFIT_BROKEN_LINK or 0 */
     struct unreached unreached;
     uint64_t serves_awake_ms; /* when this node began to serve */
-    /* When this node was last not cut off, and when it was last not to blame for a broken link. */
+    /* `connected_awake_ms` is the last time at which this node was connected to its region.
+     * `blameless_awake_ms` is the last time at which no broken link was blamed on it. */
     uint64_t connected_awake_ms, blameless_awake_ms;
 };
 
@@ -224,12 +243,15 @@ struct peers {
     struct message message; /* the message of the present event */
 
     uint64_t ticked_ms;
-    uint64_t awake_ms;     /* a clock that stops while this loop is stalled; it measures silence */
+    /* A clock that stops while this loop is stalled. The silence of peers is measured with it, and
+     * all fields that end in `awake_ms` use it. */
+    uint64_t awake_ms;
     bool reached;          /* some other node has been reached since this one started */
     bool alone;            /* this node is cut off, and reaches no other node at all */
     bool some_slow;        /* some peer has a slow link or disk */
     uint32_t verdict_rank; /* as in struct peer, but for this node */
-    unsigned mildest_avoided; /* the bit of enum unfit from which verdicts count in this region */
+    /* The mildest bit of enum unfit for which nodes of this region are avoided (rank.c). */
+    unsigned mildest_avoided;
     struct connectivity connectivity;
     struct own_slowness own_slowness;
     struct cluster_time time;
@@ -241,12 +263,13 @@ struct peers {
 
 uint64_t peer_key(uint64_t id, unsigned loop);
 struct peer *peer_find(const struct peers *peers, uint64_t id, unsigned loop);
-/* Any loop of that node that this one talks to; NULL: none. */
+/* Returns a loop of that node that this loop talks to, preferably a usable one, or NULL. */
 struct peer *peer_of(const struct peers *peers, uint64_t id);
-/* The node at the other end; 0: the link is gone. */
+/* Returns the id of the node at the link's other end, or 0 if the link is gone. */
 uint64_t peers_link_node(const struct peers *peers, uint64_t link);
-uint64_t peers_link_features(const struct peers *peers, uint64_t link); /* from its hello */
-/* The local loop that has this partition; NULL: this loop has it. */
+/* Returns the features that the link's other end named in its hello. */
+uint64_t peers_link_features(const struct peers *peers, uint64_t link);
+/* Returns the loop of this node that has the partition, or NULL if that is this loop. */
 struct peer *other_loop_for(struct peers *peers, unsigned partition);
 /* Like other_loop_for, but returns this loop instead of NULL. */
 struct peer *loop_for(struct peers *peers, unsigned partition);
@@ -279,7 +302,8 @@ static inline bool peer_untried(const struct peer *peer)
                      !peer->gone);
 }
 
-/* Anti-entropy reports whether the peer may have missed writes. Reads then ask it last. */
+/* Anti-entropy calls this to say whether the peer may have missed writes. Reads ask such a peer
+ * last. */
 static inline void peer_set_behind(struct peer *peer, bool behind)
 {
     assert(!peer->local);
@@ -295,22 +319,26 @@ static inline uint64_t peer_round_trip_ms(const struct peer *peer)
 
 /* The peer's recent read latency, or the age of its oldest call if that is more; 0: not known. */
 uint64_t peer_latency_us(const struct peers *peers, const struct peer *peer);
-/* Whether to send it a register's record as a delta (proto/model/register_delta.h). */
+/* Whether the peer may be sent a register's record as a delta (proto/model/register_delta.h). */
 bool peer_takes_deltas(const struct peers *peers, const struct peer *peer);
 /* Whether the peer's link or disk is slow, and has enough queued already. A write should skip such
  * a peer if it can. */
 bool peer_is_backlogged(const struct peer *peer);
-bool peer_is_stuck(const struct peer *peer); /* its slow link has a queue of seconds */
+/* Whether the peer's link is slow and has seconds of traffic queued. */
+bool peer_is_stuck(const struct peer *peer);
 /* Whether gossip calls the peer dead although it answers by TCP. Then the network probably drops
  * UDP. */
 bool peer_lacks_udp(const struct peer *peer);
 /* Since when the peer has owed a reply and sent no byte, in `awake_ms`. */
 uint64_t peer_silent_since_ms(const struct peers *peers, const struct peer *peer);
-struct peer_wall peer_wall(const struct peer *peer); /* all zeroes without a link, or for NULL */
+/* Returns what is known of the peer's wall clock. That is all zeroes if there is no link, or if
+ * `peer` is NULL. */
+struct peer_wall peer_wall(const struct peer *peer);
 
 /* Whether both members serve, and one reports that it cannot reach the other. */
 bool connectivity_link_is_broken(const struct cluster *cluster, uint64_t one_id, uint64_t other_id);
-bool peers_reach_member(const struct peers *peers); /* some other member is usable */
+/* Whether at least one other member is usable. */
+bool peers_reach_member(const struct peers *peers);
 
 /* --- sending --- */
 
@@ -323,8 +351,9 @@ struct call *peers_call(struct peers *peers, struct peer *peer, struct call_for 
 /* Gives the call up, so that the caller hears no more of it. It still counts as outstanding until
  * the reply comes. */
 void call_abandon(struct call *call);
-void peers_abandon(struct peers *peers, uint64_t call_id); /* call_abandon by id */
-/* Turns a CALL_RELAY into a CALL_RELAY_ALONE. */
+/* Like call_abandon, for the call with this id. */
+void peers_abandon(struct peers *peers, uint64_t call_id);
+/* Turns a CALL_RELAY into a CALL_RELAY_ALONE, because no request waits for it any more. */
 void call_leave_alone(struct call *call);
 /* Sends a reply. The returned effect lives until the next one is added. */
 struct effect *peers_send(struct peers *peers, uint64_t link, const struct message *message,
@@ -345,15 +374,18 @@ bool peers_next(struct peers *peers, struct arrival *ret_arrival);
 void peers_init(struct peers *peers, struct env *env, const struct cluster *cluster);
 void peers_member(struct peers *peers, const struct cluster_member *member);
 void peers_forget(struct peers *peers, uint64_t id); /* drops a node outside the layout */
-void peers_follow_layout(struct peers *peers);       /* after any change of the cluster */
-void peers_redial_refused(struct peers *peers);      /* after a change of members */
+/* Call it after any change of the members or the epoch. */
+void peers_follow_layout(struct peers *peers);
+/* Dials refused links again at once. Call it after a change of members. */
+void peers_redial_refused(struct peers *peers);
 void peers_link_up(struct peers *peers, const struct event *event);
 void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame);
 void peers_link_down(struct peers *peers, const struct event *event);
 void peers_close_given_up(struct peers *peers); /* closes the links to auto-removed members */
 void peers_close(struct peers *peers);          /* closes the links that this loop has dialled */
 void peers_close_all(struct peers *peers);      /* closes the accepted links too */
-/* Takes a ping, with or without MESSAGE_SLOW. */
+/* Call it for each ping. `complains` says that the ping has MESSAGE_SLOW, so its sender finds this
+ * node slow. */
 void peers_note_complaint(struct peers *peers, uint64_t link, bool complains);
 void peers_tick(struct peers *peers);
 uint64_t peers_wake_ms(const struct peers *peers);

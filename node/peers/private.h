@@ -9,7 +9,7 @@ enum { LINK_REFUSAL_SIZE = 256 };
 
 struct link {
     uint64_t id;
-    struct lane *lane; /* NULL: the other side has dialled */
+    struct lane *lane; /* NULL: the link was accepted, not dialled */
     bool greeted;
     bool of_member;    /* the other side is a member (cluster_listens_to) */
     uint64_t node_id;  /* from its hello */
@@ -28,7 +28,8 @@ static inline uint32_t peer_slack_ms(const struct peer *peer)
     return peer ? 8 * round_trip_far_ms(&peer->round_trip) : 0;
 }
 
-/* Returns whether `holds` has been true for `ms`. `*denied_ms` is when it was last false. */
+/* Returns whether `holds` has been true for at least `ms`. The function keeps in `*denied_ms` the
+ * last time at which it was false. */
 static inline bool peers_lasts(const struct peers *peers, bool holds, uint64_t *denied_ms,
                                uint64_t ms)
 {
@@ -50,7 +51,7 @@ struct call *lane_call(struct peers *peers, struct lane *lane, struct call_for w
 struct call *call_find(const struct peers *peers, uint64_t id); /* NULL: it has ended */
 void call_end(struct peers *peers, struct call *call);
 void calls_report(struct peers *peers, const struct lane *lane, enum arrival_kind kind);
-/* False: the reply is of the wrong kind. */
+/* Passes a reply on to its call. Returns false if the reply is of the wrong kind. */
 MUST_CHECK bool call_answered(struct peers *peers, struct lane *lane,
                               const struct message *message);
 
@@ -75,11 +76,12 @@ void path_send(struct peers *peers, struct call *call, const struct message *mes
                struct after after);
 void path_answered(struct peers *peers, struct call *call, const struct message *reply);
 void path_forget(const struct peers *peers, struct call *call);
-bool lane_is_late(const struct lane *lane); /* too much is overdue for further calls */
+/* Whether the lane has so many overdue bytes that it takes no further calls. */
+bool lane_is_late(const struct lane *lane);
 
 /* queue_delay.c */
 void probes_tick(struct peers *peers, unsigned region);
-/* `told_ms`: the peer's clock when it answered. */
+/* Takes the answer to a probe. `told_ms` is the peer's clock at the time when it answered. */
 void probe_answered(struct peers *peers, struct peer *peer, uint64_t asked_ms, uint64_t told_ms);
 uint64_t path_queue_ms(const struct path *path, enum path_direction direction);
 /* The queueing delay that the flow aims for. */
@@ -93,7 +95,8 @@ void connectivity_tick(struct peers *peers);
 const char *peer_name(const struct peers *peers, const struct peer *peer);
 void lane_open(struct peers *peers, const struct lane *lane); /* only asks the driver to connect */
 void lane_dial(struct peers *peers, struct lane *lane);
-void lane_close(struct peers *peers, struct lane *lane); /* its calls are lost */
+/* Closes the link, and reports its calls as lost. */
+void lane_close(struct peers *peers, struct lane *lane);
 void links_check_hellos(struct peers *peers);
 
 /* hello.c. `greeting` is the hello that this one answers, or NULL. */

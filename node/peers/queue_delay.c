@@ -15,7 +15,7 @@ enum {
     PERIOD_MS = 10000,
     TARGET_MS_MIN = 15,
     EMPTY_MS = 1,   /* a delay this short is no queue, because clocks count whole milliseconds */
-    DRAIN_MS = 100, /* `drains` holds for this long, plus two round trips */
+    DRAIN_MS = 100, /* a flow sends less for this long plus two round trips (see `drains`) */
 };
 
 /* Returns the smallest recent sample, so that one busy peer or lost packet is not taken for a
@@ -52,7 +52,8 @@ uint64_t path_window(const struct peers *peers, const struct path *path, const s
     return flow->window / (flow == &path->repair ? 4 : 2);
 }
 
-/* Takes turns among the region's first usable peers. NULL: it has none. */
+/* Returns the peer to probe next, taking turns among the region's first usable peers. Returns NULL
+ * if there is none. */
 static struct peer *next_probed(const struct peers *peers, unsigned region)
 {
     const struct layout *layout = peers->cluster->layout;

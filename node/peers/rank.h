@@ -6,10 +6,11 @@
 
 #include "node/peers/peers.h"
 
-/* What each trouble adds to a rank. An owner without trouble is ranked by its queue alone. */
+/* What each problem adds to an owner's rank. An owner without problems is ranked by its queue
+ * alone. */
 enum {
     RANK_LATE = 1 << 28,   /* it is slow, or the caller has waited too long for it */
-    RANK_UNFIT = 1 << 29,  /* it has any other reason in its verdict */
+    RANK_UNFIT = 1 << 29,  /* it is unfit for a reason other than being slow */
     RANK_BEHIND = 1 << 30, /* it may have missed writes */
 };
 
@@ -20,8 +21,9 @@ static inline uint32_t peer_shared_rank(const struct peers *peers, const struct 
     return peer && !peer->local ? peer->verdict_rank : peers->verdict_rank;
 }
 
-/* `queue` is the caller's measure of the work that waits at the owner. A slow node does not avoid
- * itself, because its delay would only be added to another owner's. */
+/* Returns the owner's rank, where lower is better. `queue` is the caller's measure of the work that
+ * waits at the owner. A slow node does not avoid itself, because its own delay would only be added
+ * to that of another owner. */
 static inline uint32_t peer_rank(const struct peers *peers, const struct peer *peer, uint64_t queue)
 {
     const uint32_t trouble =
@@ -31,7 +33,8 @@ static inline uint32_t peer_rank(const struct peers *peers, const struct peer *p
            (peer && peer->behind ? RANK_BEHIND : 0);
 }
 
-/* The `queue` of a call that a client waits for: roughly the microseconds until its reply. */
+/* Returns the `queue` to pass to peer_rank for a call that a client waits for. It is roughly the
+ * microseconds until the reply. */
 static inline uint64_t peer_queue_us(const struct peers *peers, const struct peer *peer)
 {
     return (peer_latency_us(peers, peer) + 1) * (peer->interactive.outstanding + 1);

@@ -11,9 +11,10 @@ enum {
     FACTOR = 3,      /* the limit is LATE_US plus this many times the quickest peer's delay */
     /* Samples are capped at this many times the limit, so that one pause causes no complaint. */
     SAMPLE_MAX = 6,
-    DISTANCE_MS = 300000, /* the distance is the least round trip of two such periods */
-    TOLD_MS = 2000,       /* how long a complaint counts; it is repeated sooner */
-    BEGINS_MS = 1000,     /* complaints must last this long */
+    /* A peer's distance is its shortest round trip within two periods of this length. */
+    DISTANCE_MS = 300000,
+    TOLD_MS = 2000,   /* how long a complaint counts; it is repeated sooner */
+    BEGINS_MS = 1000, /* complaints must last this long */
     /* The node stays slow this long, because one that keeps pausing also has good moments. */
     HOLD_MS = 5000,
     BUSY_US = 50000, /* A loop that has not been idle for a tick ... */
@@ -75,8 +76,8 @@ void peers_note_complaint(struct peers *peers, uint64_t link, bool complains)
     }
 }
 
-/* An overloaded loop answers late too. But if its requests went around it, they would overload the
- * next node, so it rejects the complaints. */
+/* An overloaded loop answers late too, but it ignores the complaints. If requests went around it,
+ * they would only overload the next node. */
 static void judge_self(struct peers *peers, bool is_blamed)
 {
     struct own_slowness *own = &peers->own_slowness;

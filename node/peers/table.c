@@ -88,7 +88,7 @@ static void follow_member(struct peers *peers, const struct cluster_member *memb
     if (!gone && peer->gone) {
         peer->interactive.dial_ms = peers->env->now_ms;
         peer->interactive.dial_failures = 0;
-        peer->interactive.refusal[0] = '\0'; /* that was about the previous process */
+        peer->interactive.refusal[0] = '\0'; /* the refusal concerned the previous process */
     }
     peer->gone = gone;
 }
@@ -153,7 +153,7 @@ static struct peer *needed_peer(const struct peers *peers, uint64_t id, unsigned
     return peer && peer->needed ? peer : NULL;
 }
 
-/* From now on no request, answer or ack of a removed node counts. */
+/* Makes sure that no further request, answer or ack of a removed node counts. */
 static void follow_removals(struct peers *peers)
 {
     assert(peers->cluster->epoch);
