@@ -10,7 +10,7 @@
 #include "proto/base/memory.h"
 
 enum {
-    CRASHING_STARTS = 3,    /* a reboot and a restart after it are no crash loop yet */
+    CRASHING_STARTS = 3,    /* so many starts are a crash loop; a reboot plus a restart is not */
     STEADY_EXTRA_MS = 5000, /* for the few short epochs that a purge takes */
     GRACE_MS_MAX = 5000,
 };
@@ -20,7 +20,8 @@ uint64_t control_grace_ms(const struct control *control)
     return MIN(control->config.purge_delay_ms, (uint32_t)GRACE_MS_MAX);
 }
 
-/* A start makes every purge begin again, so a member must run about this long to let one end. */
+/* Returns how long a member must run to count as working steadily. Each start makes all purges
+ * begin again, so this is about the time that one purge needs. */
 static uint64_t steady_ms(const struct control *control)
 {
     return 2 * (uint64_t)control->config.purge_delay_ms + STEADY_EXTRA_MS;
@@ -85,8 +86,9 @@ static const char *ailment_of(const struct control *control, uint64_t id)
     return follows_epochs(control, id) ? NULL : "does not follow the others";
 }
 
-/* Returns whether the member has started anew. It takes its new incarnation only when its loops
- * begin, so a start that first prepares the store shows earlier, as a fall of its progress. */
+/* Returns whether the member has restarted. A node takes its new incarnation only when its loops
+ * begin. If it first copies or syncs its store, the restart shows earlier, because its reported
+ * progress goes backward. */
 static bool watch_start(const struct control *control, struct member_watch *watch)
 {
     const struct member_meta *meta = control_running(control, watch->id);
@@ -130,7 +132,8 @@ static void watch_one(struct control *control, struct member_watch *watch)
     const char *ailment = ailment_of(control, watch->id);
     const bool started = watch_start(control, watch);
 
-    /* The wait for a new epoch must not make one crash loop out of starts that lie hours apart. */
+    /* Forget old starts once the member has worked steadily. Otherwise the short waits for new
+     * epochs would join starts that lie hours apart into one crash loop. */
     if (!watch->unwell_ms && now_ms >= watch->well_ms + steady_ms(control))
         watch->troubled_ms = watch->starts = 0;
     if (started || (watch->unwell_ms && now_ms >= watch->unwell_ms + control_grace_ms(control))) {
@@ -157,7 +160,8 @@ static void follow_members(struct control *control)
         for (unsigned k = 0; k < state->watch_count; k++)
             if (state->watches[k].id == watches[i].id)
                 watches[i] = state->watches[k];
-        /* The starts of a return are no crashes, and the member needs time for its rescue. */
+        /* A returning member restarts on purpose, and needs time to deliver its old writes, so it
+         * gets a clean record. */
         if (!watches[i].is_member && epoch_has_member(epoch, watches[i].id))
             watches[i] = (struct member_watch){.id = watches[i].id};
         watches[i].is_member = epoch_has_member(epoch, watches[i].id);

@@ -7,8 +7,8 @@
 #include "node/control/machine.h"
 
 enum {
-    /* A node waits this long for each running member between its calls. So all members together
-     * call an address about once in this time. */
+    /* Between its calls, a node waits this long times the number of running members. So all members
+     * together call an address about once in this time. */
     CALL_MS = 50,
     CALLS_AT_ONCE = 4,
     REFUSED_MS = 3000, /* by then gossip suspects a member whose process has ended */
@@ -47,7 +47,8 @@ bool control_note_addresses(struct control *control)
     return changed;
 }
 
-/* Another node may have taken a member's address before gossip misses that member. */
+/* Treats the member at this address as absent for a while, after a link there was refused. Another
+ * node may have taken the address before gossip misses that member. */
 void control_recheck_address(struct control *control, const struct address *address)
 {
     for (unsigned i = 0; i < control->address_count; i++) {

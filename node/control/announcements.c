@@ -14,14 +14,16 @@ enum {
     FETCHED_SIZE_MAX = 2 * LAYOUT_PARTITIONS_MAX * LAYOUT_ALL_OWNERS_MAX + (1 << 20),
 };
 
-/* A node that has lost its data directory cannot number its runs. So a peer's run counts as its
- * latest once it has echoed a challenge that no earlier run has seen. */
+/* The state of the exchange with one peer. A node that has lost its data directory cannot number
+ * its runs. So a peer's run counts as its latest once it has echoed a challenge that no earlier run
+ * has seen. */
 struct contact {
     uint64_t id;
     bool reachable;
     uint64_t run, challenge;
-    uint64_t echo;         /* the peer's challenge, which this node echoes */
-    uint64_t sequence;     /* of the peer's last announcement that the agreement has heard */
+    uint64_t echo; /* the peer's challenge, which this node echoes */
+    /* The sequence number of the peer's last announcement that was passed to the agreement. */
+    uint64_t sequence;
     uint64_t acknowledged; /* the last sequence of this node that the peer has confirmed */
     bool owed;             /* the peer waits for an answer */
     unsigned tries;
@@ -92,8 +94,9 @@ static unsigned flags_for(const struct announcements *announcements, uint64_t pe
     return namesake >= 0 && !epoch->from->members[namesake].removed ? ANNOUNCES_NAMESAKE : 0;
 }
 
-/* An answer asks for no answer in turn, once the two know each other. Otherwise each announcement
- * would go back and forth for as long as news comes faster than a round trip. */
+/* Whether this announcement asks for an answer. Once two nodes know each other, one that is itself
+ * an answer does not. Otherwise announcements would go back and forth for as long as news comes
+ * faster than a round trip. */
 static bool asks_for_answer(const struct announcements *announcements,
                             const struct contact *contact, bool due)
 {
@@ -181,7 +184,8 @@ static void on_announce(struct announcements *announcements, struct contact *con
     }
 }
 
-/* ANNOUNCES_ALL is no news by itself: it is for peers that restart while a member is away. */
+/* Whether the announcement has changed enough to be sent again. A change of ANNOUNCES_ALL alone is
+ * not enough, because only peers that restart while a member is away need that flag. */
 static bool is_news(const struct announcement *before, const struct announcement *now)
 {
     return before->digest != now->digest || before->wanted != now->wanted ||
@@ -243,7 +247,8 @@ static void on_fetch(const struct announcements *announcements, uint64_t peer,
     announcements->send(announcements->context, peer, buffer_bytes(&message));
 }
 
-/* False: the bytes are not what was asked for. */
+/* Decodes the fetched bytes and passes them to the agreement. Returns false if they are not what
+ * was asked for. */
 static bool give_to_agreement(struct agreement *agreement, const struct fetch *fetch)
 {
     struct reader reader = {.rest = buffer_bytes(&fetch->bytes)};
@@ -288,7 +293,7 @@ static void on_part(struct announcements *announcements, struct reader *reader, 
         *fetch = (struct fetch){0};
 }
 
-/* Each part takes a round trip, so a near peer that has the same is asked instead of a far one. */
+/* Each part takes a round trip, so a near peer with the same data is asked instead of a far one. */
 static void prefer_near(const struct announcements *announcements, struct agreement_need *need)
 {
     const struct agreement *agreement = announcements->agreement;

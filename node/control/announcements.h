@@ -32,18 +32,18 @@ struct announcements {
     /* Set by the caller. */
     struct agreement *agreement;
     struct prng prng;
-    uint64_t run; /* differs from that of every other start; not 0 */
+    uint64_t run; /* a number that identifies this start of the node; never 0 */
     void *context;
     void (*send)(void *context, uint64_t peer, struct bytes message);
     const char *(*name_of)(void *context, uint64_t peer); /* NULL: unknown */
     uint32_t (*far_ms)(void *context, uint64_t peer);     /* as gossip_far_ms */
 
     struct announcement own;
-    struct epoch *epoch; /* the one in `own` */
-    uint64_t sequence;   /* of `own` */
+    struct epoch *epoch; /* the epoch that `own` names */
+    uint64_t sequence;   /* rises whenever `own` changes */
     struct map contacts; /* node id: struct contact */
     struct fetch {
-        struct agreement_need need; /* peer 0: none is under way */
+        struct agreement_need need; /* what is being fetched; `need.peer` is 0 if nothing is */
         struct buffer bytes;
         uint64_t retry_ms;
         unsigned tries;
@@ -52,7 +52,8 @@ struct announcements {
 
 void announcements_fini(struct announcements *announcements);
 
-/* Only peers that are `reachable` get announcements unasked. */
+/* Adds a peer, or updates whether it is `reachable`. An unreachable peer gets an announcement only
+ * when it asks for one. */
 void announcements_meet(struct announcements *announcements, uint64_t peer, bool reachable);
 void announcements_forget(struct announcements *announcements, uint64_t peer);
 /* Asks the peer for its announcement. Call it when the peer has news that has not arrived. */
@@ -61,7 +62,8 @@ void announcements_ask(struct announcements *announcements, uint64_t peer, uint6
 void announcements_receive(struct announcements *announcements, uint64_t peer, struct bytes message,
                            uint64_t now_ms);
 
-/* Sends what is new or due. `own` is the agreement's announcement once that is synced, or else all
- * zeroes. Returns when to call again; UINT64_MAX: after the next change. */
+/* Sends the announcements and fetches that are new or due. `own` is this node's announcement once
+ * that is synced to disk, and all zeroes before. Returns the time for the next call, or UINT64_MAX
+ * if none is needed until something changes. */
 uint64_t announcements_flush(struct announcements *announcements, const struct announcement *own,
                              uint64_t now_ms);

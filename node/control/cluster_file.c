@@ -64,7 +64,8 @@ static void read_members(struct reader *reader, struct control *control)
         control->addresses[i].id = reader_u64(reader);
         control->addresses[i].address = read_address(reader);
     }
-    /* At a new address this node may be a copy, and these would lead it to the original cluster. */
+    /* A node at a new address may be a copy, and the saved addresses would lead it to the original
+     * cluster. */
     if (!reader->failed && !control_has_moved(control))
         control->address_count = count;
 }
@@ -178,7 +179,8 @@ struct kept_cluster kept_cluster_read(struct bytes cluster_file, uint64_t node_i
     return kept;
 }
 
-/* Versions without epochs wrote only the first layout. NULL: there is none, or it is malformed. */
+/* Decodes the epoch, or builds the first epoch from the layout, which is all that versions without
+ * epochs wrote. Returns NULL if there is neither, or if it is malformed. */
 static struct epoch *read_epoch(struct bytes epoch, struct bytes layout, const struct epoch *known)
 {
     CLEANUP(layout_freep) struct layout *first = NULL;

@@ -227,7 +227,7 @@ static void pack_planned_member(const struct plan *plan, unsigned index, struct 
     pack_map_end(buffer, map);
 }
 
-/* New owners fetch side by side, so the busiest one decides the time. */
+/* New owners fetch in parallel, so the one that fetches most determines the time. */
 static void pack_estimates(const struct plan *plan, const struct command_sample *sample,
                            struct buffer *buffer)
 {

@@ -47,15 +47,17 @@
 #include "proto/wire/rpc.h"
 #include "ring/plan/plan.h"
 
-/* 0, or RPC_E_REFUSED. */
+/* Decodes a request for one of these methods. Returns 0, or RPC_E_REFUSED with the reason in
+ * `ret_refusal`. */
 MUST_CHECK int command_decode(const struct rpc_request *request, struct plan_command *ret_command,
                               struct rpc_refusal *ret_refusal);
 
-/* What this node stores. All partitions are about the same size. */
+/* What this node stores. A plan's estimates are scaled from it, because all partitions have about
+ * the same size. */
 struct command_sample {
     unsigned partitions;
     uint64_t bytes;
-    uint64_t copy_ms; /* how long copying them would take at the present load */
+    uint64_t copy_ms; /* how long copying these bytes would take at the present load */
 };
 
 void command_pack_plan(const struct plan *plan, const struct command_sample *sample, uint64_t epoch,

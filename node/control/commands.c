@@ -50,7 +50,8 @@ static struct plan_node *list_running(const struct control *control, unsigned *r
     return nodes;
 }
 
-/* A member may have gone back to an older version since the cluster got the feature. */
+/* Looks at each member's present record, because a member may have been downgraded since the
+ * cluster turned the feature on. */
 const char *control_find_without(const struct control *control, enum feature feature)
 {
     const uint32_t bit = feature_bit(feature);
@@ -101,8 +102,9 @@ void control_make_plan(const struct control *control, const struct plan_command 
     mem_free(nodes);
 }
 
-/* A cancel that has waited for an absent member takes effect when that member is given up. The new
- * nodes that it has asked to leave may have been switched off long before. */
+/* Whether this automatic removal lets an earlier cancel take effect, which had waited for the
+ * absent member. The new nodes that the cancel asks to leave may have been switched off long
+ * before. */
 static bool completes_cancel(const struct control *control, const struct plan_command *command)
 {
     const struct changes *wanted = &control->agreement.wanted;
@@ -229,7 +231,8 @@ static void give_up_cancelled(struct control *control)
         control_want_plan(control, "cancel", command, &plan);
 }
 
-/* A cancel asks a running new node to leave. That node may have died before gossip noticed. */
+/* For a while after a cancel, gives up the new nodes that turn out to be dead. The cancel has asked
+ * them to leave, but they may have died before gossip noticed. */
 void control_finish_cancel(struct control *control)
 {
     assert(control->phase == SERVING);
@@ -262,7 +265,8 @@ void control_log_join_refused(struct control *control, const char *name, const c
                 effects_quote(why).text);
 }
 
-/* Only an operator adds a region. A node of an unknown one must not keep the others out. */
+/* Whether the joining node's region has owners. Only an operator can add a region, and a node of an
+ * unknown region must not keep the other joining nodes out. */
 static bool has_region(struct control *control, const struct plan_node *node)
 {
     const struct layout *layout = control->epoch->to;
@@ -280,8 +284,9 @@ static bool has_region(struct control *control, const struct plan_node *node)
     return false;
 }
 
-/* A node whose name is taken is left to the operator: it is probably a replacement. The name of a
- * member that was given up is taken too, for its machine may have started without its disk. */
+/* Adds the nodes that may join to the command. A node whose name is taken is left to the operator,
+ * because it is probably a replacement. The name of a member that was given up counts as taken too,
+ * because its machine may have started without its disk. */
 static void list_joiners(struct control *control, struct plan_command *command)
 {
     unsigned count, room = LAYOUT_MEMBERS_MAX - control->layout->member_count;

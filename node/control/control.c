@@ -9,8 +9,9 @@
 
 enum {
     TICK_MS = 50,
-    DRAIN_MS = 9000, /* how long loops may drain and write their last checkpoints, at least */
-    END_MS = 2000,   /* how long loops may take to end */
+    /* The least time that loops get to drain and to write their last checkpoints. */
+    DRAIN_MS = 9000,
+    END_MS = 2000, /* how long loops may take to end */
 };
 
 /* --- loops ----------------------------------------------------------------------------------- */
@@ -63,8 +64,9 @@ struct capacity control_capacity(const struct control *control, uint64_t id)
         return (struct capacity){0};
     if (said && said->capacity.known)
         return said->capacity;
-    /* The record does not tell the spare space. The guess is generous, so that a disk as large as
-     * those that tombstones have filled is accepted: their size includes two checkpoints. */
+    /* The member record does not give the spare space, so it is guessed. The guess is generous, so
+     * that a new disk is accepted if it is as large as those that tombstones have filled. Their
+     * size includes two checkpoints. */
     return (struct capacity){.free_bytes = meta->room_bytes,
                              .spare_bytes = meta->room_bytes / 2,
                              .known = true,
@@ -136,8 +138,8 @@ const struct layout_member *control_unseen(const struct control *control, unsign
 
 /* --- beginning ------------------------------------------------------------------------------- */
 
-/* Returns the id that new stores get, or 0 if the node has a layout. A new store is then one that
- * was wiped, and keeps the id that it drew. */
+/* Returns the id that the loops' new stores share, or 0 if the node has a layout. In that case a
+ * new store replaces one that was wiped, and keeps the id that it drew itself. */
 static uint64_t common_store_id(const struct control *control)
 {
     if (control->layout)
@@ -211,8 +213,8 @@ static void start_loops(struct control *control)
         log_ignored_settings(control);
 }
 
-/* Runs when all stores have saved the incarnation, because theirs must never be lower than that in
- * the file `cluster`. */
+/* Runs only when all stores have saved the incarnation, because a store's incarnation must never be
+ * lower than the one in the file `cluster`. */
 static void begin_gossiping(struct control *control)
 {
     assert(control->incarnation != 0);

@@ -19,7 +19,8 @@ void control_note_hung_loop(struct control *control, bool hangs)
     control->loop_hangs = hangs;
 }
 
-/* A restart would lose the writes that another failed loop still has only in memory. */
+/* Restarts the node once a failed disk works again. It waits for all failed loops, because a
+ * restart would lose the writes that one of them still has only in memory. */
 void control_restart_if_mended(struct control *control)
 {
     if (control->phase >= STOPPING || !control_some_say(control, NOTE_DISK_MENDED))

@@ -13,7 +13,7 @@ enum {
     /* The longest wait for links to a new node. It may have died, and must not block its own
      * removal. */
     LINKING_MS = 5000,
-    HOLD_CHECK_MS = 1000, /* the wall clock may jump */
+    HOLD_CHECK_MS = 1000, /* how often a hold is checked, because the wall clock may jump */
 };
 
 void control_epochs_due(struct control *control, uint64_t at_ms)
@@ -186,7 +186,8 @@ static bool has_lasted(struct control *control, uint64_t ms)
     return false;
 }
 
-/* Stable epochs end only for purging. If one member has a reason, all others follow it. */
+/* Whether this node is ready to end the present epoch. A stable epoch ends only so that purging can
+ * go on. If one member needs that, all others follow it. */
 static bool epoch_may_end(struct control *control)
 {
     const struct epoch *epoch = control->epoch;
@@ -232,8 +233,9 @@ bool control_has_links(const struct control *control, uint64_t id)
     return control_running(control, id) != NULL;
 }
 
-/* From the next epoch on, writes need the new owners. Announcements are faster than gossip, so this
- * member may not even have heard of them. */
+/* Whether the next epoch should wait for links to the nodes that it adds, because writes will need
+ * those nodes as owners. Announcements are faster than gossip, so this member may not even have
+ * heard of them yet. */
 static bool awaits_links(struct control *control)
 {
     const struct changes *wanted = &control->agreement.wanted;

@@ -32,7 +32,8 @@ bool control_gain_features(struct control *control)
         return false;
     gained = shown_features(control) & ~control->features;
     control->features |= gained;
-    /* A new cluster has all features from its start. Only after an upgrade are they news. */
+    /* A new cluster has all features from its start, so they are worth a log line only after an
+     * upgrade. */
     level = gained == FEATURES_KNOWN ? LOG_DEBUG : LOG_INFO;
     for (unsigned feature = 0; feature < FEATURE_COUNT; feature++) {
         if (gained & feature_bit(feature))

@@ -14,8 +14,8 @@
 #include <stdio.h>
 
 enum {
-    LISTEN_MS = 300,      /* members call an absent one more often than that */
-    SEEDS_WAIT_MS = 7000, /* for seeds that are silent, or have no address */
+    LISTEN_MS = 300,      /* members call an absent member's address more often than this */
+    SEEDS_WAIT_MS = 7000, /* the longest wait for seeds that are silent, or have no address */
     ASK_MS = 500,
     PROBATION_MS = 60000,
 };
@@ -42,7 +42,8 @@ static bool has_answered(const struct control *control, const struct address *se
     return false;
 }
 
-/* A name may have an IPv4 and an IPv6 address, and its node listens on only one of them. */
+/* Whether this seed seems to be another seed's address in the other IP version. A host name may
+ * have an IPv4 and an IPv6 address, although its node listens on only one of them. */
 static bool is_second_address(const struct control *control, const struct address *seed)
 {
     const bool ipv4 = address_is_ipv4(&control->config.node_address);

@@ -14,7 +14,7 @@
 #include <stdio.h>
 
 enum {
-    LOOK_MS = 250,         /* while a member is away */
+    LOOK_MS = 250,         /* the time between two checks while a member is away */
     PAUSED_MS = 3000,      /* after a longer gap, what this node has heard is stale */
     REPLAN_MS_MAX = 10000, /* a plan for a large cluster takes a while */
 };
@@ -22,11 +22,11 @@ enum {
 /* What this node knows in one look at the members. */
 struct survey {
     int absent;    /* the member that has been away longest, by index in the layout; -1: none */
-    int other;     /* a second one; -1: none */
+    int other;     /* a second member that is away; -1: none */
     int dissenter; /* a member that does not confirm the absence; -1: all do */
-    bool leads;    /* this node is the first member that stays */
-    bool overdue;  /* all members that stay find the absence overdue */
-    bool urgent;   /* at least one member finds it urgent */
+    bool leads;    /* this node is the first remaining member, so it asks for the removal */
+    bool overdue;  /* all remaining members say that give_up_after has passed */
+    bool urgent;   /* at least one member is about to be filled by tombstones */
 };
 
 static uint64_t floor_ms(const struct control *control)
@@ -67,9 +67,10 @@ static void find_absent(struct control *control, struct survey *survey)
     }
 }
 
-/* There must be time for the move, and for the purge after it. Forecasts err, so the margin grows
- * with the time that the tombstones took to pile up. If the others are to restore the copies, each
- * gets more keys and tombstones, so they act when a third of the free room is used. */
+/* Whether tombstones will fill a loop so soon that the absent member must be given up now. There
+ * must be time for the move, and for the purge after it. Forecasts err, so the margin grows with
+ * the time that the tombstones took to pile up. If the remaining members are to restore the copies,
+ * each gets more keys and tombstones, so they act when a third of the free room is used. */
 static bool is_threatened(const struct control *control, uint64_t away_ms)
 {
     const uint64_t margin_ms = control->give_up.fewer_copies ? away_ms / 4 : 2 * away_ms;
@@ -84,8 +85,9 @@ static bool is_threatened(const struct control *control, uint64_t away_ms)
     return false;
 }
 
-/* After a network partition, members come back one by one. The last one must get its time, too.
- * The margin is for an everyday delay that has turned into the absence, and counts as its start. */
+/* Returns the earliest time at which the absent member may be given up. After a network partition,
+ * members come back one by one, so the wait begins anew when only one is left away. Half of the
+ * grace time is added, because an everyday delay just before the absence counts as its start. */
 static uint64_t earliest_ms(const struct control *control, const struct survey *survey)
 {
     return MAX(away_since(control, (unsigned)survey->absent), control->give_up.crowded_ms) +
@@ -145,7 +147,8 @@ static void count_votes(const struct control *control, struct survey *survey)
 
 /* --- obstacles ------------------------------------------------------------------------------- */
 
-/* A hold that was asked for while the member was away is still among the wanted changes. */
+/* Returns the end of the hold. That includes a hold that was requested while the member was away,
+ * and so is still among the wanted changes. */
 static uint64_t held_until_ms(const struct control *control)
 {
     const struct changes *wanted = &control->agreement.wanted;
@@ -162,7 +165,8 @@ static bool is_held(const struct control *control)
     return held_until_ms(control) > control->wall_ms;
 }
 
-/* Whether the wanted change is no reason to wait for an absent member. */
+/* Whether this wanted change is harmless, so that it does not prevent giving up an absent
+ * member. */
 static bool is_incidental(const struct control *control, const struct change *change)
 {
     if (change->kind == CHANGE_ADD)
@@ -200,7 +204,7 @@ static bool members_change(const struct control *control)
     return epoch_has_queued(epoch) || (epoch->stage != EPOCH_STABLE && !returns);
 }
 
-/* Whether the wanted changes leave this member with the partitions for which reads ask it now. */
+/* Whether the wanted changes leave this member with the partitions that it serves reads for now. */
 static bool row_is_unchanged(const struct control *control, const struct table_row *row)
 {
     const struct epoch *epoch = control->epoch;
@@ -217,8 +221,9 @@ static bool row_is_unchanged(const struct control *control, const struct table_r
            strcmp(row->goal.zone, row->member.zone) == 0;
 }
 
-/* A cancel only adds the opposite changes to the wanted ones, and those too need the absent member.
- * They take effect together with its removal. Once reads ask the new owners, it is too late. */
+/* Whether a cancel has taken back the change of members that is under way. A cancel only adds the
+ * opposite changes to the wanted ones. Those need the absent member too, and take effect together
+ * with its removal. Once reads ask the new owners, it is too late to cancel. */
 static bool is_cancelled(const struct control *control)
 {
     CLEANUP(mem_freep) struct table *table = table_new(control->epoch, &control->agreement.wanted);
@@ -246,7 +251,8 @@ static bool some_removal_is_wanted(const struct control *control)
     return false;
 }
 
-/* Wants the removal if `acts` and the planner accepts it. */
+/* Plans the absent member's removal, and keeps the result. If `acts` is set and the planner accepts
+ * the removal, this node also proposes it. */
 static void ask_planner(struct control *control, const struct survey *survey, bool acts)
 {
     const unsigned absent = (unsigned)survey->absent;
@@ -300,8 +306,8 @@ static bool block_for_hold(const struct control *control, struct give_up_outlook
                  minutes);
 }
 
-/* A member that is being restored or taken back cannot be cancelled, nor can a move whose new
- * owners are asked already. */
+/* Whether `shoal cancel` could take back the present change. It cannot undo the restoring of a lost
+ * member's replicas, a member's return, or a move whose new owners serve reads already. */
 static bool may_cancel(const struct epoch *epoch)
 {
     bool may = epoch->stage != EPOCH_SWITCHING;

@@ -90,7 +90,8 @@ static int check_cluster(const struct control *control, struct rpc_refusal *ret_
     return 0;
 }
 
-/* One bucket is declared at a time. Any other gets its turn when its client asks again. */
+/* Proposes the bucket's groups, unless another change is under way. Only one bucket is declared at
+ * a time, and any other gets its turn when its client asks again. */
 static int declare(struct control *control, const struct grouped_bucket *bucket,
                    struct rpc_refusal *ret_refusal)
 {

@@ -87,7 +87,8 @@ void control_meet_duplicate(struct control *control, const struct address *dupli
     control_tell_state(control);
 }
 
-/* Without the ban, a copy would take its original's place as soon as the original is down. */
+/* Stops using this seed for good. Otherwise a copy would take its original's place as soon as the
+ * original is down. */
 static void ban(struct control *control, const struct address *seed)
 {
     struct gate_addresses *banned = &control->banned;

@@ -59,8 +59,9 @@ static void ask_member(const struct control *control, uint64_t id, const uint32_
         add_objector(&objectors[USES], meta->name);
 }
 
-/* A node that waits to join cannot know all members. So it takes only the keys that a serving
- * member has taken, which has checked them against all. */
+/* Whether a node without a layout must refuse these keys for now. It cannot know all members, so it
+ * accepts only keys that a serving member uses already. That member has checked them against all
+ * others. */
 static bool must_wait_for_members(const struct control *control, const uint32_t *ids,
                                   unsigned count)
 {
@@ -79,7 +80,8 @@ static bool must_wait_for_members(const struct control *control, const uint32_t 
     return joins;
 }
 
-/* The other members may be in the epoch that adds these nodes already. */
+/* Checks the keys of the nodes that are being added, because the other members may be in the epoch
+ * that adds them already. */
 static void ask_newcomers(const struct control *control, const uint32_t *ids, unsigned count,
                           struct objectors *objectors)
 {

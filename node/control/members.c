@@ -12,10 +12,12 @@
 #include <stdio.h>
 
 enum {
-    SETTLE_MS = 500, /* a shorter wait is not logged */
+    SETTLE_MS = 500, /* a shorter wait for the cluster to form is not logged */
     FORMING_LOG_MS = 5000,
-    REFUSED_MS = 500, /* Strangers may cause many refusals, and the status shows only one. */
-    ALONE_MS = 3000,  /* running seeds answer much sooner */
+    /* The least time between two reported refusals. Unknown nodes may cause many, and the status
+     * shows only the last. */
+    REFUSED_MS = 500,
+    ALONE_MS = 3000,  /* after this long without an answer, the seeds are reported as silent */
     UNSEEN_MS = 5000, /* by then the seeds have named all running members */
 };
 
@@ -538,7 +540,9 @@ void control_gossip(struct control *control, const struct gossip_event *event)
         refuse_datagram(control, event,
                         "it is of another cluster: `cluster_name` differs from this node's");
     }
-    /* Two duplicates can pass the gates of different members. A dead one answers no refutation. */
+    /* Two processes with one identity can both be admitted, by different members. This node gives
+     * way only at the second sign of the other, because a dead process would not answer a
+     * refutation. */
     if (after.duplicates > before.duplicates)
         control_meet_duplicate(control, &after.duplicate, after.duplicates >= 2);
     if (after.wrong_version > before.wrong_version)

@@ -5,7 +5,7 @@
  * (absences.c). */
 #include "node/control/machine.h"
 
-enum { LOG_STEP = 50 }; /* thousandths */
+enum { LOG_STEP = 50 }; /* progress is logged in steps of this many thousandths */
 
 /* The slowest loop counts, so that a node stands still if one of its loops does. */
 void control_follow_opening(struct control *control)

@@ -98,7 +98,8 @@ void control_stay_out(struct control *control)
             "were deleted after it was made may return\"");
     }
     control_take_agreed(control);
-    /* The stores now look older than the file, so they compare before they vote. */
+    /* A higher incarnation makes the stores look older than the file `cluster`, so they compare
+     * their data with the other owners before they vote. */
     control->incarnation += control->layout->owner_count > 1;
     control_persist(control);
     control_stop(control, SEQUEL_RESTART);

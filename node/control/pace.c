@@ -24,8 +24,8 @@ void control_see_pace(struct control *control, const struct member_meta *meta)
     }
 }
 
-/* The serial is at least the wall time, which orders two commands that were given to nodes that
- * have not heard of each other's. */
+/* The serial is at least the wall time. That orders two commands even if the nodes that got them
+ * have not heard of each other's command. */
 int control_set_pace(struct control *control, const struct rpc_request *request,
                      struct buffer *answer, struct rpc_refusal *ret_refusal)
 {

@@ -5,7 +5,9 @@
 #include "proto/base/memory.h"
 #include "ring/table.h"
 
-enum { PAUSE_MS = 50 }; /* a large cluster brings hundreds of announcements at once */
+/* The least time between two reports to the loops. A large cluster brings hundreds of announcements
+ * at once. */
+enum { PAUSE_MS = 50 };
 
 static enum epoch_wait wait_of(const struct control *control, unsigned index,
                                const struct announcement *own)
@@ -41,7 +43,8 @@ static bool is_wanted(const struct changes *wanted, uint64_t id)
     return false;
 }
 
-/* False: the change is not about this member, or cannot be taken back. */
+/* Describes what the change of members does to this member. Returns false if it does not concern
+ * the member, or cannot be taken back. */
 static bool describe_goal(const struct control *control, const struct table_row *row,
                           struct progress_goal *ret_goal)
 {
@@ -118,7 +121,8 @@ static bool may_overdraw(const struct control *control, struct capacity_memory m
     return capacity_memory_may_overdraw(&memory);
 }
 
-/* A full member that gets no partitions only compares, and needs no room. */
+/* Whether the member is too full for the partitions that it must copy. A full member that gets no
+ * partitions only compares, and needs no room. */
 static bool lacks_room(const struct control *control, unsigned index)
 {
     const struct epoch *epoch = control->epoch;

@@ -35,7 +35,8 @@ static bool has_ample_room(const struct control *control)
     return disk > stored + stored / 4 && memory > 2 * indexed + indexed / 2;
 }
 
-/* A member whose loss does not fit keeps its turn, so that the warning is steady. */
+/* Plans the loss of the next member. If the others lack room for its replicas, the same member is
+ * planned again next time, so that the warning stays the same. */
 static void rehearse_next(struct control *control, struct shortfall *shortfall)
 {
     struct give_up *state = &control->give_up;

@@ -46,7 +46,8 @@ void control_begin_return(struct control *control)
 
 /* --- at the members -------------------------------------------------------------------------- */
 
-/* A node that is still sick would only block the change that adds it. */
+/* Whether a node that was given up works well enough to be added again. If it did not, it would
+ * only block the change that adds it. */
 static bool is_fit_to_return(const struct control *control, const struct member_watch *watch)
 {
     const struct member_meta *meta = control_running(control, watch->id);
@@ -82,8 +83,10 @@ void control_plan_with_returned(const struct control *control, unsigned absent,
     const char *region = epoch->from->regions[epoch->from->members[absent].region].name;
 
     assert(command->automatic && command->count == 1);
+    /* The removal needs no help. The other node can return afterwards, so that a relapse of it
+     * cannot stall the copying. */
     if (!plan->refusal[0] && !plan->fewer_copies)
-        return; /* The return can follow, so a relapse of that machine cannot stall the copy. */
+        return;
     for (unsigned i = 0; epoch->stage == EPOCH_STABLE && i < epoch->given_up.count; i++) {
         const struct given_up_member *member = &epoch->given_up.at[i];
         struct plan both;
@@ -102,7 +105,8 @@ void control_plan_with_returned(const struct control *control, unsigned absent,
     }
 }
 
-/* One member at a time, and only between other changes. */
+/* Adds a node that was given up and works again. It adds one at a time, and only while no other
+ * change is under way. */
 void control_admit_returned(struct control *control)
 {
     const struct epoch *epoch = control->epoch;

@@ -7,6 +7,7 @@
 
 #include "proto/base/bytes.h"
 
+/* What the file `cluster` says about this node's membership. */
 enum kept_standing {
     KEPT_NOTHING, /* The file `cluster` is missing, or the node has not joined yet. */
     KEPT_DAMAGED,
@@ -19,17 +20,20 @@ struct kept_cluster {
     enum kept_standing standing;
     bool single_replica;
     uint64_t incarnation;
-    uint64_t store_id;          /* With this store the node became a member. */
-    uint64_t store_accepted_in; /* An older store counts as one of this epoch (outdated.c). */
+    uint64_t store_id; /* the store with which the node became a member */
+    /* The epoch in which the node decided to keep an outdated store, or 0. The store then counts as
+     * being from that epoch (outdated.c). */
+    uint64_t store_accepted_in;
     struct bytes layout, epoch; /* They are encoded, and point into the file. */
 };
 
 struct kept_cluster kept_cluster_read(struct bytes cluster_file, uint64_t node_id);
 
+/* The condition of the store's file `state`. */
 enum state_condition {
     STATE_MISSING,
     STATE_DAMAGED,
-    STATE_EMPTIED,   /* That is how an operator says that the file is lost. */
+    STATE_EMPTIED,   /* An operator empties the file to say that it is lost. */
     STATE_NO_LAYOUT, /* The file was written before the store first served. */
     STATE_SERVED,
 };
@@ -45,12 +49,14 @@ struct store_facts {
 
 enum store_fate {
     STORE_SERVE,
-    STORE_CATCH_UP,  /* It is served with a new `state`, which says that history is lost. */
+    /* The store is served, with a new file `state` that says that it has lost writes. */
+    STORE_CATCH_UP,
     STORE_RESCUE,    /* It becomes the loop's old store (node/background/rescue.h). */
     STORE_SET_ASIDE, /* It is kept for the operator, and the loop refills. */
     STORE_REFUSE,    /* It stays as it is, and the node does not start. */
 };
 
-/* The facts that the two small files show. The caller adds those about the log. */
+/* Returns the facts that the files `cluster` and `state` show. The caller adds those about the
+ * log. */
 struct store_facts store_facts_of(const struct kept_cluster *cluster, struct bytes state_file);
 enum store_fate store_decide_fate(const struct store_facts *facts);

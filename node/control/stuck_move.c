@@ -14,7 +14,8 @@
 
 enum { CHECK_MS = 1000 };
 
-/* Whether the wait does harm, and every member is there to end it. */
+/* Whether to take the move back now: a member that serves keys is full, all members run, and no
+ * other change is wanted. */
 static bool is_due(const struct control *control)
 {
     bool some_full = false;
@@ -32,8 +33,9 @@ static bool is_due(const struct control *control)
     return some_full && control->agreement.wanted.count == 0;
 }
 
-/* A cancel would remove new members for good. So a new member only gives up its own share, and not
- * even that if it takes the place of a lost one. Returns the method, or NULL if none is safe. */
+/* Chooses the command that takes the move back, and returns its method, or NULL if none is safe. A
+ * cancel would remove new members for good. So if there are any, a new member only sets its own
+ * weight to 0, and not even that if it replaces a lost member. */
 static const char *choose_command(const struct control *control, struct plan_command *command)
 {
     const struct epoch *epoch = control->epoch;
