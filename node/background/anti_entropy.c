@@ -7,26 +7,27 @@
 
 enum {
     SILENCE_MS = 5000, /* A question is given up after this long without a byte of its answer. */
-    AWAY_MS = 1000,    /* after such a stall peers have routed around this node */
-    HURRY_MS = 1000,   /* between comparisons while this node may be left out of writes */
+    AWAY_MS = 1000,    /* after a stall this long, peers have routed around this node */
+    HURRY_MS = 1000,   /* the time between comparisons while writes may miss this node */
     LINKING_MS = 3000, /* after a restart, the others have dialled this node by then */
     ANSWER_SIZE_MAX = FRAME_SIZE_MAX - (32 << 10), /* the largest object fits */
-    /* In place of a question's number: these records were passed on, and not asked for. */
+    /* This stands in for a question's number when another owner has passed records on without being
+     * asked. */
     PASSED_ON = REPAIR_QUESTIONS_MAX,
 };
 
 /* Records that are read for one answer, or merged from one. */
 struct repair_portion {
     LIST_ENTRY(repair_portion) in_list;
-    struct epoch *epoch; /* merging: the epoch of the question */
+    struct epoch *epoch; /* when merging: the epoch in which the question was asked */
     struct buffer bytes; /* the answer */
     bool synced;         /* the answer lets a former owner erase records */
     /* The answer has markers of damaged keys: `old_damage` of keys that may have been purged, and
      * `new_damage` of others. */
     bool old_damage, new_damage;
-    uint64_t charged;    /* in env->peer_bytes */
-    uint64_t link, call; /* reading: of the question */
-    unsigned number;     /* merging: of the question */
+    uint64_t charged;    /* the bytes that it has added to env->peer_bytes */
+    uint64_t link, call; /* when answering: the link and call id of the question */
+    unsigned number;     /* when merging: the number of the question */
     unsigned pause_ms, count, waiting, changed;
     struct repair_op {
         struct replica_op op;
@@ -105,8 +106,9 @@ static void end_answer(struct background *background, struct repair_portion *por
     repair_portion_free(background, portion);
 }
 
-/* A node before 0.3 cannot store registers. It is told that they cannot be read, so that it never
- * counts as caught up without them. */
+/* Whether the record is a register, and the asking node is older than 0.3 and cannot store those.
+ * That node is told that the record cannot be read, so that it never counts as caught up without
+ * it. */
 static bool is_withheld(const struct background *background, const struct repair_portion *portion,
                         int outcome, const struct store_record *found)
 {
@@ -117,8 +119,9 @@ static bool is_withheld(const struct background *background, const struct repair
            !(peers_link_features(background->peers, portion->link) & MESSAGE_FEATURE_REGISTERS);
 }
 
-/* A damaged record is sent as a marker. One that the disk refuses to read may be whole: the asker
- * must not count this comparison. */
+/* Adds one record to the answer. A damaged record is sent as a damage marker. A record that the
+ * disk refuses to read may be intact, so it is reported as unread, and the asking node does not
+ * count this comparison. */
 static void append_to_answer(void *owner, struct replica_op *op, int outcome,
                              const struct store_record *found)
 {
@@ -330,7 +333,9 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
         background->env->counters.repair_failures++;
         not_merged(background, op->key.partition);
     }
-    if (merge.changed) /* older ids would only push out those that a retry may ask for */
+    /* Remember only recent request ids, because older ones would push out those that a retry may
+     * ask for. */
+    if (merge.changed)
         replica_remember_news(background->replica, &op->key, background->env->wall_ms - RECENT_MS);
     own->changed = merge.changed;
     own->portion->changed += merge.changed;
@@ -338,7 +343,7 @@ static void merge_run(void *owner, struct replica_op *op, int outcome,
         end_merge(background, own->portion);
 }
 
-/* False: there is nothing to wait for. */
+/* Begins to merge the records of an answer. Returns false if none of them needs merging. */
 static bool begin_merge(struct background *background, struct epoch *epoch,
                         const struct repair_effects *effects)
 {
@@ -402,7 +407,7 @@ static bool take_passed_on(struct background *background, struct bytes records)
 
 /* --- asking --- */
 
-/* The link on which the peer can be asked; 0: none. */
+/* Returns the link on which the peer can be asked, or 0 if there is none. */
 static uint64_t exchange_link(const struct peer *peer)
 {
     return peer_usable(peer) && peer->bulk.greeted && peer_serves(peer, MESSAGE_EXCHANGE)
@@ -433,7 +438,8 @@ static bool ask_partner(struct background *background, const struct repair_effec
     return question->call != NULL;
 }
 
-/* `asked_in`: for an answer, the epoch of its question. */
+/* Feeds an event to the state machine of anti-entropy, and carries out its effects. If the event is
+ * an answer, `asked_in` is the epoch of its question. */
 static void step_repair(struct background *background, struct repair_event event,
                         struct epoch *asked_in)
 {

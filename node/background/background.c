@@ -5,7 +5,8 @@
 enum {
     SCRUB_LOADED_BYTES = 16 << 10,
     SCRUB_SAVE_MS = 3600 * 1000,
-    SHRINK_PART = 16, /* of its keys, that a store must have handed over to shrink */
+    /* The store shrinks after a handover that erased at least one key for this many that remain. */
+    SHRINK_PART = 16,
 };
 
 void background_init(struct background *background, struct replica *replica,
@@ -21,8 +22,9 @@ void background_init(struct background *background, struct replica *replica,
     rescue_init(background);
 }
 
-/* A clean stop saves the scrub's place too, so this is for crashes. store/state also names the
- * epoch, which all members must have confirmed. A save that found no space would end the run. */
+/* Saves the scrub's position now and then, in case of a crash. It waits until all members have
+ * confirmed the epoch, because store/state names that too. It does not save on a full disk, because
+ * a failed save would end the run. */
 static void save_scrub_place(struct background *background)
 {
     const uint64_t now_ms = background->env->now_ms;

@@ -17,28 +17,36 @@ struct handoff_item;
 struct fetch_rate {
     /* The store's size, and when it was measured. Both are 0 while the loop fetches nothing. */
     uint64_t bytes, at_ms;
-    double grown, took_ms; /* sums in which each earlier step counts less */
+    /* The store's growth and the time it took. In both sums, older steps count less. */
+    double grown, took_ms;
 };
 
+/* The state of repair_status.c. */
 struct reporting {
     struct loop_report own;
-    struct buffer behind; /* the bits for this loop's partitions, as in repair_report.h */
-    bool lacks_votes;     /* some of them do not vote on registers, or some record is damaged */
-    struct map told;      /* link: what the peer said in its last pong */
+    /* Which of this loop's partitions are behind, as the bits in repair_report.h. */
+    struct buffer behind;
+    bool lacks_votes; /* Some partitions do not vote on registers, or some record is damaged. */
+    struct map told;  /* what each peer said in its last pong, by link */
     uint64_t taken_ms;
-    bool was_behind;                        /* some partition was behind at `taken_ms` */
-    bool outdated;                          /* a peer has reported a change since */
-    uint64_t demanded_ms;                   /* the last `repair` that came to this loop */
-    uint64_t give_up_ms;                    /* when the last `repair` with `lost` came */
-    uint64_t fetched_before, failed_before; /* the counters when it began */
-    uint64_t fetched_settled;               /* the counter before the present catch-up */
+    bool was_behind;      /* some partition was behind at `taken_ms` */
+    bool outdated;        /* a peer has reported a change since `taken_ms` */
+    uint64_t demanded_ms; /* when this loop last got a `repair` command */
+    uint64_t give_up_ms;  /* when the last `repair` with `lost` came */
+    /* The counters of fetched and failed records when the last `repair` began. */
+    uint64_t fetched_before, failed_before;
+    /* The counter of fetched records before the present catch-up began. */
+    uint64_t fetched_settled;
     uint64_t settles_ms;
-    uint64_t resume_until_ms; /* until then, a peer may be in a pause of the former limit */
+    /* A rate limit has risen. Until this time, a peer may still be in a pause that the former limit
+     * caused. */
+    uint64_t resume_until_ms;
     struct countdown fetching, handing_over;
     struct fetch_rate rate;
-    struct buffer figures;  /* of this node, for the peers that ask */
-    struct buffer findings; /* of this node, for all peers (node/status/advice.h) */
-    uint64_t watched_ms;    /* when a dashboard last wanted the members' figures; 0: never */
+    struct buffer figures; /* this node's figures for the dashboard, sent to peers that ask */
+    /* This node's problems, which all peers are told (node/status/advice.h). */
+    struct buffer findings;
+    uint64_t watched_ms; /* when a dashboard last wanted the members' figures; 0: never */
 };
 
 /* The figures of a member for the dashboard. Only the admin port can read them. */
@@ -53,43 +61,50 @@ enum copy { COPY_AWAY, COPY_BEHIND, COPY_GOOD };
 /* A `repair` that this loop passes on to another member. */
 struct repair_status_demand {
     enum { REPORT_DONE, REPORT_WANTED, REPORT_SENT, REPORT_RUNNING } stage;
-    uint64_t link; /* on which it was sent */
-    bool gives_up; /* it also gives up damaged keys; that is sent only once */
+    uint64_t link; /* the link on which it was sent */
+    /* The `repair` has the option `lost`, which gives up damaged keys. That flag is sent only
+     * once. */
+    bool gives_up;
 };
 
 /* Another member of the layout. */
 struct partner {
-    uint64_t links[LOOPS_MAX]; /* the links to its loops that repair/ knows to be up */
-    uint64_t hints_since_ms;   /* 0: no hints wait for it */
+    /* The links to the member's loops that anti-entropy was told are up. The others are 0. */
+    uint64_t links[LOOPS_MAX];
+    uint64_t hints_since_ms; /* since when hints have been waiting for it; 0: none waits */
     struct repair_status_demand demand;
 };
 
-/* A question of anti-entropy that is under way. */
+/* A request of anti-entropy to another owner that has no answer yet. */
 struct question {
-    struct call *call;   /* NULL: there is none with this number */
-    struct epoch *epoch; /* in which it was asked */
-    bool old_damage;     /* the markers in its answer may stand for purged keys */
-    bool skips_pause;    /* a limit has risen since, so the pause in its answer may be outdated */
+    struct call *call;   /* NULL: this slot is free */
+    struct epoch *epoch; /* the epoch in which the request was sent */
+    bool old_damage;     /* The damage markers in the answer may stand for keys that were purged. */
+    /* A rate limit has risen since the request, so the pause that the answer asks for is
+     * ignored. */
+    bool skips_pause;
 };
 
-/* What a pass over the ring does with the records that are left. The last one is repeated. */
+/* A handover makes several passes over the ring, which treat the remaining records in these ways.
+ * The last kind of pass is repeated until no record is left. */
 enum handover_pass { HANDOVER_COMPARE, HANDOVER_SEND_TO_ONE, HANDOVER_SEND_TO_ALL };
 
 enum { HANDOVER_PORTIONS_NEAR = 4, HANDOVER_PORTIONS = 64 };
 
 struct handover {
     struct handover_portion *portions[HANDOVER_PORTIONS]; /* under way, or NULL */
-    uint64_t position;                                    /* where the next one begins */
+    /* The ring position at which the next portion begins. */
+    uint64_t position;
     uint64_t wake_ms;
     enum handover_pass pass;
-    bool pass_ends; /* all of its portions have begun */
+    bool pass_ends; /* all portions of the present pass have begun */
     bool done;      /* the store has nothing of partitions that this loop does not own */
 };
 
 struct reclaiming {
     struct reclaim_portion *portion; /* NULL: none is under way */
-    uint64_t next_ms;                /* the next one does not begin earlier */
-    bool more;                       /* the search has not ended */
+    uint64_t next_ms;                /* the earliest time for the next portion */
+    bool more;                       /* the search for expired values has not ended */
 };
 
 struct background {
@@ -99,14 +114,14 @@ struct background {
     struct replica *replica;
     const struct loop_status *loops; /* what the node's other loops said last */
     struct partner *partners;        /* by index in the layout */
-    /* The last write that was synced, and when the syncs last advanced or had nothing left to
-     * do. */
+    /* `synced` is the number of the last synced write. `synced_ms` is the last time at which that
+     * number grew, or at which nothing waited for a sync. */
     uint64_t synced, synced_ms;
     struct question questions[REPAIR_QUESTIONS_MAX];
     LIST_HEAD(, repair_portion) portions;
     struct map handoffs;    /* peer_key: struct handoff */
     uint64_t hints_wake_ms; /* when a portion may be due; 0: none is */
-    struct map redirects;   /* hints that get other targets, by position */
+    struct map redirects;   /* the hints that are being given other targets, by ring position */
     uint64_t redirect_cursor;
     struct handover handover;
     uint64_t handed_over;    /* keys that handover has erased since the store last shrank */
@@ -123,7 +138,7 @@ struct background {
 
 void background_init(struct background *background, struct replica *replica,
                      const struct loop_status *loops);
-/* `gap_ms`: since the last tick. `worked_us`: as in EVENT_TICK. */
+/* `gap_ms` is the time since the last tick, and `worked_us` is that of EVENT_TICK. */
 void background_tick(struct background *background, uint64_t gap_ms, uint64_t worked_us);
 uint64_t background_wake_ms(const struct background *background);
 void background_wake(struct background *background);
@@ -133,7 +148,7 @@ void background_enter_epoch(struct background *background);
 void background_limit_rose(struct background *background);
 void background_fini(struct background *background);
 
-/* Messages of peers. A reply is NULL if its call was lost. */
+/* These functions take the messages of peers. A reply is NULL if its call was lost. */
 void anti_entropy_question(struct background *background, uint64_t link,
                            const struct message *message);
 void anti_entropy_answer(struct background *background, struct peer *peer, unsigned number,
@@ -144,31 +159,33 @@ void hint_delivery_reply(struct background *background, struct handoff_item *ite
                          const struct message *message);
 void handover_reply(struct background *background, const struct call_for *call,
                     const struct message *reply);
-/* The payload for the pong, in env->scratch. */
+/* Handles the flags of a ping, and returns the payload for its pong, which lies in env->scratch. */
 struct bytes repair_status_answer(struct background *background, const struct message *ping);
 void repair_status_pong(struct background *background, struct peer *peer,
                         const struct message *pong);
 void repair_status_link_gone(struct background *background, uint64_t link);
 
-/* The keys that are left to hand over. Visits all partitions. */
+/* Counts the keys that are left to hand over. That visits all partitions. */
 uint64_t handover_keys(const struct background *background);
 struct purge_status purging_status(const struct background *background);
-/* The method `repair`; needs a layout. `gives_up`: its option `lost`. */
+/* Carries out the method `repair` on all members. `gives_up` is its option `lost`. The node must
+ * have a layout. */
 void repair_status_demand_all(struct background *background, bool gives_up);
 struct repair_report repair_status_of_loop(const struct background *background);
 /* Adds up the loops' reports. False: a loop does not serve yet. */
 bool repair_status_of_node(const struct background *background, struct repair_report *ret_report);
 /* Adds up the members' reports of the present stage. False: some are missing. */
 bool repair_status_of_cluster(const struct background *background, struct repair_report *ret_sum);
-/* The partition must be this loop's. */
+/* Returns the state of the member's copy of a partition. The partition must belong to this loop. */
 enum copy repair_status_copy(const struct background *background, unsigned member,
                              unsigned partition);
 void repair_status_set_figures(struct background *background, struct bytes figures);
-/* NULL: the member is away, or has sent none. */
+/* Returns the member's figures for the dashboard, or NULL if it is away or has sent none. */
 const struct member_figures *repair_status_figures(const struct background *background,
                                                    uint64_t id);
-/* A view of what the member found wrong with itself. Empty: nothing, or it is away. */
+/* Returns the problems that the member has reported about itself, without copying them. The result
+ * is empty if there are none, or if the member is away. */
 struct bytes repair_status_findings(const struct background *background, uint64_t id);
-/* Appends three entries to a member's map in `status`. */
+/* Appends the entries `pace`, `repair_unsupported` and `repair` to a member's map in `status`. */
 void repair_status_pack_member(const struct background *background, uint64_t id,
                                struct buffer *buffer);

@@ -20,7 +20,7 @@ enum {
 static const char *const step_names[COMPACT_STEPS] = {
     "check", "hints", "compare", "requests", "later_hints", "expired", "rewrite", "confirm"};
 
-/* `name` may be NULL. */
+/* Ends the run with an error about the node `name`, or about no particular node if that is NULL. */
 static void fail(struct background *background, const char *name, const char *why)
 {
     struct compact_lead *lead = &background->compact_lead;
@@ -34,8 +34,10 @@ static void fail(struct background *background, const char *name, const char *wh
                 step_names[lead->order.step], effects_quote(lead->error).text);
 }
 
-/* While owners change, former owners have records that no comparison reaches. A hold stops the
- * purges that a run waits for, and is there to let somebody copy the files that it would remove. */
+/* Fails the run and returns false if a member was given up, the members change, or the cluster is
+ * on hold. While owners change, former owners have records that no comparison reaches. A hold stops
+ * the purges that a run waits for, and its purpose is to let somebody copy the files that a run
+ * would remove. */
 static bool check_members(struct background *background)
 {
     const struct epoch *epoch = background->cluster->epoch;
@@ -151,7 +153,8 @@ static void ask(struct background *background, unsigned index)
     }
 }
 
-/* Returns "" if nothing hinders the member. A final obstacle says more than its later silence. */
+/* Returns what hinders the member, or "". If the member has reported a final obstacle, that is
+ * returned even after it has gone silent. */
 static const char *obstacle_of(const struct background *background,
                                const struct compact_member *member)
 {

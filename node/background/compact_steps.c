@@ -86,7 +86,8 @@ static void report_overridden(struct background *background, struct compact_repo
         hinder(report, false, "cannot read or rewrite some of its records; see shoal status");
 }
 
-/* The steps COMPACT_HINTS and COMPACT_COMPARE. overridden.c says why both compare. */
+/* Reports on the steps COMPACT_HINTS and COMPACT_COMPARE. Both compare the replicas if overridden
+ * values are to be deleted, for the reason in overridden.c. */
 static void report_replicas(struct background *background, struct compact_report *report)
 {
     const bool drops_overridden = background->compact_steps.order.drops_overridden;
@@ -126,8 +127,9 @@ static void search_expired(struct background *background, struct compact_report 
     report->left = steps->searched ? 0 : ring_parts_from(steps->position);
 }
 
-/* A tombstone that is purged later on may have been copied to the new files by then. So it counts
- * as left. The names of all that were purged before must leave the sorted indexes. */
+/* Counts the present tombstones as remaining, because even one that is purged later may have been
+ * copied to the new files by then. The names of keys that were purged earlier must first leave the
+ * sorted indexes. */
 static void begin_rewriting(struct background *background)
 {
     struct store_status store;
@@ -226,8 +228,8 @@ static void report_health(const struct background *background, struct compact_re
         hinder(report, false, "is still repairing a damaged or outdated store");
 }
 
-/* The store takes whole segments at a time. They are booked in small parts, so that other
- * background work gets its turns. */
+/* Continues to rewrite the store's files. The store rewrites a whole segment at a time, but its
+ * bytes are booked in the budget in small parts, so that other background work gets its turns. */
 static void rewrite_on(struct background *background)
 {
     struct compact_steps *steps = &background->compact_steps;

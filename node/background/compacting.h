@@ -16,15 +16,16 @@
 
 struct background;
 
-/* Clocks that are set right differ by less. A write counts as older than a run if its timestamp is
- * at most so much later than the run's beginning. */
+/* Correctly set clocks differ by less than this. So a write counts as older than a run if its
+ * timestamp is at most this much later than the run's beginning. */
 enum { COMPACT_SKEW_MS = 500 };
 
-/* The search for values that have lost by their timestamps (overridden.c). */
+/* The search for values that are overridden by a concurrent value with a later timestamp
+ * (overridden.c). */
 struct compact_overridden {
     uint64_t run;                       /* the run for which the search has begun */
     struct overridden_portion *portion; /* NULL: none is under way */
-    uint64_t position, next_ms;         /* of the next portion */
+    uint64_t position, next_ms;         /* where and when the next portion begins */
     uint64_t kept;                      /* keys whose hidden values must stay */
     unsigned logged;
     bool done;
@@ -34,14 +35,18 @@ struct compact_overridden {
 struct compact_steps {
     struct compact_order order;
     struct compact_report report;
-    uint64_t begun_us;            /* when the present step began */
-    uint64_t position;            /* of the search for expired values */
-    bool searched;                /* that search has reached the end of the ring */
-    uint64_t owed_bytes, next_ms; /* the rewriting that is not booked in the budget yet */
+    uint64_t begun_us; /* when the present step began */
+    uint64_t position; /* the ring position of the search for expired values */
+    bool searched;     /* that search has reached the end of the ring */
+    /* The rewritten bytes that are not booked in the budget yet, and when to book the next part. */
+    uint64_t owed_bytes, next_ms;
     struct compact_overridden overridden;
     uint64_t dead_keys; /* tombstones when the step COMPACT_REWRITE began */
-    bool rewrites;      /* in that step: the sorted indexes are clean, and the store has begun */
-    enum { REMAINS_THERE, REMAINS_ERASING, REMAINS_GONE } remains; /* after the node's removal */
+    /* In COMPACT_REWRITE, the sorted indexes have dropped the purged names, and the store has begun
+     * to rewrite its files. */
+    bool rewrites;
+    /* How far a removed node has come with erasing its files. */
+    enum { REMAINS_THERE, REMAINS_ERASING, REMAINS_GONE } remains;
 };
 
 struct compact_member {
@@ -50,14 +55,14 @@ struct compact_member {
     struct compact_report report;
     uint64_t heard_ms, unhindered_ms; /* in `awake_ms` of the peers */
     bool asked;
-    bool keeps_overridden; /* it runs 0.6 */
+    bool keeps_overridden; /* the member runs 0.6, which cannot delete overridden values */
 };
 
 struct compact_lead {
     enum { COMPACT_NONE, COMPACT_RUNNING, COMPACT_DONE, COMPACT_FAILED } state;
     struct compact_order order;
     uint64_t begun_ms, ended_ms;
-    uint64_t changed; /* of the epoch in which it began */
+    uint64_t changed; /* `changed` of the epoch in which the run began */
     unsigned member_count;
     struct compact_member *members;
     char error[NODE_ERROR_SIZE];
@@ -73,7 +78,7 @@ void compact_lead_pack(const struct background *background, struct buffer *buffe
 void compact_lead_answered(struct background *background, const struct arrival *end);
 void compact_lead_tick(struct background *background);
 
-/* `oldest_request_us`: when the loop's oldest request began; UINT64_MAX: it has none. */
+/* `oldest_request_us` is when the loop's oldest request began, or UINT64_MAX if it has none. */
 void compact_steps_tick(struct background *background, uint64_t oldest_request_us);
 /* Takes an order, and reports how far all loops of this node have come with it. */
 struct compact_report compact_steps_follow(struct background *background,

@@ -29,7 +29,7 @@ struct handover_portion {
     struct background *background;
     struct epoch *epoch;
     uint64_t first, last; /* positions of the range */
-    uint64_t bytes;       /* of its offer or its records */
+    uint64_t bytes;       /* the size of its offer or its records */
     unsigned number, waiting;
     enum handover_pass pass;
     bool failed, offered;
@@ -74,8 +74,8 @@ static bool can_take(const struct peer *peer, const struct message *message)
             (peer->features & MESSAGE_FEATURE_REGISTERS));
 }
 
-/* Calls each owner of one region that reads ask, and each that they will ask. The second pass
- * sends records only to the first owner. */
+/* Sends the message to the partition's old and new owners in one region. The second pass sends
+ * records only to the first owner. */
 static void call_owners(struct background *background, struct call_for call,
                         struct message *message)
 {
@@ -142,7 +142,8 @@ static void move_on(struct handover *handover, uint64_t last)
     handover->pass_ends = handover->position == 0;
 }
 
-/* Comparing is repeated until it works, because the next pass would send all those records. */
+/* Makes the pass repeat a range whose comparison has failed. Otherwise the next pass would send all
+ * the records in that range. */
 static void move_back(struct handover *handover, uint64_t first)
 {
     handover->position = handover->pass_ends ? first : MIN(handover->position, first);

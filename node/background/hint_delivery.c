@@ -11,10 +11,12 @@
 struct handoff_item {
     struct replica_op op;
     struct handoff *handoff;
-    struct epoch *epoch; /* in which it was read */
-    uint64_t size;       /* of its record: what it counts for in the pace */
+    struct epoch *epoch; /* the epoch in which the hint was read */
+    uint64_t size;       /* the size of its object, which counts toward the rate limit */
     struct hash128 sent; /* digest of the object that was sent */
-    bool skips_pause;    /* a limit has risen since, so the pause in its ack may be outdated */
+    /* A rate limit has risen since the hint was sent, so the pause that its ack asks for is
+     * ignored. */
+    bool skips_pause;
     uint8_t block[];
 };
 
@@ -26,7 +28,7 @@ struct handoff {
     struct map items; /* under way, by item_key */
 };
 
-/* Of two keys that collide, the second waits for the next pass. */
+/* Returns the hint's key in `items`. If two hints collide, the second waits for the next pass. */
 static uint64_t item_key(const struct store_key *key)
 {
     return key->position | 1;
@@ -103,7 +105,8 @@ static void remove_delivered(void *owner, struct replica_op *op, int outcome,
     if (same) {
         record = *found;
         record.key = op->key;
-        /* The record is essential, because it replaces a larger one. */
+        /* The write is essential, which means that even a nearly full disk takes it, because it
+         * replaces a larger record. */
         record.essential = store_may_rewrite(background->replica->store);
         drop_target(&record, item->handoff->target.id);
         /* `found` points into the store, which the write changes. */

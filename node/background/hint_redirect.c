@@ -67,7 +67,8 @@ static void redirect_run(void *owner, struct replica_op *op, int outcome,
         buffer_append(object, found->object.data, found->object.size);
         hint.object = buffer_bytes(object);
         hint.retargeted = true;
-        /* The write is essential, because the hint can be delivered and removed only after it. */
+        /* The write must be accepted even on a nearly full disk, because the hint can be delivered
+         * and removed only after it. */
         hint.essential = store_may_rewrite(background->replica->store);
         background->env->counters.hints_redirected +=
             replica_write(background->replica, &hint) == 0;
@@ -94,7 +95,8 @@ void hint_redirect(struct background *background, const struct store_key *key)
     replica_begin(background->replica, &redirect->op);
 }
 
-/* The walk reads only memory. It never ends, so it also finds hints that arrive late. */
+/* Looks at some more hints, and redirects those that need it. This walk reads only memory. It keeps
+ * starting over, so it also finds hints that arrive late. */
 void hint_redirect_tick(struct background *background)
 {
     const unsigned looks = MAX(budget_records(&background->env->budget), (unsigned)LOOKS_MIN);

@@ -26,7 +26,8 @@ struct overridden_portion {
     struct replica_op ops[];
 };
 
-/* The highest timestamp of a write whose coordinator's clock is right at this time. */
+/* Returns the highest timestamp that a write made by `wall_ms` can have, if its coordinator's clock
+ * is set correctly. */
 static uint64_t stamp_by(uint64_t wall_ms)
 {
     return (wall_ms + COMPACT_SKEW_MS) << 16;
@@ -48,7 +49,7 @@ static void log_kept(struct background *background, const struct store_key *key)
                 (const char *)bucket.data, (const char *)name.data);
 }
 
-/* False: the record must be tried again. */
+/* Deletes the record's overridden values. Returns false if the record must be tried again. */
 static bool drop_from(struct background *background, struct overridden_portion *portion,
                       const struct store_record *found)
 {
@@ -81,7 +82,8 @@ static void pass_over(struct compact_overridden *overridden, uint64_t last)
     overridden->done = last == UINT64_MAX;
 }
 
-/* A damaged record loses its bytes when the files are rewritten. */
+/* Handles one record of the portion. A damaged record is skipped, because it loses its bytes anyway
+ * when the files are rewritten. */
 static void take_record(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {

@@ -28,7 +28,7 @@ uint64_t handover_wake_ms(const struct background *background);
 void handover_wake(struct background *background);
 void handover_fini(struct background *background);
 
-/* Makes the hint one for all owners of its key. */
+/* Readdresses the hint to all present owners of its key. */
 void hint_redirect(struct background *background, const struct store_key *key);
 void hint_redirect_tick(struct background *background);
 void hint_direct_to_owners(const struct background *background, struct store_record *hint);
@@ -41,7 +41,8 @@ void anti_entropy_wake(struct background *background);
 bool anti_entropy_reaches(const struct background *background, unsigned member, unsigned partition);
 void anti_entropy_fini(struct background *background);
 
-/* `parcels` begins empty, and collects the records for each owner. Sending frees it. */
+/* These pass fetched records on to the other owners in this region. `parcels` begins empty, and
+ * collects the records for each owner. passing_on_send frees it. */
 void passing_on_add(const struct background *background, struct buffer *parcels,
                     const struct store_key *key, struct bytes object);
 void passing_on_send(struct background *background, struct buffer *parcels,
@@ -67,20 +68,26 @@ uint64_t overridden_wake_ms(const struct background *background);
 void overridden_wake(struct background *background);
 void overridden_fini(struct background *background);
 
-void time_left_report(struct background *background); /* completes the loop's new report */
+/* Adds the copied bytes, the rate and the remaining time to the loop's new report. */
+void time_left_report(struct background *background);
 
 void repair_status_tick(struct background *background);
-void repair_status_demand_here(struct background *background); /* a `repair` of this node alone */
-/* The next pings tell the peers to end their pauses. */
+/* Begins a `repair` on this node only. */
+void repair_status_demand_here(struct background *background);
+/* Makes the next pings tell the peers to end their pauses of background work. */
 void repair_status_resume_peers(struct background *background);
 void repair_status_fini(struct background *background);
-/* The bits of repair_report.h from this loop's survey or the member's last pong; NULL: unknown. */
+/* Returns the bitmap of partitions that are behind (repair_report.h) for the member's loop that has
+ * this partition. It comes from that loop's last pong, or from this loop's own report. Returns NULL
+ * if it is not known. */
 const struct buffer *repair_status_bits(const struct background *background, unsigned member,
                                         unsigned partition);
 
-/* Adds this loop's votes on registers to its survey, and the partitions without a majority. */
+/* Adds to this loop's report which of its partitions do not vote on registers, and how many have no
+ * majority of voting owners. */
 void register_votes_examine(struct background *background);
-/* Whether these bits of a pong show a partition that is behind, and not only missing votes. */
+/* Whether the bitmap in a pong shows a partition that is behind. Partitions that only lack their
+ * vote on registers do not count. */
 bool register_votes_also_behind(const struct background *background, struct bytes bits);
 
 /* background.c */

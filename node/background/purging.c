@@ -16,7 +16,7 @@ struct asker {
  * into the processor's cache. */
 enum { STRIPS_TOGETHER = 32 };
 
-/* Records that lose their old metadata for one question. */
+/* The records whose old metadata is being removed, in response to one question. */
 struct strip_portion {
     LIST_ENTRY(strip_portion) in_list;
     struct asker asker;
@@ -34,7 +34,7 @@ static bool is_working(const struct background *background)
     return background->purge && background_works(background);
 }
 
-/* --- what the machine asks of this loop --- */
+/* --- the callbacks of repair/purge.h --- */
 
 static bool partition_votes(const void *context, unsigned partition)
 {
@@ -263,7 +263,8 @@ void purging_tick(struct background *background)
     store_limit_notices(background->replica->store, background->env->limits.key_bytes);
     store_expire(background->replica->store, background->env->wall_ms);
     kept_deletes_tick(background->replica, compact_steps_hurry(&background->compact_steps));
-    if (background->replica->kept_deletes.gives_way) /* The other leaders still keep theirs. */
+    /* The other owners that lead purges would still keep their tombstones. */
+    if (background->replica->kept_deletes.gives_way)
         purge_lead_all(background->purge);
     if (horizon_is_urgent(background->replica))
         purge_hurry_hints(background->purge);

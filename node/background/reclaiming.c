@@ -22,8 +22,9 @@ static bool disk_is_short(const struct background *background)
     return store_space_limit(background->replica->store) != SPACE_LIMIT_NONE;
 }
 
-/* A purge erases a key without reading or writing it. So reclaiming leaves it time for that, unless
- * a member is away, the disk is short of room, or `shoal compact` waits. */
+/* Returns the limit up to which expired values are reclaimed. A purge is cheaper, because it erases
+ * a key without reading or writing it. So reclaiming leaves recent values to the purge, unless a
+ * member is away, the disk is short of room, or `shoal compact` waits. */
 static struct purge_cut reclaim_cut(const struct background *background)
 {
     const struct node_config *config = &background->env->config;
@@ -105,7 +106,8 @@ void reclaiming_wake(struct background *background)
     reclaiming->more = records > 0 || work == 0;
     if (work == BUDGET_SEARCH_WORK)
         return;
-    if (!disk_is_short(background)) { /* else clients wait for this room */
+    /* On a nearly full disk there is no pause, because clients wait for the freed space. */
+    if (!disk_is_short(background)) {
         pause_ms = budget_spend_locally(
             &env->budget, env->now_ms,
             records + (BUDGET_SEARCH_WORK - work) / BUDGET_VISITED_PER_RECORD, bytes);

@@ -4,7 +4,7 @@
  * the owners as a round does (node/requests/registers/round.c), from links and reports. */
 #include "node/background/private.h"
 
-/* An owner that a majority lacks. */
+/* An owner that is missing from a majority. */
 struct lack {
     uint64_t id;
     bool away;
@@ -25,8 +25,9 @@ static bool lacks_vote(const struct background *background, unsigned member, uns
     return bits && has_bit(bits, background->env->config.partitions + partition);
 }
 
-/* Without a majority, it names a missing owner in `lack`. It prefers one that is away, because the
- * others may need that one to get their votes back. */
+/* Whether most of the partition's owners in the region can vote on registers. If not, it names a
+ * missing owner in `lack`. It prefers one that is away, because the others may need that one to get
+ * their votes back. */
 static bool has_majority(const struct background *background, const struct layout *layout,
                          unsigned region, unsigned partition, struct lack *lack)
 {

@@ -10,19 +10,19 @@
 #include "proto/base/memory.h"
 
 enum {
-    QUIET_MS = 1000, /* between two surveys: each visits all partitions */
-    BUSY_MS = 250,   /* while something is behind or demanded */
-    ASK_MS = 1000,   /* between two pings to a peer that is behind */
+    QUIET_MS = 1000, /* the time between two surveys, each of which visits all partitions */
+    BUSY_MS = 250,   /* the time between surveys while a partition is behind, or a `repair` runs */
+    ASK_MS = 1000,   /* the time between two pings to a peer that is behind */
     SETTLE_MS = 2000,
-    FINDINGS_MS = 2000, /* between two pings to a peer that has findings */
-    FIGURES_MS = 2000,  /* between two pings for a member's figures */
+    FINDINGS_MS = 2000, /* the time between two pings to a peer that has reported problems */
+    FIGURES_MS = 2000,  /* the time between two pings for a member's figures */
     WATCHED_MS = 10000, /* Those pings go on for this long after the dashboard's last request. */
 };
 
 /* What one loop of another node said in its last pong. */
 struct report_peer {
     struct repair_report report; /* of its whole node */
-    struct buffer behind;        /* of that loop */
+    struct buffer behind;        /* the partitions in which that loop is behind */
     struct buffer findings;      /* of its whole node */
     uint64_t at_ms;
     struct member_figures figures;
@@ -60,7 +60,8 @@ static bool moves_data(const struct repair_report *report)
 
 /* --- this loop's partitions --- */
 
-/* Such a loop misses writes, and comparisons cannot supply them. */
+/* Whether this loop's disk has failed or is full. It then misses writes, and comparisons cannot
+ * supply them. */
 static bool refuses_copies(const struct background *background)
 {
     return background->replica->disk_failed ||
@@ -105,7 +106,8 @@ static uint64_t keys_of(const struct background *background, unsigned partition)
     return tree.sum(tree.context, merkle_partition(background->cluster->layout, partition)).count;
 }
 
-/* Only the copies in this node's region count. */
+/* Counts the partition's good copies in this node's region, and adds the result to the loop's
+ * report. */
 static void examine_partition(struct background *background, unsigned partition)
 {
     const struct layout *layout = background->cluster->layout;
@@ -227,7 +229,8 @@ static const struct loop_report *loop_report_of(const struct background *backgro
                                                 : &background->loops[loop].reporting;
 }
 
-/* Loops have one clock, and learn of a demand from each other's status. */
+/* Returns the time of the last `repair` that any loop of this node has got. The loops share one
+ * clock, and learn of a `repair` from each other's status. */
 static uint64_t last_demand_ms(const struct background *background)
 {
     uint64_t last_ms = background->reporting.demanded_ms;
@@ -262,7 +265,8 @@ static void follow_giving_up(struct background *background)
     replica_give_up_damaged(background->replica);
 }
 
-/* A report from before the last `repair` must not look like its end. */
+/* Makes a report from before the last `repair` show that nothing is compared yet. Otherwise that
+ * repair would seem to have ended. */
 static void show_not_begun(struct repair_report *report)
 {
     report->of[REPORT_UNCOMPARED] = report->of[REPORT_PARTITIONS];
@@ -280,7 +284,8 @@ static void examine_own(struct background *background)
     if (!repair && (background->env->phase != NODE_SERVING ||
                     background->cluster->self_member < 0 || !refuses_copies(background)))
         return;
-    /* A returning node may have caught up before a demand reaches it. The report includes that. */
+    /* A node that was away may catch up just before a `repair` reaches it. The report of that
+     * repair includes those records. */
     if (repair && repair_any_behind(repair))
         reporting->settles_ms = background->env->now_ms + SETTLE_MS;
     if (background->env->now_ms >= reporting->settles_ms)
@@ -354,7 +359,8 @@ void repair_status_demand_all(struct background *background, bool gives_up)
     }
 }
 
-/* The unfinished demand that goes through this peer, or NULL. One loop speaks for each member. */
+/* Returns the unfinished `repair` that is passed on through this peer, or NULL. Only one loop of
+ * each member gets it. */
 static struct repair_status_demand *demand_for(const struct background *background,
                                                const struct peer *peer)
 {
@@ -374,7 +380,7 @@ static bool has_begun(const struct repair_status_demand *demand, const struct pe
     return demand->stage == REPORT_RUNNING && demand->link == peer->interactive.link;
 }
 
-/* One loop speaks for each member. */
+/* Whether to ask this peer for its figures now. Only one loop of each member is asked. */
 static bool figures_due(const struct background *background, const struct peer *peer)
 {
     const uint64_t watched_ms = background->reporting.watched_ms, now_ms = background->env->now_ms;
@@ -540,7 +546,8 @@ void repair_status_pong(struct background *background, struct peer *peer,
         buffer_append(&told->figures.bytes, parts.figures.data, parts.figures.size);
         told->figures.clock_offset_ms = told->at_ms - pong->clock_ms;
     }
-    /* A peer that shares no partition says so only here. */
+    /* A peer that shares no partition is never compared with, so only its pongs say whether it is
+     * behind. */
     peer_set_behind(peer, register_votes_also_behind(background, parts.behind));
     if (demand && demand->stage != REPORT_WANTED && demand->link == peer->interactive.link)
         demand->stage = told->report.of[REPORT_UNCOMPARED] ? REPORT_RUNNING : REPORT_DONE;
@@ -622,7 +629,7 @@ void repair_status_pack_member(const struct background *background, uint64_t id,
     pack_entry_uint(buffer, "left_ms", report.of[REPORT_LEFT_MS]);
     pack_entry_uint(buffer, "damaged", report.of[REPORT_DAMAGED]);
     pack_str(buffer, "waits_for");
-    /* An index, which may mean another member in another epoch. */
+    /* The field is an index into the layout, so it is valid only in the epoch of the report. */
     waits_for =
         report.of[REPORT_CHANGED] == last_change(background) ? report.of[REPORT_WAITS_FOR] : 0;
     if (waits_for > 0 && waits_for <= background->cluster->layout->member_count)

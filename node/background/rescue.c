@@ -63,7 +63,8 @@ static bool is_returning(const struct background *background)
            self_in_epoch(background)->rev == cluster->epoch->number;
 }
 
-/* A hint names this node only if its key has no other owner, and then waits for the old store. */
+/* Whether all hints for other nodes are delivered. A hint names this node only if its key has no
+ * other owner, and such a hint waits until the old store is gone. */
 static bool is_delivered(const struct background *background)
 {
     const struct store *store = background->replica->store;
@@ -150,7 +151,8 @@ static void add_record(struct background *background, struct bytes bucket, struc
     LIST_INSERT_HEAD(&background->rescue.records, record, in_rescue);
 }
 
-/* Increments move to the epoch that has admitted the node, which is the same after a restart. */
+/* Reduces each record of the portion to its solo writes, and queues it. Increments of counters are
+ * moved to the epoch that readmitted the node, because that stays the same after a restart. */
 static void take_records(struct background *background, struct bytes portion)
 {
     CLEANUP(object_fini) struct object object = {0};

@@ -20,15 +20,19 @@ enum rescue_stage { RESCUE_DONE, RESCUE_READING, RESCUE_DELIVERING };
 
 struct rescue {
     enum rescue_stage stage;
-    LIST_HEAD(, rescued_record) records; /* read, and not stored as hints yet */
-    uint64_t count;                      /* of the hints that were stored */
+    /* Records that were read, but are not stored as hints yet. */
+    LIST_HEAD(, rescued_record) records;
+    uint64_t count; /* how many hints have been stored */
 };
 
-/* For the driver. Appends the old store's record to a portion, if solo writes have changed it. */
+/* Appends a record of the old store to `portion`, if the node wrote it while it was cut off from
+ * all members. The driver calls this. */
 void rescue_pack(struct buffer *portion, struct bytes solo_runs, const struct store_record *record);
 
 void rescue_init(struct background *background);
 enum old_store_work rescue_work(const struct background *background);
+/* Takes a portion that the driver has read. `more` says that others follow, and `kept` that the
+ * driver has set the old store aside instead of deleting it. */
 void rescue_take(struct background *background, struct bytes portion, bool more, bool kept);
 void rescue_tick(struct background *background);
 void rescue_fini(struct background *background);

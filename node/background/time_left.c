@@ -35,8 +35,8 @@ static uint64_t follow_rate(struct fetch_rate *rate, uint64_t bytes, uint64_t no
     return rate->took_ms > 0 ? (uint64_t)(1000 * rate->grown / rate->took_ms) : 0;
 }
 
-/* From another region all partitions arrive side by side, and none is complete before the end. So
- * bytes say more than partitions, where they are known. */
+/* The remaining time is estimated from bytes where these are known, and otherwise from partitions.
+ * From another region all partitions arrive in parallel, so none is complete before the end. */
 void time_left_report(struct background *background)
 {
     const struct merkle_source tree = store_merkle_source(background->replica->store);
