@@ -20,8 +20,8 @@ struct adviser {
     const struct node *node;
     const struct layout *layout;
     struct loss_doubts doubts;
-    struct changes removals; /* that this node wants already */
-    struct loss loss;        /* of those */
+    struct changes removals; /* the removals that this node has asked for already */
+    struct loss loss;        /* what those removals would lose */
     unsigned region_up[REGIONS_MAX];
     bool member_away;
     struct buffer *list;
@@ -205,7 +205,8 @@ static unsigned count_weakened(const struct adviser *adviser, uint64_t id)
     return loss_with_doubts(adviser->node->cluster.epoch, &removals, &adviser->doubts).weakened;
 }
 
-/* A node that runs and waits to be added, other than a member that returns to its own place. */
+/* Whether the node runs and waits to be added. A member that returns to its own place does not
+ * count. */
 static bool is_newcomer(const struct adviser *adviser, const struct cluster_member *node)
 {
     const struct cluster *cluster = &adviser->node->cluster;
@@ -227,8 +228,9 @@ static bool has_new_namesake(const struct adviser *adviser, const char *name)
     return false;
 }
 
-/* The name of a new node that waits in the member's region, if there is no doubt which one is
- * meant. Otherwise the member's own, which a new node may have too. */
+/* Returns the name to suggest for the member's replacement. That is the name of a new node that
+ * waits in its region, if there is no doubt which one is meant. Otherwise it is the member's own
+ * name, which a new node may take too. */
 static const char *successor_of(const struct adviser *adviser, const struct layout_member *member)
 {
     const struct cluster *cluster = &adviser->node->cluster;
@@ -249,7 +251,8 @@ static const char *successor_of(const struct adviser *adviser, const struct layo
     return count == 1 ? name : member->name;
 }
 
-/* A change of members would wait for that region. */
+/* Whether no member of some serving region answers. A change of members would wait for that
+ * region. */
 static bool some_region_is_away(const struct adviser *adviser)
 {
     for (unsigned i = 0; i < adviser->layout->region_count; i++) {
@@ -265,7 +268,8 @@ static bool some_region_is_away(const struct adviser *adviser)
     "a new node with its name runs without its data_dir. If that disk is only not mounted, stop "  \
     "the node and mount it"
 
-/* True: the member runs, so neither starting nor replacing it would help. */
+/* Reports a member that answers by TCP but not by UDP, and returns whether it did. Neither starting
+ * nor replacing such a member would help. */
 static bool advise_on_udp(struct adviser *adviser, const struct layout_member *member)
 {
     const struct cluster_member *gossiped = cluster_find(&adviser->node->cluster, member->id);
@@ -281,7 +285,8 @@ static bool advise_on_udp(struct adviser *adviser, const struct layout_member *m
     return true;
 }
 
-/* True: the member runs, and needs only time. */
+/* Reports a member that is still opening its store, and returns whether it did. Such a member needs
+ * only time. */
 static bool advise_on_opening(struct adviser *adviser, unsigned index)
 {
     const struct layout_member *member = &adviser->layout->members[index];
@@ -314,7 +319,8 @@ static void advise_on_broken_links(struct adviser *adviser, const struct layout_
     }
 }
 
-/* A full disk is no news beside a read-only run, whose cause it is. */
+/* Reports each reason for which the member is unfit. A full disk is left out if the member is
+ * read-only, because that advice has the same cause. */
 static void advise_on_fitness(struct adviser *adviser, unsigned index)
 {
     const struct layout_member *member = &adviser->layout->members[index];
@@ -340,8 +346,9 @@ static void advise_on_fitness(struct adviser *adviser, unsigned index)
     }
 }
 
-/* A second loss needs `force`. The loops do not learn of the first one while it waits for this
- * member, so any wanted change counts as the loss of another member that is away. */
+/* Whether giving up this member would be a second loss, which needs `force`. The loops do not learn
+ * of the first loss while that waits for this member. So if another member is away, any wanted
+ * change is taken for its removal. */
 static bool is_second_loss(const struct adviser *adviser, const struct layout_member *member)
 {
     for (unsigned i = 0; adviser->node->progress.wanted > 0 && i < adviser->layout->member_count;
@@ -448,7 +455,9 @@ static void advise_on_room(struct adviser *adviser)
     }
 }
 
-/* Tombstones spread evenly, so this loop stands for all. It cannot see the others' settings. */
+/* Warns if tombstones fill this node while a member copies slowly. Tombstones spread evenly, so
+ * this loop stands for all. It cannot see the other members' rate limits, so the text only mentions
+ * them. */
 static void advise_on_slow_copy(struct adviser *adviser)
 {
     const struct epoch_progress *progress = &adviser->node->progress;
@@ -514,8 +523,9 @@ static bool is_linked(const struct peer *peer)
     return peer && peer->interactive.greeted && !peer->interactive.down;
 }
 
-/* True: the member still runs with the trouble for which it was given up, so starting it would not
- * help. A node that knows of its removal refuses all links, so a missing link says nothing then. */
+/* Reports a member that still runs with the problem for which it was given up, and returns whether
+ * it did. Starting such a member would not help. A node that knows of its removal refuses all
+ * links, so a missing link means nothing then. */
 static bool advise_on_lasting_cause(struct adviser *adviser, struct subject subject,
                                     const struct cluster_member *member, const char *ago)
 {

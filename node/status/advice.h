@@ -33,8 +33,8 @@ enum {
 
 struct advice_topic {
     enum verdict level;
-    const char *about, *name; /* as in `status`; the name may be empty */
-    const char *command;      /* the words after "shoal" that the text leads to, or NULL */
+    const char *about, *name; /* as in the advice of `status` (status.h); the name may be empty */
+    const char *command;      /* the command that the text recommends, without "shoal", or NULL */
     struct bytes bucket;      /* Only the clients that may see this bucket are told its name. */
 };
 
@@ -45,9 +45,10 @@ advice_add(struct buffer *list, struct advice_topic topic, const char *format, .
  * that all members see is shown once. Malformed bytes end the findings. */
 void advice_merge(struct buffer *list, struct bytes findings);
 enum verdict advice_gravest(struct bytes list);
-/* Whether some piece about this is an alarm. */
+/* Whether the list has an alarm whose field `about` is this word. */
 bool advice_has_alarm(struct bytes list, const char *about);
-/* An entry of a map. `token` may be NULL. */
+/* Appends the map entry `advice`. It names only the buckets that `token` may see, or all if `token`
+ * is NULL. */
 void advice_pack(struct bytes list, const struct auth_token *token, struct buffer *buffer);
 
 struct rough_time {
@@ -56,8 +57,8 @@ struct rough_time {
 
 struct rough_time rough_time(uint64_t ms);
 
-/* These append to a list. The first three need a node that serves. advise_on_members returns
- * whether some member is away. */
+/* These functions append advice to `list`. The first three may be called only while the node
+ * serves. advise_on_members returns whether some member is away. */
 bool advise_on_members(const struct node *node, const struct loop_status *sum, struct buffer *list);
 void advise_on_cluster(const struct node *node, const struct loop_status *sum, bool member_away,
                        struct buffer *list);

@@ -8,7 +8,8 @@
 
 #include <inttypes.h>
 
-/* Even a weekly schedule reports again within this time. An older failure was a single run. */
+/* A failed backup is shown for this long. Even a weekly schedule reports again within this time, so
+ * an older failure came from a one-off run. */
 enum { BACKUP_FAILURE_SHOWN_MS = 8 * 86400 * 1000 };
 enum { COMPARISON_MS = 10000 };
 
@@ -160,7 +161,8 @@ static void advise_on_setup(const struct node *node, struct buffer *list)
     }
 }
 
-/* The tool reports each run to all members, so this is no finding of one node. */
+/* Warns of a failed backup. This is advice on the cluster and not on one node, because the tool
+ * reports each run to all members. */
 static void advise_on_backups(const struct node *node, const struct loop_status *sum,
                               struct buffer *list)
 {

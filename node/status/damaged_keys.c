@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The names of damaged keys in `status`. A loop's status holds as many as fit: for each the sizes
- * of key (2 bytes) and bucket (1), then bucket and key as they are stored. An empty key ends the
- * list. */
+ * The names of damaged keys in `status`. A loop's status holds as many as fit. Each entry has the
+ * key's size in 2 bytes, the bucket's size in 1 byte, and then the bucket and the key as they are
+ * stored. An empty key ends the list. */
 #include "node/status/status.h"
 
 void damaged_keys_observe(const struct node *node, struct loop_status *status)

@@ -4,7 +4,7 @@
  * that it has gathered. */
 #include "node/status/status.h"
 
-/* Added to an enum copy. */
+/* An owner's state is an enum copy, plus one of these flags if the partition moves. */
 enum { OWNER_ARRIVES = 4, OWNER_LEAVES = 8 };
 
 static void append_owner(struct buffer *table, unsigned member, unsigned state)
@@ -14,7 +14,8 @@ static void append_owner(struct buffer *table, unsigned member, unsigned state)
     buffer_append_u8(table, (uint8_t)state);
 }
 
-/* The owners that reads ask come first. Only their copies are known. */
+/* Appends the partition's owners. Those that serve reads come first, and only the state of their
+ * copies is known. */
 static void append_partition(const struct node *node, unsigned partition, struct buffer *table)
 {
     const struct epoch *epoch = node->cluster.epoch;

@@ -23,9 +23,11 @@ const char *epoch_advice_for(const struct epoch_waiting *waiting)
     return advice[waiting->what];
 }
 
-/* Unfinished copies count in proportion to their bytes, but never as all. When the number of
- * replicas falls, the owners that stay compare their partitions too, and report those as incoming.
- * They finish long before the new owners, so whatever is unfinished counts against the copies. */
+/* Returns how many copies of partitions the new owners have fetched. Unfinished copies count in
+ * proportion to their bytes, but the result reaches the total only when all are complete. When the
+ * number of replicas falls, the owners that stay compare their partitions too, and report those as
+ * incoming. They finish long before the new owners, so all unfinished partitions are taken to be
+ * copies. */
 static uint64_t copies_fetched(const struct epoch_progress *progress, const uint64_t *sum,
                                bool all_have_reported)
 {

@@ -11,7 +11,7 @@
 
 enum {
     STEP_MS = 5000,   /* With three past counts, a failure is remembered for 10 to 15 s. */
-    FAILURES_MIN = 5, /* Fewer say nothing about a rarely used method. */
+    FAILURES_MIN = 5, /* Fewer failures than this are ignored, even of a rarely used method. */
     ATTENTION_PERCENT = 1,
     ALARM_PERCENT = 5,
 };

@@ -99,7 +99,8 @@ static void find_in_store(const struct node *node, const struct loop_status *sum
     }
 }
 
-/* Each loop has its own index of a bucket, and they are about equally large. */
+/* Warns of a sorted index that was dropped for lack of memory. Each loop has its own index of the
+ * bucket, and these are about equally large. */
 static void find_dropped_index(const struct node *node, const struct dropped_index *dropped,
                                struct buffer *list)
 {
@@ -182,7 +183,8 @@ static void find_stuck_upkeep(const struct node *node, const struct loop_status 
     }
 }
 
-/* The topic is the other region, so a status shows each problem of a region only once. */
+/* Reports the problems of the link to another region. The advice is named after that region and not
+ * after this node, so a status shows each problem only once. */
 static void find_on_link(const struct node *node, const struct loop_status *sum, unsigned region,
                          struct buffer *list)
 {

@@ -7,8 +7,10 @@
 
 /* What the admin port has measured for the whole node. It precedes the figures in NOTE_FIGURES. */
 struct driver_findings {
-    uint64_t move_still_ms, hints_still_ms; /* as in node/io/admin/figures.h */
-    char refusal[128];                      /* why new clients are refused; "": they are not */
+    /* How long the moving of data, and the delivery of hints, have made no progress
+     * (node/io/admin/figures.h). */
+    uint64_t move_still_ms, hints_still_ms;
+    char refusal[128]; /* why new clients are refused; "": they are not */
 };
 
 /* The counts of answers as they were at a few recent moments, the oldest first. */
@@ -24,5 +26,5 @@ struct findings {
     struct driver_findings driver;
     struct past_answers answers;
     uint64_t below_quorum_ms; /* since when some partition lacks a quorum; 0: none does */
-    uint64_t renew_ms;        /* when the findings for the pongs are next renewed */
+    uint64_t renew_ms;        /* when to recompute the findings that the pongs carry */
 };

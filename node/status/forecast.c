@@ -8,7 +8,8 @@
  * fast as one that answers, or the cluster adds keys as fast as before the cut. */
 #include "node/status/status.h"
 
-/* The regions that serve and have no member that answers, for each one that does answer. */
+/* Returns the number of serving regions in which no member answers, divided by the number of
+ * regions that do answer. */
 static double share_away(const struct node *node)
 {
     const struct layout *layout = node->cluster.layout;
@@ -27,13 +28,14 @@ static double share_away(const struct node *node)
     return (double)__builtin_popcount(serving & ~answering) / __builtin_popcount(answering);
 }
 
-/* Rises by one with each key that a client adds. Fetched keys and purges do not change it. */
+/* Returns a number that rises by one with each key that a client adds. Fetched keys and purges do
+ * not change it. */
 static uint64_t keys_added(const struct node *node, uint64_t keys)
 {
     return UINT64_MAX / 2 + keys + node->env.counters.purged - node->env.counters.repair_records;
 }
 
-/* Rises with the disk space that other programs take. */
+/* Returns a number that rises with the disk space that other programs take. */
 static uint64_t taken_by_others(const struct node *node)
 {
     return UINT64_MAX - store_usable_bytes(node->replica.store);
@@ -81,9 +83,9 @@ static uint64_t time_for_keys(const struct node *node, uint64_t keys, uint64_t r
                               arriving * (double)(node->env.now_ms - forecast->connected_ms));
 }
 
-/* The claim of the keys reaches memory_max when new ones are refused. Sorted indexes grow with the
- * keys, and are dropped a little earlier, which ends the scans. So with them, that moment counts.
- */
+/* Returns the time until new keys are refused, which happens when buffer_limits_key_claim reaches
+ * memory_max. Sorted indexes grow with the keys, and are dropped a little earlier, which ends the
+ * scans. If there are any, the time until then is returned instead. */
 static uint64_t memory_left_ms(const struct node *node, const struct store_status *store)
 {
     enum { KEY_BYTES = 60, KEYS = 1000 }; /* the most that the index takes for a key */
@@ -119,8 +121,9 @@ static uint64_t disk_left_ms(const struct node *node, const struct store_status 
     return loop_status_sooner(growth_left_ms(rate, (double)room), by_keys);
 }
 
-/* Tombstones may be much of a store, and yet little of a disk that another program is filling. To
- * give up a member for their sake would then cure nothing, and would delay that member's return. */
+/* Whether a purge would relieve the disk. Tombstones may be much of a store, and yet little of a
+ * disk that another program is filling. Giving up a member to purge them would then cure nothing,
+ * and would delay that member's return. */
 static bool purge_saves_disk(const struct node *node, const struct store_status *store)
 {
     const uint64_t now = taken_by_others(node), before = node->forecast.others.older.keys;

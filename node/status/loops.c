@@ -5,7 +5,7 @@
 #include "node/peers/paths.h"
 #include "node/status/status.h"
 
-/* The members of which this loop cannot reach a loop that it needs. */
+/* Sets the bit of each member that has a loop which this loop needs but cannot reach. */
 static void mark_routed_around(const struct node *node, uint64_t *bitmap)
 {
     assert(!node->cluster.layout || node->peers.by_member);
@@ -22,7 +22,8 @@ static void mark_routed_around(const struct node *node, uint64_t *bitmap)
     }
 }
 
-/* A member that holds up the epoch comes before one that only this loop has missed. */
+/* Returns the member that purging waits for. One that holds up the epoch is preferred to one that
+ * has only failed to answer this loop. */
 static uint64_t purge_blocker(const struct node *node, const struct purge_status *purge)
 {
     enum { USUAL_MS = 5000 };
@@ -181,7 +182,8 @@ void loops_tick(struct node *node)
     if (node->env.config.loops == 1)
         return;
     loops_own_status(node, &status);
-    /* These would wake idle loops for nothing. */
+    /* The scrub's figures change all the time, and sending them would wake idle loops for
+     * nothing. */
     status.scrubs = status.scrub_pending_bytes = status.scrub_age_ms = 0;
     if (memcmp(&status, told, sizeof(status)) == 0)
         return;

@@ -96,7 +96,8 @@ uint64_t observe_days_left(const struct node *node)
     return certificate_left_ms(node) / DAY_MS;
 }
 
-/* As in deploy/alerts.yml. Issuers renew when a third of the lifetime is left, or earlier. */
+/* The rule is the same as in deploy/alerts.yml. Issuers renew a certificate when a third of its
+ * lifetime is left, or earlier. */
 bool observe_overdue(const struct node *node)
 {
     return certificate_left_ms(node) < MIN(UINT64_C(14) * DAY_MS, node->env.tls.lifetime_ms / 4);
@@ -216,7 +217,9 @@ bool node_ready(const struct node *node, char ret_why[static NODE_ERROR_SIZE])
     return !*why;
 }
 
-/* While a member is away the comparison may never end, and must not hold up a rolling restart. */
+/* Whether some partitions do not vote on registers yet, but soon will. While a member is away, the
+ * comparison that they need may never end, and waiting for it must not hold up a rolling
+ * restart. */
 static bool registers_vote_soon(const struct node *node)
 {
     const struct layout *layout = node->cluster.layout;

@@ -75,7 +75,7 @@ bool node_can_spare_member(const struct node *node, char ret_why[static NODE_ERR
         return false;
     }
     troubled = find_troubled(node);
-    /* So many owners can be missing from a majority. */
+    /* This many owners can be missing while the rest are still a majority. */
     spare = (MAX(cluster->layout->regions[cluster->region].owner_count, 1U) - 1) / 2;
     if (troubled.count == 0 || troubled.count < spare)
         return true;

@@ -15,7 +15,7 @@ static const char *client_address(const struct node *node, const struct client *
     return gossiped ? member_client_address(&gossiped->meta, client->internal) : "";
 }
 
-/* Where the loop that has the partition answers clients. */
+/* Packs the client address of the member's loop that has the partition. */
 static void pack_loop_address(const struct node *node, const struct client *client, uint64_t id,
                               unsigned partition, struct buffer *buffer)
 {
@@ -95,7 +95,7 @@ void status_pack_locate(const struct node *node, const struct client *client, st
     pack_other_owners(node, client, preflist, buffer);
 }
 
-/* The indexes count only the region's members. */
+/* Packs the owners of each partition, as indexes into the list of this region's members. */
 static void pack_owner_table(const struct layout *layout, unsigned region, struct buffer *buffer)
 {
     CLEANUP(buffer_fini) struct buffer table = {0};

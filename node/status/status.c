@@ -65,7 +65,7 @@ static void pack_limits(const struct node *node, struct buffer *buffer)
     pack_entry_uint(buffer, RPC_BATCH_FULL_DETAIL, RPC_BATCH_ANSWER_SIZE_MAX);
 }
 
-/* The options whose bit is in `which`, beginning with the quorums. */
+/* Packs the options whose bit is in `which`, beginning with the quorums. */
 static void pack_options(const struct rpc_options *options, uint64_t which, bool sorted,
                          struct buffer *buffer)
 {
@@ -83,7 +83,8 @@ static void pack_defaults(const struct node *node, const struct auth_token *toke
                           struct buffer *buffer)
 {
     struct rpc_options options;
-    /* These defaults are no values: they mean all owners, no expiry and no level. */
+    /* These options are left out, because their defaults are not values. They stand for all owners,
+     * no expiry and no level. */
     const uint64_t shown =
         rpc_options_per_bucket() &
         ~(RPC_OPTION_N | RPC_OPTION_TTL_MS | RPC_OPTION_KEY_TTL_MS | RPC_OPTION_CONSISTENCY);
@@ -397,7 +398,7 @@ static void pack_layout_summary(const struct node *node, struct buffer *buffer)
     pack_entry_bool(buffer, "zones_shared", node->cluster.layout->zones_shared);
 }
 
-/* What must fit when nodes of two versions meet. */
+/* Packs the versions that must be compatible when nodes of two releases meet. */
 static void pack_versions(struct buffer *buffer)
 {
     pack_entry_map(buffer, "versions", 4);
@@ -445,7 +446,8 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_refused(node, buffer);
     pack_entry_uint(buffer, "uptime_ms", node->env.now_ms - node->env.started_ms);
     pack_entry_uint(buffer, "incarnation", node->env.incarnation);
-    /* Its digest: the id itself seeds checksums that clients must not be able to forge. */
+    /* Only a digest is shown, because the id itself seeds checksums that clients must not be able
+     * to forge. */
     pack_entry_uint(buffer, "store_id",
                     digest64(bytes_of(&node->env.store_id, sizeof(node->env.store_id))));
     pack_entry_bool(buffer, "insecure", node->env.config.cluster_key == NULL);

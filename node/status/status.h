@@ -173,14 +173,16 @@
 
 #include "node/machine.h"
 
-/* status.c: each appends one packed value. */
-void status_pack_clocks(const struct node *node, struct buffer *buffer); /* two entries of a map */
+/* status.c. These append to a MessagePack answer. */
+/* Appends the map entries `clock_ms` and `unix_ms`. */
+void status_pack_clocks(const struct node *node, struct buffer *buffer);
 void status_pack_hello(const struct node *node, const struct client *client, struct buffer *buffer);
-/* Names only the buckets that the client's token is for. NULL: all buckets, and no keys. */
+/* Appends the answer to `status`. It names only the buckets that the client's token allows. If
+ * `client` is NULL, it names all buckets, but no damaged keys. */
 void status_pack(const struct node *node, const struct client *client, struct buffer *buffer);
-/* An entry of a map: "keys" and the ids, the primary first. */
-/* An entry of a map, with the names in this set of settings. */
+/* Appends the map entry `name`, with the names of the settings in this set. */
 void status_pack_settings(const char *name, uint64_t settings, struct buffer *buffer);
+/* Appends the map entry `keys`, with these ids of cluster keys. */
 void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer);
 
 const char *status_state_of(const struct node *node, uint64_t id);
@@ -193,46 +195,51 @@ void status_pack_locate(const struct node *node, const struct client *client, st
                         struct bytes key, bool of_register, struct buffer *buffer);
 
 /* regions.c */
-void regions_pack_serving(const struct node *node, struct buffer *buffer); /* names, for hello */
+/* Appends the map entry `regions` of `hello`, which names the regions that take requests. */
+void regions_pack_serving(const struct node *node, struct buffer *buffer);
 const char *regions_own_name(const struct node *node);
-/* What a member waits for while its region takes no requests. NULL: it takes them. */
+/* Returns why this node's region takes no requests, or NULL if it takes them. */
 const char *regions_why_idle(const struct node *node);
 unsigned regions_members_up(const struct node *node, const struct loop_status *sum,
                             unsigned region);
-/* False: the region may lack writes of this loop that are older than its lag. */
+/* Whether the region's lag can be trusted. If not, the region may also lack older writes of this
+ * loop. */
 bool regions_lag_is_known(const struct node *node, unsigned region);
 void regions_observe(const struct node *node, struct metrics *metrics);
-void regions_pack(const struct node *node, const struct loop_status *sum,
-                  struct buffer *buffer); /* an entry of a map */
+/* Appends the map entry `regions` of `status`. */
+void regions_pack(const struct node *node, const struct loop_status *sum, struct buffer *buffer);
 
 /* forecast.c. About how long a loop can go on while purging waits. In each field, 0 means that
  * there is no estimate, and 1 that the limit has been reached. */
 struct forecast {
     uint64_t memory_ms; /* until it drops a sorted index, or refuses new keys with memory_full */
     uint64_t disk_ms;   /* until it refuses puts with disk_full */
-    uint64_t threat_ms; /* the sooner of the two, counting only those that a purge would relieve */
+    /* The sooner of the two times above, counting only a shortage that a purge would relieve. */
+    uint64_t threat_ms;
 };
 
-/* Both need a store. */
+/* The loop's store must be open for these two functions. */
 void forecast_tick(struct node *node, bool purging_waits);
 struct forecast forecast_of(const struct node *node);
 
-/* summary.c: the entries `advice` and `verdict` of a map. `token` may be NULL. */
+/* summary.c. Appends the map entries `advice` and `verdict`. `token` may be NULL. */
 void verdict_pack(const struct node *node, const struct loop_status *sum,
                   const struct auth_token *token, struct buffer *buffer);
 
 /* findings.c and failures.c */
 void findings_tick(struct node *node);
-void findings_take_figures(struct node *node, struct bytes told); /* the bytes of NOTE_FIGURES */
+/* `told` is the payload of NOTE_FIGURES. */
+void findings_take_figures(struct node *node, struct bytes told);
 void failures_tick(struct node *node);
 void failures_observe(const struct node *node, struct loop_status *status);
 
-/* readiness.c. True: this node is unfit, and the others can take its clients. */
+/* readiness.c. Whether /readyz should fail, because this node is unfit and the others can take its
+ * clients. */
 bool probes_step_back(const struct node *node, char ret_why[static NODE_ERROR_SIZE]);
 
 /* damaged_keys.c */
 void damaged_keys_observe(const struct node *node, struct loop_status *status);
-/* An entry of a map. `own`: the status of this loop. */
+/* Appends the map entry `damaged_keys`. `own` is the status of this loop. */
 void damaged_keys_pack(const struct node *node, const struct loop_status *own,
                        const struct client *client, struct buffer *buffer);
 
@@ -249,8 +256,11 @@ void loops_take_status(struct node *node, unsigned loop, struct bytes told);
 
 /* observe.c. Whether the last refusal of a link or datagram is recent enough to be shown. */
 bool observe_refused(const struct node *node);
-uint64_t observe_days_left(const struct node *node); /* of the certificate */
-bool observe_overdue(const struct node *node);       /* it should have been renewed */
+/* Returns the days until the TLS certificate expires. */
+uint64_t observe_days_left(const struct node *node);
+/* Whether the TLS certificate should have been renewed by now. */
+bool observe_overdue(const struct node *node);
 const char *observe_state(const struct node *node);
-/* What the node waits for, though it may serve; "": nothing. */
+/* Says what the node still waits for, or gives "" if there is nothing. Even a serving node may
+ * wait, such as for its first contact with a member. */
 void observe_waiting(const struct node *node, char ret_for[static NODE_ERROR_SIZE]);
