@@ -123,7 +123,7 @@ static void watch_progress(struct control *control, struct member_watch *watch)
         watch->advanced_ms = 0;
     watch->opens = watch->advanced_ms && control->now_ms < watch->advanced_ms + steady_ms(control);
     if (watch->opens)
-        control_epochs_due(control, watch->advanced_ms + steady_ms(control));
+        control_schedule_epochs(control, watch->advanced_ms + steady_ms(control));
 }
 
 static void watch_one(struct control *control, struct member_watch *watch)

@@ -52,7 +52,7 @@ static struct plan_node *list_running(const struct control *control, unsigned *r
 
 /* Looks at each member's present record, because a member may have been downgraded since the
  * cluster turned the feature on. */
-const char *control_find_without(const struct control *control, enum feature feature)
+const char *control_member_without(const struct control *control, enum feature feature)
 {
     const uint32_t bit = feature_bit(feature);
 
@@ -66,10 +66,10 @@ const char *control_find_without(const struct control *control, enum feature fea
     return NULL;
 }
 
-bool control_may_keep(const struct control *control)
+bool control_may_cancel_removal(const struct control *control)
 {
     return control->features & feature_bit(FEATURE_CANCEL_REMOVAL) &&
-           !control_find_without(control, FEATURE_CANCEL_REMOVAL) &&
+           !control_member_without(control, FEATURE_CANCEL_REMOVAL) &&
            changes_remove_any(&control->agreement.wanted) &&
            agreement_may_keep(&control->agreement);
 }
@@ -80,8 +80,8 @@ struct plan_node *control_plan_input(const struct control *control, struct plan_
                                .wanted = &control->agreement.wanted,
                                .self = control->config.node_id,
                                .wall_ms = control->wall_ms,
-                               .lacks_regions = control_find_without(control, FEATURE_REGIONS),
-                               .may_keep = control_may_keep(control)};
+                               .lacks_regions = control_member_without(control, FEATURE_REGIONS),
+                               .may_keep = control_may_cancel_removal(control)};
     struct plan_node *nodes = list_running(control, &input.node_count);
 
     assert(control->phase == SERVING && control->epoch == control->agreement.epoch);
@@ -242,7 +242,7 @@ void control_finish_cancel(struct control *control)
         control->cancel_ms = control->now_ms + CANCEL_CHECK_MS;
         give_up_cancelled(control);
     }
-    control_epochs_due(control, control->cancel_ms);
+    control_schedule_epochs(control, control->cancel_ms);
 }
 
 /* --- join = true ----------------------------------------------------------------------------- */
@@ -360,5 +360,5 @@ void control_add_joiners(struct control *control)
             add_joiners(control);
     }
     if (control->joiners_ms)
-        control_epochs_due(control, control->joiners_ms);
+        control_schedule_epochs(control, control->joiners_ms);
 }

@@ -22,7 +22,7 @@ void control_tell_all(struct control *control, const struct note *note, struct b
         note_tell(control->effects, MACHINE_LOOP + i, note, bytes);
 }
 
-static bool all_say(const struct control *control, uint32_t flag)
+static bool all_loops_report(const struct control *control, uint32_t flag)
 {
     for (unsigned i = 0; i < control->config.loops; i++)
         if (!(control->loops[i].flags & flag))
@@ -30,7 +30,7 @@ static bool all_say(const struct control *control, uint32_t flag)
     return true;
 }
 
-bool control_some_say(const struct control *control, uint32_t flag)
+bool control_some_loop_reports(const struct control *control, uint32_t flag)
 {
     for (unsigned i = 0; i < control->config.loops; i++)
         if (control->loops[i].flags & flag)
@@ -286,12 +286,12 @@ static void check_stop(struct control *control)
 {
     bool late = control->now_ms >= control->stopping_until_ms;
 
-    if (control->phase == STOPPING && (all_say(control, NOTE_DRAINED) || late)) {
+    if (control->phase == STOPPING && (all_loops_report(control, NOTE_DRAINED) || late)) {
         end_loops(control);
-    } else if (control->phase == ENDING && (all_say(control, NOTE_ENDED) || late)) {
+    } else if (control->phase == ENDING && (all_loops_report(control, NOTE_ENDED) || late)) {
         control->phase = STOPPED;
         effects_log(control->effects, LOG_INFO, "stopped clean=%s",
-                    all_say(control, NOTE_CLEAN) ? "yes" : "no");
+                    all_loops_report(control, NOTE_CLEAN) ? "yes" : "no");
         effects_signal(control->effects, EFFECT_STOPPED, control->sequel == SEQUEL_RESTART);
     }
 }
@@ -314,11 +314,11 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
     loop->tokens_digest = note->tokens_digest;
     loop->flags = note->flags;
     loop->store_id = note->store_id;
-    if (!control->gossip && all_say(control, NOTE_BEGUN))
+    if (!control->gossip && all_loops_report(control, NOTE_BEGUN))
         begin_gossiping(control);
     if (!control->gossip)
         return;
-    if (control->phase == OPENING && all_say(control, NOTE_OPEN)) {
+    if (control->phase == OPENING && all_loops_report(control, NOTE_OPEN)) {
         control->phase = JOINING;
         control_publish(control);
         control_form(control);
@@ -349,10 +349,10 @@ static void take_loop_note(struct control *control, const struct event *event)
         take_facts(control, loop, &note, bytes);
         break;
     case NOTE_LEARNED:
-        control_learned(control, bytes);
+        control_take_first_layout(control, bytes);
         break;
     case NOTE_REFUSED:
-        control_refused(control, &note.address, bytes);
+        control_report_refusal(control, &note.address, bytes);
         control_recheck_address(control, &note.address);
         break;
     case NOTE_EPOCH_FACTS:
@@ -361,12 +361,12 @@ static void take_loop_note(struct control *control, const struct event *event)
         loop->ignore_serial = note.serial;
         loop->linked = note.linked;
         loop->unlinked = note.id;
-        control_epochs_due(control, control->now_ms);
+        control_schedule_epochs(control, control->now_ms);
         break;
     case NOTE_LATER_EPOCH:
         if (!control->epoch || note.epoch > control->epoch->number)
             announcements_ask(&control->announcements, note.id, control->now_ms);
-        control_epochs_due(control, control->now_ms);
+        control_schedule_epochs(control, control->now_ms);
         break;
     case NOTE_COMMAND:
         control_command(control, (unsigned)event->from, &note, bytes);
@@ -374,12 +374,12 @@ static void take_loop_note(struct control *control, const struct event *event)
     case NOTE_THREAT:
         loop->threat_ms = note.threat_ms;
         loop->copy_ms = note.copy_ms;
-        control_epochs_due(control, control->now_ms);
+        control_schedule_epochs(control, control->now_ms);
         break;
     case NOTE_CAPACITY:
         assert(bytes.size == sizeof(loop->capacity));
         memcpy(&loop->capacity, bytes.data, bytes.size);
-        control_epochs_due(control, control->now_ms);
+        control_schedule_epochs(control, control->now_ms);
         break;
     case NOTE_LOOP_STATUS:
     case NOTE_TOKEN_USE:
@@ -419,7 +419,7 @@ static void tick_control(struct control *control)
     control_form_now_and_then(control);
     control_end_probation(control);
     control_log_unseen(control);
-    control_settle(control);
+    control_save_new_address(control);
     check_stop(control);
 }
 
@@ -459,14 +459,14 @@ void control_step(struct control *control, const struct event *event, struct eff
         control_gossip(control, &datagram);
         break;
     case EVENT_REFUSED:
-        control_refused(control, &event->address, event->bytes);
+        control_report_refusal(control, &event->address, event->bytes);
         break;
     case EVENT_SEEDS:
         take_seeds(control, event->bytes);
         control->seeds_resolved = event->error == 0;
         break;
     case EVENT_KEYS:
-        control_keys(control, event->bytes);
+        control_take_keys(control, event->bytes);
         break;
     case EVENT_SETTINGS:
         settings_take_live(&control->config, event->bytes);

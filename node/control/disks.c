@@ -23,7 +23,7 @@ void control_note_hung_loop(struct control *control, bool hangs)
  * restart would lose the writes that one of them still has only in memory. */
 void control_restart_if_mended(struct control *control)
 {
-    if (control->phase >= STOPPING || !control_some_say(control, NOTE_DISK_MENDED))
+    if (control->phase >= STOPPING || !control_some_loop_reports(control, NOTE_DISK_MENDED))
         return;
     for (unsigned i = 0; i < control->config.loops; i++) {
         if ((control->loops[i].flags & (NOTE_DISK_FAILED | NOTE_DISK_MENDED)) == NOTE_DISK_FAILED)

@@ -16,7 +16,7 @@ enum {
     HOLD_CHECK_MS = 1000, /* how often a hold is checked, because the wall clock may jump */
 };
 
-void control_epochs_due(struct control *control, uint64_t at_ms)
+void control_schedule_epochs(struct control *control, uint64_t at_ms)
 {
     control->epochs_ms = MIN(control->epochs_ms, at_ms);
 }
@@ -135,7 +135,7 @@ void control_commit(struct control *control)
     if (!agreement->certain || (!entered && agreement->wanted.digest == control->wanted.digest))
         return;
     assert(!control->config.read_only);
-    control_epochs_due(control, control->now_ms);
+    control_schedule_epochs(control, control->now_ms);
     if (!control->epoch) {
         control->formed = true; /* the members that confirmed the epoch have formed the cluster */
         control_begin_epochs(control);
@@ -182,7 +182,7 @@ static bool has_lasted(struct control *control, uint64_t ms)
 {
     if (control->now_ms >= control->entered_ms + ms)
         return true;
-    control_epochs_due(control, control->entered_ms + ms);
+    control_schedule_epochs(control, control->entered_ms + ms);
     return false;
 }
 
@@ -253,7 +253,7 @@ static bool awaits_links(struct control *control)
         control->linking_until_ms = control->now_ms + LINKING_MS;
     if (control->now_ms >= control->linking_until_ms)
         return false;
-    control_epochs_due(control, control->linking_until_ms);
+    control_schedule_epochs(control, control->linking_until_ms);
     return true;
 }
 
@@ -270,7 +270,7 @@ static void feed_agreement(struct control *control)
     if (all_loops(control, 0))
         agreement->ended = control->epoch->number;
     if (control->wall_ms < control->epoch->held_until_ms) {
-        control_epochs_due(control, control->now_ms + HOLD_CHECK_MS);
+        control_schedule_epochs(control, control->now_ms + HOLD_CHECK_MS);
         return;
     }
     agreement->ready = epoch_may_end(control) ? control->epoch->number : 0;
@@ -316,10 +316,10 @@ void control_run_epochs(struct control *control)
         control->told_all_announced = true;
         control_tell_all(control, &(struct note){.kind = NOTE_ALL_ANNOUNCED, .epoch = own.number},
                          bytes_of(NULL, 0));
-        control_epochs_due(control, control->now_ms);
+        control_schedule_epochs(control, control->now_ms);
     }
-    control_epochs_due(control,
-                       announcements_flush(&control->announcements, &own, control->now_ms));
+    control_schedule_epochs(control,
+                            announcements_flush(&control->announcements, &own, control->now_ms));
     if (own.number)
         control_tell_progress(control, &own);
 }

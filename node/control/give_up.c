@@ -344,7 +344,7 @@ static bool block_for_change(const struct control *control, struct give_up_outlo
 static bool is_blocked(struct control *control, const struct survey *survey,
                        struct give_up_outlook *outlook)
 {
-    const char *old = control_find_without(control, FEATURE_GIVE_UP);
+    const char *old = control_member_without(control, FEATURE_GIVE_UP);
 
     if (control->config.give_up_after_ms == DURATION_NEVER)
         return block(outlook, "give_up_after is never");
@@ -465,7 +465,7 @@ void control_consider_giving_up(struct control *control)
     state->absence = (struct absence){0};
     find_absent(control, &survey);
     if (survey.absent >= 0 && control->config.give_up_after_ms != 0) {
-        control_epochs_due(control, control->now_ms + LOOK_MS);
+        control_schedule_epochs(control, control->now_ms + LOOK_MS);
         if (control->now_ms >=
                 away_since(control, (unsigned)survey.absent) + control_grace_ms(control) &&
             !some_removal_is_wanted(control))

@@ -56,7 +56,7 @@ static bool take_refusal(struct control *control, struct bytes bucket)
 static int check_cluster(const struct control *control, struct rpc_refusal *ret_refusal)
 {
     const struct epoch *epoch = control->epoch;
-    const char *too_old = control_find_without(control, FEATURE_GROUPS);
+    const char *too_old = control_member_without(control, FEATURE_GROUPS);
 
     if (too_old) {
         (void)rpc_refuse(ret_refusal, RPC_REFUSED, FEATURE_LACKING_TEXT, "groups", too_old);

@@ -33,7 +33,7 @@ bool control_has_moved(const struct control *control)
 
 /* Saves the node's new address once it is no newcomer. Before that it may still prove to be a copy,
  * and the sync would delay its joining. */
-void control_settle(struct control *control)
+void control_save_new_address(struct control *control)
 {
     if (!control_has_moved(control) || is_newcomer(control))
         return;
@@ -135,7 +135,7 @@ void control_gate_refused(void *context, const struct gate_refusal *refusal)
     char why[FORMATION_WHY_SIZE], stranger[ADDRESS_TEXT_SIZE];
 
     explain_gate_refusal(control, refusal, why);
-    control_refused(control, &refusal->stranger, bytes_of_string(why));
+    control_report_refusal(control, &refusal->stranger, bytes_of_string(why));
     if (may_log(control, &control->gate_log_ms)) {
         address_text(&refusal->stranger, stranger);
         effects_log(control->effects, LOG_WARNING, "gossip-refused peer=%s reason=\"%s\"", stranger,

@@ -44,8 +44,8 @@ static void add_objector(struct objectors *objectors, const char *name)
     objectors->size += MIN((size_t)size, room - 1);
 }
 
-static void ask_member(const struct control *control, uint64_t id, const uint32_t *ids,
-                       unsigned count, struct objectors *objectors)
+static void check_member_keys(const struct control *control, uint64_t id, const uint32_t *ids,
+                              unsigned count, struct objectors *objectors)
 {
     const struct member_meta *meta = map_get(&control->metas, id);
     char name[NODE_NAME_SIZE_MAX + 1];
@@ -82,8 +82,8 @@ static bool must_wait_for_members(const struct control *control, const uint32_t 
 
 /* Checks the keys of the nodes that are being added, because the other members may be in the epoch
  * that adds them already. */
-static void ask_newcomers(const struct control *control, const uint32_t *ids, unsigned count,
-                          struct objectors *objectors)
+static void check_newcomer_keys(const struct control *control, const uint32_t *ids, unsigned count,
+                                struct objectors *objectors)
 {
     for (unsigned i = 0; i < control->wanted.count; i++) {
         const struct change *change = &control->wanted.at[i];
@@ -91,7 +91,7 @@ static void ask_newcomers(const struct control *control, const uint32_t *ids, un
 
         if ((change->kind == CHANGE_ADD || change->kind == CHANGE_REPLACE) &&
             control_is_stray(control, id) && !changes_remove(&control->wanted, id))
-            ask_member(control, id, ids, count, objectors);
+            check_member_keys(control, id, ids, count, objectors);
     }
 }
 
@@ -104,9 +104,9 @@ static void find_objectors(const struct control *control, const uint32_t *ids, u
         gossip_at(control->gossip, i, &member);
         if (member.id != control->config.node_id && member.state != GOSSIP_REMOVED &&
             !control_is_stray(control, member.id))
-            ask_member(control, member.id, ids, count, objectors);
+            check_member_keys(control, member.id, ids, count, objectors);
     }
-    ask_newcomers(control, ids, count, objectors);
+    check_newcomer_keys(control, ids, count, objectors);
     for (unsigned i = 0; control->layout && i < control->layout->member_count; i++) {
         const struct layout_member *unseen = control_unseen(control, i);
 
@@ -161,7 +161,7 @@ bool control_allows_keys(const struct control *control, const uint32_t *ids, uns
     return objectors[LACKS].count + objectors[UNSEEN].count + objectors[USES].count == 0;
 }
 
-void control_keys(struct control *control, struct bytes secrets)
+void control_take_keys(struct control *control, struct bytes secrets)
 {
     assert(secrets.size % CLUSTER_KEY_SIZE == 0);
     /* All nodes derive the first layout from the key that is the primary when the cluster forms. */

@@ -215,7 +215,7 @@ struct control {
 /* control.c */
 void control_tell_all(struct control *control, const struct note *note, struct bytes bytes);
 /* Whether at least one loop reports this flag of enum note_flag. */
-bool control_some_say(const struct control *control, uint32_t flag);
+bool control_some_loop_reports(const struct control *control, uint32_t flag);
 /* Returns the capacity of this node or a peer. Until the peer's first announcement has arrived,
  * that is estimated from its member record. */
 struct capacity control_capacity(const struct control *control, uint64_t id);
@@ -270,7 +270,7 @@ int control_check_region(const struct control *control, char *ret_error);
 void control_persist(struct control *control);
 
 /* epochs.c */
-void control_epochs_due(struct control *control, uint64_t at_ms);
+void control_schedule_epochs(struct control *control, uint64_t at_ms);
 void control_run_epochs(struct control *control);
 /* Saves and passes on what the agreement has decided. Call it after anything that may change the
  * agreement. */
@@ -327,10 +327,10 @@ void control_tell_progress(struct control *control, const struct announcement *o
 void control_command(struct control *control, unsigned machine, const struct note *note,
                      struct bytes bytes);
 /* Whether a cancel would still take back a wanted removal. */
-bool control_may_keep(const struct control *control);
+bool control_may_cancel_removal(const struct control *control);
 
 /* Returns the name of a member whose version lacks the feature, or NULL. */
-const char *control_find_without(const struct control *control, enum feature feature);
+const char *control_member_without(const struct control *control, enum feature feature);
 void control_make_plan(const struct control *control, const struct plan_command *command,
                        struct plan *ret_plan);
 /* Fills in the planner's input. Returns the list of nodes that the input points to, which the
@@ -361,9 +361,10 @@ void control_form_now_and_then(struct control *control);
 /* Logs the members that gossip has not shown since the start. It does so once in a run. */
 void control_log_unseen(struct control *control);
 /* Takes a first layout that a peer has sent. */
-void control_learned(struct control *control, struct bytes encoded);
+void control_take_first_layout(struct control *control, struct bytes encoded);
 /* Tells the loops of a refused link or datagram, for `status`. */
-void control_refused(struct control *control, const struct address *address, struct bytes why);
+void control_report_refusal(struct control *control, const struct address *address,
+                            struct bytes why);
 /* Returns the name in the node's member record, or else the one in the layout, or else NULL. */
 const char *control_name_of(const struct control *control, uint64_t id);
 
@@ -371,7 +372,7 @@ const char *control_name_of(const struct control *control, uint64_t id);
 /* Whether this node runs at another address than the one that it has saved. */
 bool control_has_moved(const struct control *control);
 /* Saves this node's new address, once the node can no longer turn out to be a copy. */
-void control_settle(struct control *control);
+void control_save_new_address(struct control *control);
 /* Returns why this process must not serve yet because it could be a copy of another node, or NULL
  * if it may serve. */
 const char *control_identity_objection(const struct control *control);
@@ -394,7 +395,7 @@ MUST_CHECK int control_set_pace(struct control *control, const struct rpc_reques
                                 struct buffer *answer, struct rpc_refusal *ret_refusal);
 
 /* keys.c */
-void control_keys(struct control *control, struct bytes secrets);
+void control_take_keys(struct control *control, struct bytes secrets);
 
 /* rehearsal.c */
 

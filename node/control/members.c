@@ -45,8 +45,8 @@ static void describe_self(const struct control *control, struct member_meta *met
                   control->features << MEMBER_CLUSTER_FEATURES_SHIFT |
                   (config->region[0] ? MEMBER_REGION : 0) | (asks_to_join ? MEMBER_JOIN : 0) |
                   (control->phase == SERVING ? MEMBER_SERVING : 0) |
-                  (control_some_say(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
-                  (control_some_say(control, NOTE_UNCOMPARED) ? MEMBER_UNCOMPARED : 0) |
+                  (control_some_loop_reports(control, NOTE_CATCHING_UP) ? MEMBER_CATCHING_UP : 0) |
+                  (control_some_loop_reports(control, NOTE_UNCOMPARED) ? MEMBER_UNCOMPARED : 0) |
                   (control->has_aside ? MEMBER_ASIDE : 0) |
                   (control->agreement.removed_in ? MEMBER_REMOVED : 0) |
                   (control->phase >= STOPPING ? MEMBER_STOPPING : 0);
@@ -113,7 +113,7 @@ void control_publish(struct control *control)
         return;
     member_meta_encode(meta, &payload);
     gossip_set_payload(control->gossip, buffer_bytes(&payload));
-    control_epochs_due(control, control->now_ms);
+    control_schedule_epochs(control, control->now_ms);
     tell_self(control);
 }
 
@@ -321,7 +321,7 @@ static bool has_old_version(const struct control *control, const struct layout *
     return false;
 }
 
-void control_learned(struct control *control, struct bytes encoded)
+void control_take_first_layout(struct control *control, struct bytes encoded)
 {
     CLEANUP(layout_freep) struct layout *layout = NULL;
 
@@ -391,7 +391,7 @@ static void follow_for_epochs(struct control *control, const struct gossip_membe
 {
     const struct member_meta *meta = map_get(&control->metas, member->id);
 
-    control_epochs_due(control, control->now_ms);
+    control_schedule_epochs(control, control->now_ms);
     if (!meta || member->id == control->config.node_id)
         return;
     if (meta->flags & MEMBER_EPOCHS && meta->partitions == control->config.partitions &&
@@ -443,7 +443,7 @@ static void gossip_brings(void *context, uint64_t from, struct bytes message)
     if (control_only_gossips(control))
         return;
     announcements_receive(&control->announcements, from, message, control->now_ms);
-    control_epochs_due(control, control->now_ms);
+    control_schedule_epochs(control, control->now_ms);
 }
 
 static const char *name_of(void *context, uint64_t peer)
@@ -499,7 +499,8 @@ struct gossip_effects control_gossip_effects(struct control *control)
                                    .forgotten = gossip_forgets};
 }
 
-void control_refused(struct control *control, const struct address *address, struct bytes why)
+void control_report_refusal(struct control *control, const struct address *address,
+                            struct bytes why)
 {
     if (control->now_ms < control->refused_ms)
         return;
@@ -518,7 +519,7 @@ static void refuse_datagram(struct control *control, const struct gossip_event *
 
     address_text(&event->from, from);
     effects_log(control->effects, LOG_ERROR, "datagram-refused peer=%s reason=\"%s\"", from, why);
-    control_refused(control, &event->from, bytes_of_string(why));
+    control_report_refusal(control, &event->from, bytes_of_string(why));
     if (event->bytes.size < DATAGRAM_HEADER_SIZE || event->bytes.data[1] != DATAGRAM_DIGEST)
         return;
     datagram_begin(&answer, cluster_digest(control), &empty);

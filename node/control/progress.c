@@ -94,7 +94,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
     progress->entered_ms = control->entered_ms;
     progress->wanted = control->wanted.count;
     progress->needs_force = control->agreement.needs_force;
-    progress->may_keep = control_may_keep(control);
+    progress->may_keep = control_may_cancel_removal(control);
     progress->changing =
         progress->wanted > 0 || epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch);
     for (unsigned i = 0; i < to->member_count; i++)
@@ -176,7 +176,8 @@ void control_tell_progress(struct control *control, const struct announcement *o
 {
     struct epoch_progress *progress = &control->progress;
     bool news = progress->number != own->number || progress->wanted != control->wanted.count ||
-                progress->may_keep != control_may_keep(control) || control->give_up.outlook_is_news;
+                progress->may_keep != control_may_cancel_removal(control) ||
+                control->give_up.outlook_is_news;
 
     assert(own->number == control->epoch->number);
     if (news) {
@@ -185,7 +186,7 @@ void control_tell_progress(struct control *control, const struct announcement *o
         progress->shortfall = control->give_up.shortfall;
         control->give_up.outlook_is_news = false;
     } else if (control->now_ms < control->progress_ms) {
-        control_epochs_due(control, control->progress_ms);
+        control_schedule_epochs(control, control->progress_ms);
         return;
     }
     if (!list_waiting(control, own, progress) && !news)

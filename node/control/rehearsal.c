@@ -65,7 +65,7 @@ void control_rehearse_loss(struct control *control)
             rehearse_next(control, &shortfall);
         else
             shortfall = state->shortfall;
-        control_epochs_due(control, state->rehearse_ms);
+        control_schedule_epochs(control, state->rehearse_ms);
     }
     state->outlook_is_news |= strcmp(shortfall.name, state->shortfall.name) != 0 ||
                               strcmp(shortfall.lack, state->shortfall.lack) != 0;

@@ -121,6 +121,6 @@ void control_admit_returned(struct control *control)
             control->admit_ms = control->now_ms + JOINERS_MS; /* in case the planner refuses */
             admit(control, &epoch->given_up.at[i]);
         }
-        control_epochs_due(control, control->now_ms + JOINERS_MS / 4);
+        control_schedule_epochs(control, control->now_ms + JOINERS_MS / 4);
     }
 }

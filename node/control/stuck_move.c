@@ -87,5 +87,5 @@ void control_end_stuck_move(struct control *control)
         if (is_due(control))
             take_back(control);
     }
-    control_epochs_due(control, control->stuck_check_ms);
+    control_schedule_epochs(control, control->stuck_check_ms);
 }
