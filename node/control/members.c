@@ -54,8 +54,8 @@ static void describe_self(const struct control *control, struct member_meta *met
     meta->tokens_digest = control->loops[0].tokens_digest;
     meta->expect_digest = formation_expect_digest(buffer_bytes(&control->expect));
     meta->layout_digest = control->epoch ? control->epoch->cluster : 0;
-    meta->bucket_digest = node_config_buckets(config);
-    meta->defaults_digest = node_config_defaults(config);
+    meta->bucket_digest = node_config_buckets_digest(config);
+    meta->defaults_digest = node_config_defaults_digest(config);
     meta->partitions = config->partitions;
     meta->n_max = config->n_max;
     meta->key_count = control->key_count;

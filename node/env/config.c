@@ -12,7 +12,7 @@
 /* Members compare this digest. Options that were introduced after ttl_ms count only if a bucket
  * sets them, so that a version with a new option still computes the same digest as older
  * versions. */
-uint64_t node_config_buckets(const struct node_config *config)
+uint64_t node_config_buckets_digest(const struct node_config *config)
 {
     const uint64_t always = rpc_options_per_bucket() & (2 * RPC_OPTION_TTL_MS - 1);
     CLEANUP(buffer_fini) struct buffer text = {0};
@@ -30,7 +30,7 @@ uint64_t node_config_buckets(const struct node_config *config)
     return text.size ? digest64(buffer_bytes(&text)) : 0;
 }
 
-uint64_t node_config_defaults(const struct node_config *config)
+uint64_t node_config_defaults_digest(const struct node_config *config)
 {
     struct node_config one = {.bucket_count = 1};
     uint64_t sum = 0;
@@ -38,7 +38,7 @@ uint64_t node_config_defaults(const struct node_config *config)
     for (unsigned i = 0; i < config->bucket_count; i++) {
         one.buckets = &config->buckets[i];
         if (one.buckets->options.set || one.buckets->keep_deletes_ms > 0)
-            sum += node_config_buckets(&one);
+            sum += node_config_buckets_digest(&one);
     }
     return sum | 1;
 }
