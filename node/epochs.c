@@ -97,7 +97,7 @@ static uint32_t progress_flags(struct node *node)
     if (purge.hurry ||
         (purge.may_hurry &&
          (replica->crowded_in == epoch->number || headroom_wants_purge(replica) ||
-          compact_steps_hurry(&node->background.compact_steps))) ||
+          compact_steps_awaits_expiry(&node->background.compact_steps))) ||
         (!node->cluster.previous && replica->unfolded_in == epoch->number))
         flags |= NOTE_PURGE_MANY;
     /* cluster_settled needs one more epoch after a change to survive restarts. */

@@ -230,7 +230,7 @@ static void report_health(const struct background *background, struct compact_re
 
 /* Continues to rewrite the store's files. The store rewrites a whole segment at a time, but its
  * bytes are booked in the budget in small parts, so that other background work gets its turns. */
-static void rewrite_on(struct background *background)
+static void continue_rewriting(struct background *background)
 {
     struct compact_steps *steps = &background->compact_steps;
     struct env *env = background->env;
@@ -310,7 +310,7 @@ void compact_steps_tick(struct background *background, uint64_t oldest_request_u
     if (steps->report.run != steps->order.run || steps->report.step != steps->order.step)
         begin_step(background);
     steps->report = (struct compact_report){.run = steps->order.run, .step = steps->order.step};
-    rewrite_on(background);
+    continue_rewriting(background);
     report_step(background, oldest_request_us, &steps->report);
     report_health(background, &steps->report);
     assert(steps->report.left > 0 || !steps->report.obstacle[0]); /* A hindered step is not done. */

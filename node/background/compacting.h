@@ -89,7 +89,7 @@ void compact_steps_serve(struct background *background, uint64_t link,
 void compact_steps_pack_remains(const struct background *background, struct buffer *buffer);
 
 /* Whether expired values should be removed without the delays that merely save work. */
-static inline bool compact_steps_hurry(const struct compact_steps *steps)
+static inline bool compact_steps_awaits_expiry(const struct compact_steps *steps)
 {
     return steps->report.step == COMPACT_EXPIRED && !steps->searched;
 }

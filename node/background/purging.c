@@ -262,7 +262,7 @@ void purging_tick(struct background *background)
         start_purging(background);
     store_limit_notices(background->replica->store, background->env->limits.key_bytes);
     store_expire(background->replica->store, background->env->wall_ms);
-    kept_deletes_tick(background->replica, compact_steps_hurry(&background->compact_steps));
+    kept_deletes_tick(background->replica, compact_steps_awaits_expiry(&background->compact_steps));
     /* The other owners that lead purges would still keep their tombstones. */
     if (background->replica->kept_deletes.gives_way)
         purge_lead_all(background->purge);

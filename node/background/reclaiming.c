@@ -34,7 +34,7 @@ static struct purge_cut reclaim_cut(const struct background *background)
 
     cut.wall_ms = MIN(cut.wall_ms, env_passed_ms(background->env));
     if (!background->peers->time.some_away && !disk_is_short(background) &&
-        !compact_steps_hurry(&background->compact_steps))
+        !compact_steps_awaits_expiry(&background->compact_steps))
         cut.wall_ms -= MIN(cut.wall_ms, purge_ms);
     return cut;
 }
