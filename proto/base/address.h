@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A numeric network address. Names are resolved by the drivers, off the loop; everything else
- * only sees these. */
+ * A numeric network address. The I/O code resolves host names outside the event loop, so all other
+ * code sees only numeric addresses. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -22,7 +22,7 @@ bool address_is_ipv4(const struct address *address);
 /* Whether only this machine reaches it. */
 bool address_is_loopback(const struct address *address);
 
-/* As people write it, with the port. */
+/* Formats the address as "1.2.3.4:80" or "[::1]:80". */
 void address_text(const struct address *address, char ret_text[static ADDRESS_TEXT_SIZE]);
 
 /* The IPv4 address with these four bytes, first byte most significant. */

@@ -10,4 +10,5 @@
 #include "proto/base/bytes.h"
 
 void base64_encode(struct bytes bytes, struct buffer *ret_text); /* appends, no terminator */
-MUST_CHECK bool base64_decode(const char *text, struct buffer *ret_bytes); /* false: it is none */
+/* Returns false if the text is not valid Base64. */
+MUST_CHECK bool base64_decode(const char *text, struct buffer *ret_bytes);

@@ -61,7 +61,8 @@ static inline uint32_t bytes_load32(const uint8_t *data)
     return le32toh(value);
 }
 
-/* Fewer than 8 bytes. The loads overlap, and agree where they do. */
+/* Loads a little-endian integer of 0 to 7 bytes. The partial loads may overlap, which is harmless
+ * because a shared byte lands in the same place. */
 static inline uint64_t bytes_load_some(const uint8_t *data, size_t size)
 {
     assert(size < 8);
@@ -87,7 +88,7 @@ static inline void bytes_store_big64(uint8_t *data, uint64_t value)
     memcpy(data, &value, sizeof(value));
 }
 
-/* Order of the bytes, the shorter first where one is the beginning of the other. */
+/* Compares in lexicographic order. A prefix sorts before the longer string. */
 int bytes_compare(struct bytes a, struct bytes b);
 
 /* An empty buffer is all zeroes; no init is needed. */
@@ -207,17 +208,19 @@ static inline uint64_t reader_u64(struct reader *reader)
     return reader_integer(reader, 8);
 }
 
-/* What buffer_append_text wrote, terminated; `ret_text` has room for `size_max` + 1. Longer, or
- * with a zero inside: failed, and `ret_text` is left alone. */
+/* Reads a string that buffer_append_text wrote, and terminates it. `ret_text` needs room for
+ * `size_max` + 1 bytes. If the string is longer or contains a zero byte, the reader fails and
+ * `ret_text` is unchanged. */
 void reader_text(struct reader *reader, char *ret_text, size_t size_max);
 
-/* The size of the first character; `size` > 0. 0: it is a control character, or not UTF-8. */
+/* Returns the size in bytes of the first character, or 0 if that is a control character or invalid
+ * UTF-8. `size` must be above 0. */
 size_t text_character_size(const uint8_t *text, size_t size);
 
-/* Whether it is UTF-8 without control characters: anything else breaks what shows it. */
+/* Whether the text is UTF-8 without control characters, and therefore safe to display. */
 bool text_is_readable(const char *text);
 
-/* Puts '?' for each byte that is in the way of that. */
+/* Replaces each byte of a control character or of invalid UTF-8 with '?'. */
 void text_make_readable(char *text, size_t size);
 
 /* Copies the bytes to *at, moves that on, and returns the copy. */

@@ -11,7 +11,7 @@
 
 enum {
     HASH_KEY_SIZE = 16,    /* SipHash */
-    CLUSTER_KEY_SIZE = 32, /* each of those that cluster_key_file holds */
+    CLUSTER_KEY_SIZE = 32, /* one key in cluster_key_file */
     CLUSTER_KEYS_MAX = 4,
     CLUSTER_NAME_SIZE_MAX = 64,
 };
@@ -30,11 +30,14 @@ struct context_key {
 struct cluster_keys {
     unsigned context_count; /* new contexts use the first key; all keys are accepted */
     struct context_key contexts[CLUSTER_KEYS_MAX];
-    uint8_t ring_seed[HASH_KEY_SIZE]; /* these two only from the key that the process began with */
+    /* These two are derived from the key that the process started with. cluster_keys_replace does
+     * not change them. */
+    uint8_t ring_seed[HASH_KEY_SIZE];
     uint8_t tree_key[HASH_KEY_SIZE];
 };
 
-/* Call once before anything else here; a negative value: libsodium cannot start. */
+/* Call this once before any other function of this header. It returns a negative value if libsodium
+ * cannot start. */
 MUST_CHECK int hash_start(void);
 
 /* Derives the keys of a cluster. `cluster_key` NULL means `insecure = true`: the key is then
@@ -42,8 +45,8 @@ MUST_CHECK int hash_start(void);
 void cluster_keys_derive(struct cluster_keys *keys, struct bytes cluster_name,
                          const uint8_t cluster_key[CLUSTER_KEY_SIZE]);
 
-/* The cluster's keys changed while the process runs: derives the keys of contexts anew. `secrets`
- * are 1 to CLUSTER_KEYS_MAX of CLUSTER_KEY_SIZE bytes each, the primary first. */
+/* Derives new context keys after the cluster's keys have changed at run time. `secrets` holds 1 to
+ * CLUSTER_KEYS_MAX keys of CLUSTER_KEY_SIZE bytes each, with the primary first. */
 void cluster_keys_replace(struct cluster_keys *keys, struct bytes cluster_name,
                           struct bytes secrets);
 
@@ -51,7 +54,8 @@ uint64_t hash64(const uint8_t key[static HASH_KEY_SIZE], struct bytes bytes); /*
 struct hash128 hash128(const uint8_t key[static HASH_KEY_SIZE],
                        struct bytes bytes); /* SipHashx-2-4 */
 
-/* Names bytes: unkeyed BLAKE2b, the first 8 bytes little-endian. */
+/* Returns a digest that identifies the bytes: the first 8 bytes of their unkeyed BLAKE2b, read as
+ * little-endian. */
 uint64_t digest64(struct bytes bytes);
 
 /* Where a key lies on the ring: hash64 over the bucket's length (one byte), the bucket and the

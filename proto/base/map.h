@@ -27,7 +27,7 @@ void map_set(struct map *map, uint64_t key, void *value);
 void *map_remove(struct map *map, uint64_t key);         /* what was there, or NULL */
 void *map_next(const struct map *map, unsigned *cursor); /* for MAP_FOR_EACH; NULL: the end */
 void map_fini(struct map *map);
-void map_free_values(struct map *map); /* and then map_fini */
+void map_free_values(struct map *map); /* frees each value, and then the map */
 
 /* Visits every value once while nothing changes. A removal may make it skip another entry. */
 #define MAP_FOR_EACH(type, name, map)                                                              \

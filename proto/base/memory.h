@@ -10,8 +10,9 @@
 /* `size` bytes, zeroed. Never NULL, not even for 0. The caller frees it with mem_free. */
 void *mem_alloc(size_t size) __attribute__((returns_nonnull, malloc));
 
-/* Room for `count` elements of `size` bytes; old content kept, what is new is not initialised.
- * `pointer` may be NULL: then megabytes come in huge pages, where the system has them. */
+/* Resizes a block to `count` elements of `size` bytes. It keeps the old content, and does not
+ * initialise the rest. If `pointer` is NULL it allocates a new block, and one of several megabytes
+ * gets huge pages where the system has them. */
 void *mem_resize(void *pointer, size_t count, size_t size) __attribute__((returns_nonnull));
 
 /* Zeroed pages, aligned to 2 MiB, which the system may back with huge ones. The caller frees them
@@ -23,8 +24,9 @@ void mem_pages_free(void *pages, size_t size);
 /* Whether the system would give so much now. For callers that can still refuse their work. */
 MUST_CHECK bool mem_available(size_t size);
 
-/* What ends the process, when `size` bytes were refused. Silent here, because a library does not
- * write to its user's streams; a program may define one that says so. */
+/* Ends the process after the system has refused `size` bytes. The default prints nothing, because a
+ * library must not write to its user's streams. A program may define its own version that prints a
+ * message. */
 void mem_refused(size_t size) __attribute__((noreturn));
 
 /* Starts to bring these bytes into the processor's cache. `data` may be NULL. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A message that names only a buffer's limit misleads: its reader cuts a value down to that size,
- * and the node refuses it again. So whatever refuses a large value on its way adds this clause. */
+ * Every error that refuses a large value before it reaches the store adds this clause. If the error
+ * named only a buffer's limit, the user would cut the value down to that size, and the node would
+ * refuse it again. */
 #pragma once
 
 #define VALUE_LIMIT_TEXT                                                                           \
