@@ -32,7 +32,8 @@ static bool transform(EVP_CIPHER_CTX *context, struct bytes from, uint8_t *to)
            EVP_CipherFinal_ex(context, to + size, &size) == 1;
 }
 
-/* Wipes the expanded key. TLS on the same thread must not find our errors. */
+/* Frees the context, which wipes the expanded key. After a failure it clears OpenSSL's error queue,
+ * so that TLS code on the same thread does not take those errors for its own. */
 static bool end(EVP_CIPHER_CTX *context, bool done)
 {
     EVP_CIPHER_CTX_free(context);

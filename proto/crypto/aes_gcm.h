@@ -9,8 +9,9 @@
 
 enum { AES_GCM_TAG_SIZE = 16, AES_GCM_LARGE_SIZE = 8 << 10 };
 
-/* The key has 32 bytes, the nonce 12. The tag follows the ciphertext. False: OpenSSL has failed, or
- * `sealed` is damaged; the output is then undefined. */
+/* The key has 32 bytes and the nonce 12. In the sealed bytes, the tag follows the ciphertext. Both
+ * functions return false if OpenSSL fails, and aes_gcm_open also if `sealed` is damaged. The output
+ * is then undefined. */
 MUST_CHECK bool aes_gcm_seal(const uint8_t *key, const uint8_t *nonce, struct bytes plaintext,
                              uint8_t *ret_sealed);
 MUST_CHECK bool aes_gcm_open(const uint8_t *key, const uint8_t *nonce, struct bytes sealed,

@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static const char prologue_label[] = "shoal link 1"; /* its terminator counts */
+static const char prologue_label[] = "shoal link 1"; /* used with its final zero byte */
 
 enum {
-    KEPT_SIZE_MAX = 32768, /* an empty buffer that grew larger is given back */
+    KEPT_SIZE_MAX = 32768, /* `kept` is freed after use if it has grown beyond this */
     CHOSEN_NONE = 255,
     IDS_SIZE_MAX = 1 + 4 * KEY_RING_MAX,
     IDS_TEXT_SIZE = 9 * KEY_RING_MAX + 1,
@@ -38,7 +38,8 @@ static int fail(struct channel *channel, const char *why)
     return CHANNEL_E_FAILED;
 }
 
-/* Where a record begins; its size is filled in once it is known. */
+/* Reserves a record's header, and returns the offset of its content. record_end fills in the
+ * size. */
 static size_t record_begin(struct buffer *wire)
 {
     static const uint8_t head[CHANNEL_HEAD_SIZE];
@@ -80,8 +81,9 @@ static void append_adopted_id(const struct channel *channel, struct buffer *payl
         buffer_append_u64(payload, channel->adopted_id);
 }
 
-/* The end of a handshake message is empty, or has the id that the peer has adopted. The handshake
- * only succeeds if the peer has the cluster key, with which it could pose as any node in gossip. */
+/* Reads the id that the peer has adopted, if its handshake message ends with one. The claim needs
+ * no proof. The handshake only succeeds if the peer has the cluster key, and with that key it could
+ * already pose as any node in gossip. */
 static bool read_adopted_id(struct channel *channel, struct reader reader)
 {
     if (reader.rest.size == 0)
@@ -134,7 +136,8 @@ static int write_shake(struct channel *channel, struct bytes payload, struct buf
     return 0;
 }
 
-/* The responder's: which of the initiator's keys both have, and its own ids for the other's log. */
+/* Runs on the responder. It answers with the first of the initiator's keys that it also has, and
+ * adds its own key ids for the initiator's log. */
 static int answer_ids(struct channel *channel, struct bytes payload, struct buffer *wire)
 {
     CLEANUP(buffer_fini) struct buffer answer = {0};
@@ -160,7 +163,8 @@ static int answer_ids(struct channel *channel, struct bytes payload, struct buff
     return 0;
 }
 
-/* The initiator's. */
+/* Runs on the initiator. It takes the key that the responder has chosen, and sends the last
+ * handshake message. */
 static int take_choice(struct channel *channel, struct bytes payload, struct buffer *wire)
 {
     CLEANUP(buffer_fini) struct buffer last = {0};
@@ -186,7 +190,7 @@ static void finish(struct channel *channel)
         channel->peer_id = digest64(bytes_of(noise_remote_static(&channel->noise), NOISE_KEY_SIZE));
 }
 
-/* What could not be read, in the words that help most. */
+/* Fails the channel after an unreadable handshake message, and names the most likely cause. */
 static int fail_to_read(struct channel *channel, int outcome, struct buffer *wire)
 {
     static const uint8_t refusal[] = {0, 0, REFUSAL_UNREADABLE};

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A sealed stream between two nodes: the handshake, the choice of a key that both have, and
- * records. The driver puts it between its socket and the frames: what it reads goes through
- * channel_receive, what it writes through channel_send, all of a flush at once.
- * proto/crypto/README.md has the bytes. */
+ * An encrypted stream between two nodes. It does the handshake, chooses a cluster key that both
+ * nodes have, and then carries encrypted records. It does no I/O. The caller passes the bytes from
+ * its socket to channel_receive, and its outgoing bytes to channel_send, in one call for each
+ * flush. proto/crypto/README.md describes the format. */
 #pragma once
 
 #include "proto/crypto/identity.h"
@@ -11,9 +11,13 @@
 #include "proto/crypto/noise.h"
 
 enum {
-    CHANNEL_RECORD_PLAIN_MAX = 16384, /* sent in one record; more is understood */
-    CHANNEL_SHAKE_SIZE_MAX = 256,     /* of a handshake message: strangers buffer no more */
-    CHANNEL_AES_RECORDS = 1 << 20,    /* under one key; GCM weakens with the amount of data */
+    /* The most plaintext that this node puts into one record. It accepts larger records. */
+    CHANNEL_RECORD_PLAIN_MAX = 16384,
+    /* The largest handshake message. This limits what is buffered for an unauthenticated peer. */
+    CHANNEL_SHAKE_SIZE_MAX = 256,
+    /* The AES key is replaced after this many records, because GCM weakens with the amount of
+     * data. */
+    CHANNEL_AES_RECORDS = 1 << 20,
     CHANNEL_HEAD_SIZE = 2,
     CHANNEL_WHY_SIZE = 192,
 };
@@ -23,7 +27,9 @@ enum channel_outcome { CHANNEL_E_FAILED = 1 /* send what `wire` holds, then clos
 struct channel_config {
     bool initiator; /* the side that dialled */
     const struct identity *identity;
-    const struct key_ring *keys; /* not empty; borrowed until the channel is open or has failed */
+    /* The cluster keys, at least one. They must stay valid until the channel is open or has
+     * failed. */
+    const struct key_ring *keys;
     struct bytes cluster_name;
     const uint8_t *ephemeral_secret; /* NOISE_KEY_SIZE random bytes, never used before */
 };
@@ -34,41 +40,46 @@ struct channel {
     const struct key_ring *keys;
     bool initiator, chosen, failed;
     bool sends_aes;
-    uint32_t aes_records_left; /* under the present key */
-    uint32_t key_id;           /* once it is chosen */
-    uint64_t adopted_id;       /* this node's (identity.h); 0: it has its own */
+    uint32_t aes_records_left; /* until the AES key is replaced */
+    uint32_t key_id;           /* valid if `chosen` */
+    /* The id that this node has adopted from a lost machine (identity.h), or 0 if none. */
+    uint64_t adopted_id;
     uint64_t peer_id;
-    struct buffer kept; /* the beginning of a record */
+    struct buffer kept; /* a record that has arrived only in part */
     char why[CHANNEL_WHY_SIZE];
 };
 
-/* Appends the first message to `wire` if this is the initiator. The caller ends it with
- * channel_fini. */
+/* Starts a channel. On the initiator's side, it appends the first handshake message to `wire`. Free
+ * the channel with channel_fini. */
 void channel_init(struct channel *channel, const struct channel_config *config,
                   struct buffer *wire);
 
-/* Takes what has arrived, in pieces of any size: appends what it holds to `plaintext` and answers
- * to `wire`. CHANNEL_E_FAILED: it is over, and later calls say so again; `plaintext` has what came
- * before. `arrived` is not a view into either. */
+/* Processes received bytes, which may come in pieces of any size. It appends the decrypted data to
+ * `plaintext`, and any handshake reply to `wire`. `arrived` must not point into either buffer.
+ * After CHANNEL_E_FAILED, `plaintext` has the data from before the failure, and all later calls
+ * fail too. */
 MUST_CHECK int channel_receive(struct channel *channel, struct bytes arrived,
                                struct buffer *plaintext, struct buffer *wire);
 
-/* Both sides have shown what they must: channel_send may be called. To the initiator only the
- * first byte of plaintext proves that the responder knows the cluster key. */
+/* Whether the handshake is complete, so that channel_send may be called. The initiator has no proof
+ * that the responder knows the cluster key until it has received the first byte of plaintext. */
 bool channel_is_open(const struct channel *channel);
 
-/* Appends `plaintext` to `wire`, sealed, in as few records as it takes. The channel must have been
- * open; `plaintext` is not a view into `wire`. CHANNEL_E_FAILED: nothing is appended. */
+/* Encrypts `plaintext` into as few records as possible, and appends them to `wire`. The handshake
+ * must have been completed, and `plaintext` must not point into `wire`. On CHANNEL_E_FAILED nothing
+ * is appended. */
 MUST_CHECK int channel_send(struct channel *channel, struct bytes plaintext, struct buffer *wire);
 
-/* The peer can open AES-256-GCM: the next records use it, if this processor can, too. */
+/* Call this if the peer can decrypt AES-256-GCM. Later records then use that cipher, provided that
+ * this processor supports it too. */
 void channel_prefer_aes(struct channel *channel);
 
-/* One sentence for people; empty unless it failed. */
+/* Returns a sentence that says why the channel has failed, or "" if it has not. */
 const char *channel_why(const struct channel *channel);
 
-/* When it is open: the peer's node id, proven or adopted (identity.h), and the key under which the
- * channel was opened (to end channels whose key has left the ring). */
+/* These two need an open channel. The first returns the peer's node id, which it has proven or
+ * adopted (identity.h). The second returns the id of the cluster key that the handshake used, so
+ * that the caller can close the channel when that key is removed. */
 uint64_t channel_peer_id(const struct channel *channel);
 uint32_t channel_key_id(const struct channel *channel);
 

@@ -7,7 +7,8 @@ static_assert(SEAL_NONCE_SIZE == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES, "
 static_assert(SEAL_TAG_SIZE == crypto_aead_xchacha20poly1305_ietf_ABYTES, "its tag");
 static_assert((int)KEY_RING_DERIVED_SIZE == crypto_aead_xchacha20poly1305_ietf_KEYBYTES, "its key");
 
-/* What is authenticated and not sent: the cluster. What is sent in the clear is the header. */
+/* The associated data of the cipher: the datagram's header, which is sent in the clear, and the
+ * digest of the cluster's name, which is not sent. */
 struct associated {
     uint8_t data[SEAL_HEADER_SIZE + 8];
 };

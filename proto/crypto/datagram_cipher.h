@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Seals datagrams under a key of the cluster: XChaCha20-Poly1305, with a nonce that counts. No
- * random number is drawn here. proto/crypto/README.md has the bytes. */
+ * Encrypts and authenticates (*seals*) datagrams with a cluster key, using XChaCha20-Poly1305. The
+ * nonce contains a counter, so this code needs no random numbers. proto/crypto/README.md describes
+ * the format. */
 #pragma once
 
 #include "proto/crypto/key_ring.h"
@@ -19,7 +20,7 @@ enum {
 enum seal_outcome {
     SEAL_E_MALFORMED = 1, /* too short to be a sealed datagram */
     SEAL_E_VERSION,       /* not sealed, or by a version that is not known here */
-    SEAL_E_KEY,           /* with a key that is not in the ring: seal_key_id */
+    SEAL_E_KEY,           /* sealed with an unknown key, whose id seal_key_id returns */
     SEAL_E_DAMAGED,       /* altered, or of another cluster that has the same key */
 };
 
@@ -28,29 +29,35 @@ struct seal {
     uint64_t node, run, counter;
 };
 
-/* `run`: 64 random bits that no other start of any process shares. */
+/* `run` must be 64 random bits, drawn anew at each start of the process, so that nonces never
+ * repeat. */
 void seal_init(struct seal *seal, struct bytes cluster_name, uint64_t node, uint64_t run);
 
-/* Appends `plaintext`, sealed with the primary of `ring`, which is not empty; SEAL_OVERHEAD bytes
- * more than it was. `plaintext` is not a view into `datagram`. */
+/* Seals `plaintext` with the primary key of `ring`, and appends it to `datagram`. Sealing adds
+ * SEAL_OVERHEAD bytes. The ring must not be empty, and `plaintext` must not point into
+ * `datagram`. */
 void seal_datagram(struct seal *seal, const struct key_ring *ring, struct bytes plaintext,
                    struct buffer *datagram);
 
-/* Appends what `datagram` holds; nothing on an outcome. */
+/* Decrypts `datagram`, and appends the result to `plaintext`. Returns 0, or an enum seal_outcome
+ * without appending anything. */
 MUST_CHECK int seal_open(const struct seal *seal, const struct key_ring *ring,
                          struct bytes datagram, struct buffer *plaintext);
 
-/* What the receiver of a datagram that did not open says: anybody could, so believe nothing. */
+/* A node's reply to a datagram that it could not decrypt. The reply is not authenticated, so anyone
+ * could have forged it. */
 struct seal_refusal {
-    int outcome;    /* of seal_open there */
-    unsigned count; /* of the keys that it has */
+    int outcome;    /* what seal_open returned on that node */
+    unsigned count; /* the number of that node's keys */
     uint32_t ids[KEY_RING_MAX];
 };
 
-/* Appends the refusal of what opened with `outcome`; SEAL_REFUSAL_SIZE_MAX bytes at most. */
+/* Appends the reply to a datagram for which seal_open returned `outcome`. It takes at most
+ * SEAL_REFUSAL_SIZE_MAX bytes. */
 void seal_refuse(const struct key_ring *ring, int outcome, struct buffer *datagram);
-/* False: it is no refusal. */
+/* Returns false if the datagram is not a well-formed refusal. */
 MUST_CHECK bool seal_refusal_read(struct bytes datagram, struct seal_refusal *ret_refusal);
 
-/* Which key a datagram says it was sealed with; 0 if it is not a sealed one. For the log. */
+/* Returns the key id in the datagram's header, or 0 if the datagram is not sealed. The id is not
+ * authenticated here, so other modules should only log it. */
 uint32_t seal_key_id(struct bytes datagram);

@@ -100,7 +100,8 @@ static bool skip(struct reader *reader, const char *string)
     return bytes_equal(reader_bytes(reader, strlen(string)), bytes_of_string(string));
 }
 
-/* A line that is malformed is left out, so the file does not encode to the same bytes. */
+/* Reads the optional `id` line. A malformed one is ignored here, and identity_decode then refuses
+ * the file, because it does not encode to the same bytes. */
 static void read_adopted_id(struct reader reader, struct identity *identity)
 {
     uint8_t bytes[8];
@@ -115,7 +116,8 @@ static void read_adopted_id(struct reader reader, struct identity *identity)
         identity_adopt(identity, id);
 }
 
-/* Everything is there, and encodes to the same bytes: so no second reading of it exists. */
+/* The text is accepted only if encoding the result gives the same bytes again. That verifies the
+ * checksum, and allows only one spelling of each identity. */
 int identity_decode(struct bytes text, struct identity *ret_identity)
 {
     struct reader reader = {.rest = text};

@@ -27,19 +27,21 @@ struct identity {
 
 enum identity_outcome { IDENTITY_E_INVALID = 1 };
 
-/* `secret_key` is drawn by the caller. `name` has 1 to IDENTITY_NAME_SIZE_MAX bytes and no control
- * characters. IDENTITY_E_INVALID: of this secret no identity can be made; draw another. */
+/* Makes an identity from `secret_key`, which the caller fills with random bytes. `name` must have 1
+ * to IDENTITY_NAME_SIZE_MAX bytes and no control characters. Returns IDENTITY_E_INVALID if the
+ * secret is unusable, in which case the caller tries another. */
 MUST_CHECK int identity_init(struct identity *identity, const char *name,
                              const uint8_t secret_key[static IDENTITY_KEY_SIZE]);
 
 void identity_adopt(struct identity *identity, uint64_t node_id);
 
-/* Appends the file's content. */
+/* Appends the text of the identity file. */
 void identity_encode(const struct identity *identity, struct buffer *buffer);
 
-/* IDENTITY_E_INVALID: damaged, or no such file. */
+/* Parses the text of an identity file. Returns IDENTITY_E_INVALID if the text is damaged or has
+ * another format. */
 MUST_CHECK int identity_decode(struct bytes text, struct identity *ret_identity);
 
 void hex_append(struct buffer *buffer, struct bytes bytes);
-/* Exactly 2 * size digits, of either case. */
+/* Returns false unless `text` is exactly 2 * `size` hexadecimal digits, in upper or lower case. */
 MUST_CHECK bool hex_decode(struct bytes text, uint8_t *ret_bytes, size_t size);

@@ -9,7 +9,8 @@
 static_assert(KEY_RING_DERIVED_SIZE <= crypto_generichash_BYTES_MAX, "one BLAKE2b");
 static_assert(CLUSTER_KEY_SIZE <= crypto_generichash_KEYBYTES_MAX, "a key of BLAKE2b");
 
-/* BLAKE2b of the purpose, with its terminator, and `more`; keyed unless `secret` is NULL. */
+/* Derives a key by hashing `purpose`, its final zero byte and `more` with BLAKE2b. The hash is
+ * keyed with `secret` unless that is NULL. */
 static void derive(const uint8_t *secret, const char *purpose, struct bytes more,
                    uint8_t ret_key[static KEY_RING_DERIVED_SIZE])
 {
@@ -141,7 +142,8 @@ static int add_line(struct key_ring *ring, struct bytes line)
     return r;
 }
 
-/* Half a key in digits is as long as a whole key in bytes: it is an accident, not a key. */
+/* Whether the file is one binary key. A file of 32 hexadecimal digits has the same size, but is
+ * refused, because it is more likely a text key that was cut in half. */
 static bool is_raw(struct bytes text)
 {
     uint8_t half[CLUSTER_KEY_SIZE / 2];

@@ -122,7 +122,8 @@ static void nonce_encode(const struct noise_cipher *cipher,
         ret[cipher->aes ? 11 - i : 4 + i] = (uint8_t)(cipher->nonce >> (8 * i));
 }
 
-/* Where OpenSSL fails, libsodium does the same work. */
+/* Whether to try OpenSSL, which is faster for large AES records. If it fails, the caller falls back
+ * to libsodium. */
 static bool prefers_openssl(const struct noise_cipher *cipher, struct bytes associated, size_t size)
 {
     return size >= AES_GCM_LARGE_SIZE && cipher->aes && associated.size == 0;
@@ -160,7 +161,8 @@ static int cipher_seal(struct noise_cipher *cipher, struct bytes associated, str
     return 0;
 }
 
-/* `ret_plaintext` has room for `sealed.size` - NOISE_TAG_SIZE bytes; undefined unless 0. */
+/* `ret_plaintext` needs room for `sealed.size` - NOISE_TAG_SIZE bytes. After an error its content
+ * is undefined. */
 static int cipher_open(struct noise_cipher *cipher, struct bytes associated, struct bytes sealed,
                        uint8_t *ret_plaintext)
 {
@@ -222,8 +224,9 @@ static void mix_psk(struct noise *noise)
     sodium_memzero(outputs, sizeof(outputs));
 }
 
-/* In handshakes with a psk the ephemeral key is mixed in twice, so that no nonce is used twice
- * under a key that only the psk makes. */
+/* With a pre-shared key, the ephemeral key is mixed into the cipher key as well as the hash.
+ * Otherwise the cipher key could depend on the pre-shared key alone, and sessions would reuse its
+ * nonces. */
 static void mix_ephemeral(struct noise *noise, const uint8_t *public_key)
 {
     mix_hash(noise, bytes_of(public_key, NOISE_KEY_SIZE));
@@ -231,7 +234,8 @@ static void mix_ephemeral(struct noise *noise, const uint8_t *public_key)
         mix_key(noise, public_key);
 }
 
-/* EE, ES and SE name the initiator's key first. */
+/* Mixes in a Diffie-Hellman secret. In EE, ES and SE, the first letter names the initiator's key
+ * (ephemeral or static), and the second the responder's. */
 static int mix_shared(struct noise *noise, enum word word)
 {
     bool own_static = word == (noise->initiator ? WORD_SE : WORD_ES);
@@ -283,7 +287,7 @@ static size_t tag_size(const struct noise *noise)
     return noise->cipher.keyed ? NOISE_TAG_SIZE : 0;
 }
 
-/* The words that are the same for the writer and the reader of a message. */
+/* Processes the steps of the pattern that are the same for a message's writer and its reader. */
 static int mix_word(struct noise *noise, enum word word)
 {
     if (word == WORD_PSK)
@@ -503,7 +507,7 @@ bool noise_has_aes(void)
 
 void noise_next_aes_key(struct noise *noise, bool sending)
 {
-    static const uint8_t label[] = "shoal aes"; /* its terminator counts */
+    static const uint8_t label[] = "shoal aes"; /* hashed with its final zero byte */
     struct noise_cipher *cipher = sending ? &noise->sending : &noise->receiving;
     uint8_t key[NOISE_KEY_SIZE];
     int r;

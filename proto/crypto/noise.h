@@ -3,9 +3,9 @@
  * The Noise Protocol Framework (revision 34), as far as links between nodes need it: handshakes
  * in Curve25519, ChaCha20-Poly1305 and BLAKE2b, and the records that follow them.
  *
- * Pure: the driver draws the ephemeral secret and carries the bytes. Whatever arrives gives an
- * outcome. Every outcome but NOISE_E_EXHAUSTED ends the exchange: all keys are wiped, and later
- * calls answer the same. */
+ * This code does no I/O. The caller supplies the random ephemeral secret, and transports the bytes.
+ * Bad input gives an enum noise_outcome. Every such error except NOISE_E_EXHAUSTED ends the
+ * session, so that all keys are wiped and later calls return the same error. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -16,20 +16,22 @@ enum {
     NOISE_TAG_SIZE = 16,
     NOISE_MESSAGE_SIZE_MAX = 65535, /* of a handshake message and of a record */
     NOISE_RECORD_PLAIN_MAX = NOISE_MESSAGE_SIZE_MAX - NOISE_TAG_SIZE,
-    /* beside an ephemeral and an encrypted static key */
+    /* The largest handshake payload, which leaves room for an ephemeral and an encrypted static
+     * key. */
     NOISE_PAYLOAD_SIZE_MAX = NOISE_MESSAGE_SIZE_MAX - 2 * NOISE_KEY_SIZE - 2 * NOISE_TAG_SIZE,
 };
 
 enum noise_outcome {
     NOISE_E_MALFORMED = 1, /* shorter than it must be, or too long */
-    NOISE_E_DAMAGED,       /* not what the peer sealed next under the same keys and prologue */
-    NOISE_E_KEY,           /* the peer's public key is one that shares no secret */
+    NOISE_E_DAMAGED,       /* altered, out of order, or made with other keys or another prologue */
+    NOISE_E_KEY,           /* the peer's public key is a point of low order */
     NOISE_E_EXHAUSTED,     /* 2^64 - 1 records were sent: a new handshake is due */
 };
 
 enum noise_pattern { NOISE_XXPSK3, NOISE_XX, NOISE_NNPSK0 };
 
-/* Who acts next; DONE: records may pass; FAILED: an outcome ended it. */
+/* What this side does next. After NOISE_DONE it can exchange records. NOISE_FAILED means that an
+ * error has ended the session. */
 enum noise_turn { NOISE_WRITE, NOISE_READ, NOISE_DONE, NOISE_FAILED };
 
 struct noise_config {
@@ -37,11 +39,14 @@ struct noise_config {
     bool initiator;                  /* the side that dialled */
     const uint8_t *static_secret;    /* NOISE_KEY_SIZE bytes; NULL: the pattern uses none */
     const uint8_t *ephemeral_secret; /* NOISE_KEY_SIZE bytes, random, never used before */
-    const uint8_t *psk;    /* NOISE_KEY_SIZE bytes; NULL: none, or noise_set_psk in time */
-    struct bytes prologue; /* both sides must mean the same */
+    /* The pre-shared key, of NOISE_KEY_SIZE bytes. It is NULL if the pattern has none, or if
+     * noise_set_psk supplies it later. */
+    const uint8_t *psk;
+    struct bytes prologue; /* must be equal on both sides */
 };
 
-/* Private. Its bytes may be copied; two copies must not both seal. */
+/* The fields are private. The struct may be copied, but only one copy may go on encrypting, because
+ * a nonce must never be used twice. */
 struct noise_cipher {
     uint8_t key[NOISE_KEY_SIZE];
     uint64_t nonce;
@@ -69,37 +74,42 @@ void noise_init(struct noise *noise, const struct noise_config *config);
 
 enum noise_turn noise_turn(const struct noise *noise);
 
-/* For who learns only during the handshake which key to use: before the message that mixes it in
- * (the third of XXpsk3) is written or read. */
+/* Sets the pre-shared key, if it is chosen only during the handshake. Call this before writing or
+ * reading the message that uses the key, which is the third in XXpsk3. */
 void noise_set_psk(struct noise *noise, const uint8_t psk[static NOISE_KEY_SIZE]);
 
-/* Appends the next handshake message. Its turn must be WRITE; `payload.size` <=
- * NOISE_PAYLOAD_SIZE_MAX, and not a view into `message`. NOISE_E_KEY: nothing is appended. */
+/* Appends the next handshake message. The turn must be NOISE_WRITE. `payload` may have at most
+ * NOISE_PAYLOAD_SIZE_MAX bytes, and must not point into `message`. On NOISE_E_KEY nothing is
+ * appended. */
 MUST_CHECK int noise_write(struct noise *noise, struct bytes payload, struct buffer *message);
 
-/* Takes the peer's next handshake message and appends its payload. The turn must be READ or
- * FAILED. On an outcome nothing is appended. */
+/* Reads the peer's next handshake message, and appends its payload. The turn must be NOISE_READ or
+ * NOISE_FAILED. On an error nothing is appended. */
 MUST_CHECK int noise_read(struct noise *noise, struct bytes message, struct buffer *payload);
 
-/* The peer's static public key; NULL: not known (yet). In XXpsk3 only the first record that opens
- * proves to the initiator that the responder knows the psk too. */
+/* Returns the peer's static public key, or NULL if it is not known. In XXpsk3, the initiator has no
+ * proof that the responder knows the pre-shared key until it has decrypted a record. */
 const uint8_t *noise_remote_static(const struct noise *noise);
 
-/* Names the session once it is DONE: NOISE_HASH_SIZE bytes, the same on both sides. */
+/* Returns NOISE_HASH_SIZE bytes that identify the session, and are equal on both sides. The turn
+ * must be NOISE_DONE. */
 const uint8_t *noise_handshake_hash(const struct noise *noise);
 
-/* Appends `plaintext` as one record. DONE or FAILED; `plaintext.size` <= NOISE_RECORD_PLAIN_MAX,
- * and not a view into `record`. On an outcome nothing is appended. */
+/* Encrypts `plaintext`, and appends it as one record. The turn must be NOISE_DONE or NOISE_FAILED.
+ * `plaintext` may have at most NOISE_RECORD_PLAIN_MAX bytes, and must not point into `record`. On
+ * an error nothing is appended. */
 MUST_CHECK int noise_seal(struct noise *noise, struct bytes plaintext, struct buffer *record);
 
-/* Appends what the peer's next record holds. DONE or FAILED. On an outcome nothing is appended. */
+/* Decrypts the peer's next record, and appends its content. The turn must be NOISE_DONE or
+ * NOISE_FAILED. On an error nothing is appended. */
 MUST_CHECK int noise_open(struct noise *noise, struct bytes record, struct buffer *plaintext);
 
 /* Whether this processor has the instructions for AES-256-GCM. */
 bool noise_has_aes(void);
 
-/* Not part of Noise: the further records of one direction use AES-256-GCM, under a key that is
- * derived from the present one. Nonces count on. DONE, and noise_has_aes. */
+/* Switches one direction to AES-256-GCM, under a new key that is derived from the present one. The
+ * nonce is not reset. This is our extension of Noise. The turn must be NOISE_DONE, and
+ * noise_has_aes must be true. */
 void noise_next_aes_key(struct noise *noise, bool sending);
 
 /* Wipes everything. */
