@@ -53,7 +53,8 @@ static void free_list(certificate_list **list)
     sk_X509_pop_free(*list, X509_free);
 }
 
-/* By the type of its content, because Windows labels such a bundle CERTIFICATE. */
+/* Recognises a PKCS #7 bundle by its content type. The PEM label is no guide, because Windows
+ * labels such a bundle CERTIFICATE. */
 static bool is_pkcs7(struct bytes der)
 {
     static const char signed_data[] = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02";
@@ -61,8 +62,8 @@ static bool is_pkcs7(struct bytes der)
     return memmem(der.data, MIN(der.size, (size_t)17), signed_data, sizeof(signed_data) - 1);
 }
 
-/* Editors add byte order marks, and pasting adds indentation. `cat` joins two files without a
- * newline between them if the first one lacks it. */
+/* Copies PEM text, and repairs three common accidents: a byte order mark from an editor,
+ * indentation from pasting, and a missing newline between two concatenated files. */
 static void copy_clean(struct bytes text, BIO *to)
 {
     static const char begin[] = "-----BEGIN ";
@@ -129,7 +130,8 @@ static BIO *read_pem(const char *path, char *ret_error)
     return clean;
 }
 
-/* Without it, OpenSSL would ask on the terminal. */
+/* Refuses to supply a passphrase. Without this callback, OpenSSL would ask for one on the
+ * terminal. */
 /* NOLINTNEXTLINE(readability-non-const-parameter): OpenSSL's signature */
 static int no_password(char *password, int size, int writing, void *ret_asked)
 {

@@ -84,8 +84,9 @@ static int note_fault(int passed, X509_STORE_CTX *check)
     return 1;
 }
 
-/* Only the path from the certificate upwards counts. It ends at an authority of the system, because
- * public chains often go on to an old root that clients ignore. */
+/* Judges only the certificates on the path from the server's own to a root. The path stops at the
+ * first authority that the system trusts, because public chains often continue to an old root that
+ * clients ignore. */
 static void judge_chain(SSL_CTX *ssl, struct tls_verdict *verdict)
 {
     X509 *own = SSL_CTX_get0_certificate(ssl);

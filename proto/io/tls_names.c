@@ -18,7 +18,8 @@ static bool covers(const struct tls_context *context, const char *host, unsigned
 
     if (as_address != NO_ADDRESS)
         return as_address == 1;
-    /* A final dot is no part of the name, and a first one would match every name below it. */
+    /* A trailing dot is not part of the name. With a leading dot, OpenSSL would match every
+     * subdomain. */
     return size > 0 && host[0] != '.' &&
            X509_check_host(own, host, size - (host[size - 1] == '.'),
                            X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | flags, NULL) == 1;

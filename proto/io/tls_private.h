@@ -7,26 +7,33 @@
 
 struct tls_context {
     SSL_CTX *ssl;
-    BIO_METHOD *buffers; /* here, because libshoal has no global state */
+    /* From tls_buffers_new. Each context has its own, because libshoal has no global state. */
+    BIO_METHOD *buffers;
     unsigned references; /* atomic */
 };
 
 /* Connects OpenSSL to the buffers of a stream. NULL: there is no memory. */
 BIO_METHOD *tls_buffers_new(void);
 
-bool tls_authority_is_unknown(long result); /* of a verification */
+/* Whether this result of an X.509 verification means that the issuer is not trusted or not
+ * found. */
+bool tls_authority_is_unknown(long result);
 
-/* The host name that the client has asked for; NULL: none, as for an IP address. */
+/* Returns the host name that the client asked for (SNI). It is NULL if the client sent none, as
+ * when it dials an IP address. */
 const char *tls_asked_name(const struct tls_stream *stream);
 
-/* OpenSSL's words for its last error. Clears its errors. */
+/* Returns the text of OpenSSL's last error, and clears its error queue. */
 const char *tls_take_reason(void);
 
-/* Drops the names that a certificate lacks which is taken nevertheless. */
+/* Removes the names that the certificate in `context` does not cover. Called when a new certificate
+ * comes into use. */
 void tls_names_forget(struct tls_names *names, const struct tls_context *context);
-/* Whether the certificate has them all. If not, `ret_error` is a sentence. */
+/* Whether the renewed certificate covers all of `names`. If not, `ret_error` says which one it
+ * lacks. */
 bool tls_names_kept(const struct tls_names *names, const struct tls_context *renewed,
                     const struct tls_files *files, char ret_error[static TLS_ERROR_SIZE]);
-/* False, with a sentence: the new chain seems to lack an intermediate authority. */
+/* Returns false if the renewed chain seems to lack an intermediate authority. `ret_error` then
+ * names it. */
 bool tls_chain_kept(const struct tls_context *old, const struct tls_offer *renewed,
                     const struct tls_files *files, char ret_error[static TLS_ERROR_SIZE]);

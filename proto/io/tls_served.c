@@ -34,7 +34,8 @@ static bool is_acceptable(const struct tls_served *served, const struct tls_offe
 {
     if (!offer->context || !tls_verdict_holds(&offer->verdict, &served->files, now_s, ret_error))
         return false;
-    /* Once clients refuse the certificate in use, one that serves some of them is better. */
+    /* If clients already refuse the certificate in use, take any valid one, even if it lacks a name
+     * or an intermediate authority. */
     if (!served->context || !tls_served_holds(served, now_s, ret_error))
         return true;
     return tls_names_kept(&served->names, offer->context, &served->files, ret_error) &&
@@ -67,7 +68,8 @@ bool tls_served_renew(struct tls_served *served, struct tls_offer offer, int64_t
     return false;
 }
 
-/* Certificate and key are replaced one after the other, so it waits until the files are at rest. */
+/* The certificate and the key are replaced one after the other, so a change is reported only when
+ * two successive checks see the same files. */
 enum tls_due tls_served_watch(struct tls_served *served, int64_t now_s)
 {
     const uint64_t before = served->seen_as;

@@ -14,11 +14,11 @@ struct tls_stream {
     SSL *ssl;
     struct tls_context *context;
     struct bytes arrived; /* during a call: what OpenSSL has not read yet */
-    struct buffer *wire;  /* during a call */
+    struct buffer *wire;  /* where output goes during a call */
     bool starved;         /* in this call OpenSSL wanted more than has arrived */
     bool closed;
-    bool bad_certificate;       /* is the cause of `failure` */
-    char host[HOST_SIZE];       /* that a client expects */
+    bool bad_certificate;       /* a certificate has caused `failure` */
+    char host[HOST_SIZE];       /* the name that the server's certificate must have */
     char failure[FAILURE_SIZE]; /* "": none */
 };
 
@@ -96,8 +96,8 @@ struct tls_stream *tls_accept(struct tls_context *context, bool anonymous)
     return stream;
 }
 
-/* An empty name would switch the check off, and one that begins with a dot would match every name
- * below it. */
+/* Makes OpenSSL check the server's certificate against `stream->host`. It refuses an empty name,
+ * which would switch the check off, and a leading dot, which would match every subdomain. */
 static bool expect_host(struct tls_stream *stream)
 {
     char *host = stream->host;
@@ -243,8 +243,8 @@ bool tls_bad_certificate(const struct tls_stream *stream)
 
 /* --- bytes --- */
 
-/* The thread's other users of OpenSSL may have left errors, which would pass for this stream's.
- * Looking is much cheaper than clearing. */
+/* Clears errors that other users of OpenSSL have left on this thread, so that they are not blamed
+ * on this stream. It checks first, because that is much cheaper than clearing. */
 static void forget_errors(void)
 {
     if (ERR_peek_error())
@@ -274,7 +274,8 @@ int tls_handshake(struct tls_stream *stream, struct bytes *arrived, struct buffe
     return stream->starved ? TLS_E_MORE : fail(stream);
 }
 
-/* OpenSSL does not read ahead, and each call has room for a record, so it keeps nothing back. */
+/* No decrypted data stays inside OpenSSL, because it does not read ahead, and each SSL_read_ex gets
+ * room for a whole record. */
 int tls_open(struct tls_stream *stream, struct bytes arrived, struct buffer *content,
              struct buffer *wire)
 {
