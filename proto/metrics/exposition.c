@@ -23,7 +23,8 @@ static void put_text(struct buffer *text, const char *more)
     buffer_append(text, more, strlen(more));
 }
 
-/* A value as the format wants it, without floats, so that nothing is lost: 1500000 us are 1.5. */
+/* Appends a value in decimal, and microseconds as seconds: 1500000 becomes 1.5. It uses no floating
+ * point, so no precision is lost. */
 static void put_number(struct buffer *text, uint64_t value, enum exposition_unit unit)
 {
     char number[NUMBER_SIZE];

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes metrics as the Prometheus text format, version 0.0.4, wants them: a family's HELP and TYPE
- * once, then its samples. Pure. tests/unit/node/metrics/exposition_check.h reads it back. */
+ * Writes metrics in the Prometheus text format, version 0.0.4. Each family has one HELP and one
+ * TYPE line, followed by its samples. This code does no I/O. The tests parse its output with
+ * tests/unit/node/metrics/exposition_check.h. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -11,12 +12,13 @@
 
 enum exposition_type { EXPOSITION_COUNTER, EXPOSITION_GAUGE, EXPOSITION_HISTOGRAM };
 
-/* Values are whole numbers of these; times are shown in seconds, as the conventions want it. */
+/* The unit of a sample's integer value. Microseconds are written as seconds, as Prometheus
+ * expects. */
 enum exposition_unit { EXPOSITION_NUMBER, EXPOSITION_MICROSECONDS };
 
 struct exposition_label {
     const char *name;
-    const char *value; /* any bytes: escaped */
+    const char *value; /* may have any characters; they are escaped on output */
 };
 
 /* `help` is one line without backslashes. */

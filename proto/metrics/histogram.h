@@ -8,15 +8,15 @@
 
 enum { HISTOGRAM_BOUNDS_MAX = 18 };
 
-/* All zeroes is empty. Bucket i counts what is above bound i - 1 and not above bound i; the bucket
- * behind the last bound counts the rest. */
+/* A zeroed histogram is empty. Bucket i counts the values above bound i - 1, up to and including
+ * bound i. One more bucket counts the values above the last bound. */
 struct histogram {
     uint64_t buckets[HISTOGRAM_BOUNDS_MAX + 1];
     uint64_t sum;
 };
 
 struct histogram_scale {
-    unsigned count;    /* of bounds, each above the one before */
+    unsigned count;    /* the number of bounds, which must ascend */
     bool microseconds; /* shown as seconds */
     uint64_t bounds[HISTOGRAM_BOUNDS_MAX];
 };
