@@ -9,7 +9,8 @@
 
 #include <jansson.h>
 
-/* One packed value. The caller owns the reference; never NULL: what is not MessagePack is null. */
+/* Converts one MessagePack value to JSON. The caller owns the result, which is never NULL.
+ * Malformed input gives JSON's null. */
 json_t *packed_json(struct bytes packed);
 
 json_t *json_bytes(struct bytes bytes); /* base64 */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reading MessagePack one value after the other, straight from the bytes: nothing is allocated and
- * nothing is copied, so nothing must be measured first. For what every request and every message
- * between nodes goes through; who wants a tree takes msgpack/tree.h. */
+ * Reads MessagePack in place, one value after another. It allocates and copies nothing, so the
+ * input's size need not be checked first. Requests and messages between nodes are read this way. To
+ * get a tree instead, use msgpack/tree.h. */
 #pragma once
 
 #include "proto/msgpack/write.h"
@@ -10,7 +10,7 @@
 enum packed_type {
     PACKED_NIL,
     PACKED_BOOL,
-    PACKED_UINT,     /* in whatever form, but not below 0 */
+    PACKED_UINT,     /* an integer of 0 or more, in any encoding */
     PACKED_NEGATIVE, /* an integer below 0; `number` has its two's complement */
     PACKED_FLOAT,
     PACKED_STR,
@@ -26,17 +26,18 @@ struct packed {
     struct bytes bytes; /* STR, BIN: a view */
 };
 
-/* Takes the next value; of an array or a map only the head: what is in it follows. False: the bytes
- * end before, or are no MessagePack; then `reader` may have moved. */
+/* Reads the next value. For an array or a map it reads only the header, and later calls return the
+ * contents. Returns false if the input is truncated or malformed, in which case `reader` may have
+ * moved. */
 MUST_CHECK bool packed_next(struct reader *reader, struct packed *ret_value);
 
-/* Takes the next value, which must be of that type: a bin or a str (nobody tells them apart), an
- * integer from 0 to `max`. */
+/* These read the next value, and return false if it has the wrong type. The first accepts a bin or
+ * a str, which Shoal treats alike. The second accepts an integer from 0 to `max`. */
 MUST_CHECK bool packed_any_bytes(struct reader *reader, struct bytes *ret_bytes);
 MUST_CHECK bool packed_any_uint(struct reader *reader, uint64_t max, uint64_t *ret_number);
 
-/* What is most frequent is read in place: bins of up to 255 bytes, numbers below 128, and those
- * that take 64 bits. */
+/* packed_bytes and packed_uint decode the most frequent encodings inline, and call the two
+ * functions above for the rest. */
 MUST_CHECK static inline bool packed_bytes(struct reader *reader, struct bytes *ret_bytes)
 {
     const uint8_t *data = reader->rest.data;
@@ -84,7 +85,8 @@ MUST_CHECK bool packed_to_int(const struct packed *value, int64_t *ret_number);
 /* Whether the bytes are exactly one value, within the limits. */
 MUST_CHECK bool packed_whole(struct bytes bytes, const struct scan_limits *limits);
 
-/* Takes the next value with all that is in it, still packed: a view. */
+/* Consumes the next value, including anything nested in it. `ret_value` gets a view of its encoded
+ * bytes. */
 MUST_CHECK bool packed_take(struct reader *reader, const struct scan_limits *limits,
                             struct bytes *ret_value);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reading MessagePack into a tree through msgpack-c, for clients, who look for keys in answers:
- * only after message_size (msgpack/write.h) has accepted the bytes, because msgpack-c allocates
- * whatever a header declares. Strings and byte arrays are views into the bytes that were given. */
+ * Reads MessagePack into a tree with msgpack-c, so that clients can look up keys in answers.
+ * msgpack-c allocates whatever size a header declares, so message_size (msgpack/write.h) must
+ * accept the bytes first. Strings and byte arrays in the tree point into the input. */
 #pragma once
 
 #include "proto/msgpack/read.h"
@@ -16,8 +16,8 @@ struct unpacked {
     bool used;
 };
 
-/* `bytes` must be exactly one message within `limits`; otherwise false. The caller ends it with
- * unpacked_fini (CLEANUP), also then. */
+/* Returns false unless `bytes` is exactly one message within `limits`. The caller must call
+ * unpacked_fini, also after a failure. */
 MUST_CHECK bool unpack(struct unpacked *unpacked, struct bytes bytes,
                        const struct scan_limits *limits);
 /* The same for a value that is part of a message which was measured (message_size) as a whole. */
@@ -26,9 +26,9 @@ void unpacked_fini(struct unpacked *unpacked);
 
 /* The three functions below take NULL for a value that is missing, so their calls can be nested. */
 
-/* A bin or a str: nobody tells them apart. False: neither. */
+/* Accepts a bin or a str, which Shoal treats alike. Returns false for any other type. */
 MUST_CHECK bool unpack_bytes(const msgpack_object *object, struct bytes *ret_bytes);
 /* An integer that is not negative and at most `max`. */
 MUST_CHECK bool unpack_uint(const msgpack_object *object, uint64_t max, uint64_t *ret_value);
-/* The value of a key (a str) in a map; NULL: no map, or not in it. */
+/* Looks up a string key in a map. Returns NULL if `map` is not a map, or lacks the key. */
 const msgpack_object *unpack_find(const msgpack_object *map, const char *key);

@@ -29,7 +29,8 @@ static inline void pack_str(struct buffer *buffer, const char *value)
 {
     pack_str_bytes(buffer, bytes_of_string(value));
 }
-/* What others said: MessagePack's strings are UTF-8, so what is none becomes '?'. */
+/* Packs untrusted text as a str. MessagePack's strings must be UTF-8, so invalid bytes and control
+ * characters become '?'. */
 void pack_text(struct buffer *buffer, const char *value);
 void pack_array(struct buffer *buffer, uint32_t count);
 void pack_map(struct buffer *buffer, uint32_t count); /* for a map that always has these entries */
@@ -145,8 +146,9 @@ static inline void pack_map_merge(struct map_writer *map, struct bytes other)
 
 void pack_map_close(const struct map_writer *map);
 
-/* Writers at a place with room for PACK_HEAD_SIZE_MAX bytes, and for the content besides; where
- * the next value goes is returned. For messages of many small fields. */
+/* The pack_*_at functions write straight to memory, which is faster for messages with many small
+ * fields. `at` needs room for PACK_HEAD_SIZE_MAX bytes plus the content. They return the position
+ * for the next value. */
 enum { PACK_HEAD_SIZE_MAX = 9 };
 
 static inline uint8_t *pack_head_at(uint8_t *at, unsigned first, uint64_t number, unsigned size)
@@ -197,9 +199,10 @@ struct scan_limits {
 extern const struct scan_limits scan_request, scan_answer, scan_frame;
 
 enum scan_outcome {
-    SCAN_E_MORE = 1, /* incomplete: *ret_size = how many bytes there must be at least in all
-                        before it is worth calling again (more than there are now) */
-    SCAN_E_REFUSED,  /* no such message, or past a limit; *ret_why says which */
+    /* The message is incomplete. `*ret_size` is the least total size at which another call is
+     * worthwhile, and is above the present size. */
+    SCAN_E_MORE = 1,
+    SCAN_E_REFUSED, /* malformed, or over a limit; *ret_why says which */
 };
 
 /* Finds the end of the message that begins at `bytes`. 0: complete, *ret_size is its size. Never
