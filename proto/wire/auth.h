@@ -62,7 +62,8 @@ struct auth_token {
     uint8_t digest[AUTH_DIGEST_SIZE];
     unsigned prefix_count; /* 0: every bucket */
     char prefixes[AUTH_PREFIXES_MAX][AUTH_PREFIX_SIZE_MAX + 1];
-    unsigned exact;             /* the prefixes that are whole names, by bit; they come first */
+    /* Bit i is set if prefixes[i] is a whole bucket name. Those entries come first. */
+    unsigned exact;
     uint64_t per_s[AUTH_RATES]; /* on each node; 0: no limit */
 };
 
@@ -72,31 +73,36 @@ struct auth {
     struct auth_token *at;
 };
 
-/* Reads a file's content. Not 0: `ret_auth` is untouched, and `ret_line` is the line to blame, from
- * 1 on (0: the file). The caller ends the result with auth_fini. */
+/* Parses the text of a token file. The caller frees the result with auth_fini. On an error
+ * `ret_auth` is untouched, and `ret_line` gets the faulty line, counted from 1, or 0 if the fault
+ * concerns the whole file. */
 MUST_CHECK int auth_decode(struct bytes text, struct auth *ret_auth, unsigned *ret_line);
 void auth_fini(struct auth *auth);
 
-/* One line of the file. False: a name, or a prefix, that it cannot hold. */
+/* Appends the token's line for the token file. Returns false if the format does not allow its name
+ * or one of its prefixes. */
 MUST_CHECK bool auth_line(const struct auth_token *token, struct buffer *text);
 
 /* The token that is made of a name and a secret. */
 void auth_token_text(const char *name, const uint8_t secret[static AUTH_SECRET_SIZE],
                      struct buffer *text);
 
-/* Of what a client presents: keyed BLAKE2b-256. Two of them are compared instead of the tokens. */
+/* Computes the keyed BLAKE2b-256 digest of a token. Nodes compare these digests, and never the
+ * tokens themselves. */
 void auth_digest(struct bytes token, uint8_t ret_digest[static AUTH_DIGEST_SIZE]);
 
-/* The index of the token with this digest, -1: there is none. Takes the same time for every digest:
- * all are compared, each to its end. */
+/* Returns the index of the token with this digest, or -1. It takes constant time, because it
+ * compares every digest in full. */
 int auth_find(const struct auth *auth, const uint8_t digest[static AUTH_DIGEST_SIZE]);
 
 /* Whether the token is for the keys of this bucket. */
 bool auth_reaches(const struct auth_token *token, struct bytes bucket);
-/* Whether it may know the bucket's name, size and settings. NULL: the node needs no token. */
+/* Whether the token may see the bucket's name, size and settings. `token` is NULL if the node
+ * requires no token. */
 bool auth_sees(const struct auth_token *token, struct bytes bucket);
 bool auth_has_role(const struct auth_token *token, enum auth_role needed);
-/* Whether no list of buckets keeps it from commands to the whole cluster. */
+/* Whether the token is not restricted to certain buckets, as commands to the whole cluster
+ * require. */
 bool auth_is_for_cluster(const struct auth_token *token);
 
 extern const char *const auth_rate_names[AUTH_RATES];

@@ -205,7 +205,8 @@ enum message_outcome {
     MESSAGE_OUTCOME_END
 };
 
-/* For messages to clients: what an owner that answered so "is" or "has". */
+/* Describes an outcome in an error for a client. The text follows the name of the owner that
+ * reported it, as in "has a full disk". */
 const char *message_outcome_text(uint32_t outcome);
 
 struct message {
@@ -237,8 +238,9 @@ struct message {
     uint32_t version_min, version_max;
     uint64_t features;
     uint64_t node_id, incarnation, purge_round;
-    uint64_t start,
-        known_start; /* of the sending loop; the receiver's latest, as far as is known */
+    /* `start` identifies the present start of the sending loop. `known_start` is the receiver's
+     * latest start that the sender knows of, by which the receiver notices that it was restored. */
+    uint64_t start, known_start;
     struct bytes name, cluster;
     uint32_t partitions, n_max;
     struct bytes expect;  /* sorted names, each ended by '\n'; empty: none */

@@ -14,7 +14,9 @@ enum {
     TIMEOUT_MS_MAX = 60000,
     RPC_PAGE_KEYS_MAX = 1000,
     RPC_FOLLOW_CURSOR_SIZE_MAX = 4 << 20, /* Other cursors are no longer than a key. */
-    RPC_COPIES_MAX = 255, /* what n, r, w, ... may say at all; the layout allows less */
+    /* The highest value that the protocol accepts for n, r, w and the like. A layout allows
+     * less. */
+    RPC_COPIES_MAX = 255,
 };
 #define TTL_MS_MAX   UINT64_C(3155760000000) /* 100 years: sums with the time never overflow */
 #define RPC_TIME_MAX (UINT64_C(1) << 53)     /* of clocks and timestamps: exact as a double */
@@ -37,8 +39,8 @@ static inline bool rpc_quorum_is_wide(int32_t value)
     return value <= RPC_QUORUM_GLOBAL;
 }
 
-/* Between those and their words, such as "quorum", which may be given in any letter case. NULL or
- * false: it is no such word. */
+/* These convert between enum rpc_quorum and its words, such as "quorum". Parsing ignores letter
+ * case. They return NULL or false if there is no such word. */
 const char *rpc_quorum_word(int32_t value);
 MUST_CHECK bool rpc_quorum_parse(struct bytes word, int32_t *ret_value);
 
@@ -52,8 +54,9 @@ struct rpc_change {
 };
 
 struct rpc_request {
-    bool notification; /* to be ignored, whatever it says: nothing else is set */
-    uint32_t id;       /* msgid */
+    /* If true, the message is to be ignored, and no other field is set. */
+    bool notification;
+    uint32_t id; /* msgid */
     enum rpc_method method;
     struct rpc_change change;
     struct bytes bucket, key, value;
@@ -145,15 +148,15 @@ enum rpc_outcome {
 
 void rpc_options_default(struct rpc_options *options);
 
-/* `bytes` is one message as message_size delimits it (checked again: it may come from a peer). The
- * request's `id`, `notification` and, if it is known, `method` are set with RPC_E_REFUSED too.
- * Checks types, unknown options (by name), combinations that can never be right, sizes of bucket
- * and key; not what depends on the layout (n, r, w). */
+/* Decodes one message, as delimited by message_size. Its size is checked again, because it may come
+ * from a peer. The function checks types, option names, impossible combinations of options, and the
+ * sizes of bucket and key. It does not check n, r and w against the layout. Even with RPC_E_REFUSED
+ * it sets the request's `id` and `notification`, and `method` if that is known. */
 MUST_CHECK int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
                                   struct rpc_refusal *ret_refusal);
-/* The other direction, for clients and for handing a request on. Writes the options in `set` only,
- * so a coordinator that draws a request id adds RPC_OPTION_REQUEST_ID. Nothing is checked but by
- * assertion: what is encoded may be refused. */
+/* Encodes a request, for clients and for forwarding. It writes only the options in `set`, so a
+ * coordinator that generates a request id must add RPC_OPTION_REQUEST_ID. It does not validate the
+ * request beyond assertions, so the receiver may refuse it. */
 void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer);
 
 /* An answer is [1, id, nil, result]: call this, then pack exactly one value. */
@@ -205,6 +208,6 @@ MUST_CHECK int rpc_response_decode(struct bytes bytes, struct rpc_response *ret_
 /* Returns the answer with the entry `unfit` in its result, or in the details of its error. The
  * bytes may lie in `scratch`. */
 struct bytes rpc_with_unfit(struct bytes answer, const char *reason, struct buffer *scratch);
-/* Why an answer says it failed, at little cost if it does not. RPC_OK: it does not, or for a reason
- * that this version does not know. */
+/* Returns the error code of an encoded answer, and is fast if the answer is a success. It returns
+ * RPC_OK for a success, and also for a code that this version does not know. */
 enum rpc_error rpc_answer_code(struct bytes answer);

@@ -11,7 +11,9 @@
 enum {
     RPC_BATCH_KEYS_MAX = 1000,
     RPC_BATCH_ANSWER_SIZE_MAX = 16 << 20, /* of the successful results */
-    RPC_BATCH_ANSWER_VALUES_MAX = 100000, /* of them too; errors for the rest fit in scan_answer */
+    /* The most MessagePack values in the successful results. It leaves room within scan_answer for
+     * the errors of the other keys. */
+    RPC_BATCH_ANSWER_VALUES_MAX = 100000,
 };
 /* These options cannot be given for a whole batch. */
 #define RPC_BATCH_KEY_OPTIONS    (RPC_OPTION_CONTEXT | RPC_OPTION_REQUEST_ID | RPC_OPTION_IF_MATCH)
@@ -60,7 +62,8 @@ MUST_CHECK int rpc_batch_next(struct rpc_batch *batch, struct buffer *message,
 /* Appends the answer to one key's request as an element of `results`. False: it is an error. */
 bool rpc_batch_pack_result(struct bytes answer, struct buffer *results);
 
-/* For clients: enters `results` in the result of a batch. False: it has not `count` of them. */
+/* For clients. Points `ret_results` at the first element of the array `results` in a batch's
+ * result. Returns false unless the array has `count` elements. */
 MUST_CHECK bool rpc_batch_open_results(struct bytes result, unsigned count,
                                        struct reader *ret_results);
 /* Takes the next one, as the response to a single request. False: it is malformed. */
