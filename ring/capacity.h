@@ -60,7 +60,7 @@ struct capacity capacity_read(struct reader *reader);
 void capacity_encode_memory(const struct capacity_memory *memory, struct buffer *buffer);
 struct capacity_memory capacity_read_memory(struct reader *reader);
 
-/* The large partitions follow the memory. */
+/* In the encoded report, the list of large partitions comes after the figures on memory. */
 void capacity_encode_large(const struct capacity *capacity, struct buffer *buffer);
 void capacity_read_large(struct reader *reader, struct capacity *capacity);
 

@@ -45,7 +45,7 @@ struct epoch {
     enum epoch_stage stage;
     /* The old and the new owners, which are the same layout in a stable epoch. Both list the same
      * members and regions at the same indexes. A region being added has no owners in `from`, and
-     * one being removed has none in `to`.If `changed` equals `number`, the indexes may differ from
+     * one being removed has none in `to`. If `changed` equals `number`, the indexes may differ from
      * the previous epoch's; placement ids stay the same. */
     struct layout *from, *to;
     struct epoch_goal *goals;         /* indexed like the layouts' members */
