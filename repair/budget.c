@@ -191,8 +191,8 @@ unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, 
                          (uint64_t)BUDGET_PAUSE_MS_MAX);
 }
 
-/* A listing writes nothing, so a slow sync does not lower its share. Not all askers pause, so the
- * debt has a limit. */
+/* A listing writes nothing, so a slow sync does not lower its share. Some callers ignore the pause,
+ * so the time booked ahead is capped at LISTING_PAUSE_US_MAX. */
 unsigned budget_spend_listing(struct budget *budget, uint64_t now_ms, unsigned records,
                               uint64_t bytes)
 {
@@ -210,7 +210,8 @@ unsigned budget_spend_listing(struct budget *budget, uint64_t now_ms, unsigned r
 
 /* --- estimating --- */
 
-/* A disk does not tell its limits, and the time of single reads does not show them. */
+/* The rates are assumed, because a disk does not report its limits, and timing single reads does
+ * not reveal them. */
 uint64_t budget_disk_ms(uint64_t reads, uint64_t bytes)
 {
     return MAX(reads / DISK_READS_PER_MS, bytes / DISK_BYTES_PER_MS);

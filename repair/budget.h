@@ -50,7 +50,7 @@ struct budget { /* all zeroes: idle, at the normal pace */
 
     uint64_t spent_us;        /* time booked since the last tick */
     uint64_t booked_until_us; /* the work so far has used up the budget until this time */
-    uint64_t listed_until_us; /* the same for listings */
+    uint64_t listed_until_us; /* as `booked_until_us`, for listings of keys */
     unsigned copies, copying_ticks;
     unsigned reached; /* the part of its share that copying has lately used; 0: not measured */
 };

@@ -22,9 +22,13 @@ struct coverage {
     struct merkle_owner self;
     uint64_t *compared_ms; /* [partition][owner]: when the last comparison began; 0: none counts */
     struct coverage_partition {
-        uint64_t fetched; /* the log's last write when `untrusted` was cleared */
+        /* The number of the store's last write at the moment when `untrusted` was cleared. The
+         * fetched records are durable once that write is synced. */
+        uint64_t fetched;
         bool recovering, untrusted, stale, uncopied;
-        bool spoiled[2]; /* ignore the running comparison: [0] in this region, [1] with others */
+        /* If set, the running comparison does not count for this partition. Index 0 is for the
+         * comparison within this region, and 1 for that with another region. */
+        bool spoiled[2];
     } * partitions;
     unsigned owned, recovering, untrusted, stale, incoming, uncopied; /* numbers of partitions */
     const uint64_t *appended;     /* the number of the store's last write; may be NULL */
@@ -39,7 +43,8 @@ void coverage_init(struct coverage *coverage, const struct layout *layout,
                    struct merkle_owner self);
 void coverage_fini(struct coverage *coverage);
 
-/* The owners have changed. Partitions that were recovering, untrusted or stale stay so. */
+/* Takes over the state from `former` after the owners have changed. Partitions that were
+ * recovering, untrusted or stale stay so. */
 void coverage_inherit(struct coverage *coverage, const struct coverage *former, bool copying);
 /* Marks this loop's new partitions as uncopied: those that it does not own in the old layout
  * `from`, or all if that is NULL. */

@@ -58,7 +58,8 @@ static inline unsigned exchange_scan_work(unsigned bits, uint64_t items)
 
 /* --- asking (exchange.c) --- */
 
-/* The ranges that differ, or the positions to fetch, that are still to be asked for. */
+/* Work that is still to be requested from the other owner: either ranges that differ, or the
+ * positions of records to fetch. */
 struct exchange_queue {
     struct buffer waiting; /* a stack: the lowest is on top */
     unsigned fit;          /* entries expected to fit into one answer; 0: not known */
@@ -74,15 +75,17 @@ struct exchange {
     } asked[EXCHANGE_QUESTIONS_MAX];
     unsigned under_way;
     uint64_t work; /* the cost of the last answer, in records */
-    /* If not NULL, marks the members in other regions. The loop then compares only the partitions
-     * of which it is this region's first owner, and sets `skipped` if any other differs. */
+    /* If not NULL, far[i] says whether member i is in another region. The loop then compares only
+     * the partitions for which it is the first owner in its own region. It sets `skipped` if it
+     * passes over a difference in another partition. */
     const bool *far;
     bool skipped;
 };
 
 void exchange_fini(struct exchange *exchange);
 
-/* With `patient`, an owner that is still catching up may refuse the question. */
+/* Writes the question that compares the roots of the two trees. If `patient` is true, the other
+ * owner may refuse it while that owner is still catching up. */
 void exchange_ask_root(const struct merkle_view *view, bool patient, struct buffer *question);
 struct exchange_root {
     uint16_t differing;  /* a bit for each child of the root that differs */

@@ -10,7 +10,9 @@
 enum { OFFER_ITEMS_MAX = 1024 };
 
 struct offer {
-    unsigned bits; /* the prefix length of the offered parts; 64: single items */
+    /* The offer has one sum for each range of positions that share their first `bits` bits. With
+     * 64, each item is offered on its own. */
+    unsigned bits;
     unsigned count;
     struct merkle_item items[OFFER_ITEMS_MAX]; /* in ring order */
     uint64_t hashes[OFFER_ITEMS_MAX];          /* each item's hash, or the one from offer_merged */
@@ -31,6 +33,7 @@ MUST_CHECK bool offer_take(struct offer *offer, struct bytes answer);
  * offered one by one. */
 unsigned offer_sort_out(struct offer *offer, struct merkle_item ret_items[static OFFER_ITEMS_MAX]);
 
-/* The owner's side. False: the question is malformed, or not for this owner. */
+/* Answers an offer, on a present owner. Returns false if the question is malformed, or is about a
+ * partition that this loop does not own. */
 MUST_CHECK bool offer_answer(const struct merkle_view *view, struct bytes question,
                              struct buffer *answer);

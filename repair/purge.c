@@ -51,8 +51,9 @@ static uint64_t period_ms(const struct purge *purge)
     return (purge->config.delay_ms + PURGE_PERIODS - 1) / PURGE_PERIODS;
 }
 
-/* How long a deleted register's record is kept. Once it is gone, only request ids older than the
- * delay are refused. So it must outlast its ids by the delay, doubled for slow clocks. */
+/* How long a deleted register's record is kept. Without the record, a node can refuse a repeated
+ * request only if its id is older than `delay_ms`. So the record must outlive its request ids by
+ * that time, which is doubled to allow for slow clocks. */
 static uint64_t linger_ms(const struct purge *purge)
 {
     return 2 * (uint64_t)purge->config.delay_ms;

@@ -16,7 +16,9 @@
 
 enum {
     PURGE_PORTION_MAX = 1024, /* keys in a question */
-    PURGE_MANY = 10000,       /* this many dead (deleted or expired) keys shorten the epochs */
+    /* With this many deleted or expired keys waiting, a node asks to end epochs early, so that they
+     * are purged sooner. */
+    PURGE_MANY = 10000,
 };
 
 struct purge_config {
@@ -33,7 +35,8 @@ struct purge_config {
     void (*agreed)(const void *context, uint64_t position);
     /* Returns the epoch before which this loop has received every record. */
     uint64_t (*horizon)(const void *context);
-    unsigned (*loops_of)(const void *context, uint64_t id); /* of another member; 0: not known */
+    /* Returns how many event loops another member has, or 0 if that is not known. */
+    unsigned (*loops_of)(const void *context, uint64_t id);
 };
 
 struct purge_question {
@@ -46,7 +49,9 @@ struct purge_question {
 struct purge_answer {
     struct buffer bytes;
     /* The caller applies these before it sends the answer. */
-    uint64_t mark; /* to be saved: records before this log sequence may be purged */
+    /* The caller saves this log sequence number. Records that were written before it may be
+     * purged. */
+    uint64_t mark;
     enum purge_kind kind;
     uint64_t wall_ms; /* siblings that had expired by then are removed, too */
     unsigned count;
@@ -58,7 +63,9 @@ struct purge_findings {
     const struct merkle_item *items; /* first those to keep, then those to drop */
     unsigned kept, dropped;
     uint64_t hintless; /* all records from before this epoch have reached an owner; 0: unknown */
-    uint64_t common;   /* the members' lowest horizon, as of epoch `hintless` - 2 */
+    /* The lowest horizon (see the top of this file) that any member had two epochs before
+     * `hintless`. */
+    uint64_t common;
 };
 
 struct purge_status {
@@ -66,7 +73,7 @@ struct purge_status {
     uint64_t since_ms; /* no dead key began to wait before this time; 0: none waits */
     /* A member that blocked the last purge, because it was silent or lacks data; 0: none. */
     uint64_t blocker;
-    bool hurry;     /* this epoch should end */
+    bool hurry;     /* so many keys await purging that the epoch should end */
     bool may_hurry; /* this epoch has lasted long enough to end */
 };
 
@@ -82,10 +89,11 @@ void purge_tick(struct purge *purge, uint64_t now_ms, uint64_t wall_ms, bool ann
 /* Asks all members whether they hold hints, if this loop's horizon is behind. Calls within a
  * twelfth of `delay_ms` after the answers do nothing. */
 void purge_check_hints(struct purge *purge);
-void purge_hurry_hints(struct purge *purge); /* lets the next check skip that wait */
-/* Makes this loop lead the purge of all its partitions, until its present dead keys have been tried
- * once. Call it when another owner has no room for those keys, since the usual leader may never see
- * them. */
+/* Lets the next purge_check_hints ask at once, without that pause. */
+void purge_hurry_hints(struct purge *purge);
+/* Makes this loop lead the purge of all its partitions, until it has tried once to purge the
+ * deleted and expired keys that it has now. Call it when another owner has no room for those keys,
+ * because the usual leader may never see them. */
 void purge_lead_all(struct purge *purge);
 /* When the next tick is due; UINT64_MAX: never. */
 uint64_t purge_wake_ms(const struct purge *purge);

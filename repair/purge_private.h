@@ -47,7 +47,7 @@ struct purge {
     uint64_t horizons[PURGE_EPOCHS]; /* config.horizon when each epoch was entered */
     struct purge_moment {
         uint64_t now_ms, wall_ms, sequence;
-    } moments[PURGE_PERIODS + 1]; /* one a period, the newest first */
+    } moments[PURGE_PERIODS + 1]; /* one sample for each period, the newest first */
 
     struct purge_round rounds[PURGE_KINDS];
     uint64_t next_ms, since_ms, blocker;
@@ -55,16 +55,19 @@ struct purge {
     struct purge_search oldest; /* the search for keys that have waited since `oldest_ms` */
     uint64_t oldest_ms, oldest_next_ms;
 
-    uint64_t lead_all_k; /* purge_lead_all applies until a round with this k */
-    bool leads_all;      /* purge_lead_all applies to the present round */
+    /* purge_lead_all stays in effect until a round has begun whose k is at least this. */
+    uint64_t lead_all_k;
+    bool leads_all; /* purge_lead_all applies to the present round */
 
     uint64_t k;           /* the epoch that the questions refer to */
-    bool held_known;      /* the next two fields are known for this k */
+    bool held_known;      /* all members have reported `earliest_ms` and `held` for this k */
     uint64_t earliest_ms; /* the earliest of the members' wall clocks */
-    uint8_t held[PURGE_SHARDS / 8];
+    uint8_t held[PURGE_SHARDS / 8]; /* a bit for each shard that purge_source.held reported */
 
-    uint64_t hints_epoch, hints_next_ms; /* of the question about hints */
-    uint64_t common;                     /* the lowest config.horizon that members answered */
+    /* The epoch that the last question about hints referred to, and the earliest time for the next
+     * such question. */
+    uint64_t hints_epoch, hints_next_ms;
+    uint64_t common; /* the lowest config.horizon that members answered */
 
     enum purge_step step;
     bool failed;

@@ -2,7 +2,8 @@
 #include "proto/base/memory.h"
 #include "repair/repair_private.h"
 
-/* Assumed record size, so that the first answer respects the rate limit. */
+/* The record size that is assumed before any record has arrived, so that the first answer from
+ * another region respects the rate limit. */
 enum { GUESSED_BYTES = 4096 };
 
 /* Notes each member's region, and whether this region can refill a partition alone. With one copy

@@ -9,21 +9,27 @@
 
 struct partner {
     struct merkle_owner owner;
-    uint64_t due_ms;        /* of its next turn */
-    uint64_t pass_ms;       /* when its last pass began */
-    uint16_t differing;     /* a bit for each sixteenth of the ring still to compare */
-    bool again;             /* another pass is wanted after this one */
-    bool waits;             /* it awaits a comparison, to measure replication lag */
-    bool stood_back;        /* in this pass, it has yielded to a partner that `waits` */
-    bool demanded, exact;   /* use full 8-byte sums: in the next pass, and in this one */
+    uint64_t due_ms;    /* of its next turn */
+    uint64_t pass_ms;   /* when its last pass began */
+    uint16_t differing; /* a bit for each sixteenth of the ring still to compare */
+    bool again;         /* another pass is wanted after this one */
+    /* The partner has asked for a comparison (REPAIR_WANTED), to measure replication lag. */
+    bool waits;
+    bool stood_back; /* in this pass, it has yielded to a partner that `waits` */
+    /* Whether to compare full 8-byte sums instead of digests. `demanded` is for the next pass, and
+     * `exact` for the present one. */
+    bool demanded, exact;
     uint64_t work, changed; /* this pass's cost in records, and the records that changed */
-    uint64_t bytes_more;    /* its bytes minus ours, averaged over the ranges that differ */
+    /* How many more bytes the partner stores than this loop, divided by the number of ranges that
+     * differ. */
+    uint64_t bytes_more;
     uint64_t rest_until_ms; /* back-off after a failed pass that changed nothing */
     bool failed;            /* a record of this pass was not merged */
     bool up;
     uint64_t round_trip_ms; /* the shortest in this pass */
     uint64_t window;        /* the bytes that may be in flight, as of its last answer */
-    /* For each sixteenth: partitions with fewer good copies than this have had their turn. */
+    /* For each sixteenth of the ring, the progress of priority.c in this pass. Partitions with
+     * fewer good copies than this have already been given priority. */
     uint8_t copies_done[MERKLE_FANOUT];
 };
 
@@ -49,12 +55,13 @@ struct turns {
     uint64_t begun_ms, asked_ms[EXCHANGE_QUESTIONS_MAX];
     uint64_t answer_bytes; /* expected size of an answer with records; 0: none came yet */
     uint64_t resume_ms;
-    uint64_t yields_until_ms; /* a turn with another region begins its second round by then */
-    struct budget link;       /* enforces the rate limit between regions */
+    /* The latest time at which a turn with another region begins its second round. */
+    uint64_t yields_until_ms;
+    struct budget link; /* enforces the rate limit between regions */
 };
 
 struct repair {
-    struct layout owners; /* of both layouts (merkle_unite) */
+    struct layout owners; /* the owners in the old and the new layout (merkle_unite) */
     struct coverage coverage;
     struct budget *budget;
     struct prng prng;
@@ -90,7 +97,8 @@ static inline bool repair_lacks_data(const struct repair *repair)
 /* Notes that a partner's root has this many bytes more than this loop's. */
 void repair_note_root(struct repair *repair, const struct merkle_view *view, uint64_t bytes_more);
 
-/* turns.c. In events and effects, the numbers of far questions follow those of near ones. */
+/* These are in turns.c. In events and effects, questions to other regions have the numbers from
+ * EXCHANGE_QUESTIONS_MAX up. */
 void turns_ask(struct repair *repair, struct turns *turns, struct repair_effects *effects);
 void turns_answer(struct repair *repair, struct turns *turns, const struct repair_event *event,
                   struct repair_effects *effects);

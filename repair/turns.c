@@ -16,7 +16,8 @@ enum {
     ANSWERS_BYTES_MAX = 4 << 20, /* the most bytes that all open questions are expected to bring */
     WINDOW_ANSWERS = 16,         /* the bytes allowed in flight make up this many answers, ... */
     ANSWER_BYTES_MIN = 4 << 10,  /* ... of at least this size */
-    /* The burst that the rate limit allows. A pause after each answer would leave the link idle. */
+    /* Fetching may run this far ahead of the rate limit. A pause after each answer would leave the
+     * link idle. */
     LINK_CREDIT_MS = 250,
     /* The region's other owners count as done after passing no records on for this long, plus three
      * round trips. */
