@@ -387,7 +387,7 @@ bool repair_trusts_all(const struct repair *repair, uint64_t synced)
     return true;
 }
 
-unsigned repair_is_untrusted(const struct repair *repair)
+unsigned repair_untrusted_count(const struct repair *repair)
 {
     return repair->coverage.untrusted;
 }

@@ -155,7 +155,7 @@ bool repair_trusts(const struct repair *repair, unsigned partition, uint64_t syn
 /* The same for all partitions. False while the loop has none, or has not copied its new ones. */
 bool repair_trusts_all(const struct repair *repair, uint64_t synced);
 /* Returns the number of untrusted partitions. */
-unsigned repair_is_untrusted(const struct repair *repair);
+unsigned repair_untrusted_count(const struct repair *repair);
 /* Returns the time up to which this loop has all of the partner's records, or 0 if unknown. */
 uint64_t repair_compared_ms(const struct repair *repair, struct merkle_owner partner);
 enum repair_audit repair_audit(const struct repair *repair);

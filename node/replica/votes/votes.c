@@ -153,7 +153,7 @@ void votes_start(struct replica *replica)
         votes_note(replica, (struct repair_event){.kind = REPAIR_AWAY});
     if (!former && replica->trust.distrust != DISTRUST_NONE)
         votes_note(replica, (struct repair_event){.kind = REPAIR_DISTRUST});
-    if (repair_is_untrusted(replica->votes.repair) > 0)
+    if (repair_untrusted_count(replica->votes.repair) > 0)
         replica->trust.distrust = MAX(replica->trust.distrust, (enum distrust)DISTRUST_EARLIER);
     if (!repair_all_vote(replica->votes.repair))
         horizon_forget(replica);

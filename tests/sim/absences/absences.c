@@ -302,7 +302,7 @@ static bool is_untrusted(const struct machine *machine)
         const struct repair *repair =
             machine->parts[MACHINE_LOOP + loop].node->replica.votes.repair;
 
-        if (repair && repair_is_untrusted(repair) > 0)
+        if (repair && repair_untrusted_count(repair) > 0)
             return true;
     }
     return false;

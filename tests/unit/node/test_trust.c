@@ -185,9 +185,9 @@ static void test_fetched_records_are_synced_before_the_vote(void **state)
     f->rig.machines[B].writes_stall = true;
     f->rig.no_exchange = false;
     (void)node_rig_put(&f->rig, A, "l", text("v"), NULL);
-    for (unsigned i = 0; i < 200 && repair_is_untrusted(replica_of(f, B)->votes.repair) > 0; i++)
+    for (unsigned i = 0; i < 200 && repair_untrusted_count(replica_of(f, B)->votes.repair) > 0; i++)
         node_rig_run(&f->rig, 100);
-    assert_int_equal(repair_is_untrusted(replica_of(f, B)->votes.repair), 0);
+    assert_int_equal(repair_untrusted_count(replica_of(f, B)->votes.repair), 0);
     assert_false(votes(f, B));
     assert_int_equal(distrust_of(f, B), DISTRUST_COPIED); /* the status must not claim a vote */
     f->rig.machines[B].writes_stall = false;

@@ -119,7 +119,7 @@ static void test_a_replaced_disk_votes_while_another_region_is_away(void **state
     node_rig_run(&f->rig, 15000);
     assert_false(is_catching_up(f, 0));
     assert_int_equal(root_of(f, 0).count, 1);
-    assert_int_not_equal(repair_is_untrusted(node_of(f, 0)->replica.votes.repair), 0);
+    assert_int_not_equal(repair_untrusted_count(node_of(f, 0)->replica.votes.repair), 0);
 }
 
 /* A write with `global_quorum` may be only in the regions a and c. */
