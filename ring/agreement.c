@@ -407,7 +407,7 @@ static bool is_confirmed(const struct agreement *agreement, const struct member_
         return false;
     /* This node may have been one epoch further before its restart. That is harmless if some member
      * wants no change: the next epoch then has the same owners, and has purged nothing yet. */
-    if (counts->quiet > 0 && epoch->stage == EPOCH_STABLE && !epoch_has_queued(epoch))
+    if (counts->quiet > 0 && epoch->stage == EPOCH_STABLE && !epoch_has_queued_changes(epoch))
         return true;
     return counts->heard == counts->staying;
 }

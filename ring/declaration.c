@@ -10,7 +10,7 @@ static bool leaves_way_for_declaration(const struct epoch *next)
     for (unsigned i = 0; i < next->changes.count; i++)
         if (next->changes.at[i].kind != CHANGE_GROUP)
             return false;
-    return next->stage == EPOCH_STABLE && !epoch_has_queued(next);
+    return next->stage == EPOCH_STABLE && !epoch_has_queued_changes(next);
 }
 
 static void begin_first_wanted(struct epoch *next)

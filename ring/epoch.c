@@ -99,7 +99,7 @@ bool epoch_uses_regions(const struct epoch *epoch)
            epoch->goal_copies[0] != epoch->to->regions[0].copies;
 }
 
-bool epoch_has_queued(const struct epoch *epoch)
+bool epoch_has_queued_changes(const struct epoch *epoch)
 {
     for (unsigned i = 0; i < epoch->to->region_count; i++)
         if (epoch->goal_copies[i] != epoch->to->regions[i].copies)
@@ -246,7 +246,7 @@ static void change_table(struct epoch *next, const struct epoch *epoch)
         next->goals[layout_find(next->from, table->rows[i].member.id)] = table->rows[i].goal;
     for (unsigned i = 0; i < table->region_count; i++)
         next->goal_copies[i] = (uint8_t)table->regions[i].copies[TABLE_GOAL];
-    if (next->stage != EPOCH_STABLE || epoch_has_queued(next))
+    if (next->stage != EPOCH_STABLE || epoch_has_queued_changes(next))
         return;
     for (unsigned i = 0; i < table->count; i++)
         next->goals[i].full = false;
@@ -262,7 +262,7 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
     changes_join(&next->changes, changes);
     /* Declaring a bucket's groups also makes new layouts, so that clients refetch them and learn
      * the groups. */
-    if (changes->count > 0 || epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch) ||
+    if (changes->count > 0 || epoch->stage == EPOCH_SWITCHING || epoch_has_queued_changes(epoch) ||
         epoch->declaration.stage != DECLARATION_NONE) {
         change_table(next, epoch);
         declaration_advance(next, epoch);

@@ -112,5 +112,5 @@ bool epoch_awaits_return(const struct epoch *epoch, uint64_t id);
 /* Returns the region's replicas per key, counting automatically removed members that may rejoin. */
 unsigned epoch_nominal_copies(const struct epoch *epoch, unsigned region);
 
-bool epoch_has_queued(const struct epoch *epoch); /* some requested change has not begun */
-bool epoch_has_full(const struct epoch *epoch);   /* some member is marked `full` */
+bool epoch_has_queued_changes(const struct epoch *epoch); /* some requested change has not begun */
+bool epoch_has_full(const struct epoch *epoch);           /* some member is marked `full` */

@@ -201,7 +201,7 @@ static bool epoch_may_end(struct control *control)
         return all_loops(control, NOTE_BUCKET_EMPTY);
     if (epoch->stage == EPOCH_COPYING)
         return all_loops(control, NOTE_COPIED);
-    if (epoch->stage == EPOCH_SWITCHING || epoch_has_queued(epoch))
+    if (epoch->stage == EPOCH_SWITCHING || epoch_has_queued_changes(epoch))
         return true;
     if (count_loops(control, NOTE_PURGE_MANY) > 0 || agreement_some_ready(&control->agreement))
         return epoch->number == control->first_epoch ||

@@ -201,7 +201,7 @@ static bool members_change(const struct control *control)
     for (unsigned i = 0; i < epoch->from->region_count; i++)
         if (epoch->from->regions[i].copies != epoch->to->regions[i].copies)
             return true;
-    return epoch_has_queued(epoch) || (epoch->stage != EPOCH_STABLE && !returns);
+    return epoch_has_queued_changes(epoch) || (epoch->stage != EPOCH_STABLE && !returns);
 }
 
 /* Whether the wanted changes leave this member with the partitions that it serves reads for now. */

@@ -81,7 +81,7 @@ static int check_cluster(const struct control *control, struct rpc_refusal *ret_
                               member->name);
         }
     }
-    if (epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch))
+    if (epoch->stage != EPOCH_STABLE || epoch_has_queued_changes(epoch))
         return rpc_refuse(ret_refusal, RPC_REFUSED,
                           "the members are changing; try again when that is complete");
     if (epoch->held_until_ms > control->wall_ms)

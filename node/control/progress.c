@@ -96,7 +96,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
     progress->needs_force = control->agreement.needs_force;
     progress->may_keep = control_may_cancel_removal(control);
     progress->changing =
-        progress->wanted > 0 || epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch);
+        progress->wanted > 0 || epoch->stage != EPOCH_STABLE || epoch_has_queued_changes(epoch);
     for (unsigned i = 0; i < to->member_count; i++)
         progress->changing |= epoch->goals[i].leaving;
     list_goals(control, progress);

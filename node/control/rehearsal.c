@@ -13,7 +13,7 @@ static bool is_whole(const struct control *control)
     for (unsigned i = 0; i < control->layout->member_count; i++)
         if (!control_running(control, control->layout->members[i].id))
             return false;
-    return control->epoch->stage == EPOCH_STABLE && !epoch_has_queued(control->epoch) &&
+    return control->epoch->stage == EPOCH_STABLE && !epoch_has_queued_changes(control->epoch) &&
            control->agreement.wanted.count == 0;
 }
 

@@ -116,7 +116,7 @@ void control_admit_returned(struct control *control)
     for (unsigned i = 0; epoch->stage == EPOCH_STABLE && i < epoch->given_up.count; i++) {
         if (!control_running(control, watches[i].id))
             continue;
-        if (is_due && !epoch_has_queued(epoch) && is_fit_to_return(control, &watches[i]) &&
+        if (is_due && !epoch_has_queued_changes(epoch) && is_fit_to_return(control, &watches[i]) &&
             control_adds_joiners(control) && control->give_up.outlook.state == GIVE_UP_NOBODY) {
             control->admit_ms = control->now_ms + JOINERS_MS; /* in case the planner refuses */
             admit(control, &epoch->given_up.at[i]);

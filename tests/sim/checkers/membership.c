@@ -424,7 +424,7 @@ const char *membership_unfinished(const struct sim_cluster *cluster)
 
     if (cluster->membership.listed != cluster->driver.members)
         return "a member that was given up is not removed";
-    if (epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch))
+    if (epoch->stage != EPOCH_STABLE || epoch_has_queued_changes(epoch))
         return "data still moves";
     if (regions_idle_members(cluster))
         return "a region has members and no owners";

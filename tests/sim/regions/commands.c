@@ -131,7 +131,8 @@ unsigned regions_idle_members(const struct sim_cluster *cluster)
     const struct epoch *epoch = cluster->membership.epoch;
     unsigned idle = 0;
 
-    if (cluster->regions.founded == 0 || epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch))
+    if (cluster->regions.founded == 0 || epoch->stage != EPOCH_STABLE ||
+        epoch_has_queued_changes(epoch))
         return 0;
     for (unsigned left = cluster->driver.members; left; left &= left - 1) {
         const struct machine *machine = &cluster->driver.machines[__builtin_ctz(left)];

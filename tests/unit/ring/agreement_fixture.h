@@ -59,7 +59,8 @@ static inline void confirm(struct agreement *agreement)
 
     agreement->ended = epoch->number;
     agreement->ignored = agreement_ignored(agreement, &ids);
-    if (epoch->stage != EPOCH_STABLE || epoch_has_queued(epoch) || agreement_some_ready(agreement))
+    if (epoch->stage != EPOCH_STABLE || epoch_has_queued_changes(epoch) ||
+        agreement_some_ready(agreement))
         agreement->ready = epoch->number;
     else if (agreement->all_announced &&
              epoch->goals[layout_find(epoch->from, agreement->self)].leaving)
@@ -174,5 +175,5 @@ static inline bool is_settled(const struct world *w, unsigned node)
             member->epoch->digest != epoch->digest || member->wanted.count > 0)
             return false;
     }
-    return epoch->stage == EPOCH_STABLE && !epoch_has_queued(epoch);
+    return epoch->stage == EPOCH_STABLE && !epoch_has_queued_changes(epoch);
 }

@@ -137,7 +137,7 @@ static enum epoch_stage next(struct fixture *f)
 /* Until the epoch is stable, and the drained members have left. */
 static void complete(struct fixture *f)
 {
-    while (next(f) != EPOCH_STABLE || epoch_has_queued(f->epoch)) {
+    while (next(f) != EPOCH_STABLE || epoch_has_queued_changes(f->epoch)) {
     }
     for (unsigned i = 0; i < f->epoch->to->member_count; i++) {
         if (f->epoch->goals[i].leaving) {

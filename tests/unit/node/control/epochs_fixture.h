@@ -59,7 +59,7 @@ static inline bool is_settled(const struct control_rig *rig, uint64_t machines)
                                  machine->progress.count > 0 || machine->progress.wanted > 0))
             return false;
     }
-    return epoch->stage == EPOCH_STABLE && !epoch_has_queued(epoch) &&
+    return epoch->stage == EPOCH_STABLE && !epoch_has_queued_changes(epoch) &&
            epoch->from->member_count == (unsigned)__builtin_popcountll(machines);
 }
 
