@@ -130,7 +130,8 @@ bool register_has_packed_receipts(struct bytes encoded_record)
     return !reader.failed && register_state_has_packed_receipts(reader.rest);
 }
 
-bool register_empty(const struct register_record *record, uint64_t wall_ms, struct buffer *buffer)
+bool register_encode_if_expired(const struct register_record *record, uint64_t wall_ms,
+                                struct buffer *buffer)
 {
     struct register_record head = *record;
     struct register_view view;

@@ -50,7 +50,7 @@ static inline bool register_is_record(struct bytes bytes)
 
 int ballot_compare(struct ballot a, struct ballot b);
 /* Orders two records by their *stamp*: the ballot, then the step. With equal stamps, a record whose
- * expired value was removed (register_empty) is higher. */
+ * expired value was removed (register_encode_if_expired) is higher. */
 int register_compare_stamps(const struct register_record *a, const struct register_record *b);
 /* Whether the owner has promised no higher ballot than the one under which the state was
  * proposed. */
@@ -65,8 +65,8 @@ bool register_has_value(const struct register_record *record); /* it may have ex
 bool register_has_packed_receipts(struct bytes encoded_record);
 
 /* Appends the record without its value, and returns true, if the value had expired by `wall_ms`. */
-MUST_CHECK bool register_empty(const struct register_record *record, uint64_t wall_ms,
-                               struct buffer *buffer);
+MUST_CHECK bool register_encode_if_expired(const struct register_record *record, uint64_t wall_ms,
+                                           struct buffer *buffer);
 
 /* As object_outlook, but leaves `surplus` 0. By `end_ms` the value has expired, and the times in
  * all request ids have passed. `end_ms` is UINT64_MAX if a purge could make the version

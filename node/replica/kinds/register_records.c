@@ -58,7 +58,7 @@ int register_records_drop_expired(struct replica *replica, const struct store_re
     if (!register_decode(found->object, &record))
         return STORE_E_UNREADABLE;
     buffer_clear(emptied);
-    if (!register_empty(&record, wall_ms, emptied))
+    if (!register_encode_if_expired(&record, wall_ms, emptied))
         return STORE_E_ABSENT;
     if (!store_has_room_to_reclaim(replica->store, emptied->size))
         return STORE_E_FULL;
