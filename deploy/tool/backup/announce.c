@@ -19,7 +19,8 @@ static void tell(const struct tool *tool, const char *node, uint32_t option)
     shoal_close(shoal);
 }
 
-/* The addresses of the members that are up, or with --no-route those that were named. */
+/* Returns the addresses of the members that are up, or with --no-route, those that the user has
+ * named. */
 static json_t *other_nodes(const struct tool *tool)
 {
     const struct shoal_request request = {

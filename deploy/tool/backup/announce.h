@@ -6,5 +6,5 @@
 
 #include "deploy/tool/cli/tool.h"
 
-/* The alert needs only one node that knows, so failures are ignored. */
+/* Ignores nodes that cannot be told, because the alert needs only one node that knows. */
 void backup_announce(struct tool *tool, bool succeeded);

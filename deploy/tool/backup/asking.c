@@ -13,9 +13,9 @@
 enum { WORKERS = 4, WAIT_MS_MAX = 100, PAUSE_MS_MAX = 10000, PROGRESS_BYTES = 1 << 20 };
 
 struct worker {
-    struct diff *diff; /* NULL: it has no part */
+    struct diff *diff; /* NULL while the worker has no part */
     bool asking;
-    bool wants_large; /* only one worker at a time may get a large key */
+    bool wants_large; /* The next key is large. Only one worker at a time may ask for such a key. */
     uint64_t due_us, failing_us;
 };
 
@@ -65,7 +65,7 @@ void run_save_progress(struct run *run)
     run->dir->error_is_full = was_full;
 }
 
-/* --- records that need more than to be stored --- */
+/* --- damaged keys and undecided registers --- */
 
 /* Reports a key that the backup leaves out. `refusal` is the failed get of a register, or NULL if
  * the key is damaged. */
@@ -91,11 +91,13 @@ static void name_unsaved(struct run *run, const struct backup_entry *entry,
     }
 }
 
-/* The newest copy of a register may be of a write that never takes effect, and only a get decides
- * that. A region that is cut off from the others cannot, and saves what it has.
+/* Reads a register whose replicas differ, and replaces its record with the result. The newest
+ * replica may hold a write that never takes effect, and only a get decides that. A region that is
+ * cut off from the others cannot decide, and saves the replica that it has.
  *
- * That get has to write, so it fails while the disks are full. The register is then left out like a
- * damaged key. Further ones get a single attempt, or each would take all of --retry-seconds. */
+ * The get has to write, so it fails while the disks are full. The register is then left out like a
+ * damaged key. Further registers get a single attempt, or each would take all of
+ * --retry-seconds. */
 static bool settle_register(struct run *run, const struct backup_entry *entry,
                             struct changes_record *record, struct buffer *packed)
 {
@@ -131,7 +133,8 @@ static bool settle_register(struct run *run, const struct backup_entry *entry,
     return true;
 }
 
-/* If a record has flags, replaces `records` with a view into `settled`. */
+/* Handles the records that the node has flagged as damaged or unsettled. If there are any, it
+ * writes all records into `settled`, and points `records` there. */
 static bool settle_records(struct run *run, struct bytes *records, struct buffer *settled)
 {
     CLEANUP(buffer_fini) struct buffer packed = {0};
@@ -170,7 +173,7 @@ static void release(struct worker *worker)
     *worker = (struct worker){.due_us = worker->due_us};
 }
 
-/* `good` is the result of a step of the worker's diff. */
+/* Goes on after a step of the worker's diff. `good` says whether that step has succeeded. */
 static bool after_step(struct run *run, struct worker *worker, bool good)
 {
     const struct diff *diff = worker->diff;
@@ -292,7 +295,8 @@ static bool take_reply(struct run *run, struct worker *worker, const struct shoa
                diff_take_records(worker->diff, keys[LAST].value.number, keys[RECORDS].value.bytes));
 }
 
-/* Sends what is due. `*ret_wait_ms` is negative when all parts are saved. */
+/* Sends the requests that are due. `*ret_wait_ms` gets the time to wait for replies, or -1 when all
+ * parts are saved. */
 static bool start_workers(struct run *run, struct worker *workers, int *ret_wait_ms)
 {
     bool large_asked = false;
@@ -340,7 +344,8 @@ static void show_progress(struct run *run, const struct worker *workers)
     progress_show(&run->progress, done, keys, shoal_now_us());
 }
 
-/* A reply may have come during a get, so the run waits only if none was there. */
+/* Handles one reply. It looks before it waits, because a reply may have arrived during the get of a
+ * register. */
 static bool step(struct run *run, struct worker *workers, int wait_ms)
 {
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};

@@ -17,7 +17,7 @@ enum {
     /* The search for an earlier backup of the same buckets reads at most this many manifests. */
     SEARCHED_MAX = 4096,
     SHRUNK_DAYS = 7, /* After this many days, a smaller number of keys counts as normal. */
-    MERGED_MIN = 8,  /* layers that are merged when a part has too many */
+    MERGED_MIN = 8,  /* a part with too many layers merges at least this many */
 };
 
 static_assert((int)BACKUP_BUCKETS_MAX == (int)CHANGES_BUCKETS_MAX, "a request has all buckets");
@@ -39,7 +39,7 @@ static unsigned find_bucket(const struct backup_scope *scope, struct bytes name)
     return at;
 }
 
-/* False: there are too many. */
+/* Returns false if the scope has no room for another bucket. */
 static bool add_bucket(struct backup_scope *scope, struct bytes name)
 {
     if (find_bucket(scope, name) < scope->bucket_count)
@@ -80,8 +80,9 @@ static bool ask_node(struct run *run, enum shoal_method method, struct shoal_rep
                            ret_reply);
 }
 
-/* The token's buckets say what a backup without named buckets has. If all are exact, they count as
- * named, so that a restore of carts-old does not choose a backup of carts. */
+/* Takes the buckets to which the token is limited, because a backup without named buckets covers
+ * only those. If all are exact names and not prefixes, they count as named, so that a restore of
+ * carts-old does not choose a backup of carts. */
 static bool take_prefixes(const json_t *hello, struct backup_scope *scope)
 {
     const json_t *client = json_object_get(hello, "client");
@@ -142,7 +143,8 @@ static bool adopt(struct run *run, const struct manifest *earlier)
         !scope_equal(&earlier->info.scope, &run->manifest.info.scope))
         return false;
     memcpy(run->manifest.parts, earlier->parts, sizeof(earlier->parts));
-    /* A bucket that has got groups since may have had keys before, at other positions. */
+    /* If a bucket has got groups since the earlier backup, that backup may have its keys at other
+     * positions. */
     for (unsigned i = 0;
          earlier->info.grouped_count != run->manifest.info.grouped_count && i < PARTS; i++) {
         if (!verify_part_fits(run->dir, &run->manifest, i))
@@ -151,8 +153,8 @@ static bool adopt(struct run *run, const struct manifest *earlier)
     return true;
 }
 
-/* Is called for each earlier backup of the same buckets, the newest first. Returns true when no
- * older one is needed. */
+/* Examines an earlier backup of the same buckets, to build on it and to compare sizes with it. The
+ * newest backup comes first. Returns true when no older one is needed. */
 static bool consider(struct run *run, const struct manifest *earlier)
 {
     const struct backup_info *info = &earlier->info;
@@ -176,7 +178,7 @@ static bool choose_base(struct run *run)
     CLEANUP(mem_freep) struct manifest *earlier = mem_alloc(sizeof(*earlier));
     struct backup_info *info = &run->manifest.info;
     struct backup_dir *dir = run->dir;
-    bool is_newest = true; /* of those that can be read */
+    bool is_newest = true; /* no newer manifest could be read */
 
     if (dir->count >= BACKUPS_MAX)
         return dir_fail(dir, "%.800s has %d backups; thin them out", dir->path, BACKUPS_MAX);
@@ -288,8 +290,9 @@ static void remove_merged(struct run *run)
 
 /* --- the command --- */
 
-/* The mark stays on each new backup until the keys are back or the operator accepts the loss. If
- * only the first had it, the next run would end the alert and be chosen by a restore. */
+/* Whether to mark the new backup as shrunk. Each new backup gets the mark until the keys are back,
+ * the operator accepts the loss, or SHRUNK_DAYS have passed. If only the first had it, the next
+ * backup would end the alert and be chosen by a restore. */
 static bool has_shrunk(const struct run *run)
 {
     const struct backup_info *info = &run->manifest.info;
@@ -361,13 +364,15 @@ static void warn_of_empty_buckets(const struct run *run)
     backup_dir_close(dir);
 }
 
-/* A mistyped name must not silence the alert for old backups. */
+/* Whether the user has named buckets, and all are empty. A mistyped name must not silence the alert
+ * for old backups. */
 static bool named_nothing(const struct run *run)
 {
     return run->manifest.info.keys == 0 && run->tool->arguments.positional_count > 1;
 }
 
-/* Says what the command line does not show. In "shoal backup carts", carts is the directory. */
+/* Points out what the user may not expect from the command line. For example, in "shoal backup
+ * carts", carts is the directory and not a bucket. */
 static void report_scope(const struct run *run)
 {
     const struct arguments *arguments = &run->tool->arguments;
@@ -421,7 +426,8 @@ static void report_success(struct run *run)
     } else if (named_nothing(run)) {
         tool_complain("warning: the named buckets have no keys");
     } else if (run->tool->arguments.positional_count > 2 && changed >= info->keys) {
-        warn_of_empty_buckets(run); /* only after a full run, which has cost far more */
+        /* This reads the backup again, which is cheap only compared with a full run. */
+        warn_of_empty_buckets(run);
     }
 }
 

@@ -17,8 +17,8 @@ struct survey {
     const struct arguments *arguments;
     struct backup_dir *dir;
     struct manifest manifest;
-    json_t *problems; /* of --verify */
-    bool *kept;       /* with --plan: by the index of the backup */
+    json_t *problems; /* what --verify has found */
+    bool *kept;       /* with --plan: whether each backup would be kept */
     uint64_t removed;
 };
 

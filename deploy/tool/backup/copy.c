@@ -12,11 +12,13 @@
 #include <errno.h>
 #include <inttypes.h>
 
-/* The shipped schedules end a whole run after six hours. */
+/* The default time limit of a copy is five hours, because the schedules that we ship end a whole
+ * run after six. */
 enum { DEFAULT_SECONDS = 5 * 3600, LIST_NAME_SIZE = 32 };
 
-/* All files lie in folders. Some versions of rclone let RCLONE_MAX_DEPTH win over this flag; the
- * count of the copied files then shows what is missing. */
+/* Makes rclone descend into the folders, where all files lie. Some versions of rclone let
+ * RCLONE_MAX_DEPTH override this flag. In that case confirm_arrival notices that files are
+ * missing. */
 #define ANY_DEPTH "--max-depth=-1"
 
 struct copy {
@@ -27,8 +29,10 @@ struct copy {
     struct backup_dir *dir;
     /* The directory, spelled so that neither program takes it for a flag or a remote. */
     struct path source;
-    struct path removed; /* this destination's list (DIR_REMOVED), which is also its lock */
-    struct path listed;  /* the files of the present step */
+    /* The list of files to remove from this destination (DIR_REMOVED). It also serves as the
+     * destination's lock. */
+    struct path removed;
+    struct path listed; /* a temporary list of the current step's files */
     int lock;
     struct copy_plan plan;
 };
@@ -83,10 +87,12 @@ static bool run_program(struct copy *copy, const char *const *words)
     return code == 0 || dir_fail(copy->dir, "%s has exited with %d", words[0], code);
 }
 
-/* rclone takes options from variables. With some, such as RCLONE_DRY_RUN, it succeeds without
- * having stored anything, and others hide the same files from its check. So its check must also
- * name each file as present. It refuses --log-level beside RCLONE_VERBOSE or RCLONE_QUIET, unless
- * flags undo those. */
+/* Checks that the step's files have arrived. rclone also takes options from environment variables.
+ * With some, such as RCLONE_DRY_RUN, it succeeds without having stored anything, and others hide
+ * the same files from both the copy and the check. So `rclone check` must not only succeed, but
+ * also name each file as present.
+ *
+ * rclone refuses --log-level if RCLONE_VERBOSE or RCLONE_QUIET is set, so flags undo those two. */
 static bool confirm_arrival(struct copy *copy, enum copy_step step, const char *files)
 {
     const char *sizes = copy->plan.sizes_are_checked || step == SEND_MANIFESTS
@@ -164,8 +170,9 @@ static bool run_step(struct copy *copy, enum copy_step step)
 
 /* --- the destination's list of removed files --- */
 
-/* A new destination may be an old one that is spelled differently, say with a new password. So it
- * takes over what the others have yet to remove. If this fails, the copy only keeps more files. */
+/* Appends another destination's list of removed files to that of a new destination. The new one may
+ * be an old one that is spelled differently, say with a new password. If this fails, the only harm
+ * is that the copy keeps more files. */
 static void inherit_list(void *context, const char *name)
 {
     const struct copy *copy = context;
@@ -181,8 +188,9 @@ static void inherit_list(void *context, const char *name)
         (void)fputc(byte, to);
     if (from)
         (void)fclose(from);
+    /* Tools before 0.6 kept this single list for all destinations. */
     if (to && file_sync_and_close(to) == 0 && strcmp(name, DIR_REMOVED) == 0)
-        (void)file_remove(path.text); /* the only list of a tool before 0.6 */
+        (void)file_remove(path.text);
 }
 
 static bool begin(struct copy *copy)
@@ -234,7 +242,8 @@ static enum round run_round(struct copy *copy)
     return run_step(copy, REMOVE_DATA) ? ROUND_DONE : ROUND_FAILED;
 }
 
-/* The cause of a failure is in the directory, or in `ret_error` if that could not be opened. */
+/* After a failure, the cause is in `copy->dir->error`, or in `ret_error` if the directory could not
+ * be opened. */
 static bool run_rounds(struct copy *copy, char ret_error[static BACKUP_ERROR_SIZE])
 {
     for (enum round round = ROUND_OUTDATED; round != ROUND_FAILED; round = run_round(copy)) {
@@ -265,7 +274,8 @@ static void print_success(const struct copy *copy)
                       "is its disk mounted?",
                       target);
     }
-    if (!copy->arguments->json) /* a target with options, as rclone allows, may have a password */
+    /* A target with options, which rclone allows, may contain a password, so it is not printed. */
+    if (!copy->arguments->json)
         printf("the copy at %s is up to date\n", strchr(target, '=') ? "the other site" : target);
 }
 

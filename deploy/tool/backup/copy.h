@@ -19,12 +19,12 @@
 
 #include "deploy/tool/cli/tool.h"
 
-/* `work` is called many times a second while rsync or rclone runs. It may be NULL. */
+/* A callback that is called many times a second while rsync or rclone runs. `work` may be NULL. */
 struct copy_meanwhile {
     void (*work)(void *context);
     void *context;
 };
 
-/* These have printed the cause if they return false. */
+/* If either of these functions returns false, it has printed the cause. */
 MUST_CHECK bool copy_check_target(const char *text);
 MUST_CHECK bool copy_backups(const struct arguments *arguments, struct copy_meanwhile meanwhile);

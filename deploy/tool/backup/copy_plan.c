@@ -95,8 +95,8 @@ static void add_folder(struct copy_plan *plan, struct listing listing)
                        strerror(-r));
 }
 
-/* Only files that are really gone count. A crash or a full disk may have cut a line, or come before
- * the removal. */
+/* Adds the names from the list `removed` that begin with `prefix`, if their files are really gone.
+ * After a crash or a full disk, a line may be truncated, or its file may not have been removed. */
 static void add_removed(struct buffer *list, const struct backup_dir *dir, const char *removed,
                         const char *prefix)
 {

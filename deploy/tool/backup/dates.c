@@ -5,8 +5,9 @@
 
 enum { TOLERANCE_MS = 3600 * 1000 };
 
-/* Nothing follows the last backups, so only the present shows that they are ahead. If all backups
- * seem to be in the future, it is this machine's clock that is wrong. */
+/* Sets the dates that lie in the future to 0. No later backup contradicts the newest ones, so only
+ * the current time can show that their dates are too late. But if all backups seem to be in the
+ * future, it is this machine's clock that is wrong. */
 static void forget_future(uint64_t *dates_ms, size_t count, uint64_t now_ms)
 {
     bool has_past = false;
@@ -18,7 +19,7 @@ static void forget_future(uint64_t *dates_ms, size_t count, uint64_t now_ms)
             dates_ms[i] = 0;
 }
 
-/* How many of the descending dates are not before this one. */
+/* Returns how many of the dates, which are in descending order, are at or after `date_ms`. */
 static unsigned count_from(const uint64_t *dates_ms, unsigned count, uint64_t date_ms)
 {
     return LOWER_BOUND(at, count, dates_ms[at] >= date_ms);
@@ -28,7 +29,8 @@ static unsigned count_from(const uint64_t *dates_ms, unsigned count, uint64_t da
  * equally long, it keeps the one with the earliest backups. */
 static void forget_disordered(uint64_t *dates_ms, size_t count)
 {
-    /* By length - 1: the latest date with which a subsequence of that length begins. */
+    /* beginnings[n - 1] is the latest date with which an ascending subsequence of length n
+     * begins. */
     CLEANUP(mem_freep) uint64_t *beginnings = mem_alloc((count + 1) * sizeof(*beginnings));
     CLEANUP(mem_freep) unsigned *lengths = mem_alloc((count + 1) * sizeof(*lengths));
     unsigned longest = 0;

@@ -8,9 +8,9 @@
 
 #define DATE_UNKNOWN UINT64_MAX
 
-/* `dates_ms` has the backups' dates in their order, with 0 for those that are not known. Each date
- * that is not believed is replaced by the next believed one, since its backup had certainly ended
- * by then. If there is none, it becomes DATE_UNKNOWN. */
+/* Corrects `dates_ms`, which has the dates of the backups from the oldest to the newest, with 0 for
+ * unknown dates. Each date that is not believed is replaced by the next believed one, since its
+ * backup had certainly ended by then. If no believed date follows, it becomes DATE_UNKNOWN. */
 void dates_correct(uint64_t *dates_ms, size_t count, uint64_t now_ms);
-/* The corrected dates of all backups. The caller frees them. */
+/* Returns an array with the corrected date of each backup. The caller frees it. */
 uint64_t *dates_of_backups(struct backup_dir *dir, uint64_t now_ms);

@@ -41,7 +41,8 @@ bool destination_parse(const char *text, struct destination *ret_destination)
         tool_complain("--copy takes rsync:HOST:/PATH or rclone:REMOTE:BUCKET/PATH, not '%s'", text);
         return false;
     }
-    if (begins_with(text, "rsync://")) /* rsync's own name for a daemon */
+    /* This is rsync's own syntax for a daemon, so the prefix belongs to the target. */
+    if (begins_with(text, "rsync://"))
         target = text;
     *ret_destination = (struct destination){.uses_rsync = begins_with(text, "rsync:"),
                                             .is_local = target[strcspn(target, ":/")] != ':',
@@ -50,7 +51,8 @@ bool destination_parse(const char *text, struct destination *ret_destination)
     if (!ret_destination->uses_rsync && target[strcspn(target, ",/")] == ',' && strchr(target, ':'))
         ret_destination->is_local = false;
     mistake = find_mistake(ret_destination);
-    if (mistake) /* without the text, which may have a password */
+    /* The message leaves out the text, which may contain a password. */
+    if (mistake)
         tool_complain("the value of --copy %s", mistake);
     return !mistake;
 }

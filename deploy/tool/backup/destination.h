@@ -9,9 +9,10 @@
 
 struct destination {
     bool uses_rsync;
-    bool is_local;      /* a path on this machine */
-    const char *target; /* as the program takes it; a view of the text */
+    bool is_local; /* The target is a path on this machine. */
+    /* The target as rsync or rclone takes it. It points into the parsed text. */
+    const char *target;
 };
 
-/* It has printed the cause if it returns false. */
+/* If the text is not a valid destination, this prints the cause and returns false. */
 MUST_CHECK bool destination_parse(const char *text, struct destination *ret_destination);

@@ -5,8 +5,9 @@
 
 enum { WIDE = 16, WINDOW_ITEMS = WIDE * CHANGES_RANGES_MAX };
 
-/* How many known items one range has at this level; 0: the ranges are read. For a limited token the
- * nodes read each range that differs, so wide ones would cost more than they save. */
+/* Returns how many known items one range spans at the current level, or 0 if the ranges are to be
+ * read instead of compared. For a limited token the nodes read each range that differs, so wide
+ * ranges would cost more than they save. */
 static unsigned width_of(const struct diff *diff)
 {
     static const unsigned widths[2][3] = {{WIDE, 1, 0}, {4, 0, 0}};
@@ -53,7 +54,8 @@ static bool drop_next(struct diff *diff)
                      &(struct layer_item){.position = known->position, .gone = true});
 }
 
-/* `records` are those of the item. */
+/* Writes the item and its `records` to the new layer, unless the earlier backup has the same
+ * item. */
 static bool save_item(struct diff *diff, const struct layer_item *item, struct bytes records)
 {
     struct reader reader = {.rest = records};
@@ -77,7 +79,8 @@ static bool save_item(struct diff *diff, const struct layer_item *item, struct b
     return true;
 }
 
-/* A layer that replaces all earlier items needs none below it. */
+/* Adds the new layer to the part. If no earlier item is still valid, the earlier layers are
+ * dropped. */
 static bool finish(struct diff *diff)
 {
     struct part *part = &diff->part;
@@ -93,7 +96,7 @@ static bool finish(struct diff *diff)
 
 /* --- windows and levels --- */
 
-/* Cuts the ranges that differ into those of this level. */
+/* Splits the ranges that differ into the narrower ranges of the current level. */
 static void make_ranges(struct diff *diff)
 {
     const struct layer_item *at = diff->known, *end = at + diff->known_count;
@@ -167,7 +170,9 @@ bool diff_begin(struct diff *diff, const struct part *earlier)
     diff->done = part_first(diff->number);
     diff->writer.dir = diff->dir;
     diff->known = mem_resize(NULL, WINDOW_ITEMS, sizeof(*diff->known));
-    if (earlier->layer_count == LAYERS_MAX) /* a run was interrupted before its merge */
+    /* The part has no room for a layer, because a run was interrupted before its merge. So begin
+     * anew. */
+    if (earlier->layer_count == LAYERS_MAX)
         diff->part.layer_count = 0;
     if (!stack_open(&diff->earlier, diff->dir,
                     (struct layer_span){diff->number, diff->part.layer_count, earlier->layers},
@@ -220,7 +225,7 @@ bool diff_take_comparison(struct diff *diff, struct bytes differs)
     return go_on(diff);
 }
 
-/* Takes all records of the next position. False: they are malformed. */
+/* Reads all records of the next position into one item. Returns false if they are malformed. */
 static bool read_item(struct reader *reader, struct layer_item *ret_item)
 {
     struct changes_record record;
@@ -240,7 +245,8 @@ static bool read_item(struct reader *reader, struct layer_item *ret_item)
     return size <= ITEM_SIZE_MAX;
 }
 
-/* The records are all that the range has now, so its other known items are gone. */
+/* Saves the records of one range. They are all that the range has now, so any known item that is
+ * not among them has been deleted. */
 static bool take_range(struct diff *diff, struct changes_range range, struct reader *records)
 {
     uint64_t first = range.first;

@@ -12,39 +12,42 @@
 
 struct diff_question {
     struct bytes ranges;
-    struct bytes sums; /* empty: the ranges are to be read */
+    /* The expected sum of hashes for each range. If it is empty, the nodes return the ranges'
+     * records instead of comparing them. */
+    struct bytes sums;
 };
 
-/* To begin, set the members up to `rechecks`. */
+/* The caller sets the members from `dir` to `rechecks`, and zeroes the rest. */
 struct diff {
     struct backup_dir *dir;
-    unsigned number;     /* of the part */
-    unsigned partitions; /* of the ring */
+    unsigned number;     /* the number of the part */
+    unsigned partitions; /* how many partitions the ring has */
     bool limited;        /* the token is for some buckets only */
-    /* Read all keys, and store those that differ. Before 0.5 a key that only seemed to have
-     * expired, by a wrong clock, was saved without its value but under the hash of the whole
-     * record. */
+    /* If set, the diff reads all keys instead of comparing hashes, and stores those that differ.
+     * This is needed after a backup by a release before 0.5. There, a key that a wrong clock made
+     * seem expired was saved without its value, but under the hash of the whole record. */
     bool rechecks;
 
-    struct part part; /* the earlier one; when it has ended, the new one */
-    uint64_t weight;  /* of the part's present items */
+    /* Begins with the layers of the earlier backup, and is the new part once the diff has ended. */
+    struct part part;
+    uint64_t weight;  /* The sum of item_weight over the part's current items. */
     uint64_t changed; /* how many keys have changed */
     uint64_t kept;    /* how many items of the earlier layers are still valid */
-    uint64_t done;    /* the last position of the windows that are finished */
+    uint64_t done;    /* The last ring position of the last finished window. */
     bool ended;
 
     struct stack earlier;
-    const struct layer_item *ahead; /* the first item behind the window */
+    const struct layer_item *ahead; /* The first earlier item that lies beyond the window. */
     struct layer_writer writer;
     uint64_t last;            /* the window's last position */
-    struct layer_item *known; /* the window's earlier items */
+    struct layer_item *known; /* The earlier backup's items within the window. */
     unsigned known_count, passed;
     unsigned level;
     struct buffer ranges, sums, differing;
     size_t answered; /* how many of `ranges` the nodes have answered */
 };
 
-/* After false, see backup_dir_error. */
+/* If one of the next functions returns false, backup_dir_error says why. */
 MUST_CHECK bool diff_begin(struct diff *diff, const struct part *earlier);
 struct diff_question diff_question(const struct diff *diff);
 MUST_CHECK bool diff_take_comparison(struct diff *diff, struct bytes differs);

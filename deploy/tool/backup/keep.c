@@ -51,7 +51,8 @@ bool keep_parse(const char *text, struct keep_rules *ret_rules)
     return false;
 }
 
-/* In UTC. Weeks begin on Monday, and 1970 began on a Thursday. */
+/* Returns the number of the hour, day, week or month, in UTC. Weeks begin on Monday, and 1970 began
+ * on a Thursday. */
 static uint64_t period_of(enum keep_period period, uint64_t unix_ms)
 {
     if (period == KEEP_MONTHLY)
@@ -83,7 +84,8 @@ bool keep_decide(const struct keep_rules *rules, struct keep_state *state, uint6
     return kept;
 }
 
-/* In "90m,daily=30" it is the other rule that removes old backups, day after day. */
+/* A large number beside a rule for periods, as in "90m,daily=30", is no mistake. There it is the
+ * daily rule that removes old backups. */
 bool keep_mistakes_months(const struct keep_rules *rules, const struct keep_state *state,
                           uint64_t ended_ms)
 {

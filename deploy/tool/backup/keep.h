@@ -10,22 +10,25 @@ enum keep_period { KEEP_HOURLY, KEEP_DAILY, KEEP_WEEKLY, KEEP_MONTHLY, KEEP_PERI
 
 struct keep_rules {
     uint64_t count, age_ms;
-    uint64_t bare_m; /* the number of a rule such as 6m, which is six months in restic; 0: none */
+    /* The number in a rule such as 6m, or 0. Here that means minutes, but a user of restic may mean
+     * months. */
+    uint64_t bare_m;
     /* For each kind of period, how many periods keep their newest backup. */
     uint64_t periods[KEEP_PERIODS];
 };
 
-/* For the backups of one set of buckets; all zeroes at first. */
+/* The state of keep_decide for the backups of one set of buckets. It begins as all zeroes. */
 struct keep_state {
     uint64_t seen, newest_ms;
-    bool has_whole; /* a backup without damaged keys is kept */
+    bool has_whole; /* A backup without damaged keys has been kept already. */
     uint64_t periods[KEEP_PERIODS], last_period[KEEP_PERIODS];
 };
 
-/* Reads "12,2d,daily=30". */
+/* Parses the value of --keep, such as "12,2d,daily=30". */
 MUST_CHECK bool keep_parse(const char *text, struct keep_rules *ret_rules);
-/* Call it for each backup, the newest first. The newest is always kept, and so is the newest one
- * that is `whole`. */
+/* Returns whether to keep a backup. Call it for each backup, the newest first. `whole` says that
+ * the backup lacks no damaged keys. The newest backup is always kept, and so is the newest whole
+ * one. */
 bool keep_decide(const struct keep_rules *rules, struct keep_state *state, uint64_t ended_ms,
                  bool whole);
 /* Whether removing this backup suggests that a rule such as 6m was meant as months. */

@@ -12,8 +12,8 @@ struct backup_reader {
     struct backup_doubts doubts;
     uint64_t position, count;
     bool has_position;       /* `position` belongs to the present part */
-    enum backup_fault fault; /* of that position */
-    struct buffer entries;   /* likewise */
+    enum backup_fault fault; /* the fault at `position` */
+    struct buffer entries;   /* the entries at `position` */
     struct shoal_bytes rest;
 };
 
@@ -36,7 +36,8 @@ static struct layer_span span_of(const struct backup_reader *reader, unsigned nu
     return (struct layer_span){number, part->layer_count, part->layers};
 }
 
-/* The salvage begins at the start of the part, so it passes over what the stack has given. */
+/* The salvage begins at the start of the part, so this skips the positions that the stack has
+ * returned already. */
 static bool next_salvaged(struct backup_reader *reader)
 {
     struct salvaged salvaged;
@@ -54,7 +55,8 @@ static bool next_salvaged(struct backup_reader *reader)
     return false;
 }
 
-/* Loads the entries of the next position, which may have none. False: the end, or a failure. */
+/* Loads the entries of the next position, which may have none. Returns false at the end, or after a
+ * failure. */
 static bool next_position(struct backup_reader *reader)
 {
     const struct layer_item *item;
@@ -99,7 +101,8 @@ bool backup_read(struct backup_reader *reader, struct backup_record *ret_record)
     if (!ret_record->key) {
         reader->rest.size = 0;
         reader->has_position = reader->salvage.count == 0 && reader->position > 0;
-        reader->position -= reader->has_position; /* so that the salvage reports this one */
+        /* Step back, so that the salvage reports this position too. */
+        reader->position -= reader->has_position;
         ret_record->fault = BACKUP_KEY_LOST;
         return reader->salvage.count > 0 || stack_fail(&reader->stack);
     }

@@ -16,16 +16,17 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-/* It holds a struct check_record, for example "1900000000000 failed next 5 found". */
+/* This file holds a struct check_record as text, for example "1900000000000 failed next 5
+ * found". */
 #define VERIFIED "verified"
 
 enum { VERIFY_AGAIN_MS = 3600 * 1000, RECORD_SIZE = 64 };
 
 struct check_record {
-    uint64_t checked_ms; /* when the last check ended or paused; 0: there was none */
-    unsigned next_part;  /* where that check goes on; 0: it has ended */
-    bool found;          /* That unfinished check has found a problem. */
-    bool failed;         /* The unfinished check or the last finished one has found a problem. */
+    uint64_t checked_ms; /* when the last check ended or paused, or 0 if there was none */
+    unsigned next_part;  /* the part at which a paused check goes on, or 0 */
+    bool found;          /* The paused check has found a problem. */
+    bool failed;         /* The paused check or the last finished one has found a problem. */
 };
 
 struct routine {
@@ -33,12 +34,13 @@ struct routine {
     const struct arguments *arguments;
     struct keep_rules rules;
     uint64_t verify_every_ms;
-    enum backup_outcome outcome; /* of the last backup */
-    bool thinning_failed;        /* after that backup */
+    enum backup_outcome outcome; /* the outcome of the last backup */
+    bool thinning_failed;        /* the thinning after that backup has failed */
     uint64_t taken_us;
 };
 
-/* Schedules pass a variable to each flag, and an empty one turns the step off. */
+/* Schedules pass an environment variable as the value of each flag, so an empty value turns the
+ * step off. */
 static bool is_given(const char *text)
 {
     return text && text[0];
@@ -108,7 +110,7 @@ static struct check_record last_check(const struct path *path)
         .failed = strstr(text, "failed") != NULL};
 }
 
-/* If this fails, the next run only checks again. */
+/* A failure is ignored, because it only makes the next run check again. */
 static void record_check(const struct backup_dir *dir, const struct path *path,
                          struct check_record record)
 {
@@ -133,8 +135,9 @@ static bool backup_is_due(const struct routine *routine)
     return interval_us > 0 && shoal_now_us() >= routine->taken_us + interval_us;
 }
 
-/* A check of terabytes takes hours, in which a schedule would take no backup, and it may outlast
- * the schedule's limit for a run. So it goes part by part, and leaves the rest to the next run. */
+/* A check of terabytes takes hours, during which a schedule would take no backup, and it may exceed
+ * the schedule's time limit for a run. So with --repeat-seconds it checks part by part, and leaves
+ * the rest to the next run when a backup is due. */
 static bool continue_check(const struct routine *routine, struct backup_dir *dir,
                            const struct path *path, struct check_record *record)
 {
@@ -155,7 +158,8 @@ static bool continue_check(const struct routine *routine, struct backup_dir *dir
     return true;
 }
 
-/* A failed check counts until one succeeds, but is not repeated in every run: it may take long. */
+/* After a failed check, each run reports the failure until a check succeeds. The check itself is
+ * not repeated in every run, because it may take long. */
 static bool verify_if_due(const struct routine *routine, struct backup_dir *dir)
 {
     const uint64_t now_ms = unix_now_ms();
@@ -200,7 +204,8 @@ static void take_and_thin(struct routine *routine)
     const bool thins = is_given(tool->arguments.keep);
 
     routine->outcome = backup_take(tool, thins);
-    /* After other failures a thinning would only discard the progress of the unfinished backup. */
+    /* Only a full disk is worth a thinning. After other failures, that would only discard the
+     * progress of the unfinished backup. */
     if (routine->outcome == BACKUP_DISK_FULL) {
         (void)run_step(routine, BACKUP_THIN, thin);
         routine->outcome = discard_replies(tool->shoal) ? backup_take(tool, false) : BACKUP_FAILED;
@@ -210,9 +215,9 @@ static void take_and_thin(struct routine *routine)
     routine->taken_us = shoal_now_us();
 }
 
-/* A schedule starts no run while this one lasts, so this one takes the backups that fall due. To
- * end the copy instead would not do: a file that needs longer than the interval would never arrive.
- */
+/* Takes the backups that fall due during a long copy, because a schedule starts no other run while
+ * this one lasts. Ending the copy instead would not work, since a file that needs longer than the
+ * interval would never arrive. */
 static void repeat_if_due(void *context)
 {
     struct routine *routine = context;

@@ -10,7 +10,8 @@ struct size {
     uint32_t series;
 };
 
-/* Within one directory the mark is believed, because --force may have accepted the loss. */
+/* Whether a backup is far smaller than one from another directory or cluster. Within one directory
+ * only the mark GENERATION_SHRUNK counts, because --force may have accepted the loss. */
 static bool has_shrunk_unnoticed(const struct size *before, const struct size *size,
                                  uint64_t damaged)
 {
@@ -19,15 +20,16 @@ static bool has_shrunk_unnoticed(const struct size *before, const struct size *s
     return is_stranger && backup_has_shrunk(before->keys, size->keys + damaged);
 }
 
-/* The baseline is the last backup of the same buckets that has not shrunk. The first backup of
- * everything has none of those, but must not be far smaller than one of some buckets either. */
+/* A backup is compared with the last backup of the same buckets that has not shrunk. The first
+ * backup of all buckets has no such predecessor, so it is compared with the last good backup of any
+ * buckets. */
 struct size_verdict *sizes_of_backups(struct backup_dir *dir)
 {
     struct size_verdict *verdicts = mem_alloc((dir->count + 1) * sizeof(*verdicts));
     CLEANUP(mem_freep) struct size *sizes = mem_alloc((dir->count + 1) * sizeof(*sizes));
     CLEANUP(mem_freep) struct backup_info *info = mem_alloc(sizeof(*info));
-    CLEANUP(map_fini) struct map baselines = {0}; /* by scope_key */
-    size_t last = 0;                              /* the baseline of any buckets */
+    CLEANUP(map_fini) struct map baselines = {0}; /* maps each scope_key to its baseline */
+    size_t last = 0; /* the latest baseline, whichever buckets it covers */
 
     for (size_t i = 0; i < dir->count; i++) {
         size_t baseline;

@@ -9,8 +9,10 @@
 
 struct size_verdict {
     bool shrunk;
-    size_t baseline; /* 1 + the index of the earlier backup that it is compared with; 0: none */
+    /* The index of the earlier backup that this one is compared with, plus 1. It is 0 if there is
+     * none. */
+    size_t baseline;
 };
 
-/* One verdict for each backup. The caller frees them. */
+/* Returns an array with a verdict for each backup. The caller frees it. */
 struct size_verdict *sizes_of_backups(struct backup_dir *dir);

@@ -20,9 +20,9 @@ struct thinning {
     struct backup_dir *dir;
     struct progress *progress;
     struct manifest manifest;
-    struct map users;     /* by layer_key: how many backups name the layer */
-    struct map merged;    /* by span_key: 1 + the index in `merges`, or NOT_WORTH */
-    struct buffer merges; /* struct layer */
+    struct map users;     /* maps each layer_key to the number of backups that use it */
+    struct map merged;    /* Maps each span_key to its index in `merges` plus 1, or to NOT_WORTH. */
+    struct buffer merges; /* the merged layers, as an array of struct layer */
 };
 
 /* --- choosing --- */
@@ -30,7 +30,7 @@ struct thinning {
 struct choice {
     struct backup_dir *dir;
     struct manifest manifest, heir;
-    struct map intact; /* by layer_key: the layer was read */
+    struct map intact; /* the layer_key of each layer that was read and found intact */
     struct map found;  /* for manifest_has_files */
     const struct keep_rules *rules;
     struct size_verdict *sizes;
@@ -55,8 +55,9 @@ static bool has_layer(const struct part *part, const struct layer *layer)
     return false;
 }
 
-/* Reads the layers that the backup at `index` has and choice->manifest lacks. If these are intact,
- * any damage of that backup is also in this one, so the last intact backup is never removed. */
+/* Whether the backup at `index` can replace choice->manifest. It reads the layers that only the
+ * replacement has. If these are intact, any damage in the replacement is also in the backup to be
+ * removed, so the last intact backup is never removed. */
 static bool can_replace(struct choice *choice, size_t index)
 {
     if (!dir_load(choice->dir, index, &choice->heir))
@@ -76,8 +77,8 @@ static bool can_replace(struct choice *choice, size_t index)
     return true;
 }
 
-/* Whether a backup that stays can replace this one. It first tries the next one that stays, which
- * needs the fewest layers read, and then the newest. */
+/* Whether a backup that stays can replace choice->manifest. It first tries the next newer one that
+ * stays, for which the fewest layers must be read, and then the newest. */
 static bool has_heir(struct choice *choice, struct line *line)
 {
     if (can_replace(choice, line->next_kept))
@@ -113,7 +114,8 @@ static bool decide(struct choice *choice, struct scope_lines *lines, size_t inde
     if (line->state.seen == 0)
         line->newest = line->next_kept = index;
     *ret_kept = keep_decide(choice->rules, &line->state, info->ended_ms, info->damaged == 0);
-    if (!counts && trial.seen > 0) { /* it stays only as long as a good one in its place would */
+    /* A suspect backup stays only as long as a good one in its place would. */
+    if (!counts && trial.seen > 0) {
         *ret_kept &= keep_decide(choice->rules, &trial, date_ms, false);
         return *ret_kept || may_remove(choice, &lines->good, date_ms);
     }
@@ -137,8 +139,9 @@ static bool choose(struct choice *choice, uint64_t now_ms, bool *ret_kept)
 
         ret_kept[i] = true;
         if (!dir_load(dir, i, &choice->manifest)) {
+            /* A damaged manifest does not stop the thinning if there is a newer backup. */
             if (dir->error_is_content && scopes.count > 0)
-                continue; /* a newer backup takes its place */
+                continue;
             return false;
         }
         scope =
@@ -275,7 +278,8 @@ static bool merge_all(struct thinning *thinning)
     return true;
 }
 
-/* False: no span of the part was merged. */
+/* Replaces the part's spans with their merged layers. Returns false if no span of the part was
+ * merged. */
 static bool use_merges(struct thinning *thinning, unsigned number)
 {
     const struct layer *merges = (const struct layer *)(void *)thinning->merges.data;

@@ -9,9 +9,9 @@
 #include "deploy/tool/backup/keep.h"
 #include "deploy/tool/cli/progress.h"
 
-/* Fills `ret_kept`, which has an element for each backup. It fails if the newest backup lacks a
- * file, or if a backup that would go might be the last intact one. */
+/* Decides which backups stay, and sets an element of `ret_kept` for each backup. It fails if the
+ * newest backup lacks a file, or if a backup that would be removed might be the last intact one. */
 MUST_CHECK bool thin_choose(struct backup_dir *dir, const struct keep_rules *rules, uint64_t now_ms,
                             bool *ret_kept);
-/* The directory was opened with BACKUP_THIN. */
+/* Removes the backups that are not `kept`. The directory must have been opened with BACKUP_THIN. */
 MUST_CHECK bool thin_out(struct backup_dir *dir, const bool *kept, struct progress *progress);

@@ -16,7 +16,7 @@ bool upkeep_parse_keep(const char *text, struct keep_rules *ret_rules)
     return false;
 }
 
-/* A wrong or missing key shows in any manifest, and need not be said for each. */
+/* A wrong or missing encryption key shows in any manifest, so this tries only the newest. */
 bool upkeep_check_directory(struct backup_dir *dir)
 {
     CLEANUP(mem_freep) struct manifest *manifest = mem_alloc(sizeof(*manifest));

@@ -8,12 +8,12 @@
 #include "deploy/tool/backup/keep.h"
 #include "deploy/tool/cli/tool.h"
 
-/* False: the cause was printed. */
+/* Parses the value of --keep. On failure, it prints the cause and returns false. */
 MUST_CHECK bool upkeep_parse_keep(const char *text, struct keep_rules *ret_rules);
-/* Fails if the directory has no backup, or if its key is wrong or missing. */
+/* Fails if the directory has no backup, or if the encryption key is wrong or missing. */
 MUST_CHECK bool upkeep_check_directory(struct backup_dir *dir);
-/* Does what verify_all does, and prints the problems. The array must be empty. */
+/* Calls verify_all, and prints the problems that it finds. `problems` must be an empty array. */
 MUST_CHECK bool upkeep_verify(struct backup_dir *dir, unsigned part, bool quiet, json_t *problems);
-/* Sets `kept`, which has an element for each backup. */
+/* Decides which backups the rules keep, and sets an element of `kept` for each backup. */
 MUST_CHECK bool upkeep_choose(struct backup_dir *dir, const struct keep_rules *rules, bool *kept);
 MUST_CHECK bool upkeep_remove(struct backup_dir *dir, bool quiet, const bool *kept);

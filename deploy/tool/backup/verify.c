@@ -17,7 +17,8 @@ struct check {
     json_t *problems;
     unsigned first_part, end_part;
     struct manifest manifest;
-    struct map verdicts;   /* by layer_key: UNREAD, GOOD, or 1 + the index of its problem */
+    /* Maps each layer_key to UNREAD, to GOOD, or to the index of its problem plus 1. */
+    struct map verdicts;
     uint64_t weight, keys; /* how much has been read so far */
     struct buffer entries;
 };
@@ -175,7 +176,7 @@ static uint64_t note_layers(struct check *check, const struct part *part)
     return weight;
 }
 
-/* For the progress bar. */
+/* Returns the weight of all layers to be checked, for the progress bar. */
 static uint64_t total_weight(struct check *check)
 {
     uint64_t weight = 0;

@@ -23,10 +23,10 @@ enum { COMPLAINT_SIZE = 1024 };
 /* A command may read this many arguments without checking that they were given. */
 enum { OPTIONAL_MAX = 4 };
 
-/* The command that has been read so far, whose help a complaint points to. */
+/* The command that has been parsed so far. Error messages point to its help. */
 static enum command complaints_about;
 
-/* Returns false. */
+/* Prints a mistake in the command line, and returns false. */
 __attribute__((format(printf, 1, 2))) static bool complain(const char *format, ...)
 {
     const char *command = help_commands[complaints_about].name;
@@ -226,7 +226,7 @@ static const char *flag_name(const char *word)
         return "help";
     if (strcmp(word, "-V") == 0)
         return "version";
-    /* -n, -r and -w are so usual in writing that one dash will do for any flag. */
+    /* People often write -n, -r and -w, so every flag is accepted with a single dash. */
     return word + (word[1] == '-' ? 2 : 1);
 }
 
@@ -236,7 +236,8 @@ struct seen {
     flag_set once, again;
 };
 
-/* Parses the flag at argv[*at], and its value; moves *at to what it used last. */
+/* Parses the flag at argv[*at] and its value. Afterwards `*at` is the index of the last word that
+ * it has used. */
 static bool parse_flag(struct arguments *arguments, int argc, char *const *argv, int *at,
                        struct seen *seen)
 {
@@ -284,7 +285,7 @@ static bool parse_word(struct arguments *arguments, const char *word)
         return true;
     }
     if (arguments->command == COMMAND_NONE) {
-        if (strcmp(word, "delete") == 0) /* as the protocol says */
+        if (strcmp(word, "delete") == 0) /* "delete" is the protocol's name for this command. */
             word = "del";
         for (unsigned i = 1; i < help_command_count; i++) {
             if (strcmp(help_commands[i].name, word) == 0)
@@ -316,8 +317,9 @@ bool arguments_have_one_value(const struct arguments *arguments, unsigned at)
     return (arguments->positional_count > at) + !!arguments->value + !!arguments->file == 1;
 }
 
-/* Refuses some repeated flags. For other flags the last value counts, but for these that would
- * remove backups, leave keys unrestored, or let the rows of a file replace each other. */
+/* Refuses certain flags if they are given twice. Usually the last value counts, but for these flags
+ * that would remove backups, leave keys unrestored, or let the rows of a file replace each
+ * other. */
 static bool check_repeated(enum command command, const struct flag *flag)
 {
     if (strcmp(flag->name, "keep") == 0)
@@ -397,9 +399,9 @@ static bool add_nodes(struct arguments *arguments, const char *text)
     return true;
 }
 
-/* A variable that asks for TLS also holds for the nodes of --node, so that no token goes out in
- * plain text by mistake. SHOAL_TLS is the node's setting: a health check in its container follows
- * it. */
+/* An environment variable that asks for TLS also applies to the nodes of --node, so that no token
+ * is sent in plain text by mistake. SHOAL_TLS is really a setting of the node. The tool obeys it so
+ * that a health check works in the node's container. */
 static void choose_tls(struct arguments *arguments, const char *nodes)
 {
     struct shoal_tls *tls = &arguments->tls_settings;
@@ -436,8 +438,8 @@ static bool choose_zone(struct arguments *arguments)
            complain("the name of a zone has at most %d bytes", CLIENT_ZONE_SIZE - 1);
 }
 
-/* Backups and exports choose their own quorums, which a variable that was set for an application
- * must not weaken. */
+/* Applies SHOAL_CLIENT_CONSISTENCY. The commands for backups and exports ignore it, because a
+ * variable that was set for an application must not weaken their quorums. */
 static bool choose_level(struct arguments *arguments)
 {
     const enum command command = arguments->command;
@@ -475,7 +477,8 @@ static bool looks_like_flag(const struct arguments *arguments, const char *word)
     return !(help_commands[arguments->command].traits & SIGNED) || word[1] < '0' || word[1] > '9';
 }
 
-/* With an unset variable as its key, `lock` takes the program's first word for the key. */
+/* If a script passes an unset variable as the key, `lock` takes the first word after "--" for the
+ * key. */
 static void warn_of_missing_key(const struct arguments *arguments, const char *after_dashes)
 {
     if (arguments->command == COMMAND_LOCK && arguments->positional_count == 1 && after_dashes &&

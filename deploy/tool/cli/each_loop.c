@@ -58,7 +58,8 @@ static void ask_member(struct loop_poll *poll, const json_t *member)
     }
 }
 
-/* A throwaway cluster in a container names no addresses, and serves all clients at one node. */
+/* Whether the layout has any addresses. A throwaway cluster in a container has none, and serves all
+ * clients at one node. */
 static bool names_addresses(const json_t *layout)
 {
     JSON_EACH (member, json_object_get(layout, "members")) {

@@ -330,7 +330,7 @@ static void print_flag(const struct flag *flag, const char *command)
     printf("  %-24s %s\n", text, meaning_of(flag, command));
 }
 
-/* `names` has spaces between them. The flags are printed in the order of their table. */
+/* Prints the flags in `names`, which are separated by spaces, in the order of help_flags. */
 static void print_flags(const char *names)
 {
     for (unsigned i = 0; i < help_flag_count; i++) {
@@ -358,7 +358,8 @@ static bool is_common(const struct flag *flag, const char *command)
     return !has_word(less_common_flags, flag->name);
 }
 
-/* In both lists, the command's own flags come before the general ones. */
+/* Prints either the common or the less common flags. The command's own flags come before the
+ * general ones. */
 static void print_command_flags(const struct command_text *text, bool common)
 {
     const char *title = common ? "\nFlags:\n" : "\nLess common flags:\n";
@@ -379,7 +380,8 @@ static void print_command(const struct command_text *text)
 {
     printf("usage: shoal %s %s%s[flags]\n", text->name, text->arguments,
            *text->arguments ? " " : "");
-    printf("%c%s.\n\n", (toupper)(text->help[0]), text->help + 1); /* the function, not the macro */
+    /* The parentheses call the function toupper instead of the macro. */
+    printf("%c%s.\n\n", (toupper)(text->help[0]), text->help + 1);
     printf("Example:\n  shoal %s\n", text->example);
     print_command_flags(text, true);
     print_command_flags(text, false);

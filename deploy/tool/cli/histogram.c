@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "deploy/tool/cli/histogram.h"
 
-/* Below 2^SUB each value has its bucket; above, each power of two has 2^SUB of them. */
+/* With N = 2^HISTOGRAM_SUB_BITS, each value below N has its own bucket. Above that, each power of
+ * two is divided into N buckets. */
 static unsigned bucket_of(uint64_t us)
 {
     const uint64_t top = (UINT64_C(1) << 40) - 1;

@@ -10,7 +10,7 @@ enum {
     HISTOGRAM_BUCKETS = (40 - HISTOGRAM_SUB_BITS + 1) << HISTOGRAM_SUB_BITS
 };
 
-/* All zeroes is empty. */
+/* A zeroed histogram is empty. */
 struct histogram {
     uint64_t count, max_us;
     uint64_t buckets[HISTOGRAM_BUCKETS];

@@ -47,7 +47,7 @@ json_t *json_of_reply(const struct shoal_reply *reply)
     }
     if (reply->failed)
         (void)json_object_set_new(json, "error", json_of_error(reply));
-    /* A status has `node` of its own: the name. */
+    /* A status already has a member `node`, with the node's name, which must stay. */
     if (!json_object_get(json, "node"))
         (void)json_object_set_new(json, "node", json_text(bytes_of_string(reply->node)));
     (void)json_object_set_new(json, "attempts", json_integer(reply->attempts));

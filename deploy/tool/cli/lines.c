@@ -150,7 +150,8 @@ static size_t size_max(const struct lines *lines)
     return lines->long_lines ? LONG_LINE_SIZE_MAX : LINE_SIZE_MAX;
 }
 
-/* Reads on until `end` occurs. False: the file ends before that, or the line is too long. */
+/* Reads on until the character `end` occurs. Returns false if the file ends before that, or if the
+ * line is too long. */
 static bool find_end(struct lines *lines, char end, size_t *ret_size)
 {
     for (*ret_size = 0; *ret_size <= size_max(lines);) {
@@ -183,7 +184,8 @@ bool lines_next(struct lines *lines, struct bytes *ret_line)
     lines->at += size + found;
     lines->consumed += (size + found) * (lines->encoding == LINES_BYTES ? 1 : 2);
     lines->number++;
-    line_drop_marks(ret_line); /* on every line: `cat` leaves one where each file began */
+    /* Any line may have a byte order mark, because `cat` leaves one where each file began. */
+    line_drop_marks(ret_line);
     while (ret_line->size > 0 && ret_line->data[ret_line->size - 1] == '\r')
         ret_line->size--;
     return true;

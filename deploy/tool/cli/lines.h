@@ -13,25 +13,28 @@ enum { LINE_SIZE_MAX = 9 << 20, LONG_LINE_SIZE_MAX = 100 << 20 };
 
 enum lines_encoding { LINES_UNREAD, LINES_BYTES, LINES_UTF16_LE, LINES_UTF16_BE };
 
-/* To begin, set `file` and `long_lines`, and zero the rest. */
+/* The caller sets `file` and `long_lines`, and zeroes the rest. */
 struct lines {
     FILE *file;
-    bool long_lines; /* up to LONG_LINE_SIZE_MAX */
+    bool long_lines; /* Allows lines of up to LONG_LINE_SIZE_MAX bytes instead of LINE_SIZE_MAX. */
     enum lines_encoding encoding;
-    struct buffer raw;  /* read, and not yet converted */
-    struct buffer text; /* converted */
+    struct buffer raw;  /* bytes that were read, but not yet converted */
+    struct buffer text; /* the converted text */
     size_t at;          /* where the next line starts in `text` */
-    uint64_t number;    /* of the last line returned, from 1 */
-    uint64_t consumed;  /* bytes of the file up to that line's end; an estimate for UTF-16 */
+    uint64_t number;    /* the number of the last line returned, counting from 1 */
+    /* The bytes of the file up to the end of that line. For UTF-16 this is an estimate. */
+    uint64_t consumed;
     char line_end;
     bool ended;
     const char *error; /* why reading stopped early */
 };
 
-/* The next line, without its end; a view until the next call. False: the file ended, or `error`. */
+/* Reads the next line, without its line end. The line is valid until the next call. Returns false
+ * at the end of the file, or after a failure, which sets `lines->error`. */
 MUST_CHECK bool lines_next(struct lines *lines, struct bytes *ret_line);
 
-/* The text from the next line on: at least `size` bytes, if there are so many. A view, likewise. */
+/* Returns the text from the next line on, without consuming it. It has at least `size` bytes unless
+ * the file ends first, and is valid until the next call. */
 struct bytes lines_peek(struct lines *lines, size_t size);
 
 /* Skips `size` bytes of the text that lines_peek has returned, and counts their line ends. */
@@ -47,6 +50,8 @@ void lines_fini(struct lines *lines); /* leaves the file open */
 
 /* Removes the blanks at both ends, including the invisible ones that copying from a page adds. */
 struct bytes line_trim(struct bytes line);
-void line_drop_marks(struct bytes *line); /* leading byte order marks, which lines_peek keeps */
-/* Markdown's code fence. Text that was copied from a page or a chat may stand between two. */
+/* Removes leading byte order marks, which lines_peek leaves in the text. */
+void line_drop_marks(struct bytes *line);
+/* Whether the line is a Markdown code fence. Text that was copied from a web page or a chat may be
+ * enclosed in such lines. */
 bool line_is_fence(struct bytes line);

@@ -157,7 +157,7 @@ FILE *tool_open_input(const char *name)
     return file;
 }
 
-/* `ret_error` gets a sentence, or may be NULL. */
+/* `ret_error` gets the reason if TLS cannot be set up. It may be NULL. */
 static int open_handle(const struct tool *tool, const struct shoal_config *config, char *ret_error,
                        struct shoal **ret_shoal)
 {
@@ -216,7 +216,8 @@ static enum exit_code read_token(struct tool *tool, struct buffer *text)
     const char *path = tool->arguments.token_file;
     char error[SECRET_FILE_ERROR_SIZE];
 
-    if (tool->arguments.command == COMMAND_GATEWAY) /* it must have no rights of its own */
+    /* The gateway must have no rights of its own. */
+    if (tool->arguments.command == COMMAND_GATEWAY)
         return TOOL_OK;
     if (!path)
         path = getenv("SHOAL_TOKEN_FILE");
@@ -226,19 +227,22 @@ static enum exit_code read_token(struct tool *tool, struct buffer *text)
         return tool_complain("%s", error);
     keep_first_line(text);
     tool->token = (const char *)text->data;
-    /* Another file may be named by mistake. Its content, like the cluster key, must not be sent. */
+    /* The user may have named another file by mistake, such as that of the cluster key. So send
+     * only what looks like a token. */
     if (strchr(tool->token, '.') && !strpbrk(tool->token, " \t"))
         return TOOL_OK;
     return tool_complain(
         "%s holds no token, as 'shoald --make-token NAME --token-file FILE' writes it", path);
 }
 
-/* The variables are for commands that route. The others ask the named nodes, in any region. */
+/* The environment variables apply only to commands that route. The other commands ask the named
+ * nodes, in whatever region those are. */
 static int set_region(const struct arguments *arguments, bool routes, struct shoal *shoal)
 {
     const char *region = arguments->region, *failover = arguments->failover;
 
-    if (arguments->command == COMMAND_REPLICAS) /* Any member can tell or change any region's. */
+    /* Any member can show or change the number of replicas of any region. */
+    if (arguments->command == COMMAND_REPLICAS)
         return 0;
     if (!routes)
         return shoal_set_region(shoal, region, NULL);

@@ -8,9 +8,9 @@
 
 enum { REQUEST_STATS_CODES_MAX = 24 };
 
-/* All zeroes is empty. */
+/* Zeroed statistics are empty. */
 struct request_stats {
-    struct histogram latencies; /* of all, answered or failed */
+    struct histogram latencies; /* includes the requests that failed */
     uint64_t failed;
     unsigned code_count;
     struct {

@@ -7,8 +7,8 @@
 
 enum { TELL_US = 10 * 1000 * 1000 };
 
-/* A long job can write faster than the nodes compress or compact, and then they make room by
- * themselves. */
+/* A full disk is worth waiting for too. A long job can write faster than the nodes compress or
+ * compact, and then they make room by themselves. */
 bool retry_is_worth_waiting(const struct shoal_reply *reply)
 {
     if (strcmp(shoal_reason_of(reply), REPLY_UNCONFIRMED) == 0)
@@ -21,7 +21,8 @@ bool retry_repeats(struct patience *patience, const struct tool *tool,
 {
     uint64_t now_us;
 
-    patience->reached |= reply->attempts > 0; /* a wrong address fails at once */
+    /* Until a node has been reached, nothing is repeated, so that a wrong address fails at once. */
+    patience->reached |= reply->attempts > 0;
     if (!reply->failed) {
         *failing_us = 0;
         return false;

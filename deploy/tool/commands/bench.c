@@ -34,22 +34,22 @@ enum bench_mode {
     MODE_REGISTER_ADD,
 };
 
-/* What a key's last answer carried. */
+/* The context from a key's last answer. */
 struct context {
-    uint8_t size; /* 0: not known */
+    uint8_t size; /* 0 if the context is not known */
     uint8_t data[CONTEXT_SIZE_MAX];
 };
 
 struct bench {
     struct tool *tool;
-    const struct arguments *arguments; /* of this run */
+    const struct arguments *arguments; /* the flags of the current run */
     enum bench_mode mode;
     struct prng prng;
-    struct context *contexts; /* by key */
+    struct context *contexts; /* indexed by the key's number */
     uint64_t context_count;
-    uint64_t *versions; /* of registers, by key: the highest seen in this process */
+    uint64_t *versions; /* The highest version that this process has seen of each register. */
     uint64_t version_count;
-    uint64_t inserted; /* keys, by MODE_INSERT */
+    uint64_t inserted; /* how many keys MODE_INSERT has inserted */
     uint8_t *value;
     unsigned slots;
     uint64_t sent, not_found, siblings, conflicts;
@@ -120,7 +120,7 @@ static void make_update(const struct bench *bench, struct shoal_request *request
     request->options.set |= SHOAL_OPTION_CONTEXT;
 }
 
-/* When the next request is to be sent; 0 in a closed loop. */
+/* Returns when the next request is due, or 0 in a closed loop. */
 static uint64_t due_us(const struct bench *bench)
 {
     const uint64_t rate = bench->arguments->rate;
@@ -128,7 +128,8 @@ static uint64_t due_us(const struct bench *bench)
     return rate ? bench->begun_us + bench->sent * 1000000 / rate : 0;
 }
 
-/* Holds the key's number in its low half, and in the high half how late the request is. */
+/* Returns a request's tag. Its low half is the key's number, and its high half says by how many
+ * microseconds the request is late. */
 static uint64_t tag_of(const struct bench *bench, uint64_t key)
 {
     const uint64_t late_us = bench->arguments->rate ? shoal_now_us() - due_us(bench) : 0;
@@ -195,7 +196,8 @@ static void take_register_reply(struct bench *bench, const struct shoal_reply *r
     if (reply->method == SHOAL_REGISTER_PUT && (conflict || !reply->failed)) {
         uint64_t *version = &bench->versions[(uint32_t)reply->tag];
 
-        *version = found.version ? MAX(*version, found.version) : 0; /* 0: it has expired */
+        /* A version of 0 means that the register has expired. */
+        *version = found.version ? MAX(*version, found.version) : 0;
     }
 }
 
@@ -254,7 +256,8 @@ static void take_replies(struct bench *bench)
     }
 }
 
-/* A batch begins only if all of it has slots. */
+/* Whether another request may be sent. A batch begins only if there are slots for all its
+ * requests. */
 static bool has_slot(const struct bench *bench)
 {
     const uint64_t batch = MAX(bench->arguments->batch, UINT64_C(1));
@@ -285,7 +288,7 @@ static int run(struct bench *bench)
         while (r == 0 && has_slot(bench) && (!paced || due_us(bench) <= shoal_now_us())) {
             r = submit(bench);
             if (bench->arguments->batch && bench->sent % bench->arguments->batch == 0)
-                break; /* the step sends it */
+                break; /* The batch is full, and shoal_step sends it. */
         }
         early = r == 0 && has_slot(bench);
         if (r == SHOAL_E_FULL && shoal_under_way(shoal) > 0)
@@ -442,7 +445,7 @@ static enum exit_code run_once(struct bench *bench, const struct arguments *argu
     return bench->gets.failed + bench->puts.failed ? TOOL_ERROR : TOOL_OK;
 }
 
-/* One run, described by a line of flags. */
+/* Does one run, with the flags in `line`. */
 static enum exit_code run_line(struct bench *bench, char *line)
 {
     CLEANUP(arguments_fini) struct arguments arguments;

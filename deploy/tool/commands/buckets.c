@@ -9,7 +9,7 @@ enum { TIMEOUT_MS = 30000 };
 static const char *const sizes[] = {"keys", "registers", "bytes"};
 
 struct sums {
-    json_t *rows; /* by the bucket's name in base64 */
+    json_t *rows; /* maps each bucket's name, in base64, to its sums */
     json_int_t partitions, window_ms, omitted;
 };
 

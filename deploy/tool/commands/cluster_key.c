@@ -8,7 +8,7 @@
 #include "proto/crypto/key_ring.h"
 
 enum {
-    /* How often the members are polled, because gossip takes a moment to reach them all. */
+    /* How many times the members are polled, because gossip takes a moment to reach them all. */
     PATIENCE = 10,
     PATIENCE_REPORT = 5,
     NAMES_SIZE = 1024, /* for the names of members in a message */
@@ -91,7 +91,8 @@ static enum exit_code add(struct key_work *work)
     return code;
 }
 
-/* The key that the command line names. */
+/* Sets `work->id` to the key that the command line names. If there is no such key, it lists the
+ * file's keys. */
 static enum exit_code name_key(struct key_work *work)
 {
     const struct arguments *arguments = &work->tool->arguments;
@@ -124,7 +125,8 @@ static json_t *ask_members(struct tool *tool)
     return status ? json_sorted(json_object_get(status, "members"), "name") : NULL;
 }
 
-/* A member uses the first of its keys. */
+/* Whether the member has the key, or with `used`, encrypts with it. A member encrypts with the
+ * first of its keys. */
 static bool has_key(const json_t *member, uint32_t id, bool used)
 {
     JSON_EACH (key, json_object_get(member, "keys")) {

@@ -13,7 +13,8 @@ enum { POLL_MS = 50 };
 
 static const struct step {
     const char *name, *text;
-    const char *unit; /* of what is left; NULL: that number says nothing to a user */
+    /* The unit of the work that is left, or NULL if that number would mean nothing to a user. */
+    const char *unit;
 } steps[] = {
     {"check", "checking the members", NULL},
     {"hints", "delivering hints", "hints"},
@@ -88,8 +89,9 @@ static enum exit_code ask(struct run *run, bool begins)
     return TOOL_OK;
 }
 
-/* Any of the given nodes may have got the command, and the others may remember earlier runs. So a
- * node that does not answer is an error: an earlier success must not stand in for its run. */
+/* Finds the latest run among the given nodes. Any of them may have led it, and the others may
+ * remember earlier runs. So a node that does not answer is an error, or else an earlier success
+ * could be reported in place of that node's run. */
 static enum exit_code find_latest(struct run *run)
 {
     const struct arguments *arguments = &run->tool->arguments;
@@ -139,7 +141,8 @@ static void show_progress(struct run *run)
                       now_us);
 }
 
-/* Even without --wait, the check of the members is awaited: most failures show there. */
+/* Even without --wait, this waits for the first step, which checks the members, because most
+ * failures show there. */
 static enum exit_code follow(struct run *run, bool waits)
 {
     const uint64_t seconds = run->tool->arguments.seconds;
@@ -152,7 +155,8 @@ static enum exit_code follow(struct run *run, bool waits)
 
         if (waits)
             show_progress(run);
-        r = shoal_step(run->tool->shoal, POLL_MS); /* nothing is under way: only waits */
+        /* No request is under way, so this only sleeps. */
+        r = shoal_step(run->tool->shoal, POLL_MS);
         code = r ? tool_refused(r) : ask(run, false);
     }
     if (run->progress.terminal)
@@ -175,7 +179,7 @@ static void print_running(const struct run *run, const char *took)
            run->node);
 }
 
-/* NULL: no member has this flag. */
+/* Returns the first member that has this flag, or NULL. */
 static const json_t *member_with(const json_t *report, const char *flag)
 {
     JSON_EACH (member, json_object_get(report, "members")) {
@@ -185,8 +189,9 @@ static const json_t *member_with(const json_t *report, const char *flag)
     return NULL;
 }
 
-/* A node of 0.6 keeps the values that have lost by their timestamps. As the leader, it does not
- * know of them at all. */
+/* Returns a node that runs release 0.6, or NULL. Such a node keeps the values that have lost to a
+ * write with a later timestamp. If it leads the run, the report lacks the field `keeps_losers`
+ * altogether. */
 static const char *name_of_old_node(const struct run *run)
 {
     const json_t *first = json_array_get(json_object_get(run->report, "members"), 0);

@@ -132,7 +132,8 @@ static void print_get(const struct tool *tool, const struct shoal_reply *reply)
                       "shoal put --context ",
                       reply->value_count);
         print_context(reply->context);
-        (void)fputs(" -- ", stderr); /* what follows may begin with a dash */
+        /* The bucket or the key may begin with a dash. */
+        (void)fputs(" -- ", stderr);
         print_word(stderr, arguments->positional[0]);
         (void)fputc(' ', stderr);
         print_word(stderr, arguments->positional[1]);
@@ -229,7 +230,7 @@ static enum exit_code write_key(struct tool *tool, struct shoal_request request)
     return TOOL_OK;
 }
 
-/* The whole of a file, or of standard input. */
+/* Reads the whole of a file, or of standard input. */
 static bool read_value(const char *name, struct buffer *value)
 {
     FILE *file = tool_open_input(name);
@@ -257,7 +258,8 @@ bool tool_read_value(const struct tool *tool, const char *word, struct buffer *v
     if (tool->arguments.value) {
         word = tool->arguments.value;
     } else if (strcmp(word, "-") == 0) {
-        if (ftell(stdin) > 0) /* as in a loop of `while read` */
+        /* Part of the input was read already, as happens inside a shell's `while read` loop. */
+        if (ftell(stdin) > 0)
             tool_complain("warning: '-' takes the rest of standard input, which was read in part "
                           "before; --value - stores a dash, and --file - avoids this warning");
         return read_value(word, value);

@@ -60,13 +60,13 @@ static enum exit_code list_grouped(struct tool *tool)
 /* --- the fullest groups --- */
 
 struct fullest {
-    json_t *bucket; /* its name in base64 */
-    json_t *rows;   /* the fullest first */
+    json_t *bucket; /* the bucket's name in base64 */
+    json_t *rows;   /* the groups, the fullest first */
     unsigned answers, old_answers;
 };
 
-/* All owners report the same group, and the fullest report is kept. If the token may not see the
- * names, only identical reports count as one group. */
+/* Each owner reports the same group, and only the report with the highest percentage is kept. If
+ * the token may not see the groups' names, only identical reports count as one group. */
 static void add_group(json_t *rows, json_t *group)
 {
     json_t *name = json_object_get(group, "group");

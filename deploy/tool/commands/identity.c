@@ -23,7 +23,8 @@ static const json_t *member_named(const json_t *members, const char *name)
     return NULL;
 }
 
-/* A member that has not been heard from has no version. */
+/* Whether the member runs a release before 0.5, which refuses an adopted identity. A member that
+ * has not been heard from has no version, and does not count. */
 static bool predates_adoption(const json_t *member)
 {
     const char *version = json_get_string(member, "version");

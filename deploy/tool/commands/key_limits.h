@@ -10,20 +10,22 @@
 
 enum key_limit { LIMIT_VALUE_BYTES, LIMIT_OBJECT_BYTES, LIMIT_SIBLINGS, LIMIT_COUNT };
 
-/* The limits, or what one key has of each. */
+/* Holds either a cluster's limits, or how much of each limit one key uses. */
 struct key_limits {
     uint64_t of[LIMIT_COUNT];
 };
 
 enum { KEY_LIMITS_TEXT_SIZE = 160 };
 
-/* Reads the map `limits` of a hello or of an export. What is missing has its default. */
+/* Reads the map `limits` from a node's hello or an export's header. A limit that is missing gets
+ * its default. */
 struct key_limits key_limits_of_json(const json_t *map);
-json_t *key_limits_json(const struct key_limits *limits); /* NULL: all are the defaults */
+/* Returns a map of the limits that differ from their defaults, or NULL if none does. */
+json_t *key_limits_json(const struct key_limits *limits);
 
 void key_limits_add_value(struct key_limits *used, size_t size);
-/* Returns the first limit that the key exceeds, or LIMIT_COUNT. With `source`, only those limits
- * count that are lower than the source's. */
+/* Returns the first limit that `used` exceeds, or LIMIT_COUNT if it exceeds none. If `source` is
+ * not NULL, only the limits that are lower than those in `source` are checked. */
 enum key_limit key_limits_passed(const struct key_limits *limits, const struct key_limits *used,
                                  const struct key_limits *source);
 const char *key_limits_explain(const struct key_limits *limits, const struct key_limits *used,

@@ -8,7 +8,7 @@
 
 enum { CAPACITY_MIN = 1024 };
 
-/* The slot of this hash, or the free one where it belongs. */
+/* Returns the slot that holds this hash, or the free slot where it belongs. */
 static uint64_t *slot_of(const struct key_set *set, uint64_t hash)
 {
     size_t at = hash & (set->capacity - 1);

@@ -23,17 +23,22 @@ struct listed {
 struct walk {
     struct tool *tool;
     enum shoal_method method;
-    const char *doing; /* for the progress bar; NULL: none */
-    void (*take)(struct walk *walk, const struct listed *listed); /* NULL: only count */
+    const char *doing; /* the label of the progress bar, or NULL for no bar */
+    /* Handles one key. If it is NULL, the keys are only counted. */
+    void (*take)(struct walk *walk, const struct listed *listed);
     struct patience patience;
-    struct key_limits limits;    /* export: for the header */
-    const struct groups *groups; /* likewise */
+    struct key_limits limits;    /* for the header of an export */
+    const struct groups *groups; /* for the header of an export */
     struct export_totals exported;
-    bool plain_follows; /* export: this is the walk through the registers */
+    /* An export is walking through the registers, and the plain keys come next. */
+    bool plain_follows;
     uint64_t count;
-    bool uncounted; /* a failed delete or write of the output may have taken effect */
-    bool denied;    /* the token does not allow it */
-    json_t *report; /* drop --json: takes the error in place of standard output */
+    /* `count` may be too low, because a failed delete or a failed write of the output may have
+     * taken effect. */
+    bool uncounted;
+    bool denied; /* the token does not allow the request */
+    /* For `drop --json`, the final report. An error is added to it instead of being printed. */
+    json_t *report;
 };
 
 static struct shoal_request page_request(const struct arguments *arguments,
@@ -53,15 +58,16 @@ static const char *kind_of_keys(const struct arguments *arguments, uint64_t coun
     return count == 1 ? "key" : "keys";
 }
 
-/* A node before 0.3 does not know the option, and later ones refuse it while such a node is a
- * member. */
+/* Whether a listing of registers was refused because of an old node. A node before 0.3 does not
+ * know the option, and later ones refuse it while such a node is a member. */
 static bool lacks_registers(const struct shoal_reply *reply)
 {
     return reply_has_reason(reply, REASON_LACKS_FEATURE) &&
            (strcmp(reply->code, "bad_request") == 0 || strcmp(reply->code, "refused") == 0);
 }
 
-/* On TOOL_OK the reply is a result. TOOL_NOT_FOUND: an export's cluster cannot have registers. */
+/* Fetches one page. Returns TOOL_NOT_FOUND if an export asks for registers, and the cluster is too
+ * old to have any. */
 static enum exit_code fetch(struct walk *walk, const struct shoal_request *request,
                             struct shoal_reply *ret_reply)
 {
@@ -128,8 +134,8 @@ static void write_header(const struct walk *walk, bool registers)
                         shoal_text(walk->tool->arguments.positional[0]));
 }
 
-/* An export begins with the registers, because its header must say whether there are any. False:
- * the walk is over. */
+/* Moves an export on from the registers to the plain keys. The registers come first, because the
+ * header must say whether there are any. Returns false if the walk is over. */
 static bool turn_to_plain_keys(struct walk *walk, struct progress *progress)
 {
     if (!walk->plain_follows)
@@ -266,7 +272,8 @@ enum exit_code tool_export(struct tool *tool)
                         .groups = &layout.groups,
                         .plain_follows = true};
 
-    tool->arguments.json = false; /* errors do not belong into the file */
+    /* Standard output is the export, so errors must not be printed there as JSON. */
+    tool->arguments.json = false;
     tool->arguments.options.set |= SHOAL_OPTION_RETURN_BODY | REGISTER_OPTIONS;
     tool->arguments.options.return_body = true;
     if (check_names(&tool->arguments) != TOOL_OK ||

@@ -12,7 +12,7 @@ struct holding {
     const char *bucket, *key;
     struct shoal_lock *lock;
     struct signals signals;
-    uint64_t grace_us; /* between SIGTERM and SIGKILL */
+    uint64_t grace_us; /* the time between SIGTERM and SIGKILL */
 };
 
 /* Lets the lock do its work, after waiting for something to happen. */
@@ -108,7 +108,8 @@ static enum exit_code conclude(const struct holding *holding, const struct guard
         print_cause(holding);
         tool_complain("the lock could not be released, and is left to expire");
     }
-    if (report->signal) /* so that a shell ends its loop or script */
+    /* End by the same signal as the command did, so that a shell ends its loop or script. */
+    if (report->signal)
         signals_end_with(report->signal);
     holding->tool->program_code = report->code;
     return TOOL_OK;

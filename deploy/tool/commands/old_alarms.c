@@ -16,7 +16,7 @@ static void print_cause(const json_t *map, const char *key, const char *problem)
         print_alarm(problem, json_get_string(map, key));
 }
 
-/* From 0.8 on, such a node calls itself unfit, and its advice names the cause. */
+/* Prints the problems that make a node unfit. From 0.8 on, the node's own advice names them. */
 static void print_ailments(const json_t *status)
 {
     if (json_get_bool(status, "alone"))

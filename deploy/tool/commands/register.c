@@ -22,7 +22,7 @@ static enum shoal_method method_of(const char *verb)
     return 0;
 }
 
-/* The first flag that was given and has no meaning for the method; NULL: none. */
+/* Returns the first given flag that has no meaning for the method, or NULL. */
 static const char *misplaced_flag(const struct arguments *arguments, enum shoal_method method)
 {
     const bool adds = method == SHOAL_REGISTER_ADD, creates = adds || method == SHOAL_REGISTER_PUT;

@@ -46,7 +46,7 @@ static json_t *call_reload(struct tool *tool, struct shoal *shoal, unsigned refu
     }
 }
 
-/* Returns the node's answer or a map with `error`, and with `node` in either case. */
+/* Returns the node's answer, or a map with `error`. In both cases, `node` holds the node's name. */
 static json_t *reload_node(struct tool *tool, const char *address, const char *name,
                            unsigned refused_tries)
 {
@@ -76,7 +76,7 @@ static json_t *reload_node(struct tool *tool, const char *address, const char *n
     return result;
 }
 
-/* The address under which the command line names a member of this name; NULL: it does not. */
+/* Returns the address from the command line at which the member `name` answers, or NULL. */
 static const char *named_address(const struct tool *tool, char names[][NODE_NAME_SIZE],
                                  const char *name)
 {

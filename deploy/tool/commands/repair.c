@@ -12,8 +12,8 @@ enum { POLL_MS = 100, PATIENCE_US = 1000 * 1000, REASON_SIZE = 200 };
 
 struct run {
     struct tool *tool;
-    json_t *members; /* as of the last status */
-    json_t *waiting; /* member's name: why it holds up the repair */
+    json_t *members; /* the members in the last status */
+    json_t *waiting; /* maps a member's name to why it holds up the repair */
     json_t *told;    /* the last `waiting` that was printed */
     json_int_t partitions, compared, fetched, damaged;
     bool done;
@@ -30,7 +30,7 @@ static long long number_of(const json_t *member, const char *key)
     return json_get_number(json_object_get(member, "repair"), key);
 }
 
-/* Why the member has no report; NULL: it has one. */
+/* Returns why the member has no report on its repair, or NULL if it has one. */
 static const char *why_silent(const json_t *member)
 {
     if (json_is_object(json_object_get(member, "repair")))
@@ -110,7 +110,7 @@ static const char *obstacle(const struct run *run, const json_t *member,
         return "has a full or failed disk";
     if (number_of(member, "failed"))
         return "cannot store what it fetches: check its disk and memory_max";
-    /* Until the member has answered the demand, its report may be ten seconds old. */
+    /* Until the member has answered the request for a repair, its report may be ten seconds old. */
     if (shoal_now_us() < run->progress.begun_us + PATIENCE_US || !has_report(run, other))
         return NULL;
     (void)snprintf(text, REASON_SIZE, "has no link to %s", other);
@@ -188,7 +188,8 @@ static enum exit_code wait_for_end(struct run *run)
         int r;
 
         show_progress(run);
-        r = shoal_step(run->tool->shoal, POLL_MS); /* nothing is under way: only waits */
+        /* No request is under way, so this only sleeps. */
+        r = shoal_step(run->tool->shoal, POLL_MS);
         code = r ? tool_refused(r) : look(run);
     }
     if (run->progress.terminal)
@@ -224,7 +225,8 @@ static void print_report(const struct run *run)
            (double)(shoal_now_us() - run->progress.begun_us) / 1e6, run->fetched);
 }
 
-/* A comparison may have found damage after its owner had compared. The next one repairs that. */
+/* Runs a second comparison. The first may have found a damaged record only after its owner had
+ * finished comparing, and the second repairs that. */
 static enum exit_code compare_again(struct run *run)
 {
     const json_int_t fetched = run->fetched;
@@ -311,8 +313,10 @@ enum exit_code tool_repair(struct tool *tool)
     if (tool->arguments.lost && !tool->arguments.json)
         puts("the damaged keys of all members that answer are given up; each logs its count as "
              "damaged-keys-given-up");
-    tool->arguments.options.set &= ~(uint32_t)SHOAL_OPTION_LOST; /* for the first request only */
-    r = tool_stay_with(tool, reply.node); /* only it knows which members have got the demand */
+    /* --lost applies only to the first request. */
+    tool->arguments.options.set &= ~(uint32_t)SHOAL_OPTION_LOST;
+    /* Only this node knows which members have got the request for a repair. */
+    r = tool_stay_with(tool, reply.node);
     if (r)
         return tool_refused(r);
     run.waiting = json_object();

@@ -71,7 +71,7 @@ static void print_conditions(const json_t *status)
     print_tls(json_object_get(status, "tls"));
 }
 
-/* Quoted for a shell, if it needs that. */
+/* Prints a flag and its value, which is quoted for a shell if necessary. */
 static void print_flag(const char *flag, const char *value)
 {
     static const char plain[] =
@@ -89,7 +89,7 @@ static void print_flag(const char *flag, const char *value)
     (void)putchar('\'');
 }
 
-/* With these, a pasted command reaches the same cluster as this one did. */
+/* Prints the flags with which a pasted command reaches the same cluster as this one did. */
 static void print_connection_flags(const struct arguments *arguments)
 {
     for (unsigned i = 0; !arguments->nodes_from_variable && i < arguments->node_count; i++)
@@ -131,7 +131,8 @@ static void print_advice(const struct tool *tool, const json_t *status)
 {
     JSON_EACH (each, json_object_get(status, "advice")) {
         const char *command = json_get_string(each, "command");
-        /* What the cluster will do by itself asks nothing of the operator. */
+        /* What the cluster will do by itself is labelled as an outlook, because it asks nothing of
+         * the operator. */
         const char *label = json_has_string(each, "about", "give_up") ? "outlook" : "advice";
 
         print_labelled(json_get_bool(each, "alarm") ? "ALARM" : label,
@@ -284,7 +285,8 @@ static void print_sizes(const json_t *status)
     }
 }
 
-/* Nodes before 0.3 have no regions. */
+/* Returns the number of replicas in all regions together. Nodes before 0.3 have no regions, and
+ * give it in the layout. */
 static long long most_owners(const json_t *status)
 {
     long long sum = 0;
@@ -328,7 +330,8 @@ static void print_status(const struct tool *tool, const json_t *status)
         printf("\n  commit         %s", json_get_string(status, "commit"));
     (void)putchar('\n');
     print_sizes(status);
-    if (json_has_string(status, "state", "removed")) { /* its view of the cluster is outdated */
+    /* A removed node's view of the cluster is outdated, so it is not shown. */
+    if (json_has_string(status, "state", "removed")) {
         printf("  %s\n", json_get_string(status, "waiting_for"));
         return;
     }
@@ -354,7 +357,8 @@ static void print_status(const struct tool *tool, const json_t *status)
         tool_print_replicas(members);
 }
 
-/* The status of this node, or a map with `error`. NULL: the request could not be made. */
+/* Returns the status of this node, or a map with `error`. Returns NULL if the request could not be
+ * made. */
 static json_t *ask_status(const struct tool *tool, const char *node)
 {
     const struct shoal_options *given = &tool->arguments.options;
@@ -374,7 +378,8 @@ static json_t *ask_status(const struct tool *tool, const char *node)
     return status;
 }
 
-/* A removed node cannot show its cluster, so another named node is asked. Takes the reference. */
+/* If `status` comes from a removed node, which cannot show its cluster, this replaces it with that
+ * of another named node. It takes over the reference to `status`. */
 static json_t *prefer_member(const struct tool *tool, json_t *status)
 {
     for (unsigned i = 0;
@@ -406,7 +411,7 @@ static enum exit_code show_status(struct tool *tool)
     return TOOL_OK;
 }
 
-/* A node that does not answer may be restarting, so an error does not end it. */
+/* An error does not end the watch, because a node that does not answer may be restarting. */
 static enum exit_code watch_status(struct tool *tool)
 {
     const uint64_t end_us = shoal_now_us() + tool->arguments.seconds * 1000000;

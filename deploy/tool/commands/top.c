@@ -8,10 +8,10 @@ enum { ROWS_MAX = 20, TIMEOUT_MS = 2000 };
 
 struct rankings {
     const struct tool *tool;
-    json_int_t window_ms, requests; /* window_ms 0: no loop has answered */
-    json_t *keys;                   /* rows by bucket and key */
-    json_t *clients;                /* the slowest first; NULL: the token does not allow them */
-    json_t *missing;                /* reasons by node */
+    json_int_t window_ms, requests; /* `window_ms` is 0 until a loop has answered. */
+    json_t *keys;                   /* a map with a row for each bucket and key */
+    json_t *clients; /* The clients, the slowest first. It is NULL if the token may not see them. */
+    json_t *missing; /* maps each node that could not be asked to the reason */
 };
 
 static double number(const json_t *row, const char *name)

@@ -14,8 +14,8 @@ enum { NAMES_AT = 3, ANY = INT32_MAX }; /* the verb, the bucket and the key come
 static const struct verb {
     enum command command;
     const char *name;
-    enum shoal_action action; /* 0: it reads */
-    unsigned min, max;        /* arguments behind the key */
+    enum shoal_action action; /* 0 for a verb that only reads */
+    unsigned min, max;        /* how many arguments may follow the key */
     const char *usage;
 } verbs[] = {
     {COMMAND_COUNTER, "get", 0, 0, 0, ""},
@@ -41,7 +41,7 @@ static bool increments(const struct verb *verb)
     return verb->action == SHOAL_EDIT_ADD && verb->command != COMMAND_SET;
 }
 
-/* The first flag that was given and has no meaning for the verb; NULL: none. */
+/* Returns the first given flag that has no meaning for the verb, or NULL. */
 static const char *misplaced_flag(const struct arguments *arguments, const struct verb *verb)
 {
     static const struct {
@@ -62,7 +62,7 @@ static const char *misplaced_flag(const struct arguments *arguments, const struc
     return arguments->reset && !increments(verb) ? "reset" : NULL;
 }
 
-/* NULL: the command line is wrong, and the cause was printed. */
+/* If the command line is wrong, this prints the cause and returns NULL. */
 static const struct verb *find_verb(const struct arguments *arguments)
 {
     const char *type = shoal_type_name(type_of(arguments->command));
@@ -189,7 +189,8 @@ static unsigned make_edits(const struct arguments *arguments, const struct verb 
     return count;
 }
 
-/* Sends further changes only for the edits that one cannot hold. The reply is that of the last. */
+/* Sends the edits in one change, or in several if they are too many for one. `ret_reply` gets the
+ * reply to the last change. */
 static int change_in_parts(const struct tool *tool, struct shoal_change_request request,
                            struct shoal_reply *ret_reply)
 {

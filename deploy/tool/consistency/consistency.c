@@ -49,8 +49,8 @@ static int name_keys(struct survey *survey)
     return r;
 }
 
-/* Returns how many keys are left. It names no level, because a survey that has met a node before
- * 0.7 must clean up too. */
+/* Deletes the survey's keys, and returns how many are left. It uses quorums instead of a
+ * consistency level, because a survey that has met a node before 0.7 must clean up too. */
 static unsigned delete_keys_at(struct survey *survey, enum shoal_quorum owners)
 {
     struct shoal *shoal = survey->tool->shoal;
@@ -77,7 +77,7 @@ static unsigned delete_keys_at(struct survey *survey, enum shoal_quorum owners)
     return left;
 }
 
-/* A delete removes what it has read. So it uses the largest quorum that works. */
+/* A delete removes only the values that it has read, so this uses the largest quorum that works. */
 static enum exit_code delete_keys(struct survey *survey)
 {
     static const enum shoal_quorum quorums[] = {SHOAL_ALL, SHOAL_QUORUM, SHOAL_ONE};

@@ -5,10 +5,11 @@
 #include "deploy/tool/io/interrupt.h"
 
 enum {
-    /* A pair without a promise gets this many times as many probes, because its misses are rare. */
+    /* A pair whose levels promise no fresh read gets this many times as many probes, because misses
+     * are rare and need many samples. */
     UNPROMISED_WEIGHT = 7,
-    PAUSE_US_MIN = 200, /* between two reads of a probe */
-    BURST_US = 10000,   /* After a pause, the probes make up for no more than this. */
+    PAUSE_US_MIN = 200, /* the shortest pause between two reads of a probe */
+    BURST_US = 10000,   /* After a stall, the survey catches up on at most this much time. */
 };
 
 struct prober {
@@ -16,7 +17,7 @@ struct prober {
     uint64_t step_ns;  /* The time for one request at the wanted rate. */
     uint64_t next_ns;  /* When the next probe may begin. */
     unsigned next_key; /* The keys take turns. */
-    unsigned busy;     /* Keys that have a probe. */
+    unsigned busy;     /* How many keys have a probe under way. */
     uint64_t doubt_us; /* Until then a write that got no answer may still be applied. */
     bool failed;       /* The survey cannot go on, and the cause has been printed. */
 };
@@ -100,8 +101,9 @@ static struct survey_pair *next_pair(struct survey *survey)
     return best;
 }
 
-/* Takes the nodes that are up in turn, without `except`. `*turn` moves on once for each round, so
- * two calls go through all pairs of nodes. NULL: there is none. */
+/* Returns the node for this turn among those that are up, other than `except`, or NULL if there is
+ * none. It divides `*turn` by the number of candidates, so that two calls in a row cover all pairs
+ * of nodes as the turns go by. */
 static struct survey_node *choose_node(const struct survey_routes *routes,
                                        const struct survey_node *except, uint64_t *turn)
 {
@@ -172,10 +174,11 @@ static bool shows_write(const struct survey_key *key, const struct shoal_reply *
     return false;
 }
 
-/* To poll for a slow write would take most of the survey's requests. Only the slowest writes matter
- * for the result, so the second read waits until about nine in ten have arrived. It finds that time
- * by waiting much longer after it was too early, and a little less after it was not. It goes by
- * the planned time, so that one pause of this machine does not hold up many later probes. */
+/* Adjusts how long a probe waits before its second read. Polling for a slow write would take most
+ * of the survey's requests. Only the slowest writes matter for the result, so the second read waits
+ * until about nine in ten have arrived. To find that time, the wait grows a lot after a read that
+ * was too early, and shrinks a little after a fresh one. It grows from the planned time and not the
+ * actual one, so that one pause of this machine does not hold up many later probes. */
 static void adapt_second_read(struct survey_pair *pair, uint64_t planned_us, bool fresh)
 {
     if (fresh)
@@ -241,7 +244,8 @@ static void take_failure(struct prober *prober, struct survey_key *key, struct s
     end_probe(prober, key);
 }
 
-/* A node that was paused can still apply a write until its timeout, and so after its delete. */
+/* A node that was paused can still apply a write until the write's timeout, even after the survey
+ * has deleted the key. So the survey waits until then. */
 static void note_write(struct prober *prober, struct survey_key *key,
                        const struct shoal_reply *reply)
 {
@@ -275,8 +279,9 @@ static void take_reply(struct prober *prober, struct survey_node *node,
 
 /* --- the loop --- */
 
-/* Sends the reads that are due, and returns when the next one is. A survey that `stops` early waits
- * only for its writes, which must not arrive after the deletes. */
+/* Sends the reads that are due, and returns when the next one is due. If `stops` is set, it gives
+ * up the reads. The survey then waits only for its writes, which must not arrive after the
+ * deletes. */
 static uint64_t go_on(struct prober *prober, bool stops, uint64_t now_us)
 {
     uint64_t wake_us = UINT64_MAX;

@@ -39,7 +39,7 @@ static unsigned needed(enum shoal_consistency level, const struct survey_region 
     return level == SHOAL_CONSISTENCY_ALL ? region->owners : region->owners / 2 + 1;
 }
 
-/* Returns how many regions the level needs. That of the request is always among them. */
+/* Returns how many regions the level needs, including the one in which the request is made. */
 static unsigned regions_needed(const struct survey *survey, enum shoal_consistency level)
 {
     if (level == SHOAL_CONSISTENCY_EACH_QUORUM || level == SHOAL_CONSISTENCY_ALL)
@@ -68,7 +68,8 @@ static unsigned fewest_to_stop(const struct survey *survey, enum shoal_consisten
     return fewest;
 }
 
-/* A read sees the write if both must meet in some region, and there at some owner. */
+/* Whether the levels promise a fresh read. The write and the read must have a region in common, and
+ * an owner within that region. */
 static bool overlap(const struct survey *survey, struct levels levels, unsigned region)
 {
     const struct survey_region *there = &survey->regions[region];

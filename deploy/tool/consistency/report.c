@@ -32,7 +32,7 @@ static const char *level_name(enum shoal_consistency level)
     return consistency_name(level_to_wire(level));
 }
 
-/* A quantile that leaves out one sample in a thousand needs a thousand samples, and so on. */
+/* Whether there are enough samples for this quantile. For example, 99.9 % needs a thousand. */
 static bool supports(const struct histogram *histogram, unsigned per_mille)
 {
     return histogram->count * (1000 - per_mille) >= 1000;
@@ -56,7 +56,8 @@ static double share_if_none_missed(const struct survey_pair *pair)
     return 3 / (double)MAX(pair->read_us.count, UINT64_C(3));
 }
 
-/* A read that breaks a promise is worth reporting from anywhere. */
+/* Whether the pair's share of misses is meaningful. For reads in another region it is not, unless a
+ * miss would break a promise. */
 static bool knows_misses(const struct survey_pair *pair)
 {
     return pair->promised || !survey_reads_afar(pair);

@@ -61,7 +61,7 @@ static struct survey_node *add_node(struct survey *survey, const char *name, con
     return node;
 }
 
-/* NULL: the survey has enough nodes, so it does without this one. */
+/* Finds or adds the member's node. Returns NULL if the survey has no room for another node. */
 static struct survey_node *node_of(struct survey *survey, const json_t *member)
 {
     const char *name = json_get_string(member, "name");
@@ -199,7 +199,8 @@ static bool has_routes(const struct survey *survey)
     return false;
 }
 
-/* For --no-route, and for nodes whose own addresses cannot be reached, as in a container. */
+/* Sends all probes through the nodes on the command line. This is for --no-route, and for nodes
+ * whose own addresses cannot be reached, as in a container. */
 static void use_named_nodes(struct survey *survey)
 {
     const struct arguments *arguments = &survey->tool->arguments;

@@ -13,9 +13,10 @@
 #include "deploy/tool/cli/tool.h"
 
 enum {
-    SURVEY_KEYS = 256,      /* Each has at most one probe at a time. */
-    SURVEY_NODES_MAX = 256, /* Each takes two descriptors, of the 1,024 that a process often has. */
-    SURVEY_ROUTES_MAX = 16, /* for one key in one region */
+    SURVEY_KEYS = 256, /* Each key has at most one probe at a time. */
+    /* Each node takes two file descriptors, and a process is often limited to 1,024. */
+    SURVEY_NODES_MAX = 256,
+    SURVEY_ROUTES_MAX = 16, /* The most nodes that are used for one key in one region. */
     SURVEY_PAIRS_MAX = 20,
     SURVEY_TTL_S = 60,        /* The keys of a killed run expire after this time. */
     SURVEY_PATIENCE_S = 5,    /* A probe gives up if it has not seen its write by then. */
@@ -34,14 +35,14 @@ struct survey_node {
 
 struct survey_pair {
     enum shoal_consistency write, read;
-    unsigned region;    /* Where it reads. All writes go to region 0. */
+    unsigned region;    /* The region in which the probes read. All writes go to region 0. */
     bool promised;      /* These levels promise that the read sees the write. */
     unsigned tolerated; /* So many of a key's owners may fail, whichever they are. */
     uint64_t begun, missed, failed;
     char failure[SHOAL_ERROR_SIZE];     /* The message of the last failed request. */
     struct histogram write_us, read_us; /* `read_us` has the first read of each probe. */
     struct histogram fresh_us; /* From the acknowledgement to the start of the first fresh read. */
-    uint64_t second_read_us;   /* How long after the acknowledgement a probe reads again. */
+    uint64_t second_read_us; /* How long after the acknowledgement a probe makes its second read. */
 };
 
 struct survey_key {
@@ -50,8 +51,10 @@ struct survey_key {
         unsigned count;
         struct survey_node *at[SURVEY_ROUTES_MAX];
     } routes[SHOAL_REGIONS_MAX];
-    bool written;          /* It may exist, so it must be deleted. */
-    struct buffer context; /* Of the last read, so that the next write replaces what that saw. */
+    bool written; /* The key may exist, so it must be deleted at the end. */
+    /* The context of the last read, with which the next write replaces the values that were
+     * read. */
+    struct buffer context;
 
     enum { PROBE_NONE, PROBE_WRITES, PROBE_READS, PROBE_PAUSES } stage;
     struct survey_pair *pair;
@@ -75,21 +78,24 @@ struct survey {
     struct survey_node nodes[SURVEY_NODES_MAX + SURVEY_ROUTES_MAX];
     struct survey_pair pairs[SURVEY_PAIRS_MAX];
     struct survey_key keys[SURVEY_KEYS];
-    bool has_news;    /* A handle has worked since its replies were taken. */
-    bool named_nodes; /* It uses the nodes that the user has named, and not the keys' owners. */
-    bool same_node;   /* Some probe had to read through the node that had taken its write. */
+    /* A handle has been stepped since the replies were last taken, so more may be waiting. */
+    bool has_news;
+    /* The survey uses the nodes that the user has named, and not the keys' owners. */
+    bool named_nodes;
+    bool same_node; /* Some probe had to read through the node that had taken its write. */
     uint64_t requests, seconds;
 };
 
-/* The tool runs in the region that takes the writes. Its read in another region crosses the same
- * link as the write, so it arrives later than that of a program there, and takes longer. Neither
- * its latency nor the share of misses says anything about such a program. */
+/* Whether the pair reads in another region than the tool's own, which takes the writes. Such a read
+ * crosses the same link as the write. So it arrives later and takes longer than the read of a
+ * program in that region, and neither its latency nor its share of misses says anything about such
+ * a program. */
 static inline bool survey_reads_afar(const struct survey_pair *pair)
 {
     return pair->region != 0;
 }
 
-/* consistency.c. These two print the cause of a failure. */
+/* consistency.c. Both functions print the cause of a failure. */
 enum exit_code survey_failed(const struct survey *survey, const struct shoal_reply *reply);
 MUST_CHECK bool survey_await(struct shoal *shoal, struct shoal_reply *ret_reply);
 
@@ -99,7 +105,7 @@ enum exit_code survey_find_routes(struct survey *survey);
 /* Sends the request at once. Returns an outcome of libshoal. */
 MUST_CHECK int survey_send(struct survey *survey, struct survey_node *node,
                            const struct shoal_request *request);
-/* Takes a reply of any node, and returns that node. NULL: there is none. */
+/* Takes a waiting reply from any node, and returns that node, or NULL if no reply is waiting. */
 struct survey_node *survey_next(struct survey *survey, struct shoal_reply *ret_reply);
 /* Waits at most so long for a reply. Returns an outcome of libshoal. */
 MUST_CHECK int survey_wait(struct survey *survey, uint64_t us);
@@ -107,7 +113,8 @@ MUST_CHECK int survey_wait(struct survey *survey, uint64_t us);
 /* pairs.c */
 void survey_choose_pairs(struct survey *survey);
 
-/* measuring.c. When it returns, no write is under way any more. */
+/* measuring.c */
+/* Runs the probes. When it returns, no write is under way any more. */
 enum exit_code survey_measure(struct survey *survey, uint64_t seconds, uint64_t rate);
 
 /* report.c */

@@ -10,7 +10,7 @@
 
 enum { VISITS_MERGED = 1 + 2 + 3 };
 
-/* The second zone removes the tea that the first has added again. It has not seen that add. */
+/* The second zone removes the tea, without having seen that the first zone has added it again. */
 static const struct {
     const char *add[2], *remove[2], *text;
 } changes[DEMO_ZONES] = {

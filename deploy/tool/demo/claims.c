@@ -47,7 +47,8 @@ static void submit(struct demo *demo, unsigned index)
     assert(r == 0);
 }
 
-/* A key whose owners are both victims has no majority. Its writes are repeated until it has one. */
+/* A register has no majority while two of its owners are killed. Its writes are repeated until it
+ * has one. */
 static void take(struct demo *demo, const struct shoal_reply *reply)
 {
     struct demo_claim *claim = &demo->claims[reply->tag];

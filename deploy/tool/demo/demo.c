@@ -220,7 +220,8 @@ int main(int argc, char **argv)
         return 2;
     }
     demo = mem_alloc(sizeof(*demo));
-    (void)setvbuf(stdout, NULL, _IOLBF, 0); /* in step with the progress on standard error */
+    /* Line buffering keeps the output in step with the progress on standard error. */
+    (void)setvbuf(stdout, NULL, _IOLBF, 0);
     demo->script = argv[1];
     demo->tool = argv[4];
     demo->backups = argv[5];

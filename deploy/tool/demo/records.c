@@ -10,21 +10,25 @@
 
 enum { DEPTH = 64, VERIFY_US = 30 * 1000 * 1000, REDO_PAUSE_MS = 200 };
 
-/* Items are numbered: records first, then the writers' keys. */
+/* A pass sends one request for each item. The records have the first item numbers, and the keys
+ * that the storm overwrites follow. */
 struct pass {
     struct demo *demo;
     struct shoal *shoal;
     enum shoal_method method;
     struct shoal_options options;
-    bool again;          /* what failed is asked again, until `end_us` */
+    bool again;          /* failed requests are repeated until `end_us` */
     enum demo_rule rule; /* the rule that a missing value breaks */
-    uint64_t digest;     /* of all values that were read; each begins with its key */
+    /* The sum of the digests of all values that were read. Each value begins with its key, so the
+     * sum covers the keys too. */
+    uint64_t digest;
     struct request_stats *stats;
     struct progress progress;
     unsigned count;
     uint32_t *items;
-    unsigned sent;       /* of `items` */
-    unsigned redo_count; /* items that failed are moved to the front */
+    unsigned sent; /* how many of `items` have been sent in this round */
+    /* How many items have failed in this round. They are moved to the front of `items`. */
+    unsigned redo_count;
     uint64_t done, end_us;
 };
 
@@ -162,8 +166,9 @@ static bool run(struct pass *pass, const char *what)
         pass->redo_count = 0;
         good = run_round(pass, count);
         count = pass->redo_count;
+        /* No request is under way, so this only sleeps. */
         if (good && count > 0)
-            good = shoal_step(pass->shoal, REDO_PAUSE_MS) == 0; /* nothing is under way: waits */
+            good = shoal_step(pass->shoal, REDO_PAUSE_MS) == 0;
     }
     progress_end(&pass->progress, pass->done, shoal_now_us());
     mem_free(pass->items);

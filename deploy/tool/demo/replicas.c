@@ -15,7 +15,8 @@ bool demo_run(struct demo *demo, const char *const *arguments)
     int code = -1;
 
     while (id >= 0 && !process_ended(id, &code)) {
-        if (shoal_step(demo->all, PAUSE_MS)) /* nothing is under way: waits */
+        /* No request is under way, so this only sleeps. */
+        if (shoal_step(demo->all, PAUSE_MS))
             break;
     }
     if (code)
@@ -23,7 +24,7 @@ bool demo_run(struct demo *demo, const char *const *arguments)
     return code == 0;
 }
 
-/* `node` counts from 0. */
+/* Runs the cluster's script with this verb for a node, which is counted from 0. */
 static bool order(struct demo *demo, const char *verb, unsigned node)
 {
     const char number[] = {(char)('1' + node), '\0'};

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-/* Shows the command, and runs it. `words` has NULL where it ends. */
+/* Prints a command of the tool, and runs it. Unused elements of `words` are NULL. */
 static bool run_tool(struct demo *demo, const char *const words[static 4])
 {
     (void)fputs("  $ shoal", stdout);

@@ -9,7 +9,8 @@
 
 enum { STATUS_TIMEOUT_MS = 1000, WAIT_US = 60 * 1000 * 1000, PAUSE_MS = 100 };
 
-/* False: the node has not answered. The caller zeroes the reply before, and always ends it. */
+/* Returns false if the node has not answered. The caller zeroes the reply first, and always frees
+ * it with shoal_reply_fini. */
 static bool ask(struct demo *demo, unsigned node, enum shoal_method method,
                 struct shoal_reply *ret_reply)
 {
@@ -20,7 +21,7 @@ static bool ask(struct demo *demo, unsigned node, enum shoal_method method,
     return shoal_call(demo->one[node], &request, ret_reply) == 0 && !ret_reply->failed;
 }
 
-/* The caller owns it. NULL: the node has not answered. */
+/* Returns the node's status, which the caller owns, or NULL if the node has not answered. */
 static json_t *ask_status(struct demo *demo, unsigned node)
 {
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
@@ -61,7 +62,8 @@ static bool wait_for(struct demo *demo, bool drained, const char *what, uint64_t
         good = count_good(demo, ret_pending);
         if (good == DEMO_NODES && (!drained || *ret_pending == 0))
             return true;
-        if (shoal_step(demo->all, PAUSE_MS)) /* nothing is under way: waits */
+        /* No request is under way, so this only sleeps. */
+        if (shoal_step(demo->all, PAUSE_MS))
             return false;
     } while (shoal_now_us() < end_us);
     demo_broken(demo, DEMO_STUCK, "%s: after %d s %u of %d nodes are well, %llu copies pending",
@@ -81,7 +83,8 @@ bool demo_wait_drained(struct demo *demo)
     return wait_for(demo, true, "waiting for fallbacks to hand over copies", &pending);
 }
 
-/* False: the minute since `begun_us` is over. */
+/* Pauses briefly. Once a minute has passed since `begun_us`, it reports `failure` and returns false
+ * instead. */
 static bool wait_a_moment(struct demo *demo, uint64_t begun_us, const char *failure)
 {
     if (shoal_now_us() < begun_us + WAIT_US)
@@ -90,7 +93,8 @@ static bool wait_a_moment(struct demo *demo, uint64_t begun_us, const char *fail
     return false;
 }
 
-/* How far the node is behind, as this status shows it; NULL: it does not serve, or has no link. */
+/* Returns the report in `status` on how far the node is behind. Returns NULL if the node does not
+ * serve, or if the sender of the status has no link to it. */
 static const json_t *report_of(const struct demo *demo, const json_t *status, unsigned node)
 {
     JSON_EACH (member, json_object_get(status, "members")) {
@@ -154,7 +158,7 @@ bool demo_watch_refill(struct demo *demo, uint64_t begun_us)
     return demo->refilled_us > 0 && wait_linked_to_wiped(demo, begun_us);
 }
 
-/* How many partitions each member owns, from the packed table. */
+/* Counts the partitions that each member owns, from the layout's packed table of owners. */
 static void count_partitions(const struct shoal_reply *reply, unsigned *counts, unsigned size)
 {
     CLEANUP(unpacked_fini) struct unpacked unpacked;

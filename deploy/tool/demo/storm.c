@@ -25,7 +25,7 @@ struct storm {
     uint64_t begun_us, second_us;
     uint64_t gets_sent, puts_sent;
     unsigned gets_under_way, puts_under_way;
-    struct request_stats second; /* since the last line was printed */
+    struct request_stats second; /* the requests since the last line was printed */
     int children[4];
     unsigned child_count;
     bool killed, started;

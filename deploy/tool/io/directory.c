@@ -118,7 +118,8 @@ FILE *file_open(const char *path)
 
 FILE *file_create(const char *path)
 {
-    (void)signal(SIGXFSZ, SIG_IGN); /* a limit on the size is then a failed write */
+    /* With SIGXFSZ ignored, exceeding the limit on a file's size only makes the write fail. */
+    (void)signal(SIGXFSZ, SIG_IGN);
     return stream_of(open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), "wb");
 }
 

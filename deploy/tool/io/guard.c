@@ -19,8 +19,9 @@
 #include <unistd.h>
 
 enum {
-    LOOK_MS =
-        50, /* the timeout of poll does not count the time in which the machine is suspended */
+    /* The guard looks at the clock this often, because the timeout of poll does not count the time
+     * in which the machine is suspended. */
+    LOOK_MS = 50,
     KILLING_US = 5 * 1000 * 1000, /* after this, processes that SIGKILL did not end are reported */
     DEPTH_MAX = 1024,
     CODE_ERROR = 125,
@@ -31,7 +32,7 @@ enum {
 /* The guard's own state. It adopts orphans, so it has children as long as any descendant runs. */
 struct watch {
     int tool_fd, child_fd;
-    pid_t command; /* 0: it has ended */
+    pid_t command; /* 0 once the command has ended */
     struct guard_order order;
     bool interrupted; /* a signal asked the command to end, or ended it */
     uint64_t kill_us; /* when SIGKILL is due; 0 until SIGTERM has been sent */
@@ -52,7 +53,8 @@ static pid_t parent_of(pid_t id)
     size = read(fd, text, sizeof(text) - 1);
     (void)close(fd);
     text[MAX(size, 0)] = '\0';
-    name_end = strrchr(text, ')'); /* id (name) state parent */
+    /* The line begins with "id (name) state parent". */
+    name_end = strrchr(text, ')');
     return name_end && strlen(name_end) > 4 ? (pid_t)strtol(name_end + 4, NULL, 10) : 0;
 }
 
@@ -66,7 +68,8 @@ static bool descends_from(pid_t id, pid_t ancestor)
     return false;
 }
 
-/* The /proc of another namespace has other process ids. */
+/* Whether /proc belongs to this process's PID namespace. That of another namespace has other
+ * process ids. */
 static bool proc_is_own(void)
 {
     char text[16] = "";
@@ -91,7 +94,7 @@ static void signal_descendants(const struct watch *watch, int number)
         (void)closedir(processes);
 }
 
-/* False: no descendant is left. */
+/* Collects the children that have ended. Returns false if no descendant is left. */
 static bool reap(struct watch *watch)
 {
     struct signalfd_siginfo info;
@@ -150,8 +153,8 @@ static uint64_t enforce(struct watch *watch, uint64_t now_us)
     return UINT64_MAX;
 }
 
-/* Processes that a command leaves behind at a normal end, such as a daemon, go on. After a signal
- * they are the rest of its work, and must not outlast the lock. */
+/* If the command ends normally, processes that it leaves behind, such as a daemon, may go on. If a
+ * signal ended it, they are unfinished parts of its work, and must not outlast the lock. */
 static void keep_watch(struct watch *watch)
 {
     uint64_t give_up_us = UINT64_MAX;
@@ -249,11 +252,13 @@ bool guard_ended(const struct guard *guard, struct guard_report *ret_report)
 {
     ssize_t size = recv(guard->fd, ret_report, sizeof(*ret_report), MSG_DONTWAIT);
 
-    if (size < 0 && errno == ECONNRESET) /* it left an order unread; its report follows */
+    /* The guard has ended with an order unread. Its report can still be received. */
+    if (size < 0 && errno == ECONNRESET)
         size = recv(guard->fd, ret_report, sizeof(*ret_report), MSG_DONTWAIT);
     if (size < 0 && (errno == EAGAIN || errno == EINTR))
         return false;
-    if (size != sizeof(*ret_report)) /* it was killed, and the command with it */
+    /* The guard was killed, and the command with it. */
+    if (size != sizeof(*ret_report))
         *ret_report = (struct guard_report){.code = 128 + SIGKILL, .survivors = true};
     (void)close(guard->fd);
     (void)waitpid(guard->id, NULL, 0);

@@ -38,7 +38,8 @@ void interrupt_defer(void)
 
     (void)sigfillset(&action.sa_mask);
     for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++) {
-        if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN) /* nohup */
+        /* A signal that is ignored, as under nohup, stays ignored. */
+        if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
             (void)sigaction(numbers[i], &action, NULL);
     }
     (void)signal(SIGPIPE, SIG_IGN);

@@ -5,8 +5,9 @@
 
 #include <stdbool.h>
 
-/* From now on SIGINT, SIGTERM and SIGHUP only make interrupted() true and end a blocking read. A
- * second one, a second or more later, ends the process. A closed pipe is only a failed write. */
+/* After this call, SIGINT, SIGTERM and SIGHUP only make interrupted() true and end a blocking read.
+ * A second signal ends the process if it comes at least a second after the first. SIGPIPE is
+ * ignored, so a write to a closed pipe simply fails. */
 void interrupt_defer(void);
 bool interrupted(void);
 /* Ends the process with the deferred signal, if there was one. */

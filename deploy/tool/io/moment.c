@@ -55,5 +55,6 @@ bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ret_unix_ms)
     day = calendar.tm_mday;
     seconds = *rest ? timegm(&calendar) - zone.tm_gmtoff : mktime(&calendar);
     *ret_unix_ms = (uint64_t)seconds * 1000 + REST_OF_SECOND_MS;
-    return end && *end == '\0' && seconds > 0 && calendar.tm_mday == day; /* not 30 February */
+    /* Comparing the day refuses dates such as 30 February. */
+    return end && *end == '\0' && seconds > 0 && calendar.tm_mday == day;
 }

@@ -15,6 +15,6 @@ MUST_CHECK int process_start(const char *const *arguments);
 MUST_CHECK int process_run(const char *const *arguments, bool (*keep_waiting)(void *context),
                            void *context);
 
-/* Whether it has ended; then `*ret_code` is its exit code, -1 if a signal ended it. Its id is
- * free afterwards. */
+/* Whether the process has ended. If so, `*ret_code` is its exit code, or -1 if a signal ended it,
+ * and its id must not be used again. */
 bool process_ended(int id, int *ret_code);

@@ -45,8 +45,8 @@ static int read_all(int fd, struct buffer *content)
 int secret_file_load(const char *path, struct buffer *content,
                      char ret_error[static SECRET_FILE_ERROR_SIZE])
 {
-    /* The name cannot be opened if the input is a socket or another user's pipe, as in a container.
-     */
+    /* Opening /dev/stdin by name fails if the input is a socket or another user's pipe, as in a
+     * container. So the descriptor is duplicated instead. */
     int fd = strcmp(path, "/dev/stdin") == 0 ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
                                              : open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     struct stat status;
@@ -76,7 +76,7 @@ int secret_file_load(const char *path, struct buffer *content,
     return r;
 }
 
-/* 0, or a negative errno. */
+/* Creates a file with the owner and group of `like`. Returns 0 or a negative errno. */
 static int write_new(const char *path, const struct stat *like, struct bytes content)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0400);

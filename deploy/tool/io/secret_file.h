@@ -10,7 +10,7 @@ enum { SECRET_FILE_ERROR_SIZE = 512, SECRET_FILE_SIZE_MAX = 4096 };
 
 enum secret_file_outcome { SECRET_FILE_E_UNUSABLE = 1 };
 
-/* Appends the content. Refuses a file that others may open. */
+/* Appends the file's bytes to `content`. It refuses a file that other users may open. */
 MUST_CHECK int secret_file_load(const char *path, struct buffer *content,
                                 char ret_error[static SECRET_FILE_ERROR_SIZE]);
 
@@ -19,5 +19,5 @@ MUST_CHECK int secret_file_load(const char *path, struct buffer *content,
 MUST_CHECK int secret_file_store(const char *path, struct bytes content,
                                  char ret_error[static SECRET_FILE_ERROR_SIZE]);
 
-/* Fills in random bytes, fit for keys: 0 or a negative errno. */
+/* Fills the buffer with random bytes that are fit for keys. Returns 0 or a negative errno. */
 MUST_CHECK int secret_draw(uint8_t *ret_bytes, size_t size);

@@ -17,7 +17,8 @@ int signals_begin(struct signals *signals)
 
     (void)sigemptyset(&set);
     for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++) {
-        if (sigaction(numbers[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN) /* nohup */
+        /* A signal that is ignored, as under nohup, stays ignored. */
+        if (sigaction(numbers[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN)
             (void)sigaddset(&set, numbers[i]);
     }
     signals->fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);

@@ -6,4 +6,4 @@
 #include <stdio.h>
 
 const char *temporary_directory(void); /* TMPDIR, or /tmp */
-FILE *temporary_open(void);            /* NULL: errno says why */
+FILE *temporary_open(void);            /* returns NULL and sets errno on failure */

@@ -224,7 +224,7 @@ static bool has_unread_output(void)
 }
 
 /* No event tells that a pipe is empty, so this polls. A socket also becomes empty when its reader
- * closes it, hence the last look. */
+ * closes it, so the last call checks that the reader is still there. */
 bool terminal_drain(void)
 {
     for (int ms = 1; has_unread_output(); ms = MIN(2 * ms, (int)DRAIN_PAUSE_MS_MAX))

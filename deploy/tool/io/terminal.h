@@ -14,13 +14,18 @@
  * False: the streams cannot be created. */
 MUST_CHECK bool terminal_begin(void);
 
-/* Flushes and closes the output. False: some of it was lost; the reason is on standard error. */
+/* Flushes and closes the output. If some of it was lost, this returns false, and prints the reason
+ * on standard error if it can. */
 MUST_CHECK bool terminal_end(void);
 
-bool terminal_is(FILE *file);    /* `file` is stdout or stderr */
-unsigned terminal_columns(void); /* of standard error; 80 if it is no terminal */
-void terminal_erase_line(void);  /* of standard error, which must be a terminal */
-void terminal_new_page(void);    /* standard output: clears a terminal; else an empty line */
+/* Whether `file`, which must be stdout or stderr, goes to a terminal. */
+bool terminal_is(FILE *file);
+/* Returns the width of the terminal on standard error, or 80 if there is none. */
+unsigned terminal_columns(void);
+/* Erases the current line of standard error, which must be a terminal. */
+void terminal_erase_line(void);
+/* Clears the screen if standard output is a terminal, and otherwise prints an empty line. */
+void terminal_new_page(void);
 
 /* Whether the word has no control character, not even a newline or a tab, and is valid UTF-8. */
 bool terminal_shows_unchanged(const char *word);
@@ -31,13 +36,16 @@ void terminal_print_cell(const void *data, size_t size);
 /* Whether a person can be asked: standard input and standard error are both terminals. */
 bool terminal_has_person(void);
 
-int terminal_output_fd(
-    void); /* of standard output; poll reports an error when its reader is gone */
-/* Waits until `fd` is readable, or for so many milliseconds; -1 stands for none in both. False: the
- * reader of standard output is gone, and terminal_lose_reader was called. */
+/* Returns the descriptor of standard output. poll reports an error for it when its reader is
+ * gone. */
+int terminal_output_fd(void);
+/* Waits until `fd` is readable or `ms` milliseconds have passed. Pass -1 for no descriptor or no
+ * time limit. If the reader of standard output goes away meanwhile, it calls terminal_lose_reader
+ * and returns false. */
 MUST_CHECK bool terminal_wait_with_reader(int fd, int ms);
-/* Waits until the reader has taken all that was flushed into a pipe or a socket. False: as above.
- */
+/* If standard output is a pipe or a socket, waits until its reader has taken all flushed output.
+ * Returns false if the reader has gone, as terminal_wait_with_reader does. */
 MUST_CHECK bool terminal_drain(void);
-/* Does what a write without a reader does: raises SIGPIPE, and else makes terminal_end fail. */
+/* Acts as if a write had found no reader: it raises SIGPIPE. If the process survives that,
+ * terminal_end will fail. */
 void terminal_lose_reader(void);

@@ -7,5 +7,6 @@
 
 enum { UTC_TEXT_SIZE = 40 };
 
-const char *utc_text(uint64_t unix_ms, char text[static UTC_TEXT_SIZE]); /* 2026-03-01T12:00:00Z */
+/* Formats the time, as in 2026-03-01T12:00:00Z. */
+const char *utc_text(uint64_t unix_ms, char text[static UTC_TEXT_SIZE]);
 uint64_t utc_month(uint64_t unix_ms); /* months since January 1900 */

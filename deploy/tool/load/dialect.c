@@ -5,7 +5,8 @@
 
 #include <stdlib.h>
 
-#define DELIMITERS ";\t,|" /* of two that fit a file equally well, the earlier is chosen */
+/* If two delimiters fit a file equally well, the earlier one in this list is chosen. */
+#define DELIMITERS ";\t,|"
 
 enum { SAMPLE_SIZE = 1 << 16 };
 
@@ -91,8 +92,8 @@ struct bytes dialect_sample(struct lines *lines)
     return text;
 }
 
-/* How many rows have the delimiter outside quotes. A truncated last row would break ties wrongly,
- * so it counts only if it is the only one. */
+/* Counts the rows that have the delimiter outside quotes. A truncated last row would break ties
+ * wrongly, so it counts only if it is the only row. */
 static unsigned count_rows(struct bytes sample, bool truncated, char delimiter)
 {
     bool quoted = false, may_quote = true, found = false;
@@ -172,8 +173,8 @@ static bool begins_with(struct bytes text, const char *prefix)
     return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
 }
 
-/* Returns why the file has no rows, or NULL. An append-only file of Redis may be all text, and
- * begins with the command SELECT. */
+/* Returns why the file cannot be loaded as text, or NULL. An append-only file of Redis may have no
+ * binary bytes, so it is recognised by its first command, SELECT. */
 static const char *check_text(struct bytes sample)
 {
     const bool binary = contains(sample, '\0');

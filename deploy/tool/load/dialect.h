@@ -12,25 +12,28 @@ enum { DIALECT_ERROR_SIZE = 256 };
 
 struct dialect {
     enum format format;
-    char delimiter;       /* '\n': rows have one column */
-    char rival;           /* a delimiter that fits the file equally well; 0: none */
-    unsigned long column; /* of the key, from 1; 0: `key_name` names it */
+    char delimiter; /* is '\n' if the rows have only one column */
+    char rival;     /* another delimiter that fits the file equally well, or 0 */
+    /* The key's column, counted from 1. It is 0 if only `key_name` is known. */
+    unsigned long column;
     const char *key_name; /* a column of the header, or a member of JSON objects */
     bool header;
     bool spread; /* JSON objects are in an array, or span lines */
 };
 
-/* Takes no line from `lines`, except Excel's "sep=;". */
+/* Decides the dialect. It only peeks at `lines`, except that it consumes Excel's first line
+ * "sep=;". */
 MUST_CHECK bool dialect_choose(const struct arguments *arguments, struct lines *lines,
                                struct dialect *ret_dialect,
                                char ret_error[static DIALECT_ERROR_SIZE]);
 
-/* The first lines of the file; a view until `lines` is used again. */
+/* Returns the first lines of the file without consuming them. They are valid until `lines` is used
+ * again. */
 struct bytes dialect_sample(struct lines *lines);
 
 const char *dialect_format_name(enum format format);
 
-/* As --delimiter takes it. */
+/* A delimiter, spelled as --delimiter takes it. */
 struct delimiter_name {
     char text[sizeof("\\t")];
 };

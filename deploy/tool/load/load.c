@@ -25,20 +25,23 @@ enum {
     ERRORS_TEXT_SIZE = 512,
     BATCH_ROWS_MAX = 1 << 17,
     BATCH_SIZE_MAX = 16 << 20,
-    BATCH_PIPE_US = 1000 * 1000, /* a slow pipe need not fill the batch */
+    /* A batch from a slow pipe is written after this time, even if it is not full. */
+    BATCH_PIPE_US = 1000 * 1000,
 };
 
 struct entry {
     struct bytes key, value; /* views into `data` */
     uint64_t line, consumed, failing_us;
-    unsigned index; /* in the batch */
-    unsigned rows;  /* this row and those that it replaces; 0: it is replaced, or was counted */
+    unsigned index; /* the entry's index in the batch */
+    /* Counts this row and the earlier rows that it replaces. It is 0 once the row has been replaced
+     * or counted. */
+    unsigned rows;
     bool may_apply; /* an attempt under `request_id` may have been stored */
     uint8_t request_id[SHOAL_REQUEST_ID_SIZE];
     uint8_t data[];
 };
 
-/* Rows that are stored, but perhaps not as the user meant. */
+/* Counts rows that are stored, but perhaps not as the user meant. */
 struct warning {
     uint64_t count, first_line;
 };
@@ -52,9 +55,9 @@ struct load {
     struct request_stats stats;
     struct patience patience;
     struct key_set keys;                        /* the keys that were stored */
-    uint64_t stored, replaced, failed, skipped; /* each row is one of these */
+    uint64_t stored, replaced, failed, skipped; /* Each row is counted in one of these. */
     struct warning repeated, uncertain, undivided, unreadable, totals, siblings;
-    uint64_t failing_us; /* since when all puts have failed; 0: the last one succeeded */
+    uint64_t failing_us; /* Since when all puts have failed, or 0 if the last one succeeded. */
     bool impatient;      /* a put was repeated in vain, so no more are repeated */
     bool repeats, stopped;
 };
@@ -103,7 +106,7 @@ static void print_titles(const struct rows *rows)
 
 static struct entry *entry_new(struct load *load, const struct row *row)
 {
-    const size_t value_at = row->key.size + 1; /* the key is terminated */
+    const size_t value_at = row->key.size + 1; /* The key is followed by a NUL. */
     struct entry *entry = mem_alloc(sizeof(*entry) + value_at + row->text.size);
 
     entry->key = bytes_of(memcpy(entry->data, row->key.data, row->key.size), row->key.size);
@@ -128,7 +131,7 @@ static void clear_batch(struct load *load)
         mem_free(load->batch[--load->batch_count]);
 }
 
-/* False: no row is left, or the file cannot be read. */
+/* Returns false if no row is left, if the file cannot be read, or after an interrupt. */
 static bool read_batch(struct load *load)
 {
     const uint64_t end_us = shoal_now_us() + BATCH_PIPE_US;
@@ -260,7 +263,7 @@ static int await_replies(struct load *load)
     return r;
 }
 
-/* Waits until the pipeline has room. */
+/* Submits the put of one row, after waiting until the pipeline has room. */
 static int submit(struct load *load, size_t index)
 {
     const struct arguments *arguments = &load->tool->arguments;

@@ -19,7 +19,8 @@ static void set_problem(struct row *row, const char *problem)
         (void)snprintf(row->problem, sizeof(row->problem), "%s", problem);
 }
 
-/* Case is ignored, unless another column matches exactly. */
+/* Notes the column if its name is the one that --key gives. Case is ignored, unless another column
+ * matches exactly. */
 static void match_column(struct dialect *dialect, struct bytes name, unsigned long column)
 {
     const struct bytes wanted = bytes_of_string(dialect->key_name);
@@ -73,10 +74,10 @@ static void on_row_end(int character, void *context)
     ((struct csv_row *)context)->ended = true;
 }
 
-/* False: a quote is misplaced. */
+/* Passes one line to the CSV parser. Returns false if a quote is misplaced. */
 static bool feed(struct csv_row *csv, struct bytes line)
 {
-    /* The parser's buffer grows by this much: one step is enough for the row so far. */
+    /* The parser's buffer grows in steps of this size, so one step is enough for the row so far. */
     csv_set_blk_size(&csv->parser, csv->rows->row.text.size + 1);
     if (csv_parse(&csv->parser, line.data, line.size, on_field, on_row_end, csv) != line.size)
         return false;
@@ -85,7 +86,8 @@ static bool feed(struct csv_row *csv, struct bytes line)
     return csv_parse(&csv->parser, "\n", 1, on_field, on_row_end, csv) == 1;
 }
 
-/* A misplaced quote, as in `nail,5" long`, comes from a writer that does not quote. It is text. */
+/* A misplaced quote, as in `nail,5" long`, comes from a program that does not quote its fields. So
+ * it is treated as ordinary text. */
 static void take_unquoted(struct rows *rows, struct bytes line)
 {
     struct row *row = &rows->row;
@@ -218,7 +220,7 @@ static bool read_row(struct rows *rows)
     return !rows_error(rows);
 }
 
-/* Reads the first rows from a copy of their text. */
+/* Looks for titles in a copy of the first rows, so that those rows are not consumed. */
 static void find_titles(struct rows *rows)
 {
     const struct bytes sample = dialect_sample(&rows->lines);

@@ -3,7 +3,7 @@
 
 #include <ctype.h>
 
-/* Amounts, dates and times count too. */
+/* Amounts, dates and times count as numbers too. */
 static bool is_number(struct bytes cell)
 {
     bool has_digit = false;
@@ -50,7 +50,8 @@ void row_shape_add(struct row_shape *shape, unsigned long column, struct bytes c
         shape->numbers |= UINT64_C(1) << (column - 1);
 }
 
-/* A header may leave columns unnamed, as pandas does with its first. */
+/* Whether the row has too few cells to be a header. A header may leave some columns unnamed, as
+ * pandas does with the first. */
 static bool is_sparse(const struct row_shape *row, unsigned long width)
 {
     return row->filled <= (width + 1) / 2 && row->filled < width && !row->has_usual_name &&

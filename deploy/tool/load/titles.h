@@ -7,24 +7,26 @@
 
 enum { TITLES_ROWS = 24 }; /* only so many rows at the top of a file are examined */
 
-/* What kinds of cells one row has. All zeroes at first. */
+/* Describes what kinds of cells one row has. It begins as all zeroes. */
 struct row_shape {
     unsigned long filled;
-    uint64_t numbers; /* a bit for each of the first 64 columns */
+    /* Has a bit for each of the first 64 columns, which is set if the cell is a number. */
+    uint64_t numbers;
     bool first_is_empty;
-    bool has_usual_name; /* such as "id" */
-    bool has_key_name;   /* the one of --key */
+    bool has_usual_name; /* a cell has a common name of a column, such as "id" */
+    bool has_key_name;   /* a cell has the name that --key gives */
 };
 
 void row_shape_add(struct row_shape *shape, unsigned long column, struct bytes cell);
 
 struct titles {
-    unsigned count; /* of rows at the top that are too sparse for a header */
-    bool certain;   /* the next row is clearly a header */
+    unsigned count; /* How many rows at the top look like titles. */
+    bool certain;   /* the row after them is clearly a header */
 };
 
 /* Whether the cell is a word such as "total", as in the last row of a report. */
 bool titles_names_total(struct bytes cell);
 
-/* `named`: --key gives the name of a column. */
+/* Finds the titles among the first rows of a file. `named` says that --key gives the name of a
+ * column. */
 struct titles titles_find(const struct row_shape *rows, unsigned count, bool named);

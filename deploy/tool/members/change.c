@@ -21,7 +21,8 @@ static bool complain(const char *expected, const char *word)
     return false;
 }
 
-/* Returns the text behind the number; NULL: there is no number up to `max`. */
+/* Returns the text behind the number, or NULL if the text does not begin with a number of at most
+ * `max`. */
 static const char *read_number(const char *text, uint64_t max, uint64_t *ret_number)
 {
     char *end;
@@ -70,7 +71,8 @@ static bool pack_setting(struct buffer *buffer, const char *word, bool is_weight
     return (rest && line_trim(bytes_of_string(rest)).size == 0) || complain(form, word);
 }
 
-/* The arguments from `first` on. */
+/* Packs the positional arguments from `first` on, and adds to `asked` what each of them asks
+ * for. */
 static bool pack_names(const struct arguments *arguments, unsigned first, struct buffer *buffer,
                        json_t *asked)
 {
@@ -86,7 +88,8 @@ static bool pack_names(const struct arguments *arguments, unsigned first, struct
             pack_word(buffer, bytes_of_string(word), target, "name");
         else if (!pack_setting(buffer, word, arguments->command == COMMAND_WEIGHT, target))
             return false;
-        /* A replaced member never returns, and the new one may have its name. */
+        /* The old member of a replacement is not checked at the end. It never returns, and the new
+         * one may have its name. */
         if (arguments->command != COMMAND_REPLACE || i > 0)
             (void)json_array_append(asked, target);
     }
@@ -249,7 +252,8 @@ static bool may_lack_news(const struct arguments *arguments, const struct shoal_
            reply_has_reason(reply, REASON_NODE_RUNNING);
 }
 
-/* As tool_call, but it repeats such a refused request for some seconds. */
+/* Works like tool_call, but repeats the request for up to NEWS_WAIT_S seconds while may_lack_news
+ * holds. */
 static enum exit_code call_patiently(struct tool *tool, struct shoal_request *request,
                                      struct shoal_reply *ret_reply)
 {

@@ -8,8 +8,12 @@
 #include "deploy/tool/members/region_view.h"
 
 enum {
-    ROUTINE_MS = 2000,   /* members wait for each other in every epoch */
-    HANDOVER_MS = 10000, /* by then a full member has freed what it hands over, as a rule */
+    /* A wait shorter than this is not reported, because members wait for each other in every
+     * epoch. */
+    ROUTINE_MS = 2000,
+    /* After this time, a member with a full disk has usually freed the space of the records that it
+     * hands over. */
+    HANDOVER_MS = 10000,
 };
 
 static long long number(const json_t *map, const char *key)
@@ -128,7 +132,8 @@ static const char *condition_of(const char *reason)
     return NULL;
 }
 
-/* `handing_over`: former owners keep each record that this member cannot store. */
+/* `handing_over` says that former owners still hold records. They keep each record that this member
+ * cannot store. */
 static void add_member_obstacle(json_t *obstacles, const json_t *member, bool handing_over)
 {
     const json_t *report = json_object_get(member, "repair");
@@ -189,7 +194,7 @@ static void print_size(long long bytes)
     printf("%.1f %s", size, units[unit]);
 }
 
-/* `moves` is a report or the epoch. */
+/* `moves` is either a member's repair report or the epoch of a status. */
 static void print_bytes_copied(const json_t *moves, long long left)
 {
     print_size(number(moves, "copied_bytes"));

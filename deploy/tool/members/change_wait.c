@@ -14,17 +14,18 @@ enum { POLL_MS = 200, SILENCE_S = 60 };
 struct wait {
     struct tool *tool;
     enum change_goal goal;
-    json_int_t first_epoch; /* an earlier one does not have the change yet */
+    json_int_t first_epoch; /* the first epoch that includes the change */
     json_t *status;         /* the last status that a member has sent */
-    json_t *obstacles;      /* as last printed */
+    json_t *obstacles;      /* the obstacles that were printed last */
     json_t *table;          /* the members of the layout, once the change has ended */
-    json_t *goals;          /* status --wait: what was first seen to be asked for each member */
-    json_t *leavers;        /* by name: the members that were to hand over their data and leave */
+    /* For `status --wait`, the first goal that the nodes have reported for each member. */
+    json_t *goals;
+    json_t *leavers; /* The members that were to hand over their data and leave, by name. */
     unsigned turn;
     uint64_t begun_us, heard_us;
     struct progress progress;
     bool saw_change, saw_goals, saw_cancel, done;
-    bool keeps_files; /* a node that has left has failed to erase them */
+    bool keeps_files; /* a node that has left has failed to erase its files */
 };
 
 /* Sums `key` over the members that are refilling a store, as a replacement does. */
@@ -120,10 +121,11 @@ static void try_next_node(struct wait *wait, const json_t *status)
             ? arguments->nodes[at]
             : json_get_string(json_array_get(members, at - arguments->node_count), "address");
 
-    (void)tool_stay_with(wait->tool, node); /* without an address the next one follows */
+    /* If this member has no address, the next poll tries the next one. */
+    (void)tool_stay_with(wait->tool, node);
 }
 
-/* NULL: the request failed. */
+/* Returns the reply as JSON, or NULL if the request has failed. */
 static json_t *ask(const struct wait *wait, enum shoal_method method)
 {
     const struct shoal_request request = {.method = method};
@@ -145,7 +147,7 @@ static const json_t *find_member(const json_t *table, const json_t *name)
 
 static void note_goals(struct wait *wait, const json_t *goals)
 {
-    wait->saw_goals |= goals != NULL; /* a node before 0.3 does not tell them */
+    wait->saw_goals |= goals != NULL; /* A node before 0.3 does not report the goals. */
     JSON_EACH (goal, goals) {
         const json_t *name = json_object_get(goal, "name");
 
@@ -164,7 +166,8 @@ static void note_leavers(struct wait *wait, const json_t *goals)
     }
 }
 
-/* NULL: the request failed. The answer to `layout` has only one region. */
+/* Returns the members, or NULL if the request has failed. With several regions they come from the
+ * status, because the answer to `layout` has only one region. */
 static json_t *ask_table(const struct wait *wait)
 {
     json_auto_t *layout = NULL;
@@ -218,15 +221,16 @@ static void follow(struct wait *wait)
             break;
         }
         if ((limit_us && now_us >= wait->begun_us + limit_us) ||
-            shoal_step(wait->tool->shoal, POLL_MS)) /* nothing is under way: only waits */
+            shoal_step(wait->tool->shoal,
+                       POLL_MS)) /* with no request under way, this only sleeps */
             break;
     }
     if (wait->progress.terminal)
         terminal_erase_line();
 }
 
-/* Waits until the nodes that left have erased their files. For those that have not confirmed it, it
- * returns the reasons by name. */
+/* Waits until the nodes that left have erased their files. Returns a map with the reason for each
+ * node that has not confirmed it. */
 static json_t *wait_for_erasures(struct wait *wait)
 {
     const uint64_t limit_us = wait->tool->arguments.seconds * 1000000;
@@ -252,7 +256,7 @@ static bool differs_in(const json_t *target, const json_t *member, const char *k
     return value && !json_equal(value, json_object_get(member, key));
 }
 
-/* NULL: the node is as the command asked. */
+/* Returns how the node differs from what the command asked for, or NULL if it does not. */
 static json_t *describe_difference(const json_t *table, const json_t *target)
 {
     const json_t *member = find_member(table, json_object_get(target, "name"));

@@ -3,7 +3,7 @@
 
 enum { POLL_MS = 100, PATIENCE_US = 60 * 1000000 };
 
-/* NULL: the request failed, or another node has answered. */
+/* Returns the node's status, or NULL if the request has failed or another node has answered. */
 static json_t *ask_status(struct shoal *shoal, const char *name)
 {
     const struct shoal_request request = {.method = SHOAL_STATUS};
@@ -16,7 +16,7 @@ static json_t *ask_status(struct shoal *shoal, const char *name)
     return json_has_string(status, "node", name) ? json_incref(status) : NULL;
 }
 
-/* NULL: the node does not answer at this address. */
+/* Returns a handle for the node `name`, or NULL if it does not answer at this address. */
 static struct shoal *reach_at(const struct tool *tool, const char *address, const char *name)
 {
     json_auto_t *status = NULL;
@@ -45,8 +45,9 @@ static struct shoal *reach(const struct tool *tool, const json_t *members, const
     return shoal;
 }
 
-/* Returns the last status, or NULL. The node may learn of its removal later than the members, and
- * its `erasure` is nil until then. */
+/* Polls until the node has erased its files, has given up, or the time is over. Returns its last
+ * status, or NULL if it has stopped answering. The node may learn of its removal later than the
+ * members do, and its `erasure` is nil until then. */
 static json_t *watch(struct shoal *shoal, const char *name, uint64_t until_us)
 {
     uint64_t progress_us = shoal_now_us();
@@ -62,7 +63,7 @@ static json_t *watch(struct shoal *shoal, const char *name, uint64_t until_us)
         left_before = left;
         if (!erasure || (json_is_object(erasure) && left == 0) || json_get_bool(erasure, "final") ||
             shoal_now_us() >= MIN(until_us, progress_us + PATIENCE_US) ||
-            shoal_step(shoal, POLL_MS)) /* nothing is under way: only waits */
+            shoal_step(shoal, POLL_MS)) /* with no request under way, this only sleeps */
             return json_incref(status);
     }
 }

@@ -6,10 +6,12 @@
 
 #include "deploy/tool/cli/tool.h"
 
-/* Waits until the node `name` has erased its files, but not past `until_us`. `members` are those of
- * a status, and give its address. If the erasure is not confirmed, the reason is printed and added
- * to the map `not_erased`. False: the node was erasing or should have been, and has not finished. A
- * node that cannot be asked at all counts as no failure, because the tool may simply have no route
- * to it. */
+/* Waits until the node `name` has erased its files, but not past `until_us`. Its address is taken
+ * from `members`, the list in a status. If the erasure is not confirmed, the reason is printed and
+ * added to the map `not_erased`.
+ *
+ * Returns false if the node should have erased its files, and has not finished. A node that cannot
+ * be reached at all does not count as a failure, because the tool may simply have no route to
+ * it. */
 bool erasure_wait(const struct tool *tool, const json_t *members, const char *name,
                   uint64_t until_us, json_t *not_erased);

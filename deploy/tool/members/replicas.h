@@ -5,6 +5,7 @@
 
 #include "deploy/tool/cli/tool.h"
 
-/* Describes what the region loses with so many replicas, in lines without a last line end. The
- * caller owns the string. NULL: the number is not lower than it is in this status. */
+/* Describes what the region loses by going down to `wanted` replicas. Returns a JSON string of
+ * several lines without a final newline, which the caller owns. Returns NULL if `wanted` is not
+ * lower than the number in `status`. */
 json_t *replicas_describe_loss(const json_t *status, struct bytes region, long long wanted);

@@ -16,7 +16,8 @@
 enum {
     WAIT_MS = 30000,
     PAGE_KEYS_MAX = 1000,
-    PRINT_US = 1000 * 1000, /* for one page, if the reader is slow */
+    /* Pages are made smaller if the reader needs longer than this for one. */
+    PRINT_US = 1000 * 1000,
 };
 
 struct follower {
@@ -24,12 +25,13 @@ struct follower {
     struct patience patience;
     struct buffer cursor;
     bool caught_up, has_page;
-    bool found_nothing; /* so far, since it began without a cursor */
+    bool found_nothing; /* The follower began without a cursor, and has seen no key yet. */
     uint32_t limit;
     uint64_t changed_us;
 };
 
-/* The file may have the text that --print-cursor gave. No binary cursor is valid base64. */
+/* Decodes the cursor if the file has the base64 text that --print-cursor gave. No binary cursor is
+ * valid base64, so the two cannot be confused. */
 static void decode_printed(struct buffer *cursor)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
@@ -125,7 +127,7 @@ static json_t *item_json(const struct shoal_item *item)
     return json;
 }
 
-/* The parts of the page's next key, or NULL if it has come without them. */
+/* Returns the values and items of the page's next key, or NULL if the key has come without them. */
 static json_t *items_json(struct shoal_page page)
 {
     json_auto_t *items = json_array();
@@ -243,7 +245,8 @@ static uint32_t wait_left_ms(const struct follower *follower)
     return wait_ms->given && left_ms < WAIT_MS ? (uint32_t)MAX(left_ms, INT64_C(0)) : WAIT_MS;
 }
 
-/* A node of 0.6 calls the cursors of --from-now bad, and only its words say why. */
+/* A node of 0.6 refuses the cursors of --from-now as bad, and only the text of its message says
+ * why. */
 static bool node_lacks_from_now(const struct follower *follower, const struct shoal_reply *reply)
 {
     return follower->tool->arguments.from_now &&
@@ -313,7 +316,8 @@ static enum exit_code next_page(struct follower *follower)
         if (!tries_again(follower, &reply, &failing_us))
             break;
         shoal_reply_fini(&reply);
-        request.wait_ms = 0; /* so that the end of the outage shows at once */
+        /* Do not wait for a change, so that the end of the outage shows at once. */
+        request.wait_ms = 0;
         if (!terminal_wait_with_reader(-1, RETRY_PAUSE_US / 1000))
             return TOOL_ERROR;
     }

@@ -19,11 +19,12 @@ enum {
 struct get_many {
     struct tool *tool;
     struct buffer names;
-    struct shoal_bytes keys[KEYS_MAX]; /* until they are asked for, only their sizes are set */
+    /* Only the keys' sizes are set until they are fetched, because `names` may still move. */
+    struct shoal_bytes keys[KEYS_MAX];
     struct shoal_reply replies[KEYS_MAX];
     unsigned count, wanted;
     uint64_t failed, missing, with_siblings;
-    bool stopped; /* the cause was printed */
+    bool stopped; /* The command has given up, and printed the cause. */
 };
 
 static void print_json(struct shoal_bytes key, const struct shoal_reply *reply)

@@ -11,9 +11,11 @@ void hint_at_register(const struct tool *tool, struct shoal_bytes bucket, struct
                       const char *remedy);
 void hint_at_plain_key(const struct tool *tool, struct shoal_bytes bucket, struct shoal_bytes key,
                        const char *remedy);
-/* For a command that has found no plain keys. `prefix` may be NULL. */
+/* Prints a hint if the command's bucket has registers. Call it when a command has found no plain
+ * keys. `prefix` may be NULL. */
 void hint_at_registers(const struct tool *tool, const char *prefix, const char *remedy);
 
 enum registers_found { REGISTERS_NONE, REGISTERS_SOME, REGISTERS_UNKNOWN };
-/* Looks in the command's bucket, also with --json, and prints nothing. `prefix` may be NULL. */
+/* Finds out whether the command's bucket has registers. It prints nothing, and also works with
+ * --json. `prefix` may be NULL. */
 enum registers_found find_registers(const struct tool *tool, const char *prefix);

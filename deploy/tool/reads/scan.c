@@ -6,7 +6,7 @@
 #include "deploy/tool/reads/entries.h"
 #include "deploy/tool/reads/hints.h"
 
-/* A key alone is printed unchanged, as list prints it. */
+/* Without --values, a key is printed unescaped, as `shoal list` prints it. */
 static void print_keys(const struct arguments *arguments, struct shoal_page keys)
 {
     struct shoal_entry entry;
@@ -67,7 +67,8 @@ enum exit_code tool_scan(struct tool *tool)
             return TOOL_ERROR;
         left -= MIN(page.keys.count, left);
     } while (page.cursor_size > 0 && left > 0);
-    if (left == limit) /* with the prefix, the nodes might read all registers of the bucket */
+    /* The prefix is left out, because with it the nodes might read all registers of the bucket. */
+    if (left == limit)
         hint_at_registers(tool, NULL, "shoal list --registers lists them");
     return TOOL_OK;
 }

@@ -62,7 +62,8 @@ static void print_cut_off(void *context, const struct shoal_reply *failure)
     }
 }
 
-/* `*ret_too_old`: a node does not know data types, and nothing was printed about that. */
+/* If a node does not know data types, this sets `*ret_too_old`, and fails without printing a
+ * message. */
 static enum exit_code print_changes(struct tool *tool, struct shoal_watch *watch, bool *ret_too_old)
 {
     const struct integer_flag *wait_ms = &tool->arguments.wait_ms;

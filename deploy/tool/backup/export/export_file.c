@@ -26,7 +26,7 @@ static const struct field value_field = {"value", "value_base64", 0, SHOAL_VALUE
 static const struct field element_field = {"element", "element_base64", 0, ITEM_NAME_SIZE_MAX};
 static const struct field name_field = {"field", "field_base64", 0, ITEM_NAME_SIZE_MAX};
 
-/* Programs that read JSON round larger numbers, so larger counts are strings. */
+/* Many programs that read JSON round numbers above this, so such counts are written as strings. */
 #define EXACT_MAX (INT64_C(1) << 53)
 
 enum shoal_type export_item_type(const struct shoal_item *item)
@@ -36,7 +36,7 @@ enum shoal_type export_item_type(const struct shoal_item *item)
     return item->kind == SHOAL_ITEM_ELEMENT ? SHOAL_TYPE_SET : SHOAL_TYPE_MAP;
 }
 
-/* --- checksums: of the content, so that another spelling of the same JSON passes --- */
+/* --- checksums, which cover the content and not its spelling in JSON --- */
 
 static uint64_t checksum_add(uint64_t check, uint64_t number, struct shoal_bytes bytes)
 {
@@ -106,7 +106,8 @@ static void write_line(FILE *file, json_t *line)
     json_decref(line);
 }
 
-/* Returns NULL if there are none. */
+/* Returns the groups of the bucket `only`, or of all buckets if that is empty. Returns NULL if
+ * there are none. */
 static json_t *json_of_groups(const struct groups *groups, struct bytes only)
 {
     json_auto_t *list = json_array();
@@ -153,7 +154,8 @@ static json_t *json_of_item(const struct shoal_item *item)
     return map;
 }
 
-/* A tool that is older than data types refuses a line with these members. Returns the checksum. */
+/* Adds `type` and `items` to the line, and returns the updated checksum. A tool that is older than
+ * data types refuses a line with these members. */
 static uint64_t set_items(json_t *line, struct shoal_typed typed, uint64_t check)
 {
     json_t *items = json_array();
@@ -215,7 +217,7 @@ void export_write_end(FILE *file, const struct export_totals *totals)
 
 /* --- reading --- */
 
-/* Returns false. */
+/* Sets the reader's error, and returns false. */
 __attribute__((format(printf, 2, 3))) static bool refuse(struct export_reader *reader,
                                                          const char *format, ...)
 {

@@ -15,9 +15,9 @@ struct export_totals {
     uint64_t check; /* the sum of the keys' checksums */
 };
 
-/* `registers` says that the file will hold registers. Tools that do not know those then refuse the
- * file at its first line. The header names the groups of `bucket`, or those of all buckets if that
- * is empty. */
+/* Writes the first line of an export. `registers` says that the file will hold registers, so that
+ * tools which do not know registers refuse the file at once. The header lists the groups of
+ * `bucket`, or those of all buckets if `bucket` is empty. */
 void export_write_header(FILE *file, const struct key_limits *limits, bool registers,
                          const struct groups *groups, struct shoal_bytes bucket);
 void export_write_key(FILE *file, struct export_totals *totals, struct shoal_entry entry,
@@ -28,20 +28,24 @@ enum shoal_type export_item_type(const struct shoal_item *item);
 
 struct export_item {
     struct shoal_item item;
-    bool taken, done; /* for import/items.h */
+    /* An import marks an item as `taken` while it is in the current request, and as `done` once it
+     * needs no more writes (import/items.h). */
+    bool taken, done;
 };
 
-/* One key of the file, in one piece of memory. */
+/* One key of the file. Its names, values and items lie in the same allocation. */
 struct export_key {
     uint64_t line;
     size_t size; /* bytes of the whole allocation */
     struct shoal_bytes bucket, key;
-    uint64_t version;    /* of a register, which has one value or none; 0: a plain key */
-    uint64_t key_ttl_ms; /* of a counter, set or map; 0: none */
+    /* The version of a register, or 0 for any other key. A register has at most one value. */
+    uint64_t version;
+    /* A counter, set or map expires this long after its last change. 0 means never. */
+    uint64_t key_ttl_ms;
     /* When the key expires. With 0, `key_ttl_ms` counts from the import. */
     uint64_t key_expires_ms;
-    bool unedited;            /* it has its checksum */
-    struct key_limits source; /* of the cluster that exported it */
+    bool unedited;            /* The key came with a matching checksum, so nobody has edited it. */
+    struct key_limits source; /* The limits of the cluster that exported the key. */
     enum shoal_type type;     /* set by import_items_arrange */
     unsigned item_count;
     struct export_item *items;
@@ -52,15 +56,19 @@ struct export_key {
 struct export_reader {
     struct lines lines;
     struct export_totals totals;
-    /* `begun`: a header has been read. `inside`: its end line has not been read yet. */
+    /* `begun` is set once a header has been read. `inside` is set between a header and its end
+     * line. */
     bool begun, inside;
     bool may_repeat; /* exports were joined or edited, so a key may come twice */
     struct key_limits source;
-    struct groups groups; /* of the headers so far; the caller may empty the list */
-    char error[384];      /* "": none */
+    /* The buckets with groups that the headers have listed so far. The caller may empty this
+     * list. */
+    struct groups groups;
+    char error[384]; /* empty unless reading has failed */
 };
 
 void export_reader_init(struct export_reader *reader, FILE *file);
-/* The caller frees the key with mem_free. NULL: the file has ended, or `error`. */
+/* Returns the next key, which the caller frees with mem_free. Returns NULL at the end of the file,
+ * or after a failure, which sets `reader->error`. */
 struct export_key *export_read(struct export_reader *reader);
 void export_reader_fini(struct export_reader *reader); /* leaves the file open */

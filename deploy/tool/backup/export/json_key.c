@@ -52,7 +52,8 @@ static size_t count_rows(const json_t *member)
     return json_is_object(json_array_get(member, 0)) ? json_array_size(member) : 0;
 }
 
-/* The path is for a shell's single quotes, so a name with other signs is left to the user. */
+/* Appends one name to a path for jq. The user will paste the path between a shell's single quotes,
+ * so a name with quotes or backslashes is replaced by the placeholder NAME. */
 static void append_step(char *path, size_t path_size, const char *name)
 {
     const size_t size = strlen(path);
@@ -132,7 +133,8 @@ static bool append_binary(const json_t *base64, const json_t *subtype, struct bu
     return true;
 }
 
-/* The canonical form of a number gives the same key as its relaxed form. */
+/* Appends MongoDB's {"$numberDouble": "1.0"}, so that it gives the same key as the plain number
+ * does. */
 static bool append_double(const json_t *text, struct buffer *key)
 {
     json_auto_t *number =

@@ -7,16 +7,19 @@
 
 #include <jansson.h>
 
-const char *json_key_default_name(json_t *object); /* lives as long as the object */
+/* Returns the name of the member to use as the key: "key", "id" or "_id", or else the first member.
+ * The name is valid as long as the object is. */
+const char *json_key_default_name(json_t *object);
 
-/* The member of this name. Dots lead into nested objects and arrays, as in "user.id" or "tags.0",
- * unless a member has them in its name. NULL: there is none. */
+/* Returns the member of this name, or NULL. Dots lead into nested objects and arrays, as in
+ * "user.id" or "tags.0", unless a member has them in its own name. */
 json_t *json_key_find(json_t *object, const char *name);
 
-/* Appends a string, an integer, or the value in one of MongoDB's wrappers, such as {"$oid": ...}.
- * False: it is none of these. */
+/* Appends the member's value to `key`. It must be a string, an integer, or one of MongoDB's
+ * wrappers, such as {"$oid": ...}. Returns false for anything else. */
 MUST_CHECK bool json_key_append(json_t *member, struct buffer *key);
 
-/* Finds the longest array of objects among the members, or those of a member, and writes its path
- * as jq takes it: .features, .hits.hits. Returns its length; 0: there is none. */
+/* Finds the longest array of objects in the first two levels of `object`. Writes its path in the
+ * syntax of jq, such as .features or .hits.hits. Returns the array's length, or 0 if there is no
+ * such array. */
 size_t json_key_find_rows(json_t *object, char *ret_path, size_t path_size);

@@ -18,7 +18,7 @@ struct nesting {
     bool quoted, escaped;
 };
 
-/* True: the byte is no part of a string. */
+/* Takes the next byte, and returns true if it lies outside any string. */
 static bool nesting_take(struct nesting *nesting, uint8_t character)
 {
     if (nesting->quoted) {
@@ -57,7 +57,7 @@ bool json_values_recognise(struct bytes text)
 {
     const struct bytes sample = behind_fence(text), line = first_line(sample);
     struct nesting nesting = {0};
-    char head[4] = ""; /* without blanks */
+    char head[4] = ""; /* the first three characters that are not white space */
 
     for (size_t i = 0; i < sample.size && strlen(head) < 3; i++) {
         if (!isspace(sample.data[i]))
@@ -84,7 +84,7 @@ bool json_values_span_lines(struct bytes sample)
 
 /* --- one value after another --- */
 
-/* False: no code fence begins here. */
+/* Returns false if no code fence begins here. */
 static bool skip_fence(struct lines *lines)
 {
     const struct bytes text = lines_peek(lines, FENCE_SIZE_MAX);
@@ -96,7 +96,7 @@ static bool skip_fence(struct lines *lines)
     return true;
 }
 
-/* False: the file has ended. */
+/* Returns false at the end of the file. */
 static bool skip_to_value(struct json_values *values, struct lines *lines)
 {
     for (;;) {
@@ -116,7 +116,7 @@ static bool skip_to_value(struct json_values *values, struct lines *lines)
     }
 }
 
-/* 0: the value has no end. */
+/* Returns the size of the next value. If it finds no end, it sets the error and returns 0. */
 static size_t measure_value(struct json_values *values, struct lines *lines)
 {
     struct bytes text = lines_peek(lines, 1);

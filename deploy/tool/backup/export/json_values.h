@@ -8,12 +8,12 @@
 
 #include <jansson.h>
 
-/* Whether a file that begins so holds JSON objects, whatever its name says. */
+/* Whether a file that begins with `sample` holds JSON objects, whatever its extension is. */
 bool json_values_recognise(struct bytes sample);
 /* Whether the objects are in an array, or spread over lines. Otherwise each line is one object. */
 bool json_values_span_lines(struct bytes sample);
 
-struct json_values { /* all zeroes at first */
+struct json_values { /* The state of json_values_next. It begins as all zeroes. */
     bool in_array;
     const char *error; /* why reading stopped early */
 };
@@ -23,6 +23,6 @@ struct json_values { /* all zeroes at first */
 MUST_CHECK bool json_values_next(struct json_values *values, struct lines *lines,
                                  struct buffer *text, uint64_t *ret_line);
 
-/* As json_loadb. NaN, Infinity and numbers beyond a double become null, and integers beyond 64 bits
- * strings. */
+/* Parses as json_loadb does, but also accepts numbers that jansson refuses. NaN, Infinity and
+ * numbers too large for a double become null, and integers of more than 64 bits become strings. */
 json_t *json_values_parse(struct bytes text, json_error_t *ret_error);

@@ -72,7 +72,8 @@ static void choose_generations(struct catalog *catalog, size_t first, size_t end
         dir->files[dir->count++] = newest;
 }
 
-/* A manifest that cannot be read stays behind the one with the number before. */
+/* A manifest that cannot be read has no date, so it is placed right after its predecessor in the
+ * same series. */
 static void sort_by_date(struct catalog *catalog)
 {
     struct backup_dir *dir = catalog->dir;

@@ -9,6 +9,6 @@
 
 #include "deploy/tool/backup/files/dir.h"
 
-/* `dir->files` has `found` names. Leaves one for each backup, the oldest first, and sets `count`.
- */
+/* On entry, `dir->files` has `found` names of manifests. This leaves one name for each backup, the
+ * oldest first, and sets `dir->count`. */
 void catalog_arrange(struct backup_dir *dir, size_t found);

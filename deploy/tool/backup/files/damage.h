@@ -6,7 +6,7 @@
 
 #include "deploy/tool/backup/files/dir.h"
 
-/* Leaves the layer's note, or removes it. */
+/* Creates the note that says that this layer is damaged, or removes it if `damaged` is false. */
 void damage_note(const struct backup_dir *dir, const struct layer *layer, bool damaged);
-/* False: the layer has a note; see backup_dir_error. */
+/* Returns false, and sets the directory's error, if the layer has been noted as damaged. */
 MUST_CHECK bool damage_check(struct backup_dir *dir, const struct layer *layer);

@@ -15,7 +15,8 @@
 
 #include <sodium.h>
 
-/* A program that copies in the order of the names takes the layers before their manifests. */
+/* "data" sorts before "manifests", so a program that copies in the order of names takes the layers
+ * before the manifests that need them. */
 #define DATA       DIR_DATA
 #define MANIFESTS  DIR_MANIFESTS
 #define UNFINISHED DIR_UNFINISHED
@@ -95,7 +96,7 @@ static const char *name_of_id(const uint8_t *id, enum stream_kind kind, char nam
     return name;
 }
 
-/* False: this program has not named the file. */
+/* Returns false if the name does not have the form that name_of_id gives. */
 static bool id_of_name(const char *name, uint8_t ret_id[static STREAM_ID_SIZE])
 {
     if (strspn(name, "0123456789abcdef") != HEX_SIZE ||
@@ -283,7 +284,7 @@ bool dir_add(struct backup_dir *dir, const struct manifest *manifest)
     return save(dir, manifest, &path) && sync_folder(dir, MANIFESTS);
 }
 
-/* dir_remove_manifests syncs the folder. */
+/* This does not sync the folder, because dir_remove_manifests follows and does so. */
 bool dir_replace(struct backup_dir *dir, size_t index, const struct manifest *manifest)
 {
     struct backup_file next = dir->files[index];
@@ -347,7 +348,7 @@ bool backup_info(struct backup_dir *dir, size_t index, struct backup_info *ret_i
 struct sweep {
     struct backup_dir *dir;
     const char *folder;
-    bool (*is_needed)(const void *context, uint64_t key); /* NULL: none is */
+    bool (*is_needed)(const void *context, uint64_t key); /* if NULL, no file is needed */
     const void *context;
     bool failed;
 };
@@ -369,7 +370,7 @@ static void open_removed_list(void *context, const char *name)
         buffer_append(&dir->removed, &list, sizeof(FILE *));
 }
 
-/* NULL: there are no more. */
+/* Returns the open list with this index, or NULL if there are not so many. */
 static FILE *removed_list(const struct backup_dir *dir, size_t index)
 {
     return index < dir->removed.size / sizeof(FILE *) ? ((FILE **)(void *)dir->removed.data)[index]
@@ -397,7 +398,8 @@ static uint64_t file_key(struct backup_file file)
     return digest64(bytes_of(name, sizeof(name)));
 }
 
-/* The sweep's context is a map of the names that stay. */
+/* Removes the manifest unless it is in `sweep->context`, which is a map of the manifests that
+ * stay. */
 static void sweep_manifest(void *context, const char *name)
 {
     struct sweep *sweep = context;
@@ -429,7 +431,8 @@ static bool run_sweep(struct sweep sweep, void (*visit)(void *context, const cha
     return succeeded(sweep.dir, r, "list", path.text) && !sweep.failed;
 }
 
-/* A new generation is synced before the old one goes, and the removals before any layer goes. */
+/* The first sync makes the new generations durable before the old ones are removed. The second
+ * makes the removals durable before the caller removes any layer. */
 bool dir_remove_manifests(struct backup_dir *dir, const bool *kept)
 {
     CLEANUP(map_fini) struct map names = {0};
@@ -495,7 +498,8 @@ static void leave_out_other_keys(struct backup_dir *dir, size_t found)
     dir->of_other_keys = fits_some ? found - kept : 0;
 }
 
-/* A thinning cannot know which files the backups of other keys need. */
+/* Refuses a thinning if some backups need another encryption key, because it cannot know which
+ * files those use. A reader only gets a warning. */
 static bool check_other_keys(struct backup_dir *dir, enum backup_access access)
 {
     if (dir->of_other_keys > 0 && access == BACKUP_THIN) {
@@ -571,7 +575,8 @@ static bool make_folders(struct backup_dir *dir)
     return true;
 }
 
-/* File systems put lost+found and hidden names into a new volume. */
+/* Notes a name that does not belong in a new directory of backups. A new volume may have lost+found
+ * and hidden names. */
 static void note_stranger(void *context, const char *name)
 {
     if (name[0] != '.' && strcmp(name, "lost+found") != 0 && strcmp(name, DATA) != 0 &&
@@ -592,7 +597,8 @@ static bool check_unused(struct backup_dir *dir)
                     dir->path, stranger);
 }
 
-/* A copy may lack the lock file. No thinning runs there, so the reader goes on without a lock. */
+/* A copy of the directory may lack the lock file. No thinning runs in such a copy, so the reader
+ * goes on without a lock. */
 static void lock_for_reading(struct backup_dir *dir)
 {
     struct path path;
@@ -627,7 +633,8 @@ static bool lock(struct backup_dir *dir, enum backup_access access)
         return false;
     if (access == BACKUP_THIN)
         return take_lock(dir, "readers.lock", "a restore or a check", &dir->reader_lock);
-    file_unlock(file_lock_exclusive(dir_path(dir, "readers.lock", NULL, &path))); /* creates it */
+    /* This only creates the lock file, for later readers. */
+    file_unlock(file_lock_exclusive(dir_path(dir, "readers.lock", NULL, &path)));
     file_give_to_owner_of(path.text, dir->path);
     if (access == BACKUP_COPY)
         lock_for_reading(dir);

@@ -27,7 +27,8 @@ static struct shoal_bytes copy_to(uint8_t **at, struct shoal_bytes view)
     return shoal_view(bytes_copy_to(at, bytes_of(view.data, view.size)).data, view.size);
 }
 
-/* Sets the key's version, counts and size. False: they are past the limits of an export. */
+/* Sets the key's version, counts and size. Returns false if the entry would not be valid in an
+ * export. */
 static bool measure(const struct backup_entry *entry, struct export_key *key)
 {
     struct shoal_entry listed = entry->listed;
@@ -98,7 +99,8 @@ void backup_entry_pack_damaged(const struct backup_entry *entry, struct buffer *
     pack_entry_bool(buffer, "damaged", true);
 }
 
-/* A get does not tell the version of an absent register, so the listed one stays. */
+/* A get does not return the version of an absent register, so in that case the entry keeps the
+ * version from the listing. */
 void backup_entry_pack_register(const struct backup_entry *entry, struct shoal_register found,
                                 struct buffer *buffer)
 {

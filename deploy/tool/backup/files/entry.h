@@ -16,13 +16,16 @@ struct backup_entry {
     bool damaged;
 };
 
-/* Takes one entry. False: it is malformed. */
+/* Decodes the first entry of `rest`, and moves `rest` past it. Returns false if the entry is
+ * malformed. */
 MUST_CHECK bool backup_entry_next(struct shoal_bytes *rest, struct backup_entry *ret_entry);
 /* Returns the entry as a key, which the caller frees with mem_free. Returns NULL if the entry would
  * not be valid in an export. */
 struct export_key *backup_entry_key(const struct backup_entry *entry);
-/* Packs the entry that stands for this key if the cluster could not read it. */
+/* Packs a placeholder for a key that the cluster could not read. It has only the entry's names, and
+ * the mark `damaged`. */
 void backup_entry_pack_damaged(const struct backup_entry *entry, struct buffer *buffer);
-/* Packs the entry of this register in the state that a get has found. */
+/* Packs an entry with the names of `entry`, and with the register's state from `found`, which is
+ * the result of a get. */
 void backup_entry_pack_register(const struct backup_entry *entry, struct shoal_register found,
                                 struct buffer *buffer);

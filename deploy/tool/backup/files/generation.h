@@ -21,7 +21,9 @@ enum {
     GENERATION_SERIES_SHIFT = GENERATION_RANDOM_BITS + 1,
     GENERATION_REWRITES_SHIFT = GENERATION_SERIES_SHIFT + 20,
     SERIES_COUNT = 1 << 20,
-    SERIES_CONTINUED = 1, /* of new backups in a directory of 0.4, whose own backups have 0 */
+    /* The series of new backups in a directory that release 0.4 began. The backups of 0.4 have 0 in
+     * that field. */
+    SERIES_CONTINUED = 1,
 };
 
 static inline uint32_t generation_series_field(uint64_t generation)
@@ -40,7 +42,8 @@ static inline uint32_t generation_series(uint64_t generation)
                                             : generation_series_field(generation);
 }
 
-/* `series` is 0 for the first backup of a directory. */
+/* Returns the generation of a new manifest. For the first backup of a directory, pass 0 as
+ * `series`, and a new series is drawn. */
 static inline uint64_t generation_first(uint32_t series, bool shrunk, uint64_t random)
 {
     const uint64_t field = series ? series : 2 + (random >> 32) % (SERIES_COUNT - 2);

@@ -5,7 +5,8 @@
 
 #include <errno.h>
 
-/* Takes `size` bytes from the offset `wanted` on. False: some of them are in a damaged frame. */
+/* Appends `size` bytes from the offset `cursor->wanted` to `cursor->entries`. Returns false if some
+ * of them are in a damaged frame. */
 static bool read_entries(struct salvage_cursor *cursor, uint32_t size)
 {
     const uint64_t first = cursor->wanted, end = first + size;
@@ -27,7 +28,8 @@ static bool read_entries(struct salvage_cursor *cursor, uint32_t size)
     return cursor->entries.size == size;
 }
 
-/* Finds the size of the next entry without the index. 0: the data has ended or failed. */
+/* Decodes the next entry without the help of the index, and returns its size. Returns 0 if the data
+ * has ended or cannot be read. */
 static size_t peek_entry(struct stream *data, struct backup_entry *ret_entry)
 {
     for (size_t wanted = 1; wanted <= ITEM_SIZE_MAX;) {
@@ -49,7 +51,8 @@ static void advance_by_data(struct salvage *salvage, struct salvage_cursor *curs
     struct backup_entry entry;
     size_t size;
 
-    if (data->outcome != 0 && cursor->wanted == 0 && stream_resume(data)) /* only its header */
+    /* Nothing has been read yet, so perhaps only the file's header is damaged. */
+    if (data->outcome != 0 && cursor->wanted == 0 && stream_resume(data))
         cursor->at = data->frames * STREAM_FRAME_SIZE;
     while (cursor->at == cursor->wanted && (size = peek_entry(data, &entry)) > 0) {
         const struct shoal_entry *listed = &entry.listed;
@@ -59,7 +62,8 @@ static void advance_by_data(struct salvage *salvage, struct salvage_cursor *curs
         cursor->unseen -=
             MIN(cursor->unseen, item_weight(&(struct layer_item){.size = (uint32_t)size}));
         cursor->lost = !read_entries(cursor, (uint32_t)size);
-        if (!entry.damaged) /* the names of a damaged key may not tell its position */
+        /* A damaged key is skipped, because its names may be too damaged to give its position. */
+        if (!entry.damaged)
             return;
         buffer_clear(&cursor->entries);
     }
@@ -69,7 +73,8 @@ static void advance_by_data(struct salvage *salvage, struct salvage_cursor *curs
         return;
     }
     cursor->state = SALVAGE_ENDED;
-    if (cursor > salvage->cursors) /* the items without entries were deletions */
+    /* The weight that was not seen belongs to items without entries, which are deletions. */
+    if (cursor > salvage->cursors)
         salvage->doubts->deletions += cursor->unseen / item_weight(&(struct layer_item){0});
 }
 

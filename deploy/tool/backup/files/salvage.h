@@ -14,16 +14,18 @@ struct salvage_cursor {
     struct layer_cursor files;
     enum {
         SALVAGE_BY_INDEX,
-        SALVAGE_BY_DATA, /* the index has failed */
+        SALVAGE_BY_DATA, /* The index has failed, so only the data file is read. */
         SALVAGE_ENDED,
         SALVAGE_BLIND, /* both files have failed, so any later position may have changed */
     } state;
     uint64_t position;
-    bool lost;             /* the entries of that position cannot be read */
-    struct buffer entries; /* otherwise they are here */
-    uint64_t wanted, at; /* offsets in the unpacked data: of the next entries, and of the stream */
-    uint64_t unseen;     /* the part of the layer's weight that is not accounted for */
-    bool data_ended;     /* no further frame is intact */
+    bool lost;             /* the entries at `position` cannot be read */
+    struct buffer entries; /* the entries at `position`, unless they are lost */
+    /* Offsets in the uncompressed data. The next entries begin at `wanted`, and the stream has been
+     * read up to `at`. */
+    uint64_t wanted, at;
+    uint64_t unseen; /* The layer's weight, less that of the items that have been read. */
+    bool data_ended; /* no further frame is intact */
 };
 
 struct salvage {
@@ -35,15 +37,16 @@ struct salvage {
 
 struct salvaged {
     uint64_t position;
-    enum backup_fault fault; /* none, BACKUP_KEY_LOST or BACKUP_KEY_IN_DOUBT */
+    enum backup_fault fault; /* BACKUP_KEY_INTACT, BACKUP_KEY_LOST or BACKUP_KEY_IN_DOUBT */
 };
 
-/* False: a file cannot be opened for another cause than damage; see backup_dir_error. It needs
- * salvage_close either way. */
+/* Returns false if a file cannot be opened for another reason than damage, and backup_dir_error
+ * then says why. Call salvage_close even if this fails. */
 MUST_CHECK bool salvage_open(struct salvage *salvage, struct backup_dir *dir,
                              struct layer_span span);
-/* Replaces `entries` with those of the next position. If these are lost, it gives older entries of
- * that position for the sake of their names, or none. False: the part has ended. */
+/* Replaces `entries` with those of the next position. If they are lost, it gives the entries of an
+ * older layer instead, if there are any, so that the caller can name the lost keys. Returns false
+ * at the end of the part. */
 MUST_CHECK bool salvage_next(struct salvage *salvage, struct buffer *entries,
                              struct salvaged *ret_salvaged);
 void salvage_close(struct salvage *salvage);

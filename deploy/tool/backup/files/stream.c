@@ -14,18 +14,19 @@
 
 enum {
     FORMAT_VERSION = 1,
-    /* Under the same version, a tool before 0.6 would take a manifest with groups for a damaged
-     * one, and its thinning would delete that backup's files. */
+    /* A manifest with groups has its own version. Otherwise a tool before 0.6 would take it for
+     * damaged, and its thinning would delete that backup's files. */
     FORMAT_VERSION_GROUPS = 2,
     HEADER_SIZE = 8 + 2 + 2 + 8 + STREAM_ID_SIZE + 8,
     TAG_SIZE = 16,
     NONCE_SIZE = STREAM_ID_SIZE + 8,
     STORED_SIZE_MAX = ZSTD_COMPRESSBOUND(STREAM_FRAME_SIZE) + TAG_SIZE,
-    INDEX_FRAME_SIZE = 32 << 10, /* a backup reads many indexes at once */
+    /* Frames of indexes are smaller, because a backup reads many indexes at once. */
+    INDEX_FRAME_SIZE = 32 << 10,
     KEY_TEXT_MIN = 32,
     /* How far behind a damaged frame stream_resume looks for an intact one. */
     SEARCHED_BYTES = 2 << 20,
-    /* It tries this many frame numbers, because the damage may span several frames. */
+    /* How many frame numbers stream_resume tries, because the damage may span several frames. */
     SEARCHED_FRAMES = 64,
     BLOCK_SIZE = 4096,
 };
@@ -154,7 +155,7 @@ void stream_write_begin(struct stream *stream)
     put(stream, buffer_bytes(&header));
 }
 
-/* An index is mostly hashes, so the fastest level loses little. */
+/* An index is mostly hashes, which hardly compress, so it gets a very fast level of compression. */
 static void write_frame(struct stream *stream, bool last)
 {
     struct stream_codec *codec = stream->codec;
@@ -168,8 +169,10 @@ static void write_frame(struct stream *stream, bool last)
     size = ZSTD_compressCCtx(codec->compressor, stored->data + 4, STORED_SIZE_MAX - TAG_SIZE,
                              stream->frame.data, stream->frame.size,
                              stream->kind == STREAM_INDEX ? -20 : 1);
+    /* The buffer is large enough for any result, so only a lack of memory can cause an
+     * error. */
     if (ZSTD_isError(size))
-        mem_refused(STREAM_FRAME_SIZE); /* there is room for any result */
+        mem_refused(STREAM_FRAME_SIZE);
     seal(stream, last, stored->data + 4, size);
     buffer_append_u32(stored, (uint32_t)(size + TAG_SIZE) | (last ? LAST_FRAME : 0));
     put(stream, bytes_of(stored->data, 4 + size + TAG_SIZE));
@@ -233,7 +236,8 @@ void stream_read_begin(struct stream *stream)
         stream_fail(stream, key_id == 0 ? STREAM_E_NOT_ENCRYPTED : STREAM_E_WRONG_KEY);
 }
 
-/* Appends the next frame's bytes. False: they are damaged. Only the last frame may be empty. */
+/* Appends the next frame's bytes to `stream->frame`. Returns false if the frame is damaged. Only
+ * the last frame may be empty. */
 static bool read_frame(struct stream *stream)
 {
     struct stream_codec *codec = stream->codec;
@@ -309,8 +313,8 @@ static void read_window(FILE *file, uint64_t from, struct buffer *window)
     }
 }
 
-/* Whether an intact frame begins with these bytes. Its tag covers its number, so trying the next
- * few numbers finds that out too, and leaves it in `frames`. */
+/* Whether an intact frame begins with these bytes. A frame's tag depends on its number, so this
+ * tries the next few numbers, and leaves the one that fits in `stream->frames`. */
 static bool begins_frame(struct stream *stream, struct bytes bytes)
 {
     const uint32_t word = bytes_load32(bytes.data), size = word & ~LAST_FRAME;
@@ -338,7 +342,8 @@ bool stream_resume(struct stream *stream)
     assert(stream->outcome != 0);
     if (!stream->file)
         return false;
-    /* read_frame has counted a last frame that is followed by other bytes. */
+    /* If other bytes followed the last frame, read_frame has counted that frame before it
+     * failed. */
     if (stream->ended && stream->frames > 0 && stream->resumed_at == 0)
         stream->frames--;
     read_window(stream->file, from, &window);

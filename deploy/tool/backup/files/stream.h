@@ -15,50 +15,57 @@ enum stream_kind { STREAM_MANIFEST = 1, STREAM_INDEX, STREAM_DATA };
 
 enum stream_outcome {
     STREAM_E_DAMAGED = 1,
-    STREAM_E_VERSION, /* of a later format */
+    STREAM_E_VERSION, /* the file has a newer format than this tool knows */
     STREAM_E_NEEDS_KEY,
     STREAM_E_NOT_ENCRYPTED,
     STREAM_E_WRONG_KEY,
 };
 
-/* What all streams of a directory share. All zeroes: no key. */
+/* The encryption key and the compression state that all streams of a directory share. A zeroed
+ * codec does not encrypt. */
 struct stream_codec {
     uint64_t key_id;
     uint8_t key[STREAM_KEY_SIZE];
     struct ZSTD_CCtx_s *compressor;
     struct ZSTD_DCtx_s *decompressor;
-    struct buffer stored; /* one frame */
+    struct buffer stored; /* one frame in the form that it has in the file */
 };
 
 struct stream {
     struct stream_codec *codec;
-    FILE *file; /* the caller's */
+    FILE *file; /* The caller opens and closes it. */
     enum stream_kind kind;
-    bool has_groups; /* for writing a manifest, which a tool before 0.6 must then refuse */
+    /* Set this to write a manifest that lists groups. The file then gets a format version that
+     * tools before 0.6 refuse. */
+    bool has_groups;
     uint8_t id[STREAM_ID_SIZE]; /* random */
 
-    /* The first failure: a stream_outcome or a negative errno. Later calls do nothing. */
+    /* The first failure, as a stream_outcome or a negative errno. Once it is set, further reads and
+     * writes do nothing. */
     int outcome;
-    uint64_t frames, file_size; /* so far */
+    uint64_t frames, file_size; /* the frames and bytes that were read or written so far */
     uint64_t frame_at;          /* where the frame that was read last begins in the file */
-    uint64_t resumed_at;        /* where stream_resume last went on; 0: it has not */
-    bool ended;                 /* the last frame was read */
+    /* The file offset at which stream_resume last found an intact frame, or 0. */
+    uint64_t resumed_at;
+    bool ended; /* the last frame was read */
     struct buffer frame;
     size_t taken; /* bytes of `frame` that the reader has taken */
 };
 
-/* Derives the key from the content of a key file. NULL, or a phrase that says what is wrong. */
+/* Derives the encryption key from the content of a key file. Returns NULL on success, or else a
+ * phrase that says what is wrong. */
 const char *stream_codec_set_key(struct stream_codec *codec, struct bytes text);
 void stream_codec_fini(struct stream_codec *codec);
 
-/* To begin, set the members up to `id`. A reader takes the id from the file. */
+/* Before a stream begins, the caller sets its members from `codec` to `id`. For reading, `id` need
+ * not be set, because it is read from the file. */
 void stream_write_begin(struct stream *stream);
 void stream_write(struct stream *stream, struct bytes bytes);
 void stream_write_end(struct stream *stream);
 
 void stream_read_begin(struct stream *stream);
-/* The next bytes, without taking them; at least `size` unless the stream ends or fails before.
- * They are valid until the next call. */
+/* Returns the next bytes without consuming them. There are at least `size` of them, unless the
+ * stream ends or fails first. They are valid until the next call. */
 struct bytes stream_peek_more(struct stream *stream, size_t size);
 static inline struct bytes stream_peek(struct stream *stream, size_t size)
 {
@@ -67,11 +74,12 @@ static inline struct bytes stream_peek(struct stream *stream, size_t size)
     return left >= size ? bytes_of(stream->frame.data + stream->taken, left)
                         : stream_peek_more(stream, size);
 }
-/* Takes 1 to `max` bytes. Returns none if the stream has failed. Reading past its end counts as
- * damage. */
+/* Consumes and returns between 1 and `max` bytes, or none if the stream has failed. Reading past
+ * the end of the stream counts as damage. */
 struct bytes stream_take(struct stream *stream, uint64_t max);
-/* After a failure: goes on at the next intact frame, whose number is then in `frames`. The caller
- * has set `id`, because the header may be the damaged part. False: there is no such frame. */
+/* Continues a failed stream at the next intact frame, and sets `frames` to the number of that
+ * frame. The caller must have set `id`, because the file's header may be damaged. Returns false if
+ * it finds no intact frame. */
 MUST_CHECK bool stream_resume(struct stream *stream);
 void stream_fail(struct stream *stream, int outcome);
 void stream_fini(struct stream *stream);

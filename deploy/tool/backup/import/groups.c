@@ -13,7 +13,9 @@ bool import_declare_groups(struct import *import, struct groups *of_cluster,
     struct tool plain = *import->tool;
     bool is_new;
 
-    if (known) /* Its separator may differ: copying a bucket is the way to correct a wrong one. */
+    /* The cluster's separator may differ from the saved one. That is allowed, because copying a
+     * bucket is the way to correct a wrong separator. */
+    if (known)
         return true;
     plain.arguments.json = false; /* Standard output is for the one report at the end. */
     plain.arguments.options.set &= SHOAL_OPTION_TIMEOUT_MS;

@@ -23,7 +23,8 @@ static void declare_groups(struct import *import, struct export_reader *reader)
     groups_fini(&reader->groups);
 }
 
-/* Reads the file once; without `stores` it only checks it. False: the cause was printed. */
+/* Reads the file once, and stores its keys if `stores` is set. Otherwise it only checks them. On
+ * failure, it prints the cause and returns false. */
 static bool read_file(struct import *import, FILE *file, uint64_t size, bool stores)
 {
     const struct arguments *arguments = &import->tool->arguments;

@@ -22,7 +22,7 @@ static uint64_t end_of(const struct shoal_item *item)
     return item->expires_ms ? item->expires_ms : UINT64_MAX;
 }
 
-/* Sorts by name, kind and expiry. Among the items of one name, a counter's windows come first. */
+/* Sorts by name, kind and expiry. Among the items of one name, those of a counter come first. */
 static int compare_items(const void *left, const void *right)
 {
     const struct shoal_item *a = &((const struct export_item *)left)->item;
@@ -76,8 +76,10 @@ bool import_items_arrange(struct export_key *key, uint64_t now_ms)
     return types != 1U << key->type;
 }
 
-/* Windows are stored in the order of their expiry. So if the counter has the sum and the expiry of
- * the first few, an import has stopped there, and goes on. Any other counter stays as it is. */
+/* A counter has one item, or *window*, for each expiry, and an import stores these in the order of
+ * their expiry. So if the cluster's counter has the sum and the expiry of the first few windows, an
+ * earlier import has stopped there, and only these are marked as done. Any other counter stays as
+ * it is. Returns false if it differs from the file's. */
 static bool match_counter(struct export_item *windows, unsigned count,
                           const struct shoal_item *found, uint64_t now_ms)
 {
@@ -157,7 +159,8 @@ bool import_items_take(struct export_key *key, uint64_t now_ms, struct buffer *e
             buffer_append(edits, &edit, sizeof(edit));
     }
     request->type = key->type;
-    request->has_expiry = true; /* also if it is 0, so that the bucket's ttl_ms does not apply */
+    /* This is set even for an expiry of 0, so that the bucket's ttl_ms does not apply. */
+    request->has_expiry = true;
     request->edits = (const struct shoal_edit *)(const void *)edits->data;
     request->edit_count = edits->size / sizeof(*request->edits);
     return count > 0;

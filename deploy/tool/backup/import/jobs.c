@@ -11,7 +11,8 @@
 
 enum {
     JOBS_BYTES = 8 << 20,
-    JOBS_REFILL = JOBS_MAX / 3, /* so many begin together, to make large batches */
+    /* When all jobs are busy, wait until this many are free, so that the next batches are large. */
+    JOBS_REFILL = JOBS_MAX / 3,
     KEEP_UP_US = 200 * 1000,
     REFUSALS_SHOWN = 10,
 };
@@ -68,7 +69,8 @@ bool import_has_expired(const struct shoal_value *value)
     return value->expires_ms && value->expires_ms <= unix_now_ms();
 }
 
-/* `lww` and `ttl_ms` are always named, so that the bucket's defaults do not change the data. */
+/* `lww` and `ttl_ms` are always set explicitly, so that the bucket's defaults do not change the
+ * data. */
 void import_prepare(const struct import *import, struct job *job, enum shoal_method method)
 {
     struct shoal_options options = import->tool->arguments.options;
@@ -201,7 +203,8 @@ static int batch_order(const void *one, const void *other)
                          bytes_of(b->key->bucket.data, b->key->bucket.size));
 }
 
-/* A batch has one method and one bucket, and the files have their buckets mixed. */
+/* Sorts the requests before it sends them, because a batch must have one method and one bucket, and
+ * the files have their buckets mixed. */
 static void send_ready(struct import *import)
 {
     const unsigned count = import->ready_count;
@@ -231,8 +234,9 @@ static void pause_job(struct import *import, struct job *job, const struct shoal
     import->paused[import->paused_count++] = (uint16_t)(job - import->jobs);
 }
 
-/* A key that passes a limit of this cluster does not stop the others. Nodes before 0.3, and tokens
- * other than the admin's, refuse a put with `force`. */
+/* Whether this failure must stop the whole import. It need not if the key merely exceeds a limit or
+ * has the wrong type. Nor need it if a put with `force` is refused, which happens with nodes before
+ * 0.3 and with tokens other than the admin's. */
 static bool stops_import(const struct job *job, const char *code)
 {
     if (job_is(job, JOB_FORCED) &&
@@ -272,7 +276,8 @@ static void resume_jobs(struct import *import)
     import->paused_count = 0;
 }
 
-/* No owner can read the key. A put replaces the damaged record, so there is nothing to compare. */
+/* Whether the get has failed because no owner can read the key. The import then has nothing to
+ * compare, and its put replaces the damaged record. */
 static bool found_damage(const struct shoal_reply *reply)
 {
     return reply->method == SHOAL_GET && reply_has_reason(reply, REASON_LAST_COPY);
@@ -335,7 +340,8 @@ static uint16_t slot_of(const struct export_key *key)
     return (uint16_t)hash64(seed, bytes_of(key->key.data, key->key.size));
 }
 
-/* Two jobs for one key would run in any order, and both find its values missing. */
+/* Whether a job for this key is running. A second job must wait, because the two would run in any
+ * order, and both would find the key's values missing. */
 static bool is_under_way(const struct import *import, const struct export_key *key, uint16_t slot)
 {
     for (unsigned i = 0; import->slots[slot] > 0 && i < JOBS_MAX; i++) {
@@ -370,8 +376,9 @@ static void begin_plain_key(struct import *import, struct job *job)
 {
     const struct export_key *key = job->key;
 
+    /* The file may have been edited, and a merge can handle only one type. */
     if (!import_restores(import))
-        import_arrange(job); /* the file may be edited, and a merge knows only one type */
+        import_arrange(job);
     if (!import->stepwise && import_begin_whole(import, job))
         return;
     job->fate = key->value_count + key->item_count > 0 ? FATE_STORED : FATE_EXPIRED;

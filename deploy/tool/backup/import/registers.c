@@ -10,9 +10,10 @@
 /* A register's expiry is set by a duration, so it is late by the time that the request takes. */
 enum { EXPIRY_SLACK_MS = SHOAL_TIMEOUT_MS_DEFAULT };
 
-/* Whether the register is written even if it is absent. One without a value is deleted only to
- * raise its version above those of another cluster. That leaves a record which is never purged,
- * as does any write far above the present versions. So neither is done in its own cluster. */
+/* Whether the job writes the register when the cluster does not have it. A register without a value
+ * is written (as a delete) only to raise its version above those of another cluster. That leaves a
+ * record which is never purged, as does any write far above the present versions. So neither is
+ * done in the cluster that the register comes from. */
 static bool is_written_if_absent(const struct import *import, const struct export_key *key)
 {
     return key->line > 0 && (key->value_count > 0 || !import->same_cluster);
@@ -29,8 +30,9 @@ int import_submit_register(const struct import *import, const struct job *job)
                                              .tag = (uint64_t)(job - import->jobs)};
 
     if (request.method != SHOAL_REGISTER_GET) {
-        request.options.condition =
-            job_is(job, JOB_REPLACED) ? SHOAL_ALWAYS : SHOAL_IF_MATCH; /* 0: absent */
+        request.options.condition = job_is(job, JOB_REPLACED)
+                                        ? SHOAL_ALWAYS
+                                        : SHOAL_IF_MATCH; /* version 0 means "if absent" */
         if (key->line > 0) {
             request.options.after_version =
                 import->same_cluster ? key->version
@@ -97,8 +99,9 @@ static bool is_as_given(const struct import *import, const struct export_key *ke
                EXPIRY_SLACK_MS;
 }
 
-/* The caller deletes a register that was deleted in the file too, as it does any newer key. But
- * only a delete from here can raise the version. */
+/* Whether to replace a register that exists in the cluster. If the file has it as deleted, the
+ * sweep of `restore --exact` deletes it like any newer key. It is deleted here only if its version
+ * must be raised too, which the sweep cannot do. */
 static bool must_replace(const struct import *import, const struct job *job,
                          const struct shoal_register *found)
 {

@@ -12,7 +12,7 @@ enum fate {
     FATE_EXPIRED,
     FATE_KEPT,
     FATE_REFUSED,   /* the key is as it was */
-    FATE_UNCERTAIN, /* it failed, but some of its values are stored, or may be */
+    FATE_UNCERTAIN, /* the key has failed, but some of its values are or may be stored */
     FATE_REPEATED,  /* an earlier line has stored the key, and was counted */
     FATE_COUNT
 };
@@ -22,8 +22,8 @@ struct import_counts {
     uint64_t conflicts;      /* keys that had other values, and have siblings now */
     uint64_t replaced;       /* keys among FATE_STORED that had other content */
     uint64_t deleted;        /* keys among FATE_EXPIRED that had content, and were deleted */
-    uint64_t kept_registers; /* they are among FATE_KEPT */
-    uint64_t kept_typed;     /* counters and maps, likewise */
+    uint64_t kept_registers; /* registers among FATE_KEPT */
+    uint64_t kept_typed;     /* counters and maps among FATE_KEPT */
     uint64_t lower_versions; /* kept registers whose version is below the file's */
 };
 

@@ -57,14 +57,14 @@ static void keep_missing(struct job *job, const struct shoal_reply *found)
             job->facts |= JOB_HAS_OTHERS;
     if (key->value_count == 0) {
         job->fate = FATE_PRESENT;
-    } else if (key->values[key->value_count - 1].lww) { /* it would replace what may be newer */
+    } else if (key->values[key->value_count - 1].lww) { /* an lww put could replace a newer value */
         job->fate = FATE_KEPT;
         key->value_count--;
     }
 }
 
-/* Decides before the first put, so that no key is stored in part. A key may pass a limit that it
- * passed in its own cluster too, unless this cluster is stricter. */
+/* The check comes before the first put, so that no key is stored in part. A key may exceed a limit
+ * that it also exceeded in its own cluster, unless this cluster's limit is lower. */
 bool import_check_limits(const struct import *import, struct job *job, unsigned kept_count,
                          const struct shoal_bytes *kept)
 {
@@ -137,8 +137,8 @@ void import_take_result(struct import *import, struct job *job, const struct sho
     }
 }
 
-/* Deletes the values that the job has put, if the key has no others. In `values`, they follow the
- * ones that are still to be put. */
+/* Deletes the values that the job has put, if the key has no others. Returns true if they are gone.
+ * They still lie in `key->values`, behind the values that have not been put yet. */
 bool import_take_back(const struct import *import, struct job *job)
 {
     CLEANUP(shoal_reply_fini) struct shoal_reply found = {0};
@@ -161,7 +161,8 @@ bool import_take_back(const struct import *import, struct job *job)
     return shoal_call(import->tool->shoal, &job->request, &deleted) == 0 && !deleted.failed;
 }
 
-/* The lww value is put first, because it replaces all others. */
+/* The lww value is moved to the end, so that it is put first, because it replaces all other
+ * values. */
 void import_arrange(struct job *job)
 {
     struct export_key *key = job->key;

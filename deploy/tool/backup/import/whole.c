@@ -113,7 +113,8 @@ static void take_conflict(struct import *import, struct job *job, const struct s
         job->written = 1;
         if (job->fate == FATE_STORED && import->mode != IMPORT_OVERWRITE)
             job->fate = FATE_PRESENT;
-    } else if (reply_has_reason(reply, REASON_ABSENT) || import_replaces(import)) { /* a plan */
+    } else if (reply_has_reason(reply, REASON_ABSENT) ||
+               import_replaces(import)) { /* only a plan gets these */
         job->written = 1;
         job_note(job, JOB_REPLACED, reply_has_reason(reply, REASON_DIFFERS));
     } else if (import->mode == IMPORT_MERGE) {
@@ -142,7 +143,9 @@ static bool force(struct import *import, struct job *job)
     return job_is(job, JOB_FORCED);
 }
 
-/* A newer node may have taken an earlier attempt, and any one owner may have its counters. */
+/* Goes over to ordinary gets and puts, because a node is too old for `whole`. A newer node may have
+ * applied an earlier attempt, and any single owner may have the only copy of its counters. So in
+ * that case all owners are read. */
 static void turn_to_steps(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
     struct shoal_options *options = &job->request.options;

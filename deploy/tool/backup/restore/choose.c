@@ -13,17 +13,20 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { NUMBER_DIGITS_MAX = 9, FAR_MS = 25 * 3600 * 1000 /* more than a daily schedule leaves */ };
+enum {
+    NUMBER_DIGITS_MAX = 9,
+    FAR_MS = 25 * 3600 * 1000, /* longer than the gap between two daily backups */
+};
 
 struct search {
     struct backup_dir *dir;
     struct shoal_bytes bucket;
     uint64_t at_ms, now_ms;
-    uint64_t *dates_ms; /* corrected */
-    bool takes_some;    /* a backup of some buckets will do, as there is none of all */
+    uint64_t *dates_ms; /* the backups' dates, as corrected by dates.h */
+    bool takes_some;    /* No backup covers all buckets, so one of some buckets will do. */
     struct map found;   /* for manifest_has_files */
     struct manifest manifest;
-    size_t index; /* of the chosen backup; `dir->count` if there is none */
+    size_t index; /* The index of the chosen backup, or `dir->count` if there is none. */
     uint64_t passed_over;
     char why[BACKUP_ERROR_SIZE]; /* why the backup `passed_over` cannot be used */
 };
@@ -48,8 +51,9 @@ static void pass_over(struct search *search, size_t index)
     memcpy(search->why, search->dir->error, sizeof(search->why));
 }
 
-/* Finds the newest backup that fits and has all its files, or else the newest that fits. The newest
- * of a copy may still lack files. False: a manifest cannot be read, and not for damage. */
+/* Finds the newest backup that fits and has all its files, or else the newest that fits. In a copy,
+ * the newest backups may still lack files. Returns false if a manifest cannot be read for another
+ * reason than damage. */
 static bool find(struct search *search)
 {
     struct backup_dir *dir = search->dir;
@@ -62,8 +66,9 @@ static bool find(struct search *search)
                 return false;
             pass_over(search, i);
         } else if (search->dates_ms[i] > search->at_ms) {
+            /* The skipped backup is newer than this one, so it is too late for --at as well. */
             if (search->index == dir->count)
-                search->passed_over = 0; /* it was later still, so it is not the wanted one */
+                search->passed_over = 0;
         } else if (!fits(search, &search->manifest.info)) {
             continue;
         } else if (manifest_has_files(dir, &search->manifest, &search->found) ||
@@ -93,7 +98,8 @@ static bool fail_for_none(const struct search *search)
                     has_time ? utc_text(search->at_ms, time) : "");
 }
 
-/* Without a backup of everything, the newest is right only if all are of the same buckets. */
+/* If no backup covers all buckets, the newest one is the right choice only if all backups cover the
+ * same buckets. */
 static bool check_buckets(struct search *search, const struct backup_info *info)
 {
     for (size_t i = 0; search->takes_some && i < search->index; i++) {
@@ -108,8 +114,9 @@ static bool check_buckets(struct search *search, const struct backup_info *info)
     return true;
 }
 
-/* Thinning leaves wider gaps among older backups, so the gap may grow with the age that is asked
- * for. Without --at, the wanted time is that of the newest backup of any buckets. */
+/* Refuses a backup that is much older than the wanted time. Thinning leaves wider gaps among older
+ * backups, so the allowed gap grows with the age that --at asks for. Without --at, the wanted time
+ * is that of the newest backup, whichever buckets it covers. */
 static bool check_age(const struct search *search, const struct backup_info *info)
 {
     const uint64_t date_ms = search->dates_ms[search->index];
@@ -140,7 +147,8 @@ static bool has_own_number(struct backup_dir *dir, const struct backup_info *inf
     return backup_find(dir, info->number, &index);
 }
 
-/* What --at takes for this backup. In a copy of several directories a number may occur twice. */
+/* Returns the value of --at that chooses this backup. That is its number, or its time if the number
+ * occurs twice, as it can in a copy of several directories. */
 static const char *name_of(struct backup_dir *dir, const struct backup_info *info,
                            char text[static UTC_TEXT_SIZE])
 {
@@ -150,7 +158,8 @@ static const char *name_of(struct backup_dir *dir, const struct backup_info *inf
     return text;
 }
 
-/* Backups of 0.4 have no mark, so they are compared with the one before. */
+/* Refuses a backup that has far fewer keys than an earlier one, unless --at names it. Release 0.4
+ * did not mark such backups as shrunk, so its backups are always compared. */
 static bool check_size(struct search *search, const struct backup_info *info)
 {
     struct backup_dir *dir = search->dir;

@@ -9,13 +9,16 @@
 
 struct chosen {
     struct backup_info info;
-    /* A newer backup would have been taken, but lacks files or has a damaged manifest. A warning
-     * was printed. 0: there is none. */
+    /* The number of a newer backup that was skipped with a warning, because it lacks files or has a
+     * damaged manifest. It is 0 if none was skipped. */
     uint64_t passed_over;
-    bool beside_other_keys; /* backups with another encryption were left out, and may be newer */
+    /* The directory also has backups with another encryption key, which were left out and may be
+     * newer. */
+    bool beside_other_keys;
 };
 
-/* `bucket` is empty for all. False: the cause was printed. */
+/* `bucket` is empty if all buckets are wanted. On failure, this prints the cause and returns
+ * false. */
 MUST_CHECK bool backup_choose(struct backup_dir *dir, const char *at, struct shoal_bytes bucket,
                               struct chosen *ret_chosen);
 /* Says on standard error which backup this is: its number, age, cluster and buckets. */

@@ -18,7 +18,7 @@ struct look {
     uint64_t damaged; /* keys that the cluster could not read for the backup */
 };
 
-/* The next selected key. The caller frees it. */
+/* Reads the next selected key, which the caller frees. */
 static bool next_key(struct look *look, struct backup_record *ret_record)
 {
     while (!ferror(stdout) && records_next(&look->records, ret_record)) {
@@ -42,7 +42,7 @@ static struct backup_entry entry_of(const struct backup_record *record)
     struct backup_entry entry;
     const bool decoded = backup_entry_next(&rest, &entry);
 
-    assert(decoded); /* the reader has done the same */
+    assert(decoded); /* backup_read has decoded the same entry before */
     return entry;
 }
 
@@ -65,11 +65,13 @@ static enum exit_code print_export(struct look *look)
     export_write_header(stdout, &look->chosen.info.limits, true, &groups,
                         look->records.selection.bucket);
     for (struct backup_record record; next_key(look, &record); mem_free(record.key)) {
-        /* An import would begin its lifetime anew, and so bring it back. */
+        /* An expired key is left out, because an import would begin its lifetime anew, and so bring
+         * it back. */
         if (record.key->key_expires_ms == 0 || record.key->key_expires_ms > unix_now_ms())
             print_line(look, &record);
     }
-    if (!look->records.stopped) /* without this line, an import refuses the file */
+    /* An incomplete export gets no end line, so that an import refuses it. */
+    if (!look->records.stopped)
         export_write_end(stdout, &look->exported);
     return TOOL_OK;
 }

@@ -10,8 +10,8 @@
 enum { READ_AT_ONCE = 512 };
 
 struct run {
-    size_t read;        /* positions of it that were taken from the file */
-    unsigned at, count; /* in `part` */
+    size_t read;        /* how many of the run's positions were read from the file */
+    unsigned at, count; /* the next index in `part`, and how much of it is filled */
     uint64_t part[READ_AT_ONCE];
 };
 
@@ -55,7 +55,8 @@ void positions_rewind(struct positions *set)
     set->asked = 0;
 }
 
-/* False: the run has ended, or `error`. */
+/* Reads the next positions of a run from the file. Returns false at the end of the run, or after a
+ * failure, which sets `set->error`. */
 static bool read_on(struct positions *set, size_t index)
 {
     struct run *run = &set->cursors[index];

@@ -9,13 +9,15 @@
 
 #include <stdio.h>
 
-/* An empty set is all zeroes, except for `run_size`. */
+/* To make an empty set, zero it and set `run_size`. */
 struct positions {
-    size_t run_size;     /* so many positions are kept in memory */
-    int error;           /* errno of the temporary file, or EINVAL for a question out of order */
-    struct buffer last;  /* the run that is not in the file */
-    FILE *file;          /* NULL: it was not needed */
-    size_t run_count;    /* in the file */
+    /* How many positions are kept in memory before they are written to the file as one run. */
+    size_t run_size;
+    /* The errno of a failed access to the file, or EINVAL after a lookup that was out of order. */
+    int error;
+    struct buffer last;  /* the newest run, which is still in memory */
+    FILE *file;          /* NULL until the first run is written */
+    size_t run_count;    /* how many runs the file has */
     struct run *cursors; /* one for each run in the file */
     size_t last_at;
     uint64_t asked;

@@ -53,7 +53,7 @@ static void print_error(const struct records *records)
     tool_complain("%s", backup_dir_error(records->dir));
 }
 
-/* False: reading cannot go on. */
+/* Prints the error, and skips the damage. Returns false if reading cannot go on. */
 static bool go_past_error(struct records *records)
 {
     CLEANUP(mem_freep) char *first = mem_string(backup_dir_error(records->dir));

@@ -8,30 +8,35 @@
 
 #include <jansson.h>
 
-/* Which keys a command takes. Empty names stand for all. */
+/* Selects the keys that a command works on. An empty bucket or prefix matches all. */
 struct selection {
     struct shoal_bytes bucket, prefix;
-    struct shoal_bytes target; /* the bucket's name in the cluster */
+    /* The name that the bucket has in the cluster, which --as can change. */
+    struct shoal_bytes target;
 };
 
 bool selection_has_bucket(const struct selection *selection, const struct export_key *key);
 bool selection_has_key(const struct selection *selection, const struct export_key *key);
 
-/* To begin, set the members up to `omits_doubtful`. */
+/* The caller sets the members from `dir` to `omits_doubtful`, and zeroes the rest. */
 struct records {
     struct backup_dir *dir;
     struct backup_reader *reader;
     struct selection selection;
-    bool omits_doubtful; /* BACKUP_KEY_IN_DOUBT counts as missing */
+    bool omits_doubtful; /* Treat keys with BACKUP_KEY_IN_DOUBT as missing. */
 
     bool met_damage;
-    bool stopped; /* a file cannot be read; that was printed */
-    /* Keys in damaged files. Those whose names are lost may lie outside the selection. */
+    bool stopped; /* A file cannot be read, and the cause has been printed. */
+    /* `missing` counts the keys that were lost in damaged files. `nameless` counts those among them
+     * whose names are lost too, and which may therefore lie outside the selection. */
     uint64_t missing, nameless;
-    json_t *named; /* the first missing keys that have names, for --json; NULL: none */
+    /* The names of the first missing keys, for --json. It is NULL if there are none. */
+    json_t *named;
 };
 
-/* The caller frees the key. False: the end, or `stopped`. */
+/* Reads the next key, which the caller frees. Returns false at the end, or after a failure, which
+ * sets `stopped`. */
 MUST_CHECK bool records_next(struct records *records, struct backup_record *ret_record);
-void records_print_damage(const struct records *records); /* at the end */
+/* Prints a summary of what damaged files have cost. Call it after the last key. */
+void records_print_damage(const struct records *records);
 void records_fini(struct records *records);

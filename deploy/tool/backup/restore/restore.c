@@ -25,7 +25,7 @@ struct restore {
     struct sweep sweep;
     uint64_t in_buckets; /* keys of the chosen buckets, with or without the prefix */
     uint64_t existed;    /* of these, the keys that have the prefix */
-    uint64_t selected;   /* as `existed`, but it also counts deleted registers */
+    uint64_t selected;   /* like `existed`, but including deleted registers */
     uint64_t damaged;
 };
 
@@ -86,7 +86,8 @@ static void print_intention(const struct restore *restore)
     (void)fprintf(stderr, ", %s\n", effects[restore->import.mode]);
 }
 
-/* False: the cause was printed. */
+/* Whether the restore may go on. If it would replace keys, that needs a clear choice of the backup,
+ * and at a terminal the user's consent. If it returns false, it has printed why. */
 static bool may_change_keys(const struct restore *restore)
 {
     const struct chosen *chosen = &restore->chosen;
@@ -135,7 +136,7 @@ static bool declare_groups(struct restore *restore)
     return true;
 }
 
-/* False: the cause was printed. */
+/* On failure, this prints the cause and returns false. */
 static bool prepare(struct restore *restore)
 {
     const struct backup_info *info = &restore->chosen.info;
@@ -194,7 +195,7 @@ static void take_damaged(struct restore *restore, const struct backup_record *re
     }
 }
 
-/* Takes over the record's key. */
+/* Takes ownership of the record's key. */
 static void take_record(struct restore *restore, const struct backup_record *record)
 {
     const struct selection *selection = &restore->selection;
@@ -202,7 +203,8 @@ static void take_record(struct restore *restore, const struct backup_record *rec
     CLEANUP(mem_freep) struct export_key *key = record->key;
     const bool in_bucket = selection_has_bucket(selection, key);
     const bool selected = selection_has_key(selection, key);
-    const bool existed = key->value_count + key->item_count > 0; /* not a deleted register */
+    /* A deleted register has neither values nor items. */
+    const bool existed = key->value_count + key->item_count > 0;
 
     if (record->damaged && (selected || key->key.size == 0))
         take_damaged(restore, record);
@@ -223,7 +225,7 @@ static void take_record(struct restore *restore, const struct backup_record *rec
     import_key(&restore->import, TAKE(key));
 }
 
-/* False: the cause was printed. */
+/* On failure, this prints the cause and returns false. */
 static bool store_keys(struct restore *restore)
 {
     const struct arguments *arguments = &restore->tool->arguments;
@@ -326,7 +328,8 @@ static void report(const struct restore *restore, bool complete)
                 {"unchanged", fates[FATE_PRESENT]},
                 {"kept", fates[FATE_KEPT]},
                 {"expired", fates[FATE_EXPIRED] - counts->deleted},
-                {"refused", fates[FATE_REFUSED]}, /* this and the rest are notes for people */
+                /* Without --json, the summary ends before this row. */
+                {"refused", fates[FATE_REFUSED]},
                 {"uncertain", fates[FATE_UNCERTAIN]},
                 {"damaged", restore->damaged},
                 {"missing", restore->records.missing},

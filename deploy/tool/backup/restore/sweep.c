@@ -21,7 +21,7 @@ static struct bytes bytes_in(struct shoal_bytes view)
     return bytes_of(view.data, view.size);
 }
 
-/* Returns false. */
+/* Prints why the call has failed, and returns false. */
 static bool fail_call(int outcome, const struct shoal_reply *reply)
 {
     if (outcome)
@@ -94,7 +94,7 @@ static bool was_damaged(const struct sweep *sweep, const struct shoal_entry *ent
     return at < count && damaged[at] == position;
 }
 
-/* A key without content, which takes the place of the listed one. */
+/* Returns a key without content. Importing it deletes the listed key. */
 static struct export_key *empty_key(const struct shoal_entry *entry, bool is_register)
 {
     const size_t size = sizeof(struct export_key) + entry->bucket.size + entry->key.size;

@@ -12,22 +12,28 @@
 struct sweep {
     const struct backup_info *backup;
     struct selection selection;
-    struct route layout;    /* of the cluster */
-    struct positions saved; /* of the selected keys, in that ring */
+    struct route layout; /* the layout of the cluster */
+    /* The positions that the backup's selected keys have in the cluster's ring. */
+    struct positions saved;
     struct key_set buckets; /* the buckets in which the backup has a key */
-    struct buffer damaged;  /* positions in the backup's ring, ascending */
-    bool too_damaged;       /* `damaged` has overflowed */
-    uint64_t foreign;       /* keys that stay because the backup has no key of their bucket */
+    /* The positions of the keys that the backup could not read. They refer to the backup's ring,
+     * and are in ascending order. */
+    struct buffer damaged;
+    bool too_damaged; /* `damaged` has overflowed */
+    /* Counts the keys that are spared because the backup has no key of their bucket. */
+    uint64_t foreign;
 };
 
-/* It asks for the cluster's layout. False: the cause was printed. It needs sweep_fini in
- * either case. */
+/* Asks for the cluster's layout. On failure, it prints the cause and returns false. Call sweep_fini
+ * in either case. */
 MUST_CHECK bool sweep_init(struct sweep *sweep, struct tool *tool, const struct backup_info *backup,
                            struct selection selection);
-/* Call these while the backup is read. The first two take names as they are in the cluster. */
+/* Call these while the backup is read. sweep_note_bucket and sweep_note_key expect the name that
+ * the bucket has in the cluster. */
 void sweep_note_bucket(struct sweep *sweep, struct shoal_bytes bucket);
 void sweep_note_key(struct sweep *sweep, const struct export_key *key);
 void sweep_note_damage(struct sweep *sweep, uint64_t backup_position);
-/* Only after all of the backup was read. False: it has stopped, and printed the cause. */
+/* Deletes the newer keys. Call it only after the whole backup has been read. If it has to stop, it
+ * prints the cause and returns false. */
 MUST_CHECK bool sweep_run(struct sweep *sweep, struct import *import);
 void sweep_fini(struct sweep *sweep);
