@@ -366,7 +366,7 @@ static void warn_of_empty_buckets(const struct run *run)
 
 /* Whether the user has named buckets, and all are empty. A mistyped name must not silence the alert
  * for old backups. */
-static bool named_nothing(const struct run *run)
+static bool named_buckets_are_empty(const struct run *run)
 {
     return run->manifest.info.keys == 0 && run->tool->arguments.positional_count > 1;
 }
@@ -423,7 +423,7 @@ static void report_success(struct run *run)
                       "shrunk, and raises the alert; if the keys were deleted on purpose, take one "
                       "backup with --force",
                       run->good.number, run->good.keys);
-    } else if (named_nothing(run)) {
+    } else if (named_buckets_are_empty(run)) {
         tool_complain("warning: the named buckets have no keys");
     } else if (run->tool->arguments.positional_count > 2 && changed >= info->keys) {
         /* This reads the backup again, which is cheap only compared with a full run. */
@@ -451,8 +451,8 @@ static enum backup_outcome outcome_of(const struct run *run)
 
     if (info->damaged > 0)
         return BACKUP_INCOMPLETE;
-    return info->generation & GENERATION_SHRUNK || named_nothing(run) ? BACKUP_SUSPECT
-                                                                      : BACKUP_GOOD;
+    return info->generation & GENERATION_SHRUNK || named_buckets_are_empty(run) ? BACKUP_SUSPECT
+                                                                                : BACKUP_GOOD;
 }
 
 enum backup_outcome backup_take(struct tool *tool, bool may_repeat)

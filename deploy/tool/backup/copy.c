@@ -45,7 +45,7 @@ bool copy_check_target(const char *text)
 }
 
 /* `r` is 0 or a negative errno. */
-static bool written(const struct copy *copy, const struct path *path, int r)
+static bool check_write(const struct copy *copy, const struct path *path, int r)
 {
     return r == 0 || dir_fail(copy->dir, "cannot write %.800s: %s", path->text, strerror(-r));
 }
@@ -159,11 +159,13 @@ static bool run_step(struct copy *copy, enum copy_step step)
     (void)file_remove(copy->listed.text);
     list = file_create(copy->listed.text);
     if (!list)
-        return written(copy, &copy->listed, -errno);
+        return check_write(copy, &copy->listed, -errno);
     COPY_PLAN_EACH (name, &copy->plan.files[step]) {
-        good = good && written(copy, &copy->listed, fprintf(list, "%s\n", name) < 0 ? -errno : 0);
+        good =
+            good && check_write(copy, &copy->listed, fprintf(list, "%s\n", name) < 0 ? -errno : 0);
     }
-    good = written(copy, &copy->listed, file_sync_and_close(list)) && good && transfer(copy, step);
+    good =
+        check_write(copy, &copy->listed, file_sync_and_close(list)) && good && transfer(copy, step);
     (void)file_remove(copy->listed.text);
     return good;
 }
@@ -214,7 +216,7 @@ static bool begin(struct copy *copy)
         return dir_fail(dir, "another copy to the same destination is still at work");
     if (copy->lock >= 0 && is_new)
         (void)!directory_each(dir->path, inherit_list, copy);
-    return written(copy, &copy->removed, MIN(copy->lock, 0));
+    return check_write(copy, &copy->removed, MIN(copy->lock, 0));
 }
 
 /* --- rounds --- */
@@ -257,7 +259,7 @@ static bool run_rounds(struct copy *copy, char ret_error[static BACKUP_ERROR_SIZ
         former = copy->plan;
         copy_plan_make(copy->dir, copy->removed.text, &copy->plan);
         if (round == ROUND_DONE && copy_plan_equal(&former, &copy->plan))
-            return written(copy, &copy->removed, file_empty(copy->removed.text));
+            return check_write(copy, &copy->removed, file_empty(copy->removed.text));
         dir_admit_thinning(copy->dir);
         if (!has_time(copy))
             return false;

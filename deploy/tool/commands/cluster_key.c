@@ -93,7 +93,7 @@ static enum exit_code add(struct key_work *work)
 
 /* Sets `work->id` to the key that the command line names. If there is no such key, it lists the
  * file's keys. */
-static enum exit_code name_key(struct key_work *work)
+static enum exit_code find_named_key(struct key_work *work)
 {
     const struct arguments *arguments = &work->tool->arguments;
     const char *text = arguments->positional_count == 3 ? arguments->positional[2] : "";
@@ -263,7 +263,7 @@ static enum exit_code report(struct key_work *work, const char *done, bool used)
 static enum exit_code work_on(struct key_work *work, const char *what)
 {
     bool uses = strcmp(what, "use") == 0, removes = strcmp(what, "remove") == 0;
-    enum exit_code code = uses || removes ? name_key(work) : add(work);
+    enum exit_code code = uses || removes ? find_named_key(work) : add(work);
     int r = 0;
 
     if (code == TOOL_OK && uses)

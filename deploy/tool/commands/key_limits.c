@@ -46,8 +46,8 @@ void key_limits_add_value(struct key_limits *used, size_t size)
     used->of[LIMIT_SIBLINGS]++;
 }
 
-enum key_limit key_limits_passed(const struct key_limits *limits, const struct key_limits *used,
-                                 const struct key_limits *source)
+enum key_limit key_limits_exceeded(const struct key_limits *limits, const struct key_limits *used,
+                                   const struct key_limits *source)
 {
     for (unsigned i = 0; i < LIMIT_COUNT; i++) {
         if (used->of[i] > limits->of[i] && (!source || limits->of[i] < source->of[i]))

@@ -26,7 +26,7 @@ json_t *key_limits_json(const struct key_limits *limits);
 void key_limits_add_value(struct key_limits *used, size_t size);
 /* Returns the first limit that `used` exceeds, or LIMIT_COUNT if it exceeds none. If `source` is
  * not NULL, only the limits that are lower than those in `source` are checked. */
-enum key_limit key_limits_passed(const struct key_limits *limits, const struct key_limits *used,
-                                 const struct key_limits *source);
+enum key_limit key_limits_exceeded(const struct key_limits *limits, const struct key_limits *used,
+                                   const struct key_limits *source);
 const char *key_limits_explain(const struct key_limits *limits, const struct key_limits *used,
                                enum key_limit passed, char text[static KEY_LIMITS_TEXT_SIZE]);

@@ -282,7 +282,7 @@ static void take_reply(struct prober *prober, struct survey_node *node,
 /* Sends the reads that are due, and returns when the next one is due. If `stops` is set, it gives
  * up the reads. The survey then waits only for its writes, which must not arrive after the
  * deletes. */
-static uint64_t go_on(struct prober *prober, bool stops, uint64_t now_us)
+static uint64_t send_due_reads(struct prober *prober, bool stops, uint64_t now_us)
 {
     uint64_t wake_us = UINT64_MAX;
 
@@ -322,7 +322,7 @@ enum exit_code survey_measure(struct survey *survey, uint64_t seconds, uint64_t 
     for (;;) {
         const uint64_t now_us = shoal_now_us();
         const bool stops = prober.failed || interrupted();
-        uint64_t wake_us = go_on(&prober, stops, now_us);
+        uint64_t wake_us = send_due_reads(&prober, stops, now_us);
         int r;
 
         if (!stops && now_us < end_us) {

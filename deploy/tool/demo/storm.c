@@ -149,7 +149,7 @@ static void take(struct storm *storm, const struct shoal_reply *reply)
         check_put(storm, reply);
 }
 
-static void order(struct storm *storm, const char *verb, unsigned node)
+static void run_script(struct storm *storm, const char *verb, unsigned node)
 {
     char number[8];
     const char *arguments[] = {storm->demo->script, verb, number, NULL};
@@ -165,7 +165,7 @@ static void order(struct storm *storm, const char *verb, unsigned node)
     }
 }
 
-static void order_when_due(struct storm *storm, uint64_t now_us)
+static void run_script_when_due(struct storm *storm, uint64_t now_us)
 {
     const uint64_t ms = (now_us - storm->begun_us) / 1000;
 
@@ -174,15 +174,15 @@ static void order_when_due(struct storm *storm, uint64_t now_us)
                VICTIM_B);
         storm->killed = true;
         storm->demo->killed_us = now_us;
-        order(storm, "kill", VICTIM_A);
-        order(storm, "kill", VICTIM_B);
+        run_script(storm, "kill", VICTIM_A);
+        run_script(storm, "kill", VICTIM_B);
     }
     if (!storm->started && ms >= START_AT_MS) {
         printf("  -- node%d and node%d are started again\n", VICTIM_A, VICTIM_B);
         storm->started = true;
         storm->demo->down_us = now_us - storm->demo->killed_us;
-        order(storm, "start", VICTIM_A);
-        order(storm, "start", VICTIM_B);
+        run_script(storm, "start", VICTIM_A);
+        run_script(storm, "start", VICTIM_B);
     }
 }
 
@@ -239,7 +239,7 @@ bool demo_storm(struct demo *demo)
     do {
         now_us = shoal_now_us();
         over = now_us >= storm.begun_us + END_AT_MS * UINT64_C(1000);
-        order_when_due(&storm, now_us);
+        run_script_when_due(&storm, now_us);
         if (!over)
             send_some(&storm, now_us);
         if (shoal_step(demo->all, 1) || !demo_claim_some(demo, now_us - storm.begun_us))

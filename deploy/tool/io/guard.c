@@ -181,7 +181,7 @@ static void keep_watch(struct watch *watch)
     }
 }
 
-__attribute__((noreturn)) static void become(char *const *program, pid_t guard)
+__attribute__((noreturn)) static void exec_command(char *const *program, pid_t guard)
 {
     int error;
 
@@ -206,7 +206,7 @@ __attribute__((noreturn)) static void be_guard(int fd, char *const *program,
     (void)signal(SIGCHLD, SIG_DFL);
     watch.command = prctl(PR_SET_CHILD_SUBREAPER, 1) < 0 ? -1 : fork();
     if (watch.command == 0)
-        become(program, self);
+        exec_command(program, self);
     if (watch.command < 0) {
         (void)fprintf(stderr, "shoal: cannot start %s: %s\n", program[0], strerror(errno));
         watch.command = 0;

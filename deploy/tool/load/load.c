@@ -118,7 +118,7 @@ static struct entry *entry_new(struct load *load, const struct row *row)
     entry->rows = 1;
     if (row->columns == 1 && load->rows.dialect.delimiter != '\n')
         warn(&load->undivided, row->line);
-    if (row->columns > 1 && titles_names_total(entry->key))
+    if (row->columns > 1 && titles_is_total(entry->key))
         warn(&load->totals, row->line);
     if (!text_is_readable((const char *)entry->data))
         warn(&load->unreadable, row->line);

@@ -33,7 +33,7 @@ static bool is_usual_name(struct bytes cell)
     return is_among(cell, names, ARRAY_SIZE(names));
 }
 
-bool titles_names_total(struct bytes cell)
+bool titles_is_total(struct bytes cell)
 {
     static const char *const names[] = {"total",       "total:",   "totals",
                                         "grand total", "subtotal", "sum"};

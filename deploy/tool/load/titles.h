@@ -25,7 +25,7 @@ struct titles {
 };
 
 /* Whether the cell is a word such as "total", as in the last row of a report. */
-bool titles_names_total(struct bytes cell);
+bool titles_is_total(struct bytes cell);
 
 /* Finds the titles among the first rows of a file. `named` says that --key gives the name of a
  * column. */

@@ -47,7 +47,8 @@ static uint64_t checksum_add(uint64_t check, uint64_t number, struct shoal_bytes
     return hash64(key, bytes_of(bytes.data, bytes.size));
 }
 
-static uint64_t check_of_names(struct shoal_bytes bucket, struct shoal_bytes key, uint64_t version)
+static uint64_t checksum_of_names(struct shoal_bytes bucket, struct shoal_bytes key,
+                                  uint64_t version)
 {
     return checksum_add(checksum_add(0, 0, bucket), version, key);
 }
@@ -68,7 +69,7 @@ static uint64_t checksum_add_ttl(uint64_t check, uint64_t key_ttl_ms)
     return key_ttl_ms ? checksum_add(check, key_ttl_ms, shoal_view(NULL, 0)) : check;
 }
 
-static const char *check_text(uint64_t check, char text[static CHECK_TEXT_SIZE])
+static const char *checksum_text(uint64_t check, char text[static CHECK_TEXT_SIZE])
 {
     (void)snprintf(text, CHECK_TEXT_SIZE, "%016" PRIx64, check);
     return text;
@@ -175,7 +176,7 @@ void export_write_key(FILE *file, struct export_totals *totals, struct shoal_ent
     json_auto_t *values = json_array();
     json_t *line = json_object();
     const uint64_t version = shoal_entry_version(&entry);
-    uint64_t check = check_of_names(entry.bucket, entry.key, version);
+    uint64_t check = checksum_of_names(entry.bucket, entry.key, version);
     char text[CHECK_TEXT_SIZE];
 
     set_field(line, &bucket_field, entry.bucket);
@@ -201,7 +202,7 @@ void export_write_key(FILE *file, struct export_totals *totals, struct shoal_ent
     if (key_ttl_ms)
         (void)json_object_set_new(line, "key_ttl_ms", json_integer((json_int_t)key_ttl_ms));
     check = checksum_add_ttl(check, key_ttl_ms);
-    (void)json_object_set_new(line, "check", json_string(check_text(check, text)));
+    (void)json_object_set_new(line, "check", json_string(checksum_text(check, text)));
     write_line(file, line);
     totals->keys++;
     totals->check += check;
@@ -212,7 +213,7 @@ void export_write_end(FILE *file, const struct export_totals *totals)
     char text[CHECK_TEXT_SIZE];
 
     write_line(file, json_pack("{s:b, s:I, s:s}", "end", true, "keys", (json_int_t)totals->keys,
-                               "check", check_text(totals->check, text)));
+                               "check", checksum_text(totals->check, text)));
 }
 
 /* --- reading --- */
@@ -369,7 +370,7 @@ static bool fill_key(struct export_reader *reader, json_t *line, struct export_k
         return false;
     if (json_unpack_ex(line, &error, 0, "{s?o, s?s !}", "values", &values, "check", &told))
         return refuse(reader, "a key may have 'values' and the string 'check': %s", error.text);
-    check = check_of_names(key->bucket, key->key, key->version);
+    check = checksum_of_names(key->bucket, key->key, key->version);
     for (unsigned i = 0; i < key->value_count; i++) {
         if (!read_value(reader, json_array_get(values, i), &at, &key->values[i]))
             return false;
@@ -380,7 +381,7 @@ static bool fill_key(struct export_reader *reader, json_t *line, struct export_k
         check = checksum_add_item(check, &key->items[i].item);
     check = checksum_add_ttl(check, key->key_ttl_ms);
     assert(at <= (uint8_t *)key + key->size);
-    if (told && strcmp(told, check_text(check, text)) != 0)
+    if (told && strcmp(told, checksum_text(check, text)) != 0)
         return refuse(reader, "the checksum does not match, so the line is damaged; if you edited "
                               "it, remove 'check' here and in the end line");
     if (lww_count > 1)
@@ -504,7 +505,7 @@ static void read_end(struct export_reader *reader, json_t *line)
                "%.0f keys were exported, but the file has %" PRIu64
                "; if you edited it, remove 'check' in this line",
                keys, reader->totals.keys);
-    } else if (told && strcmp(told, check_text(reader->totals.check, text)) != 0) {
+    } else if (told && strcmp(told, checksum_text(reader->totals.check, text)) != 0) {
         refuse(reader, "the checksum of all keys does not match, so lines were replaced; if you "
                        "edited the file, remove 'check' in this line");
     }

@@ -577,7 +577,7 @@ static bool make_folders(struct backup_dir *dir)
 
 /* Notes a name that does not belong in a new directory of backups. A new volume may have lost+found
  * and hidden names. */
-static void note_stranger(void *context, const char *name)
+static void note_foreign_file(void *context, const char *name)
 {
     if (name[0] != '.' && strcmp(name, "lost+found") != 0 && strcmp(name, DATA) != 0 &&
         strcmp(name, UNFINISHED) != 0)
@@ -589,7 +589,7 @@ static bool check_unused(struct backup_dir *dir)
 {
     char stranger[NAME_SIZE] = "";
 
-    if (directory_each(dir->path, note_stranger, stranger) != 0 || !stranger[0])
+    if (directory_each(dir->path, note_foreign_file, stranger) != 0 || !stranger[0])
         return true;
     return dir_fail(dir,
                     "%.800s has no backups, but other files, such as '%s'; name a new or "

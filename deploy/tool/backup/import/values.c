@@ -78,9 +78,10 @@ bool import_check_limits(const struct import *import, struct job *job, unsigned 
     used.of[LIMIT_VALUE_BYTES] = 0; /* this limit is only for new values */
     for (unsigned i = 0; i < key->value_count; i++)
         key_limits_add_value(&used, key->values[i].bytes.size);
-    job_note(job, JOB_FORCED, key_limits_passed(&import->limits, &used, NULL) != LIMIT_COUNT);
-    passed = key_limits_passed(&import->limits, &used,
-                               key->unedited && !job_is(job, JOB_HAS_OTHERS) ? &key->source : NULL);
+    job_note(job, JOB_FORCED, key_limits_exceeded(&import->limits, &used, NULL) != LIMIT_COUNT);
+    passed =
+        key_limits_exceeded(&import->limits, &used,
+                            key->unedited && !job_is(job, JOB_HAS_OTHERS) ? &key->source : NULL);
     if (passed == LIMIT_COUNT || key->value_count == 0 || import->tool->arguments.force)
         return true;
     import_print_refusal(import, job, passed == LIMIT_SIBLINGS ? "too_many_siblings" : "too_large",
