@@ -19,8 +19,8 @@ enum { CLIENTS_MAX = 256, SECONDS_MAX = 256, VALUE_SIZE = 1000 };
 static const char *kind;
 static struct shoal *clients[CLIENTS_MAX];
 static unsigned client_count, serial, under_way;
-/* For each second, the writes that have begun in it, and how many of those succeeded in time. */
-static unsigned begun[SECONDS_MAX], good[SECONDS_MAX];
+static unsigned begun[SECONDS_MAX], good[SECONDS_MAX], answered[SECONDS_MAX]; /* see `Second` */
+static uint64_t offered_us; /* when the first of those seconds began */
 
 static int submit(struct shoal *client, struct shoal_bytes key, unsigned timeout_ms, uint64_t tag)
 {
@@ -77,7 +77,12 @@ static void take_replies(unsigned timeout_ms)
         if (shoal_step(clients[i], 0) != 0)
             errx(EXIT_FAILURE, "libshoal cannot wait");
         for (; shoal_next(clients[i], &reply); under_way--) {
-            good[reply.tag] += !reply.failed && reply.latency_us <= UINT64_C(1000) * timeout_ms;
+            const bool in_time = !reply.failed && reply.latency_us <= UINT64_C(1000) * timeout_ms;
+            const uint64_t second = (shoal_now_us() - offered_us) / SECOND_US;
+
+            good[reply.tag] += in_time;
+            if (second < SECONDS_MAX)
+                answered[second] += in_time;
             shoal_reply_fini(&reply);
         }
         watched[i] = (struct pollfd){.fd = shoal_fd(clients[i]), .events = POLLIN};
@@ -117,15 +122,15 @@ static void tell_capacity(void)
 
 static void offer(char *line)
 {
-    const uint64_t begun_us = shoal_now_us();
     uint64_t rates[SECONDS_MAX];
     unsigned count = 0;
 
     for (; count < SECONDS_MAX && *line != '\n'; count++) {
         rates[count] = strtoul(line, &line, 10);
-        begun[count] = good[count] = 0;
+        begun[count] = good[count] = answered[count] = 0;
     }
-    for (uint64_t now_us = 0; now_us / SECOND_US < count; now_us = shoal_now_us() - begun_us) {
+    offered_us = shoal_now_us();
+    for (uint64_t now_us = 0; now_us / SECOND_US < count; now_us = shoal_now_us() - offered_us) {
         const unsigned second = (unsigned)(now_us / SECOND_US);
 
         while (begun[second] < (now_us % SECOND_US * rates[second] + SECOND_US / 2) / SECOND_US)
@@ -134,7 +139,7 @@ static void offer(char *line)
     }
     finish(DEADLINE_MS);
     for (unsigned i = 0; i < count; i++)
-        printf("%c[%u,%u]", i == 0 ? '[' : ',', begun[i], good[i]);
+        printf("%c[%u,%u,%u]", i == 0 ? '[' : ',', begun[i], good[i], answered[i]);
     puts("]");
 }
 

@@ -40,7 +40,7 @@ async function capacity() {
 }
 
 async function offer(rates) {
-  const seconds = rates.map(() => [0, 0]);
+  const seconds = rates.map(() => [0, 0, 0]);
   const begun = performance.now();
   let underWay = 0;
   for (let now = 0; now < rates.length || underWay > 0; now = (performance.now() - begun) / 1000) {
@@ -52,6 +52,7 @@ async function offer(rates) {
       underWay++;
       write(DEADLINE_MS).then((good) => {
         counts[1] += Number(good);
+        seconds[Math.min(Math.floor((performance.now() - begun) / 1000), rates.length - 1)][2] += Number(good);
         underWay--;
       });
     }

@@ -50,10 +50,11 @@ async def capacity() -> float:
 
 async def offer(rates: list[int]) -> list[list[int]]:
     async def call(counts: list[int]) -> None:
-        good = await write(DEADLINE_MS)
-        counts[1] += good
+        if await write(DEADLINE_MS):
+            counts[1] += 1
+            seconds[min(int(time.monotonic() - begun), len(rates) - 1)][2] += 1
 
-    seconds = [[0, 0] for _ in rates]
+    seconds = [[0, 0, 0] for _ in rates]
     tasks: set[asyncio.Task[None]] = set()
     begun = time.monotonic()
     while (now := time.monotonic() - begun) < len(rates):

@@ -14,6 +14,7 @@ import contextlib
 import functools
 import itertools
 import json
+import operator
 import pathlib
 import subprocess
 import sys
@@ -47,9 +48,9 @@ CALLER_S = 300  # ends a caller that hangs
 
 
 class Second(NamedTuple):
-    """What has become of the requests that were begun in one second."""
     begun: int
-    good: int
+    good: int  # of the writes that were begun in this second, those that succeeded in time
+    answered: int  # the writes that succeeded in time during this second, whenever they were begun
 
 
 class Caller:
@@ -57,7 +58,7 @@ class Caller:
     and the addresses. It reads commands, one on each line, and answers each with a line of JSON:
 
     - `capacity`: let 128 callers write for four seconds, and tell the rate of the last three.
-    - Numbers: begin so many writes in each second, and tell [begun, good] for each second.
+    - Numbers: begin so many writes in each second, and tell a `Second` for each, as a list.
 
     Each write has a key of its own, and a value of 1,000 bytes."""
 
@@ -156,17 +157,17 @@ def measure(case: Case, percent: float, step_s: int) -> Row:
         caller.send(*(round(load * capacity) - modest_rate for load in loads))
         if modest:
             modest.send(*[modest_rate] * len(loads))
-        own, beside = caller.seconds(), modest.seconds() if modest else [Second(0, 0)] * len(loads)
-    seconds = [Second(one.begun + other.begun, one.good + other.good) for one, other in zip(own, beside)]
+        own, beside = caller.seconds(), modest.seconds() if modest else [Second(0, 0, 0)] * len(loads)
+    seconds = [Second(*map(operator.add, one, other)) for one, other in zip(own, beside)]
     steps = [seconds[first + 1:first + step_s] for first in range(0, len(LOADS) * step_s, step_s)]
     full = capacity * (step_s - 1)
-    row = Row(case, capacity, goodput=[sum(each.good for each in step) / full for step in steps],
+    row = Row(case, capacity, goodput=[sum(each.answered for each in step) / full for step in steps],
               highest_load=sum(each.begun for each in steps[-1]) / full,
               failed_at_half=sum(each.begun - each.good for each in steps[0]),
               failed_afterwards=sum(each.begun - each.good for each in seconds[-JUDGED_AFTER_S:]),
               modest_loss=1 - sum(each.good for each in beside) / sum(each.begun for each in beside)
               if modest else None)
-    print(table([row]).splitlines()[-1], [each.good for each in seconds], file=sys.stderr, flush=True)
+    print(table([row]).splitlines()[-1], [each.answered for each in seconds], file=sys.stderr, flush=True)
     return row
 
 

@@ -94,9 +94,9 @@ func capacity() float64 {
 	return float64(done.Load()) / measured.Seconds()
 }
 
-func offer(rates []string) [][2]int64 {
+func offer(rates []string) [][3]int64 {
 	var all sync.WaitGroup
-	seconds, begun := make([][2]int64, len(rates)), time.Now()
+	seconds, begun := make([][3]int64, len(rates)), time.Now()
 	for now := 0.0; int(now) < len(rates); now = time.Since(begun).Seconds() {
 		counts := &seconds[int(now)]
 		rate, _ := strconv.ParseFloat(rates[int(now)], 64)
@@ -106,6 +106,9 @@ func offer(rates []string) [][2]int64 {
 				defer all.Done()
 				if write(deadline) {
 					atomic.AddInt64(&counts[1], 1)
+					if second := int(time.Since(begun).Seconds()); second < len(rates) {
+						atomic.AddInt64(&seconds[second][2], 1)
+					}
 				}
 			}()
 		}
