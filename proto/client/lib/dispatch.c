@@ -167,6 +167,8 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     if (link->under_way == (pending->waits ? 0 : link->waits)) {
         link->heard_us = turn->now_us;
         dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
+        if (link->window.size < LINK_WINDOW_MAX)
+            queue_note_idle(turn, link);
     }
     health_look_soon(turn);
     link->under_way++;
@@ -353,8 +355,8 @@ void dispatch_waiting(struct client_turn *turn)
 
     if (turn->client->ping_us != UINT64_MAX) /* some node is unfit or slow, or was lately */
         health_limit_avoiding(turn->client);
-    if (turn->client->patience_us)
-        queue_review_hurry(turn);
+    if (turn->client->patience_us && turn->now_us >= turn->client->hurry_until_us)
+        turn->client->patience_us = 0;
     turn->client->has_room = false;
     while ((pending = pending_at(table, table->waiting.first))) {
         struct link *link;
@@ -586,13 +588,23 @@ static bool ask_fit_node(struct client_turn *turn, struct pending *pending)
  * passed. The node was merely busy, so later requests do not avoid it. Returns whether the request
  * has ended. */
 static bool fail_if_too_late(struct client_turn *turn, struct pending *pending, unsigned index,
-                             const struct link *link, const struct rpc_response *response)
+                             struct link *link, const struct rpc_response *response)
 {
     if (rpc_error_of(response->code) != RPC_NOT_READY || !timing_came_late(turn, pending, link))
         return false;
+    queue_adjust_window(turn, pending, link, ATTEMPT_TIMED_OUT);
     fail(turn, pending, (int)index, "timeout", "%s did not begin the request within %u ms",
          turn->client->endpoints.at[index].address, timeout_ms_of(pending));
     return true;
+}
+
+static enum attempt_end end_of(const struct pending *pending, const struct rpc_response *response)
+{
+    if (!response->failed || reply_has_reason(&pending->reply, REASON_RATE_LIMIT))
+        return ATTEMPT_ANSWERED;
+    if (rpc_error_of(response->code) == RPC_OVERLOADED)
+        return ATTEMPT_OVERLOADED;
+    return rpc_error_of(response->code) == RPC_TIMEOUT ? ATTEMPT_TIMED_OUT : ATTEMPT_ANSWERED;
 }
 
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
@@ -602,8 +614,6 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
     struct client *client = turn->client;
     struct reply_notes notes;
 
-    if (client->patience_us && !pending->waits)
-        queue_note_haste(turn, pending, link);
     if (response->failed && fail_if_too_late(turn, pending, index, link, response))
         return;
     if (client->regions.count > 1)
@@ -615,6 +625,9 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
         return;
     }
     notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
+    if (response->failed || link->window.size < LINK_WINDOW_MAX || client->patience_us ||
+        turn->now_us >= pending->deadline_us)
+        queue_adjust_window(turn, pending, link, end_of(pending, response));
     if (!pending->waits && !response->failed) {
         health_note_answer(turn, index, link, pending->submitted_us);
         client->answers++;
@@ -715,9 +728,12 @@ void dispatch_expired(struct client_turn *turn, struct pending *pending)
 {
     const unsigned timeout_ms = timeout_ms_of(pending);
     unsigned index;
+    struct link *link = pending->state == PENDING_SENT
+                            ? endpoints_link(&turn->client->endpoints, pending->link, &index)
+                            : NULL;
 
-    if (pending->state == PENDING_SENT &&
-        endpoints_link(&turn->client->endpoints, pending->link, &index)) {
+    if (link) {
+        queue_adjust_window(turn, pending, link, ATTEMPT_TIMED_OUT);
         pending->maybe_applied |= pending_sends_write(pending);
         fail(turn, pending, (int)index, "timeout", "%s did not answer within %u ms",
              turn->client->endpoints.at[index].address, timeout_ms);

@@ -7,6 +7,8 @@ enum {
     ROOM_US = 10 * 1000, /* a link whose output stays full for longer is slow, and is passed over */
     OWED_BYTES_MIN = 32 << 10, /* a link may always be owed answers of this size in all */
     OWED_MIN = 4,
+    WINDOW_MIN = 2 * LINK_WINDOW_UNIT,
+    FORGET_US = 1000 * 1000, /* an older cut of the window says nothing about the next burst */
 };
 
 /* --- the order --- */
@@ -112,50 +114,66 @@ void queue_forget_answers(struct link *link)
     link->under_way_max = ENDPOINT_PIPELINE_MAX;
 }
 
-/* --- callers that leave early --- */
+/* --- the requests that a link has under way --- */
 
+static void narrow_window(struct link *link, uint64_t size, uint64_t now_us)
+{
+    link->window.size = (unsigned)MIN(MAX(size, (uint64_t)WINDOW_MIN), link->window.size);
+    link->window.cut_us = now_us;
+}
+
+/* The cut starts from what is under way, because the window may be far larger than that. */
+static void cut_window(struct link *link, unsigned amount, uint64_t now_us)
+{
+    const unsigned used = (link->under_way - link->waits + 1) * LINK_WINDOW_UNIT;
+
+    narrow_window(link, MIN(used, link->window.size) - amount, now_us);
+}
+
+static void widen_window(struct link *link, unsigned amount)
+{
+    link->window.size = MIN(link->window.size + amount, (unsigned)LINK_WINDOW_MAX);
+}
+
+void queue_adjust_window(struct client_turn *turn, const struct pending *pending, struct link *link,
+                         enum attempt_end end)
+{
+    const uint64_t patience_us = turn->client->patience_us;
+    const uint64_t timeout_us = pending->deadline_us - pending->submitted_us;
+    const uint64_t span_us = patience_us ? MIN(patience_us, timeout_us) : timeout_us;
+    const uint64_t took_us = turn->now_us - pending->sent_us;
+    const bool is_quick = took_us <= span_us / 8 + turn->client->round_trip_us;
+
+    if (pending->waits)
+        return;
+    if (end == ATTEMPT_OVERLOADED) {
+        cut_window(link, LINK_WINDOW_UNIT, turn->now_us);
+    } else if (patience_us && took_us > patience_us / 3 * 2) {
+        /* The node refuses nothing, because it takes the request for patient. So the window
+         * shrinks to the load that would have taken half of the caller's time. */
+        narrow_window(link, patience_us / 2 * pending->load * LINK_WINDOW_UNIT / took_us,
+                      turn->now_us);
+    } else if (end == ATTEMPT_TIMED_OUT || turn->now_us >= pending->deadline_us) {
+        if (!is_quick && link->window.quick_us < pending->sent_us)
+            cut_window(link, LINK_WINDOW_UNIT / 2, turn->now_us);
+    } else if (is_quick) {
+        link->window.quick_us = turn->now_us;
+        widen_window(link, LINK_WINDOW_UNIT);
+    } else {
+        widen_window(link, LINK_WINDOW_UNIT / 16);
+    }
+}
+
+void queue_note_idle(struct client_turn *turn, struct link *link)
+{
+    if (turn->client->pending.waiting.count == 0 && turn->now_us > link->window.cut_us + FORGET_US)
+        link->window.size = LINK_WINDOW_MAX;
+}
+
+/* One caller's patience is measured roughly, so it only moves the estimate. */
 void queue_hurry(struct client *client, uint64_t patience_us, uint64_t until_us)
 {
-    const struct endpoints *endpoints = &client->endpoints;
-
-    /* The requests under way now take at least `patience_us`, so each link's window begins at half
-     * of their number. */
-    for (unsigned i = 0; !client->patience_us && i < endpoints->count; i++) {
-        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
-            struct link *link = &endpoints->at[i].links[lane];
-
-            if (link->state == LINK_UP)
-                link->quarters_max = MAX(2 * (link->under_way - link->waits), 4U);
-        }
-    }
-    client->patience_us = patience_us;
+    client->patience_us =
+        client->patience_us ? (7 * client->patience_us + patience_us) / 8 : patience_us;
     client->hurry_until_us = until_us;
-}
-
-/* In each round trip the window doubles while answers are quick, and grows by a quarter while they
- * are in good time. A late answer shrinks it to the load that would have taken half of the time. */
-void queue_note_haste(struct client_turn *turn, const struct pending *pending, struct link *link)
-{
-    const uint64_t took_us = turn->now_us - pending->sent_us,
-                   patience_us = turn->client->patience_us;
-    const unsigned used = 4 * (link->under_way - link->waits + 1);
-    const uint64_t fitting = (pending->load * patience_us * 2) / MAX(took_us, UINT64_C(1));
-
-    if (took_us > patience_us / 3 * 2)
-        link->quarters_max = MIN(link->quarters_max, (unsigned)MAX(fitting, UINT64_C(4)));
-    else if (link->quarters_max < MIN(2 * used, 4U * ENDPOINT_PIPELINE_MAX))
-        link->quarters_max += took_us < patience_us / 8 ? 4 : 1;
-}
-
-void queue_review_hurry(struct client_turn *turn)
-{
-    const struct endpoints *endpoints = &turn->client->endpoints;
-
-    if (turn->now_us < turn->client->hurry_until_us)
-        return;
-    turn->client->patience_us = 0;
-    for (unsigned i = 0; i < endpoints->count; i++) {
-        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++)
-            endpoints->at[i].links[lane].quarters_max = 4 * ENDPOINT_PIPELINE_MAX;
-    }
 }

@@ -5,10 +5,11 @@
  *
  * - Its output holds about as many bytes as its socket takes at once.
  * - If its answers are large, it is owed only as many as it delivers in a quarter of a timeout.
+ * - It has fewer requests under way after the node has refused some, or has let them time out
+ *   (proto/client/LOAD.md).
  *
  * The gateway's callers may leave long before their timeouts, which the nodes cannot know. While
- * that happens, the newest requests go first, and a third limit keeps requests from queueing in the
- * nodes. */
+ * they do, the newest requests go first, and late answers narrow the last window too. */
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
@@ -33,14 +34,17 @@ bool queue_expects_room(struct client_turn *turn, unsigned index);
 
 void queue_note_answer(struct client_turn *turn, const struct pending *pending, struct link *link,
                        size_t size);
+
+enum attempt_end { ATTEMPT_ANSWERED, ATTEMPT_OVERLOADED, ATTEMPT_TIMED_OUT };
+
+/* Changes how many requests the link may have under way, by how this request's attempt ended. */
+void queue_adjust_window(struct client_turn *turn, const struct pending *pending, struct link *link,
+                         enum attempt_end end);
+/* Call it when a link with nothing under way gets a request. The window may then open fully. */
+void queue_note_idle(struct client_turn *turn, struct link *link);
 /* Reports that callers give up after `patience_us`. That holds until `until_us`, unless a later
  * call extends it. */
 void queue_hurry(struct client *client, uint64_t patience_us, uint64_t until_us);
-/* While queue_hurry is in effect, queue_note_haste adapts a link's limit after each answer.
- * queue_review_hurry is called before requests are sent, and lifts those limits once `until_us` has
- * passed. */
-void queue_note_haste(struct client_turn *turn, const struct pending *pending, struct link *link);
-void queue_review_hurry(struct client_turn *turn);
 
 /* Lifts the limit that large answers have put on a link. It is called when the answers have become
  * small, or the link has fallen silent. */

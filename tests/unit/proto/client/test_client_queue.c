@@ -132,7 +132,63 @@ static void test_goodput_holds_for_callers_that_leave_early(void **state)
     }
     assert_in_range(node.in_time, 950, 1000);
     work_ms(&node, 10, 1000);
-    assert_true(node.heard - node.answered >= WINDOW - 1); /* the hurry is over */
+    assert_int_equal(node.f.client.patience_us, 0);
+    finish(&node.f);
+}
+
+/* Submits so many gets, and returns how many the node now has to answer. */
+static unsigned offer(struct busy_node *node, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        (void)submit_within(&node->f, get, 1000);
+    read_requests(node);
+    return node->heard - node->answered;
+}
+
+static void fail_all(struct busy_node *node, enum rpc_error error)
+{
+    while (node->answered < node->heard)
+        answer_error(&node->f, node->link, node->owed[node->answered++ % OWED_MAX], error);
+}
+
+static void wait_without_answers(struct busy_node *node, unsigned ms)
+{
+    for (; ms > 0; ms -= 50) {
+        wait_us(&node->f, 50 * MS);
+        read_requests(node);
+    }
+}
+
+/* A node needs time even to refuse a request, so the surplus has to wait in the client. */
+static void test_refusals_narrow_the_window_until_answers_are_quick(void **state)
+{
+    struct busy_node node;
+
+    (void)state;
+    start_busy(&node, 1);
+    assert_int_equal(offer(&node, 100), 100);
+    fail_all(&node, RPC_OVERLOADED);
+    assert_int_equal(offer(&node, 100), 2);
+    for (unsigned i = 0; i < 10; i++)
+        work_ms(&node, 1, 1000);
+    assert_int_equal(offer(&node, 0), 12);
+    finish(&node.f);
+}
+
+static void test_timeouts_narrow_the_window_until_the_link_has_been_idle(void **state)
+{
+    struct busy_node node;
+
+    (void)state;
+    start_busy(&node, 1);
+    assert_int_equal(offer(&node, 100), 100);
+    wait_without_answers(&node, 950);
+    fail_all(&node, RPC_TIMEOUT);
+    assert_int_equal(offer(&node, 3), 2);
+    while (client_under_way(&node.f.client) > 0)
+        work_ms(&node, 1, 1000);
+    wait_without_answers(&node, 1050);
+    assert_int_equal(offer(&node, 100), 100);
     finish(&node.f);
 }
 
@@ -349,6 +405,8 @@ int main(void)
         cmocka_unit_test(test_goodput_holds_at_any_load),
         cmocka_unit_test(test_goodput_holds_with_large_answers),
         cmocka_unit_test(test_goodput_holds_for_callers_that_leave_early),
+        cmocka_unit_test(test_refusals_narrow_the_window_until_answers_are_quick),
+        cmocka_unit_test(test_timeouts_narrow_the_window_until_the_link_has_been_idle),
         cmocka_unit_test(test_a_deep_pipeline_that_fits_its_timeout_loses_nothing),
         cmocka_unit_test(test_a_burst_that_fits_its_timeout_loses_nothing),
         cmocka_unit_test(test_newest_first_does_not_reverse_the_writes_of_a_key),
