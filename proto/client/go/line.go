@@ -25,13 +25,12 @@ type line struct {
 
 // A place belongs to a call that waits in a line.
 type place struct {
-	line     *line
-	element  *list.Element
-	weight   int
-	lateAt   moment
-	passed   chan struct{} // closed when the call may go on
-	counted  bool          // its weight is part of line.used
-	usedThen int           // line.used when it passed
+	line    *line
+	element *list.Element
+	weight  int
+	lateAt  moment
+	passed  chan struct{} // closed when the call may go on
+	counted bool          // its weight is part of line.used
 	overwrite
 }
 
@@ -71,7 +70,7 @@ func (l *line) advance() {
 		}
 		p := l.waiting.Remove(next).(*place)
 		l.used += p.weight
-		p.counted, p.usedThen = true, l.used
+		p.counted = true
 		close(p.passed)
 	}
 }

@@ -2,55 +2,46 @@
 
 package shoal
 
-// This file limits how many calls a client has under way. A call that waits in a socket or on a link
-// can be neither dropped nor overtaken, so the window shrinks until the cluster clears it in a third
-// of the calls' time. The rest wait in the window's line.
+// This file limits how many calls a client has under way. A node needs time even to refuse a call, so
+// the window shrinks when calls are refused or time out, and the rest wait in its line. Slow answers
+// alone do not shrink it: they may be due to distance, or to the load of other clients.
+// client-protocol.md, "When a node is busy", has the rule.
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 const (
 	// A node stops reading from a connection that has 1,024 unanswered requests. Staying below that
 	// leaves room for pings, and for the renewals of locks.
 	windowMax, windowMin = 512, 2
 
-	lateMin     = 3               // so many late answers are needed for a cut, however small the window is
-	forgetAfter = 5 * time.Second // a cut that is so old says nothing about the next burst
+	forgetAfter = time.Second // a cut that is so old says nothing about the next burst
 	strainLasts = 2 * time.Second
-	routesMax   = 1024
 )
 
-// A route groups the calls that take the same time in an idle cluster. That time may be long, as for a
-// quorum of far regions, and a smaller window would not shorten it.
-type route struct {
-	method, bucket string
-	level, r, w    int64
-}
-
-// A window is a line whose width follows the delay of the answers. line.mu guards it.
+// A window is a line whose width follows the answers. line.mu guards it.
 type window struct {
 	line
-	cutAt    moment
-	answers  int // since it last grew
-	late     int // by how many the late answers lead the others
-	quickest map[route]time.Duration
+	fraction       float64 // of a call, by which the window is larger than its width
+	cutAt, quickAt moment  // when it last shrank, and when a quick answer last came
 }
 
-// A passage is what the window learns from one call.
+// A passage is what the window learns from the last attempt of a call.
 type passage struct {
-	underWay int           // when the call entered the window, itself included
-	sentAt   moment        // of its last attempt, or 0
-	took     time.Duration // until that attempt was answered or given up
-	failure  *Error
+	sentAt  moment        // 0 if the call was never sent
+	took    time.Duration // until the attempt was answered or given up
+	failure *Error
 }
 
 func (r *request) enterWindow() *Error {
 	c, w := r.client, &r.client.window
 	w.mu.Lock()
-	if w.used >= w.width && w.waiting.Len() == 0 && now() > w.cutAt+forgetAfter {
-		w.width = windowMax
+	if w.width < windowMax && w.used == 0 && now() > w.cutAt+forgetAfter {
+		w.resize(windowMax)
 	}
 	p := w.joinLocked(1, r.lateAt())
-	r.passage.underWay = least(w.used, w.width)
 	w.mu.Unlock()
 	if p == nil {
 		return nil
@@ -58,22 +49,19 @@ func (r *request) enterWindow() *Error {
 	c.mu.Lock()
 	r.fixAfterUS() // Later writes may overtake it in the line, and it must not win over them.
 	c.mu.Unlock()
-	err := r.awaitPlace(p)
-	r.passage.underWay = p.usedThen
-	return err
+	return r.awaitPlace(p)
 }
 
 func (r *request) leaveWindow() {
-	c, w, strained := r.client, &r.client.window, false
+	c, w, wasCut := r.client, &r.client.window, false
 	w.mu.Lock()
-	if p := &r.passage; (p.took > lookEvery || p.failure != nil || w.width < windowMax || w.late > 0) &&
-		p.sentAt != 0 && !r.method.paged { // A page takes as much time as it is given.
-		strained = w.adapt(p, r.route(), r.span())
+	if r.passage.sentAt != 0 && !r.method.paged { // A page takes as much time as it is given.
+		wasCut = w.adapt(&r.passage, r.span(), r.deadline)
 	}
 	w.used--
 	w.advance()
 	w.mu.Unlock()
-	if strained {
+	if wasCut {
 		c.mu.Lock()
 		if !r.node.slow {
 			c.strainedUntil = now() + strainLasts
@@ -82,64 +70,41 @@ func (r *request) leaveWindow() {
 	}
 }
 
-func (r *request) route() route {
-	number := func(id option) int64 {
-		if r.options.has(id) {
-			return r.options.numbers[id] + 1<<8
-		}
-		return 0
-	}
-	return route{r.method.name, r.bucket, number(optConsistency), number(optR), number(optW)}
-}
-
-// adapt takes the passage of a call that had the time span. It reports whether the call was refused, or
-// was late while others wait.
-func (w *window) adapt(p *passage, way route, span time.Duration) (strained bool) {
-	idle := w.idleTime(p, way, span)
-	delay, allowed := p.took-idle, most(span-idle, 0)/3
-	refused := p.failure != nil && p.failure.Code == "overloaded" && p.failure.detail("reason") != "rate_limit"
-	if !refused && delay <= allowed {
-		w.grow(delay < allowed/2)
-		return false
-	}
-	strained = refused || w.waiting.Len() > 0
-	if p.sentAt <= w.cutAt || p.underWay <= windowMin { // Earlier calls do not show the last cut's effect.
-		return strained
-	}
-	// A few answers are late in any busy cluster. Only a majority shows that the window is too large.
-	size := least(w.width, p.underWay)
-	if w.late++; w.late >= most(size/4, lateMin) {
-		percent := least(most(100*(idle+allowed)/most(p.took, 1), 50), 75)
-		w.width = most(size*int(percent)/100, windowMin)
-		w.cutAt, w.answers, w.late = p.sentAt+p.took, 0, 0
-	}
-	return strained
-}
-
-// grow doubles the window with each round trip while the answers are quick. Otherwise it adds one call.
-func (w *window) grow(quick bool) {
-	if w.answers++; w.width < windowMax && (w.answers >= w.width || quick && w.late == 0) {
-		w.width, w.answers = w.width+1, 0
-	}
-	w.late = most(w.late-1, 0)
-}
-
-// idleTime returns how long a call on this route takes without queues, or 0 if that is unknown.
-func (w *window) idleTime(p *passage, way route, span time.Duration) time.Duration {
-	idle, known := w.quickest[way]
+// adapt takes the passage of a call with this timeout and deadline. It reports whether the window shrank.
+func (w *window) adapt(p *passage, timeout time.Duration, deadline moment) (wasCut bool) {
+	at, quick, failure := p.sentAt+p.took, p.took <= timeout/8, p.failure
 	switch {
-	case p.failure != nil:
-		return idle
-	case !known || p.took < idle:
-		idle = p.took
-	case p.underWay <= windowMin: // The route has become slower, or other clients fill the queues.
-		idle = most(idle, least(p.took, span/4))
+	case failure != nil && failure.Code == "overloaded" && failure.detail("reason") != "rate_limit":
+		w.cut(1, at)
+		return true
+	case at >= deadline || failure != nil && failure.Code == "timeout":
+		if wasCut = !quick && w.quickAt < p.sentAt; wasCut {
+			w.cut(0.5, at)
+		}
+	case quick:
+		w.quickAt = at
+		w.widen(1)
 	default:
-		return idle
+		w.widen(1.0 / 16)
 	}
-	if w.quickest == nil || len(w.quickest) == routesMax && !known {
-		w.quickest = map[route]time.Duration{}
+	return wasCut
+}
+
+func (w *window) size() float64 { return float64(w.width) + w.fraction }
+
+// cut starts from the calls that are under way, because the window may be far larger than that.
+func (w *window) cut(calls float64, at moment) {
+	w.cutAt = at
+	w.resize(math.Min(w.size(), float64(w.used)) - calls)
+}
+
+func (w *window) widen(calls float64) {
+	if w.width < windowMax {
+		w.resize(w.size() + calls)
 	}
-	w.quickest[way] = idle
-	return idle
+}
+
+func (w *window) resize(size float64) {
+	whole, fraction := math.Modf(math.Max(size, windowMin))
+	w.width, w.fraction = int(whole), fraction
 }

@@ -14,53 +14,28 @@ import (
 	"time"
 )
 
-// serveRounds lets a cluster answer a full window, again and again. It answers one call in each
-// interval, and each answer also takes the distance. It returns the last width.
-func serveRounds(w *window, way route, interval, distance time.Duration, rounds int) int {
-	for at := w.cutAt + 1; rounds > 0; rounds-- {
-		underWay := w.width
-		took := most(time.Duration(underWay)*interval, distance+interval)
-		for i := 0; i < underWay; i++ {
-			w.adapt(&passage{underWay: underWay, sentAt: at, took: took}, way, time.Second)
+func TestHowAnswersChangeTheWindow(t *testing.T) {
+	const ms = time.Millisecond
+	limited := &Error{Code: "overloaded", Details: map[string]any{"reason": "rate_limit"}}
+	for name, each := range map[string]struct {
+		took    time.Duration
+		failure *Error
+		quickAt moment
+		want    int
+	}{
+		"quick":                      {took: 100 * ms, want: 132},
+		"slow":                       {took: 700 * ms, want: 102},
+		"refused":                    {took: ms, failure: &Error{Code: "overloaded"}, want: 48},
+		"over its rate limit":        {took: ms, failure: limited, want: 132},
+		"timed out":                  {took: 1000 * ms, want: 64},
+		"timed out, others were not": {took: 1000 * ms, quickAt: 500 * ms, want: 100},
+	} {
+		w := &window{line: line{width: 100, used: 80}, quickAt: each.quickAt}
+		for i := 0; i < 32; i++ {
+			w.adapt(&passage{sentAt: 1, took: each.took, failure: each.failure}, time.Second, time.Second)
 		}
-		at += took + 1
+		equal(t, []any{name, w.width}, []any{name, each.want})
 	}
-	return w.width
-}
-
-func TestTheWindowFollowsQueuesButNotDistance(t *testing.T) {
-	near, far := route{method: "put"}, route{method: "put", level: 1}
-	w := &window{line: line{width: windowMax}}
-	equal(t, serveRounds(w, near, time.Microsecond, time.Millisecond, 5), windowMax)
-	equal(t, serveRounds(w, far, time.Microsecond, 700*time.Millisecond, 5), windowMax)
-	for _, rounds := range []int{5, 100} { // A third of the time is enough for 66 calls.
-		if width := serveRounds(w, near, 5*time.Millisecond, 0, rounds); width < 33 || width > 70 {
-			t.Errorf("the window has %d calls after %d rounds", width, rounds)
-		}
-	}
-	equal(t, serveRounds(w, near, time.Microsecond, 100*time.Millisecond, 20), windowMax)
-	// The route itself becomes slow, for example because its nearest replica has failed.
-	equal(t, serveRounds(w, near, time.Microsecond, 350*time.Millisecond, 40), windowMax)
-}
-
-func TestOnlyARefusalForOverloadShrinksTheWindow(t *testing.T) {
-	for reason, want := range map[string]int{"rate_limit": windowMax, "": 75} {
-		w := &window{line: line{width: windowMax}}
-		refusal := &Error{Code: "overloaded", Details: map[string]any{"reason": reason}}
-		for i := 0; i < 100; i++ { // They were sent together, so they count once.
-			w.adapt(&passage{underWay: 100, sentAt: 1, took: time.Millisecond, failure: refusal}, route{}, time.Second)
-		}
-		equal(t, w.width, want)
-	}
-}
-
-func TestAFewLateAnswersDoNotShrinkTheWindow(t *testing.T) {
-	w := &window{line: line{width: windowMax}}
-	for i := 0; i < 1000; i++ {
-		took := time.Duration(i%3) * 200 * time.Millisecond
-		w.adapt(&passage{underWay: 100, sentAt: 1, took: took}, route{}, time.Second)
-	}
-	equal(t, w.width, windowMax)
 }
 
 func waitingIn(l *line) int {
