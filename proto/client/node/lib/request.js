@@ -341,7 +341,7 @@ export class Request {
     const { window, heardAt, owed } = connection;
     if (!error) this.#cluster.monitor.took(connection, this.submitted);
     const timedOut = heardAt >= this.deadline || error?.code === 'timeout';
-    if (error?.code === 'overloaded' && error.details.reason !== 'rate_limit') window.cut(1, owed, heardAt);
+    if (error?.code === 'overloaded' && error.details.reason !== 'rate_limit') window.noteRefusal(owed, heardAt);
     else window.noteAnswer(this.#sentAt, this.#timeoutMs, connection.roundTripMs, timedOut, owed, heardAt);
     if (window.cutAt === heardAt && !connection.node.health.ailing) this.#cluster.monitor.noteBusy(heardAt);
   }

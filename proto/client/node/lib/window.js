@@ -7,12 +7,14 @@ const QUICK_SHARE = 1 / 8; // of a call's timeout
 const SLOW_GROWTH = 1 / 16;
 const FORGET_MS = 1000;
 const MARGIN = 1.25;
+const OVERLOAD_MS = 2000; // for which a node counts as overloaded after a refusal
 
 /** A long call alone never narrows it, because that call may have to wait for another region. */
 export class Window {
   size = CALLS_MAX;
   narrow = false;
   #quickAt = -Infinity;
+  #refusedAt = -Infinity;
   cutAt = -Infinity;
   #pingedAt = Infinity; // while that ping is unanswered
   #pingMs = 0;
@@ -40,24 +42,32 @@ export class Window {
       if (this.narrow) this.#resize(this.size + 1);
     } else if (this.#answerMs > quickMs &&
         ((timedOut && this.#quickAt < sentAt) || Math.max(this.#pingMs, time - this.#pingedAt) > 2 * quickMs)) {
-      this.cut(0.5, underWay, time);
+      this.#cut(0.5, underWay, time);
     } else if (!timedOut) {
       this.#resize(this.size + SLOW_GROWTH);
     }
   }
 
+  /** @param {number} underWay @param {number} time */
+  noteRefusal(underWay, time) {
+    this.#refusedAt = time;
+    this.#cut(1, underWay, time);
+  }
+
   /** @param {number} calls @param {number} underWay @param {number} time */
-  cut(calls, underWay, time) {
+  #cut(calls, underWay, time) {
     this.cutAt = time;
     this.#resize(Math.min(this.size, underWay) - calls);
   }
 
   /**
-   * Whether a call that is sent now would probably be answered too late.
+   * Whether a call that is sent now would probably be answered too late. An overloaded node cannot serve
+   * all calls, so it gets those that have at least half of their time left.
    * @param {{submitted: number, deadline: number}} call @param {number} time
    */
   isLate({ submitted, deadline }, time) {
-    return deadline - time < Math.max(MARGIN * this.#answerMs, QUICK_SHARE * (deadline - submitted));
+    const share = time < this.#refusedAt + OVERLOAD_MS ? 1 / 2 : QUICK_SHARE;
+    return deadline - time < Math.max(MARGIN * this.#answerMs, share * (deadline - submitted));
   }
 
   /**

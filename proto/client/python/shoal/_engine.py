@@ -397,7 +397,7 @@ class Engine:
         error = answer if isinstance(answer, ShoalError) else None
         timed_out = now >= request.deadline or bool(error and error.code == 'timeout')
         if error and error.code == 'overloaded' and error.details.get('reason') != 'rate_limit':
-            link.window.cut(1, link.owed, now)
+            link.window.note_refusal(link.owed, now)
         else:
             link.window.note_answer(request.sent_at, request.deadline - request.submitted,
                                     link.node.zone.round_trip, timed_out, link.owed, now)

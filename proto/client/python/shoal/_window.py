@@ -8,6 +8,7 @@ _QUICK_SHARE = 1 / 8  # of a call's timeout
 _SLOW_GROWTH = 1 / 16
 _FORGET_S = 1
 _MARGIN = 1.25
+_OVERLOAD_S = 2  # for which a node counts as overloaded after a refusal
 
 
 class Window:
@@ -16,7 +17,7 @@ class Window:
     def __init__(self) -> None:
         self.size: float = CALLS_MAX
         self.narrow = False
-        self._quick_at = self.cut_at = -math.inf
+        self._quick_at = self._refused_at = self.cut_at = -math.inf
         self._pinged_at = math.inf  # while that ping is unanswered
         self._ping_s = 0.0
         self._answer_s = 0.0  # that the latest call has taken
@@ -36,17 +37,23 @@ class Window:
             self._resize(self.size + 1)
         elif self._answer_s > quick_s and (timed_out and self._quick_at < sent_at
                                            or max(self._ping_s, now - self._pinged_at) > 2 * quick_s):
-            self.cut(0.5, under_way, now)
+            self._cut(0.5, under_way, now)
         elif not timed_out:
             self._resize(self.size + _SLOW_GROWTH)
 
-    def cut(self, calls: float, under_way: int, now: float) -> None:
+    def note_refusal(self, under_way: int, now: float) -> None:
+        self._refused_at = now
+        self._cut(1, under_way, now)
+
+    def _cut(self, calls: float, under_way: int, now: float) -> None:
         self.cut_at = now
         self._resize(min(self.size, under_way) - calls)
 
     def is_late(self, submitted: float, deadline: float, now: float) -> bool:
-        """Whether a call that is sent now would probably be answered too late."""
-        return deadline - now < max(_MARGIN * self._answer_s, _QUICK_SHARE * (deadline - submitted))
+        """Whether a call that is sent now would probably be answered too late. An overloaded node
+        cannot serve all calls, so it gets those that have at least half of their time left."""
+        share = 1 / 2 if now < self._refused_at + _OVERLOAD_S else _QUICK_SHARE
+        return deadline - now < max(_MARGIN * self._answer_s, share * (deadline - submitted))
 
     def is_hopeless(self, deadline: float, under_way: int, now: float) -> bool:
         """A few calls are sent all the same, because only their answers can show that the node is quicker."""
