@@ -15,7 +15,7 @@ enum {
     /* The longest that a request waits for unsent answers to drain. By then the driver has
      * disconnected slow clients. */
     ANSWERS_WAIT_MS = 2000,
-    OVERRUN_MS = 1000, /* how long a loop stays cautious after it has refused a request */
+    OVERRUN_MS = 1000, /* how long a loop stays cautious once it cannot serve every request */
 };
 
 /* --- waiting for memory --- */
@@ -76,9 +76,9 @@ void queueing_weigh_record(struct requests *requests, struct request *request)
         window_reweigh(request->admission.window, &request->admission.share, window_weight(size));
 }
 
-/* The last moment at which a request may begin, which leaves it the usual latency. While requests
- * are being refused, there are enough others to be more careful, and to allow for the swings of the
- * latency around its target. */
+/* The last moment at which a request may begin, which leaves it the usual latency. While not all
+ * requests can be served, there are enough others to be more careful, and to allow for the swings
+ * of the latency around its target. */
 static uint64_t last_start_ms(const struct requests *requests, const struct request *request)
 {
     const struct window *window = &requests->window;
@@ -120,6 +120,16 @@ enum request_next queueing_wake(struct requests *requests, struct request *reque
     return REQUEST_WAITS;
 }
 
+/* Whether the whole queue takes longer than this request has time, at the window's present rate. */
+static bool is_queue_too_long(const struct requests *requests, const struct request *request)
+{
+    const struct window *window = &requests->window;
+
+    return requests->env->now_ms +
+               requests->queued_count * window->latency_us / window->size / 1000 >
+           last_start_ms(requests, request);
+}
+
 static void await_window(struct requests *requests, struct request *request,
                          const struct client *client)
 {
@@ -128,6 +138,8 @@ static void await_window(struct requests *requests, struct request *request,
         [FAIR_CONNECTION] = client->id,
         [FAIR_KEY] = hash64(requests->env->keys.tree_key, request->key)};
 
+    if (is_queue_too_long(requests, request))
+        requests->overrun_until_ms = requests->env->now_ms + OVERRUN_MS;
     request->admission.queue = QUEUE_FOR_WINDOW;
     requests->queued_count++;
     request->place.old_ms = (requests->env->now_ms + last_start_ms(requests, request)) / 2;
