@@ -37,7 +37,10 @@ static bool was_idle(const struct window_round *round)
 }
 
 /* The base rises only when hardly anything was in progress. Right after a cut, latency may still
- * come from earlier work. The target leaves a request at least half of its timeout. */
+ * come from earlier work.
+ *
+ * The target is twice the base, but less if timeouts are short, because the load from other nodes
+ * can make the base look too high. It always leaves a request half of its timeout. */
 static void take_latency(struct window *window)
 {
     const struct window_round *round = &window->round;
@@ -46,12 +49,13 @@ static void take_latency(struct window *window)
     uint64_t base_us;
 
     if (latency_us < window->base_us)
-        window->base_us = (3 * window->base_us + latency_us) / 4;
+        window->base_us = latency_us;
     else if (round->peak <= FEW || window->least_rounds > 1)
         window->base_us = (window->base_us + latency_us) / 2;
     base_us = MAX(window->base_us, round->syncs_us / round->successes);
     window->latency_us = latency_us;
-    window->target_us = MAX((uint64_t)WINDOW_TARGET_US, MIN(2 * base_us, timeout_us / 2));
+    window->target_us = MIN(base_us + MIN(base_us, timeout_us / 8), timeout_us / 2);
+    window->target_us = MAX(window->target_us, (uint64_t)WINDOW_TARGET_US);
 }
 
 /* The first requests to succeed are the quickest, so a round needs a good part of them. */
