@@ -199,7 +199,7 @@ class Load:
         return self.tally
 
     def drain(self):
-        """How many are never answered. Whatever comes now counts for nobody."""
+        """Waits for the remaining answers, and returns how many never come."""
         self.tally, end = Tally(), time.monotonic() + 10
         while any(client.under_way for client in self.connections) and time.monotonic() < end:
             self.flush()
@@ -224,6 +224,7 @@ def test_ten_times_too_much_costs_neither_goodput_nor_memory(cluster):
         load.drain()
         overs.run(nodes, OVERLOAD_S, lambda: load.open(OVERLOAD_S, TIMES * peaks.last / PEAK_S))
         assert load.drain() == 0
+        overs.tally.late += load.tally.late  # A round is shorter than the timeout, so they come only now.
         sizes = sizes or [node.rss() for node in nodes]
     load.close()
     grown = max(node.rss() - size for node, size in zip(nodes, sizes))
