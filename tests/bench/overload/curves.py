@@ -26,22 +26,26 @@ class Row(NamedTuple):
     highest_load: float  # A slow caller may not manage to offer the last of LOADS.
     failed_at_half: int
     failed_afterwards: int
+    false_alarms: int
     modest_loss: float | None
 
 
 def misses(row: Row) -> bool:
     return bool(any(goodput < GOODPUT_MIN.get(load, 0) for load, goodput in zip(LOADS, row.goodput))
-                or row.failed_at_half or row.failed_afterwards or (row.modest_loss or 0) > MODEST_LOSS_MAX)
+                or row.failed_at_half or row.failed_afterwards or row.false_alarms
+                or (row.modest_loss or 0) > MODEST_LOSS_MAX)
 
 
 def table(rows: list[Row]) -> str:
     lines = [['Limit', 'Way', 'Keys', 'Clients', 'Capacity', *(f'{load:g}×' for load in LOADS),
-              'Highest load', 'Failed at 0.5×', 'Failed afterwards', 'Modest client loses', 'Goals']]
+              'Highest load', 'Failed at 0.5×', 'Failed afterwards', 'False alarms', 'Modest client loses',
+              'Goals']]
     lines.append(['---'] * len(lines[0]))
     for row in rows:
         lines.append([*map(str, row.case), f'{row.capacity:,.0f}',
                       *(f'{100 * each:.0f}' for each in row.goodput),
                       f'{row.highest_load:.1f}×', str(row.failed_at_half), str(row.failed_afterwards),
+                      str(row.false_alarms),
                       '' if row.modest_loss is None else f'{100 * row.modest_loss:.1f} %',
                       'missed' if misses(row) else 'met'])
     return '\n'.join(f'| {" | ".join(line)} |' for line in lines)

@@ -16,8 +16,10 @@ import itertools
 import json
 import operator
 import pathlib
+import re
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor
 from typing import NamedTuple
@@ -28,6 +30,7 @@ from compare import PAGE, ROOT, publish, servers_of_its_own  # noqa: E402
 from curves import LOADS, PEERS, Case, Row, chart, misses, table  # noqa: E402
 from etcd_peer import start_etcd  # noqa: E402
 from harness import go_client  # noqa: E402
+from harness.admin import ask, start_with_admin  # noqa: E402
 from harness.certificates import Authority  # noqa: E402
 from harness.cluster import Cluster, Node, environment, free_port  # noqa: E402
 from harness.control_groups import processor_group  # noqa: E402
@@ -38,13 +41,16 @@ from redis_peer import start_valkey  # noqa: E402
 LIBRARIES, GATEWAYS = ['libshoal', 'go', 'python', 'node'], ['http', 'redis']
 KINDS = ['plain', 'counters', 'registers']
 # The callers must be able to offer ten times the capacity, so small writes get slower links.
-LINK_BYTES_PER_S = {'plain': 250_000, 'registers': 250_000, 'counters': 60_000, 'hot': 4_000_000}
+LINK_BYTES_PER_S = {'plain': 125_000, 'registers': 125_000, 'counters': 30_000, 'hot': 4_000_000}
 LINK_QUEUE_MS = 200
+GATEWAY_TIMEOUT_MS = 800  # somewhat below the callers' second, as the manual advises
 COSTLY = 10  # Costly writes get so many times the processor time, to reach a similar capacity.
 MODEST_SHARE = 0.1  # of the capacity
 RECOVERY_S = 5  # after the burst, before requests must succeed again
 JUDGED_AFTER_S = 2  # the seconds after the recovery that count
 CALLER_S = 300  # ends a caller that hangs
+PROBE_S = 1  # between two probes of a node, and the time that one may take, as in Kubernetes
+ALARM = re.compile(r' member-unfit | member .* state=(suspect|dead)')
 
 
 class Second(NamedTuple):
@@ -97,13 +103,16 @@ def start_shoal(case: Case, cluster: Cluster,
     if case.limit == 'links':
         wan = stack.enter_context(delaying(cluster, 0))
         nodes = [wan.add('default', name, site=name, loops=1) for name in 'abc']
+        for node in nodes:
+            node.admin_port = free_port()
+            node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
         found([nodes])
         wan.limit(LINK_BYTES_PER_S[case.kind], LINK_QUEUE_MS)
         return nodes, {}
     if case.limit == 'processor':
-        return cluster.start('abc', loops=1), {}
+        return start_with_admin(cluster, loops=1), {}
     authority = Authority(cluster.directory)
-    nodes = cluster.start('abc', loops=1, tls='optional', **authority.issue().settings)
+    nodes = start_with_admin(cluster, loops=1, tls='optional', **authority.issue().settings)
     return nodes, {'SHOAL_CA_FILE': str(authority.file)}
 
 
@@ -112,7 +121,7 @@ def start_gateways(case: Case, cluster: Cluster, nodes: list[Node], variables: d
     addresses = []
     for _ in range(case.clients):
         http = f'127.0.0.1:{free_port()}'
-        gateway = add_gateway(cluster, nodes, '--http', http)
+        gateway = add_gateway(cluster, nodes, '--http', http, '--timeout-ms', str(GATEWAY_TIMEOUT_MS))
         gateway.variables = variables
         gateway.start()
         addresses.append(http if case.way == 'http' else gateway.address)
@@ -120,8 +129,9 @@ def start_gateways(case: Case, cluster: Cluster, nodes: list[Node], variables: d
 
 
 @contextlib.contextmanager
-def callers(case: Case, percent: float) -> Iterator[tuple[Caller, Caller | None]]:
-    """Starts the servers. Yields the caller that overloads them. A single client gets a modest neighbour."""
+def callers(case: Case, percent: float) -> Iterator[tuple[Caller, Caller | None, list[Node]]]:
+    """Starts the servers. Yields the caller that overloads them, a modest neighbour if that caller is a
+    single client, and the servers if they are Shoal's."""
     with contextlib.ExitStack() as groups, servers_of_its_own() as cluster, contextlib.ExitStack() as stack:
         def caller(case: Case, addresses: list[str]) -> Caller:
             return stack.enter_context(contextlib.closing(Caller(case, addresses, variables)))
@@ -144,19 +154,35 @@ def callers(case: Case, percent: float) -> Iterator[tuple[Caller, Caller | None]
             percent *= COSTLY
         for server in servers if case.limit != 'links' else []:
             (groups.enter_context(processor_group(percent)) / 'cgroup.procs').write_text(str(server.pid))
-        yield caller(case, addresses), modest
+        yield caller(case, addresses), modest, [] if case.way in PEERS else servers
+
+
+def count_false_alarms(nodes: list[Node], seconds: int) -> int:
+    """Watches the nodes for so long. Counts the probes that fail or are late, and the lines of their logs
+    that call a node unfit, suspect or dead."""
+    def logged() -> int:
+        return sum(len(ALARM.findall(node.log())) for node in nodes)
+
+    before, failed, end = logged(), 0, time.monotonic() + seconds
+    while nodes and time.monotonic() < end:
+        for node in nodes:
+            begun = time.monotonic()
+            failed += ask(node, '/healthz')[0] != 200 or time.monotonic() > begun + PROBE_S
+        time.sleep(PROBE_S)
+    return failed + logged() - before
 
 
 def measure(case: Case, percent: float, step_s: int) -> Row:
     """Each load lasts `step_s` seconds, of which the first does not count."""
     loads = [load for load in LOADS for _ in range(step_s)] + [LOADS[0]] * (RECOVERY_S + JUDGED_AFTER_S)
-    with callers(case, percent) as (caller, modest):
+    with callers(case, percent) as (caller, modest, nodes):
         capacity = caller.capacity()
         assert capacity > 0, f'{case} serves nothing; give it more --percent'
         modest_rate = max(1, round(MODEST_SHARE * capacity)) if modest else 0
         caller.send(*(round(load * capacity) - modest_rate for load in loads))
         if modest:
             modest.send(*[modest_rate] * len(loads))
+        false_alarms = count_false_alarms(nodes, len(loads))
         own, beside = caller.seconds(), modest.seconds() if modest else [Second(0, 0, 0)] * len(loads)
     seconds = [Second(*map(operator.add, one, other)) for one, other in zip(own, beside)]
     steps = [seconds[first + 1:first + step_s] for first in range(0, len(LOADS) * step_s, step_s)]
@@ -165,6 +191,7 @@ def measure(case: Case, percent: float, step_s: int) -> Row:
               highest_load=sum(each.begun for each in steps[-1]) / full,
               failed_at_half=sum(each.begun - each.good for each in steps[0]),
               failed_afterwards=sum(each.begun - each.good for each in seconds[-JUDGED_AFTER_S:]),
+              false_alarms=false_alarms,
               modest_loss=1 - sum(each.good for each in beside) / sum(each.begun for each in beside)
               if modest else None)
     print(table([row]).splitlines()[-1], [each.answered for each in seconds], file=sys.stderr, flush=True)

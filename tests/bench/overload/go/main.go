@@ -10,7 +10,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"log"
+	"math"
 	"os"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -100,7 +102,9 @@ func offer(rates []string) [][3]int64 {
 	for now := 0.0; int(now) < len(rates); now = time.Since(begun).Seconds() {
 		counts := &seconds[int(now)]
 		rate, _ := strconv.ParseFloat(rates[int(now)], 64)
-		for ; counts[0] < int64(0.5+(now-float64(int(now)))*rate); counts[0]++ {
+		// If this process falls behind, it leaves requests out, so that it still reads the answers.
+		due := math.Min(0.5+math.Mod(now, 1)*rate, float64(counts[0])+1+4*tick.Seconds()*rate)
+		for ; counts[0] < int64(due); counts[0]++ {
 			all.Add(1)
 			go func() {
 				defer all.Done()
@@ -119,6 +123,7 @@ func offer(rates []string) [][3]int64 {
 }
 
 func main() {
+	debug.SetGCPercent(1000) // Each collection scans the stacks of thousands of waiting callers.
 	way, kind, addresses := os.Args[1], os.Args[2], os.Args[4:]
 	if way == "go" {
 		for count, _ := strconv.Atoi(os.Args[3]); count > 0; count-- {
