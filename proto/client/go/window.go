@@ -5,7 +5,7 @@ package shoal
 // This file limits how many calls a client has under way. A node needs time even to refuse a call, so
 // the window shrinks when calls are refused or time out, and the rest wait in its line. Slow answers
 // alone do not shrink it: they may be due to distance, or to the load of other clients.
-// client-protocol.md, "When a node is busy", has the rule.
+// ../LOAD.md has the rule.
 
 import (
 	"math"
