@@ -29,8 +29,6 @@ enum {
     UNFIT_ALL = (1 << UNFIT_REASONS) - 1,
     /* For these reasons a node misses writes, so the loss of another one would fail requests. */
     UNFIT_MISSES_WRITES = UNFIT_ALL & ~(UNFIT_SLOW | UNFIT_DISK_SLOW),
-    /* Clients are told these reasons. They notice a slow node by measuring it themselves. */
-    UNFIT_TOLD_TO_CLIENTS = UNFIT_ALL & ~UNFIT_SLOW,
     /* For these reasons a node may take long to acknowledge a write. */
     UNFIT_SICK_DISK = UNFIT_DISK_SLOW | UNFIT_READ_ONLY | UNFIT_DISK_FAILED,
     UNREACHED_MAX = 4,
