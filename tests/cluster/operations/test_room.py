@@ -92,6 +92,9 @@ def test_a_node_returns_only_when_its_disk_has_room(cluster):
         away.stop()
         for number in range(50):
             others[0].call('delete', 'data', str(number))
+        # Spare segments count as free space, and their number depends on timing.
+        for spare in list(away.settings['data_dir'].rglob('spare-*')):
+            spare.unlink()
         filler = away.settings['data_dir'].with_name('filler')
         filler.write_bytes(bytes(shutil.disk_usage(filler.parent).free - (2 << 20)))
         wait_given_up(away, others)
