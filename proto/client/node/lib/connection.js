@@ -82,6 +82,8 @@ export class Connection {
    * @type {{ms: number, asked: number, answered: number} | undefined}
    */
   #clock;
+  /** A write's deadline may pass at the node so much earlier than here. */
+  clockErrorMs = 0;
   /** @type {Promise<unknown> | undefined} */
   #clockQuestion;
 
@@ -250,6 +252,7 @@ export class Connection {
     this.roundTripMs = Math.min(this.roundTripMs, now() - asked);
     if ('clock_ms' in answer) {
       this.#clock = { ms: Number(answer.clock_ms), asked, answered: now() };
+      this.clockErrorMs = Math.min(now() - asked, TICK_MS);
     }
     if (answer.unix_ms > 0 && answer.unix_ms < 2 ** 47) this.#cluster.time.follow(Number(answer.unix_ms), asked);
     return answer;

@@ -602,7 +602,8 @@ export class Request {
    * @param {Map<Node, ShoalError>} refusals
    */
   async #beforeRepeat(connection, error, attempt, refusals) {
-    if (error.code === 'not_ready' && now() >= this.deadline) throw this.#timeout(); // the node is not to blame
+    // A node that has read the request too late says not_ready, which is not its fault.
+    if (error.code === 'not_ready' && now() + connection.clockErrorMs >= this.deadline) throw this.#timeout();
     if (error.code === 'not_ready') this.#cluster.sawNotReady(connection.node);
     else if (error.code !== 'unreachable') this.#cluster.regions.served();
     if (error.details.reason === 'rate_limit') {

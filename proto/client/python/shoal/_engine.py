@@ -445,8 +445,8 @@ class Engine:
         return True
 
     def _failed(self, request: Request, link: Link, error: ShoalError) -> None:
-        if error.code == 'not_ready' and self.router.now >= request.deadline:  # the node is not to blame
-            error = request.timeout()
+        if error.code == 'not_ready' and self.router.now + link.clock_error >= request.deadline:
+            error = request.timeout()  # The node has read the request too late, which is not its fault.
         elif error.code == 'not_ready':  # perhaps its clock has jumped past the deadline
             link.doubt_clock()
             if self._cluster.regions.gives_hope():  # the request must last until the failover

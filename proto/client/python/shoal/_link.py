@@ -85,6 +85,7 @@ class Link:
         self._clock_ms: int | None = None
         self._asked = self._answered = 0.0
         self.takes_read_deadlines = False
+        self.clock_error = 0.0  # A write's deadline may pass at the node so much earlier than here.
         self.lead_ms = 0  # of the node's clock over ours, at most
         self.lead_until = math.inf  # then a read asks for the clock again
 
@@ -153,6 +154,7 @@ class Link:
         if isinstance(clock_ms := answer.get('clock_ms'), int):
             self._clock_ms, self._asked, self._answered = clock_ms, asked, self.heard_at
             self._round_trip = min(self._round_trip, self.heard_at - asked)
+            self.clock_error = min(self.heard_at - asked, _CLOCK_ERROR_MAX_S)
             if self.takes_read_deadlines:
                 self.lead_ms = clock_ms + 2 - math.floor(asked * 1000)
                 self.lead_until = asked + _CLOCK_AGE_MAX_S
