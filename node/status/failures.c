@@ -98,6 +98,7 @@ void failures_advise(const struct node *node, const struct loop_status *sum, str
     struct advice_topic topic = {
         .level = VERDICT_ATTENTION, .about = "requests", .name = node->env.config.name};
     CLEANUP(buffer_fini) struct buffer methods = {0};
+    uint64_t codes = 0;
 
     for (unsigned method = RPC_HELLO; method < METRICS_METHODS; method++) {
         const uint64_t failed = sum->recent_failures[method], all = sum->recent_answers[method];
@@ -107,11 +108,16 @@ void failures_advise(const struct node *node, const struct loop_status *sum, str
         if (100 * failed >= ALARM_PERCENT * all)
             topic.level = VERDICT_ALARM;
         describe(sum, method, &methods);
+        codes |= sum->failure_codes[method];
     }
     if (methods.size > 0) {
         advice_add(list, topic,
                    "requests have failed at %s in the last seconds (%.*s). Its log has the causes "
-                   "under request-refused",
-                   topic.name, (int)methods.size, (const char *)methods.data);
+                   "under request-refused%s",
+                   topic.name, (int)methods.size, (const char *)methods.data,
+                   codes & UINT64_C(1) << RPC_OVERLOADED
+                       ? ". It gets more than it can serve; `shoal top` shows which keys and "
+                         "clients are busiest"
+                       : "");
     }
 }
