@@ -365,6 +365,7 @@ COMMAND(GATEWAY, tool_gateway, ROUTES | NO_JSON, "gateway", "", 0, 0,
     "gateway --http 127.0.0.1:7480 --redis 127.0.0.1:6379",
     "A client can then store a key over HTTP:\n"
     "  curl -X PUT --data-binary red http://127.0.0.1:7480/v1/keys/fruit/apple\n"
+    "Set --timeout-ms a little below the timeout of your clients.\n"
     "The gateway keeps no state and has no token of its own: it passes on that of each\n"
     "client. Flags that begin with --serve are for its clients; the other TLS flags are\n"
     "for its connections to the nodes. SIGTERM stops it after the requests in progress.\n")
