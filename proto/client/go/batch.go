@@ -172,7 +172,9 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 			}
 		}
 		running.Wait()
-		whole.releaseCaller() // Until now, no later id of this caller could make the shared one too old.
+		// The caller was held until now, because a later id from it would have made the shared id too
+		// old.
+		whole.releaseCaller()
 	}
 	if failures.Unwrap() != nil {
 		return results, first.report(failures)
@@ -215,8 +217,8 @@ func (r *request) forMember(m *member) request {
 	return one
 }
 
-// sendBatches leaves each member with an answer, with an error, or alone. It returns an error only
-// if the client cannot reach its cluster at all.
+// sendBatches sends the keys in batches. Afterwards each member has an answer or an error, or is marked
+// to be sent alone. It returns an error only if the client cannot reach its cluster at all.
 func (r *request) sendBatches(m *method, members []*member) *Error {
 	l, settings, err := r.settings()
 	if err != nil {
@@ -269,7 +271,8 @@ func (r *request) giveIDs(m *method, members []*member) {
 	}
 }
 
-// readContexts fixes what the writes replace, as single ones do. It returns those that stay together.
+// readContexts reads the contexts that the writes will replace, as a single write does. It returns the
+// members that can still go in a batch.
 func (r *request) readContexts(l *layout, m *method, members []*member) (together []*member) {
 	read := r.beforeWrite(0)
 	if m == methodPut {
@@ -294,8 +297,8 @@ type batch struct {
 	bytes   int
 }
 
-// group gives a write to its best owner. A read joins the batch of any owner that is as good, so
-// that there are few batches.
+// group divides the members into batches. A write goes to its best owner. A read joins the batch of any
+// equally good owner, so that there are few batches.
 func (r *request) group(l *layout, m *method, members []*member) (batches []*batch) {
 	ranks, turn := r.client.ranks(l, m), r.client.random()
 	filling := map[string]*batch{}
@@ -327,7 +330,7 @@ func (r *request) group(l *layout, m *method, members []*member) (batches []*bat
 	return batches
 }
 
-// ranks has those addresses of the layout that are worse than the best possible.
+// ranks returns the ranks of the layout's addresses. It omits those that have the best possible rank.
 func (c *Client) ranks(l *layout, m *method) map[string]rank {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -425,6 +428,6 @@ func (r *request) judge(m *member) {
 	m.alone = troubles[code] != final || m.err.Details["batch_answer_bytes"] != nil ||
 		register && code == "bad_request"
 	if code == "too_many_siblings" && m.seen != nil && !m.mayApply {
-		m.alone, m.seen = true, nil // so it reads again
+		m.alone, m.seen = true, nil // the single request reads the context again
 	}
 }

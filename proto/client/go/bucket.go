@@ -279,7 +279,7 @@ func (p *parser) written(r *request, answer value) Written {
 	}
 	if stamp := answer.get("timestamp_us").int(); stamp > 0 && stamp <= 1<<53 {
 		r.client.mu.Lock()
-		// A node answers below after_us if that has come from a clock that was far ahead.
+		// A node returns a timestamp below after_us if after_us came from a clock that was far ahead.
 		if known := &r.client.time.lastWriteWinsMin; stamp > *known || *known == r.afterUS {
 			*known = stamp
 		}

@@ -40,7 +40,7 @@ type Client struct {
 	wakeMonitor chan struct{}
 
 	mu        sync.Mutex // guards the rest, and all nodes, hosts and connections
-	closing   bool       // Close waits for the errands
+	closing   bool       // Close is waiting for locks to be taken or freed
 	closed    bool
 	errands   map[*errand]bool
 	news      chan struct{} // it is closed when a waiting request should look for a node again
@@ -58,14 +58,14 @@ type Client struct {
 	roundTrip time.Duration // the shortest time in which the region has answered
 	reads     uint          // counted to spread them over the owners
 	looking   bool          // the monitor is awake
-	called    bool          // since its last look
+	called    bool          // alert was called since the monitor's last check
 
 	ignoresUnfit, ignoresSlow bool // more than half of the addresses would be avoided otherwise
-	roomToAvoid               bool // one more may be
+	roomToAvoid               bool // one more node may be avoided
 
-	refreshAt, refreshedAt moment // of the layout
-	pingAt                 moment // no avoided node is due for a ping before
-	strainedUntil          moment // a node that is not slow has lately been overloaded
+	refreshAt, refreshedAt moment // when the next refresh of the layout is due, and when the last one was
+	pingAt                 moment // the earliest time at which an avoided node is due for a ping
+	strainedUntil          moment // until then slow nodes are used too, because a quick one was overloaded
 	silentSince            moment // when a connection last fell silent
 }
 
@@ -236,7 +236,7 @@ type handle struct {
 	client   *Client
 	bucket   string
 	defaults options
-	err      *Error // it is wrong, and every call returns this
+	err      *Error // set if the handle's arguments are invalid; every call returns it
 }
 
 func (c *Client) newHandle(call, bucket string, opts []Option, inherited, allowed optionSet) handle {
@@ -248,8 +248,8 @@ func (c *Client) newHandle(call, bucket string, opts []Option, inherited, allowe
 	return h
 }
 
-// request begins a request with those of the handle's options that are allowed, and those given.
-// call is the name of the method, for messages.
+// request begins a request. Its options are the given ones, plus the handle's defaults that are in
+// allowed. call is the name of the method, for messages.
 func (h *handle) request(ctx context.Context, call string, opts []Option, allowed optionSet) (*request, *Error) {
 	r := &request{client: h.client, ctx: ctx, bucket: h.bucket, options: h.defaults}
 	if r.beginTrace(call); h.err != nil {

@@ -74,8 +74,9 @@ type nodeClock struct {
 	measuredAt      moment
 }
 
-// measure takes a new reading. One that has waited in a queue is vague, and each write would ask for
-// another. So it is narrowed by the last reading, if the two agree but for a drift of 0.1 %.
+// measure takes a new reading of the node's clock. A reading that has waited in a queue is imprecise,
+// and would make each write ask for another. So measure narrows it with the previous reading, if the
+// two agree within a drift of 0.1 %.
 func (n *nodeClock) measure(ms int64, asked, answered moment) {
 	last := *n
 	*n = nodeClock{known: true, ms: ms, asked: asked, answered: answered, measuredAt: asked}
@@ -92,7 +93,8 @@ func (n *nodeClock) tooVague(deadline, now moment) bool {
 		n.answered-n.asked > least((deadline-now)/4, clockErrorMax))
 }
 
-// mayHavePassed reports whether the node may take the deadline for over, as noLaterThan has put it.
+// mayHavePassed reports whether the deadline, as converted by noLaterThan, may have passed on the
+// node's clock.
 func (n *nodeClock) mayHavePassed(deadline, now moment) bool {
 	return now+(n.answered-n.asked)+2*time.Millisecond >= deadline
 }
@@ -127,7 +129,8 @@ type clusterTime struct {
 	lastWriteWinsMin int64 // the timestamp, in microseconds, that the next write with LWW must exceed
 }
 
-// follow moves the time only as far as the answer demands, so a slow answer changes nothing.
+// follow corrects the estimate of the cluster's time only as far as is needed to agree with a node's
+// answer. So a slow answer changes nothing.
 func (t *clusterTime) follow(unixMS int64, asked, answered moment) {
 	if unixMS <= 0 || unixMS >= 1<<46 {
 		return

@@ -24,15 +24,15 @@ const (
 // A node is one numeric address.
 type node struct {
 	address string
-	name    string // of the host that led here; the node's certificate must have it
+	name    string // the host name that resolved to this address; the node's certificate must have it
 	label   string // for messages
-	region  string // as it told last
+	region  string // the region that the node last reported
 	conn    *conn
 
 	roundTrip *time.Duration // shared by the nodes of a zone; nil if the layout does not list the node
 
 	failures          int    // since it last answered
-	otherCluster      string // its id, if that was the reason of the last failure
+	otherCluster      string // the id of the node's cluster, if the last failure was due to a wrong cluster
 	failedAt, retryAt moment
 	// Until then, reads and writes prefer nodes that have had no error.
 	readsShunned, writesShunned moment
@@ -64,7 +64,7 @@ type bucketSettings struct {
 
 func (c *Client) nodeAt(address string, h *host) *node {
 	for _, n := range c.nodes {
-		// An address may pass from one name to another, and with it the certificate.
+		// An address may move to another host name, and then needs a certificate for that name.
 		if n.address == address && (n.name == h.name || c.tls == nil || c.tls.base.ServerName != "") {
 			return n
 		}
@@ -77,7 +77,8 @@ func (c *Client) nodeAt(address string, h *host) *node {
 	return n
 }
 
-// setHosts keeps the seeds and the hosts that keep asks for, and adds these addresses.
+// setHosts replaces the list of hosts. The new list has the seeds, the former hosts for which keep
+// returns true, and these addresses.
 func (c *Client) setHosts(addresses []string, keep func(*host) bool) {
 	former, formerList := c.hosts, c.hostList
 	c.hosts, c.hostList = map[string]*host{}, nil
@@ -194,8 +195,8 @@ func (c *Client) failed(n *node, err *Error, foreign bool, now moment) {
 	}
 }
 
-// failingSince returns a moment since which every node has failed for at least the second time, and
-// every name was looked up. It is 0 if there is none.
+// failingSince returns a moment since which every name has been looked up and every node has failed,
+// each for at least the second time. It returns 0 if there is no such moment.
 func (c *Client) failingSince() moment {
 	if c.regions.givesHope() {
 		return 0
@@ -223,7 +224,8 @@ func (c *Client) noNode() *Error {
 			strangers = append(strangers, n)
 		}
 	}
-	if 2*len(strangers) > len(c.nodes) { // A few may only have taken over the addresses of stopped nodes.
+	// A few such nodes may just have taken over the addresses of stopped ones.
+	if 2*len(strangers) > len(c.nodes) {
 		err := c.verify(strangers[0], strangers[0].otherCluster)
 		err.Message = "no node can be used: " + err.Message + "; a client stays with its first cluster, " +
 			"so restart the program if the cluster was formed anew"
@@ -233,7 +235,7 @@ func (c *Client) noNode() *Error {
 	if c.failure.Code == "unauthorized" {
 		err.Code = c.failure.Code
 	}
-	// A node that is overloaded gives the reason tls too, but that passes.
+	// An overloaded node also gives the reason "tls", but its failure is temporary.
 	if reason := c.failure.detail("reason"); reason != "" && c.failure.Code != "overloaded" {
 		err.Details = map[string]any{"reason": reason}
 	}
@@ -261,7 +263,7 @@ func (c *Client) doubtLayout() { c.refreshAt = c.refreshedAt + refreshSoon }
 // refresh asks for the layout in the background.
 func (c *Client) refresh(k *conn, now moment) {
 	c.refreshedAt = now
-	c.doubtLayout() // until the answer has come
+	c.doubtLayout() // the layout stays in doubt until the answer has come
 	k.post("layout", c.layoutOptions(), now, func(answer value, err *Error, now moment) {
 		if err == nil && (answer.get("unfit") == nil || !c.hasConn(true)) {
 			c.adopt(answer, now)

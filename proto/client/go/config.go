@@ -125,7 +125,8 @@ func LoadConfig(url string) (Config, error) {
 		}
 	}
 	if path := variable("TOKEN_FILE"); err == nil && path != "" && config.Token == "" {
-		// A program that names its nodes may share the variable with the tool, and need no token.
+		// A program that names its nodes may need no token, even if SHOAL_TOKEN_FILE is set for the
+		// tool.
 		if config.Token, err = readToken(path); err != nil && url != "" {
 			config.tokenProblem, err = err.Error(), nil
 		}
@@ -232,7 +233,7 @@ func (config *Config) takeNodes(list string) error {
 
 func splitAddress(address string) (name, port string, err error) {
 	if secretPattern.MatchString(address) || strings.Contains(address, "@") {
-		// It must reach neither a name server nor a message.
+		// A token must not be sent to a name server or appear in an error message.
 		return "", "", errors.New("the address of a node must not hold a token")
 	}
 	if match := addressPattern.FindStringSubmatch(address); match != nil {

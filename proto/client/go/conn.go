@@ -21,9 +21,10 @@ import (
 )
 
 const (
-	bufferBytes   = 16 << 10
-	keptBytesMax  = 1 << 20               // a larger buffer is freed after use
-	ownReadMax    = 10 * time.Millisecond // so long may a call that reads overlook the end of its context
+	bufferBytes  = 16 << 10
+	keptBytesMax = 1 << 20 // a larger buffer is freed after use
+	// How long a call that reads the socket itself may fail to notice that its context has ended.
+	ownReadMax    = 10 * time.Millisecond
 	bulkBytes     = 16 << 10
 	bulkByteTakes = 100 * time.Nanosecond
 )
@@ -35,8 +36,8 @@ var errExpired = &Error{Code: "timeout", own: true}
 type call struct {
 	endsAt    moment
 	sentAt    moment // 0 if the time of its answer says nothing about the node
-	impatient bool   // it soon goes elsewhere if the node is silent
-	isWork    bool   // an answer shows that the region serves, which that to a ping does not
+	impatient bool   // the call moves to another node early if this one is silent
+	isWork    bool   // the call is no ping, so its answer shows that the region is serving
 
 	// The outcome goes to then, while c.mu is held. Without then, it is stored and done is signalled.
 	then   func(value, *Error, moment)
@@ -97,8 +98,9 @@ type conn struct {
 	end    context.CancelFunc
 
 	// c.mu guards these.
-	calls         map[uint32]*call // nil: nobody waits for that answer any more
-	reading       bool             // the reader or a call has the inbox; otherwise no answer is owed
+	calls map[uint32]*call // nil: nobody waits for that answer any more
+	// The reader goroutine or a call is using the inbox; if false, no answer is outstanding.
+	reading       bool
 	lastID        uint32
 	verified      bool // the node belongs to the cluster, and has accepted the token
 	secures       bool // the node has accepted the connection, and TLS has begun
@@ -113,10 +115,10 @@ type conn struct {
 	heardAt       moment
 	owingSince    moment
 	waitsUntil    moment // when the last get that waits for a change ends
-	busyUntil     moment // with large messages, which a ping may have to wait for
+	busyUntil     moment // until then large messages are in transit, and may delay a ping
 	silentTicks   int
-	late          bool // an answer was, so the next look checks the node with a ping
-	checking      bool // that ping is unanswered
+	late          bool // an answer was late, so the next check pings the node
+	checking      bool // the ping that checks a late node is unanswered
 	checkLooks    int
 	checkAt       moment
 	recoveryAsked bool     // a ping to an avoided node is unanswered
@@ -130,7 +132,7 @@ type conn struct {
 	room         line
 	outputMu     sync.Mutex
 	output       []byte
-	outputWeight int    // in room
+	outputWeight int    // how much of room the output takes up
 	spare        []byte // belongs to whoever is writing
 	writing      bool
 	wakeWriter   chan struct{}
@@ -198,7 +200,7 @@ func (k *conn) open() error {
 	return nil
 }
 
-// broke takes an error of the socket.
+// broke handles an error of the socket.
 func (k *conn) broke(cause error) {
 	err := newError("unreachable", "%s failed: %v", k.node.label, cause)
 	err.cause = cause
@@ -294,7 +296,7 @@ func (in *inbox) fill(from io.Reader, replies []reply) (_ []reply, size int, err
 		if length == 0 {
 			break
 		}
-		// The results of a call point into its message, so that gets a copy of its own.
+		// The results of a call point into its message, so each message gets a copy of its own.
 		next, ok := parseReply(append([]byte(nil), rest[:length]...))
 		if !ok {
 			return replies, size, errNotRPC
@@ -344,7 +346,8 @@ func (k *conn) readFor(a *call) {
 	}
 }
 
-// readOnce reads for the reader, or for the call own. It reports whether they still have the inbox.
+// readOnce reads from the socket once, on behalf of the call own or else of the reader goroutine. It
+// reports whether that reader still holds the inbox.
 func (k *conn) readOnce(own *call) bool {
 	c, partial := k.client, len(k.inbox.buffer)
 	replies, size, err := k.inbox.fill(k.socket, k.replies[:0])

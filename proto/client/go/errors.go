@@ -74,10 +74,10 @@ type Error struct {
 	Details map[string]any
 
 	cause  error
-	own    bool // the client has ended the call, so no further attempt may follow
+	own    bool // the client itself has ended the call, so no further attempt may follow
 	late   bool // the time of the call was over, whatever Code says
 	outage bool // no node could serve the call when its time was over
-	stored bool // by an earlier round of Update
+	stored bool // an earlier round of Update has stored its write
 }
 
 func (e *Error) Error() string {

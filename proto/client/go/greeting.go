@@ -69,7 +69,7 @@ func (k *conn) greet() *Error {
 		if err != nil {
 			return err
 		}
-		// A fit node may have told its layout meanwhile.
+		// A fit node may have sent its layout meanwhile.
 		if (answer.get("unfit") == nil || lacksLayout()) && !c.adopt(answer, now()) || c.layout == nil {
 			return stranger
 		}
@@ -91,7 +91,7 @@ func (k *conn) greet() *Error {
 	return nil
 }
 
-// checkRegion lets a node of another region tell the addresses of all regions. It then counts as
+// checkRegion asks a node of another region for the addresses of all regions. That node then counts as
 // failed.
 func (k *conn) checkRegion(hello value) *Error {
 	c, g := k.client, &k.client.regions

@@ -5,30 +5,33 @@ package shoal
 // This file finds the nodes that are silent, slow or unfit, and finds out when they have recovered
 // (client-protocol.md, "Choosing a node" and "When a node does not answer").
 //
-// Delays are counted in looks and ticks, not in time, so that a pause of this process is not blamed
-// on a node.
+// Delays are counted in runs of the monitor's periodic checks, look and tick. They are not measured in
+// time, so that a pause of this process is not blamed on a node.
 
 import "time"
 
 const (
 	lookEvery  = 20 * time.Millisecond
-	lateLooks  = 2 // a node is slow if a ping stays unanswered for so many
-	roundTrips = 3 // each limit grows by so many of the zone's shortest round trips
+	lateLooks  = 2 // a node is slow if a ping stays unanswered for this many checks
+	roundTrips = 3 // each time limit grows by this many times the shortest round trip to the node's zone
 
 	tickEvery                       = 250 * time.Millisecond
 	pingTicks, doubtTicks           = 2, 3
 	silentTicksMax, greetingTickMax = 5, 12
-	handshakeTicksMax               = 40      // a node gives TLS 10 s, and a new try would only lengthen its queue
-	callsMax                        = 1 << 18 // unanswered, on one connection
+	// A node allows 10 s for the TLS handshake, and a new attempt would only lengthen its queue.
+	handshakeTicksMax = 40
+	callsMax          = 1 << 18 // unanswered, on one connection
 
 	slowPingEvery, unfitPingEvery = 250 * time.Millisecond, time.Second
 	quickPingsNeeded              = 5
-	restMin, restMax              = time.Second, 32 * time.Second // before the first of those pings
-	relapseWithin                 = 30 * time.Second              // trouble so soon doubles the rest
+	// The pause before the first ping that checks for a recovery.
+	restMin, restMax = time.Second, 32 * time.Second
+	// New trouble within this time after a recovery doubles that pause.
+	relapseWithin = 30 * time.Second
 )
 
 type health struct {
-	unfit               string // the node's own word for the cause
+	unfit               string // the reason that the node gives for being unfit
 	slow                bool
 	quickPings          int // in a row
 	pingAt, recoveredAt moment
@@ -48,7 +51,8 @@ func (c *Client) avoidsAsUnfit(n *node) bool {
 	return n.unfit != "" && (!c.ignoresUnfit || n.unfit == "cut_off")
 }
 
-// avoid makes requests prefer other nodes. Without a word for being unfit, the node is slow.
+// avoid makes requests prefer other nodes. unfit is the reason that the node has given. If it is empty,
+// the node is avoided for being slow.
 func (c *Client) avoid(n *node, unfit string, now moment) {
 	if !n.ails() {
 		if n.rest = least(2*n.rest, restMax); now >= n.recoveredAt+relapseWithin {
@@ -152,7 +156,7 @@ func oneIf(condition bool) int {
 }
 
 // roundTripTo returns the shortest round trip of any node in the same zone. Other zones may be much
-// nearer, and distance is no ailment.
+// nearer, and a node must not count as slow because it is far away.
 func (c *Client) roundTripTo(n *node) *time.Duration {
 	if n.roundTrip == nil {
 		return &c.roundTrip
@@ -272,7 +276,7 @@ func (c *Client) tick(now moment) {
 			k.fail(newError("unreachable", "%s did not answer", k.node.label))
 		case !k.verified:
 		case k.silentTicks == pingTicks, k.silentTicks == 1 && now < k.waitsUntil:
-			// The early ping keeps a wait from ever looking like silence.
+			// This early ping keeps a get that waits for a change from looking like silence.
 			k.post("ping", &options{}, now, func(value, *Error, moment) {})
 		case ticks == doubtTicks:
 			if doubted = true; !k.recoveryAsked { // Otherwise the trouble is known to be the node's own.

@@ -18,14 +18,14 @@ const addressesMax = 1 << 14
 type layout struct {
 	version, digest      int64
 	region               string
-	unfit                bool // the node that has told it was
+	unfit                bool // the node that sent this layout was unfit
 	complete             bool // that node knew all addresses
 	seed                 [2]uint64
 	partitions, replicas int
 	table                []byte            // for each partition, the indexes of its owners in members
 	members              [][]string        // for each, the addresses of its event loops
 	addresses            []string          // of all members, sorted
-	zones                map[string]string // of the addresses
+	zones                map[string]string // the zone of each address
 	near                 map[string]bool   // the addresses in the client's zone
 	separators           map[string]string // of the buckets that have groups
 }

@@ -46,7 +46,7 @@ func (q Replicas) among(replicas int) int {
 	return replicas/2 + 1
 }
 
-// levels has for each level its r or w, and its pr or pw.
+// levels gives the quorums of each level: its r or w, and its pr or pw.
 var levels = [...]struct {
 	name          Level
 	nodes, owners Replicas
@@ -101,7 +101,8 @@ func (o *options) spellOutLevel(m *method, replicas int) {
 		replicas = least(replicas, o.quorum(optN).among(replicas))
 	}
 	if named := o.quorum(count); named.among(replicas) < level.owners.among(replicas) {
-		if level.owners = named; named.spansRegions() { // Those few must all be owners.
+		// If the call names a smaller quorum, all of its replicas must be owners.
+		if level.owners = named; named.spansRegions() {
 			level.owners = Majority
 		}
 	}

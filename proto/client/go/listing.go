@@ -151,8 +151,8 @@ func pages[T any](first *request, m *method, read func(*parser, *request, value)
 	}
 }
 
-// cursor gives r the cursor for the next page. Only nil marks the end, so one that is missing must
-// not pass for it.
+// cursor gives r the cursor for the next page. Only a nil cursor marks the end, so a missing cursor
+// must not be mistaken for it.
 func (p *parser) cursor(r *request, answer value) {
 	r.options.set |= 1 << optCursor
 	if cursor := answer.get("cursor"); cursor.kind() == kindNil {

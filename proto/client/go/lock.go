@@ -12,7 +12,7 @@ import (
 
 const (
 	lockTTLMin  = 100 * time.Millisecond
-	expiriesMax = 3 // of its own puts, before the first renewal has arrived
+	expiriesMax = 3 // how often a newly taken lock may expire before its first renewal arrives
 )
 
 // A Lock is a lease on a register. The client renews it in the background until Unlock. If the
@@ -36,8 +36,8 @@ type Lock struct {
 	trace     *trace
 
 	unlocking sync.Mutex
-	releasing *errand // the last that Unlock has begun
-	mayBeFree bool    // because of a release before that one
+	releasing *errand // the latest release that Unlock has begun
+	mayBeFree bool    // an earlier release may have freed the lock already
 
 	mu    sync.Mutex
 	sent  time.Time // when the last put or touch that has succeeded was begun
@@ -323,7 +323,7 @@ func (l *Lock) Unlock(ctx context.Context) error {
 	r, _ := l.registers.keyRequest(ctx, "Lock.Unlock", l.key, nil, forAll)
 	wasAlive := ctx.Err() == nil
 	release, mayBeFree := l.beginUnlock(r.trace)
-	if wasAlive && ctx.Err() == context.Canceled { // It is derived from the lock's.
+	if wasAlive && ctx.Err() == context.Canceled { // The caller's context is derived from the lock's.
 		ctx = context.Background()
 	}
 	err := release.await(ctx)

@@ -156,8 +156,8 @@ func (v value) skip() value {
 	return v
 }
 
-// detached returns a copy of the first value alone. Results point into their message, so one that a
-// program keeps would otherwise keep its whole batch or page in memory.
+// detached returns a copy of the first value alone. Results point into their message, so without a
+// copy, a program that keeps one result would keep its whole batch or page in memory.
 func (v value) detached() value { return append(value(nil), v[:len(v)-len(v.skip())]...) }
 
 func (v value) number(want kind) uint64 {

@@ -225,7 +225,8 @@ var optionNames = [optionCount]struct{ wire, function string }{
 type optionSet uint64
 
 const (
-	ofLevel    optionSet = 1<<optN | 1<<optR | 1<<optW | 1<<optPR | 1<<optPW // a level takes their place
+	// The quorums that a level replaces.
+	ofLevel    optionSet = 1<<optN | 1<<optR | 1<<optW | 1<<optPR | 1<<optPW
 	forAll     optionSet = 1 << optTimeout
 	forRead              = forAll | 1<<optConsistency | 1<<optN | 1<<optR | 1<<optPR | 1<<optSloppy
 	ofWrite    optionSet = 1<<optW | 1<<optPW | 1<<optDW

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	roomBytes    = 64 << 10 // for the encoded calls, and as much again for unsent bytes in the socket
-	directBytes  = 2 << 10  // so much always fits into the empty buffer of a socket
-	callBytes    = 128      // a call has about so many besides its key, its value and its context
+	roomBytes    = 64 << 10 // the limit for encoded calls, and also for unsent bytes in the socket
+	directBytes  = 2 << 10  // this many bytes always fit into the empty buffer of a socket
+	callBytes    = 128      // the approximate size of a call without its key, value and context
 	blockedAfter = 5 * time.Millisecond
 )
 
@@ -86,9 +86,9 @@ func (k *conn) writeOnce() (more bool) {
 	return more
 }
 
-// writeBulk writes in pieces, so that a node behind a slow link does not pass for silent or slow while
-// it receives a large value. Only a piece that had to wait shows that: any other has merely filled a
-// buffer.
+// writeBulk writes in pieces, so that a node behind a slow link does not look silent or slow while it
+// receives a large value. Only a piece whose write had to wait shows that the node is receiving. Any
+// other piece has merely filled a buffer.
 func (k *conn) writeBulk(data []byte) error {
 	c := k.client
 	c.mu.Lock()

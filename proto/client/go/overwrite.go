@@ -12,14 +12,15 @@ import (
 
 const (
 	rereadPauseMax = 50 * time.Millisecond
-	rereadNeeds    = 200 * time.Millisecond // with less time left, a refusal would only become a timeout
+	// An overwrite reads again only with this much time left; else its error would become a timeout.
+	rereadNeeds = 200 * time.Millisecond
 )
 
 // overwrite is the part of a place that only overwrites use.
 type overwrite struct {
-	terms    *terms   // nil if no other overwrite can stand for this one
-	skipped  []*place // the earlier ones for which this one stands
-	replaced *Written // the result of the later one that has stood for this one
+	terms    *terms   // nil if no other overwrite can be sent in place of this one
+	skipped  []*place // the earlier overwrites in whose place this one is sent
+	replaced *Written // the result of the later overwrite that was sent in place of this one
 }
 
 // terms are the options of a write, in a form that can be compared.

@@ -11,10 +11,11 @@ import (
 )
 
 const (
-	leaveAfter  = 2 * time.Second  // without a node of the region, before the next one is used
-	returnAfter = 30 * time.Second // of answers from the home region, before it is used again
-	probeEvery  = 2 * time.Second  // between two greetings of the home region
-	chooseAfter = time.Second      // for the first listed node, once a later one has answered
+	leaveAfter  = 2 * time.Second  // how long no node of a region must be usable before the client fails over
+	returnAfter = 30 * time.Second // how long the home region must answer before the client returns to it
+	probeEvery  = 2 * time.Second  // the interval at which the client probes the home region
+	// How long the client waits for the first listed node, once a later one has answered.
+	chooseAfter = time.Second
 	// After a gap without requests, a region gets a moment to show that it is back.
 	requestGap, secondLook = time.Second, 300 * time.Millisecond
 )
@@ -79,7 +80,8 @@ func (g *regions) homeAddresses() []string {
 	return g.addresses[g.home]
 }
 
-// admits takes a node's hello, and reports whether the node is in the active region, and that serves.
+// admits processes a node's hello. It reports whether the node is in the active region and that region
+// is serving.
 func (c *Client) admits(n *node, hello value, now moment) bool {
 	g, serving := &c.regions, hello.get("regions").texts()
 	if n.region = hello.get("region").text(); len(serving) == 0 {

@@ -34,7 +34,8 @@ func (c *Client) endErrand(e *errand) {
 	close(e.done)
 }
 
-// awaitErrands unlocks c.mu while it waits. An attempt to lock may begin a release when it is hurried.
+// awaitErrands waits for the errands, and unlocks c.mu meanwhile. An attempt to lock may begin a
+// release when its hurry function is called.
 func (c *Client) awaitErrands() {
 	c.closing = true
 	for e := range c.errands {

@@ -12,12 +12,16 @@ import (
 
 const (
 	attemptsMax, refusalsMax = 8, 3
-	unreadyAttemptsMax       = 3                      // while the client may still fail over
-	firstPause               = 10 * time.Millisecond  // before the second attempt; it doubles
-	passesSoon               = 100 * time.Millisecond // a node that asks for no longer pause will recover
-	rateMargin               = 50 * time.Millisecond  // the attempt after a rate limit needs so much time
-	grace                    = 500 * time.Millisecond // after the deadline, for the node's own answer
-	searchEvery              = 25 * time.Millisecond
+	// While the client may still fail over, not_ready does not raise the count of attempts above this.
+	unreadyAttemptsMax = 3
+	firstPause         = 10 * time.Millisecond // before the second attempt; it doubles
+	// A node that asks for a pause of at most this length expects to recover soon.
+	passesSoon = 100 * time.Millisecond
+	// The time that must be left for another attempt after a rate limit.
+	rateMargin = 50 * time.Millisecond
+	// How long the client waits past the deadline for the node's own answer.
+	grace       = 500 * time.Millisecond
+	searchEvery = 25 * time.Millisecond
 )
 
 // A method is one of the protocol's, with what the rules need to know about it.
@@ -60,22 +64,23 @@ type request struct {
 	more        []byte // further parameters, encoded
 	moreCount   int
 	options     options
-	given       optionSet // by the call itself, and not by its handle
+	given       optionSet // the options that the call itself has given, as opposed to its handle
 	trace       *trace    // nil without a hook
 	preferred   []string  // the owners, for a batch
 
 	submitted, deadline moment
 	byContext           bool   // the deadline is that of ctx
 	waitUntil           moment // for a get that waits for a change
-	following           bool   // a watch that has had its first state repeats by itself
-	urgent              bool   // it keeps or frees a lock, so it does not queue
-	increments          bool   // it has no id, so it would count twice
-	halved              bool   // it is the read before a write, and leaves half the time to that
+	// It belongs to a watch that has returned its first state, and retries by itself.
+	following  bool
+	urgent     bool // it keeps or frees a lock, so it does not queue
+	increments bool // it is an increment, which has no id, so a repeat would count twice
+	halved     bool // it is the read before a write, and leaves half of the time for that write
 
 	mayApply    bool // some attempt may have been stored
-	appliedOnce bool // one before the last may have been
+	appliedOnce bool // an attempt before the last one may have been stored
 	unanswered  bool // a node may still be working on an attempt
-	askedAgain  bool // after an answer from a node that is cut off
+	askedAgain  bool // the call was repeated because its answer came from a node that is cut off
 	unfit       string
 	afterUS     int64
 	hasAfterUS  bool
@@ -89,7 +94,7 @@ type request struct {
 type tries struct {
 	method                 *method
 	attempts               int
-	node                   *node // that was asked last
+	node                   *node // the node that was asked last
 	failure, refusal       *Error
 	refusers               []*node
 	passing                bool // a node has said that a repeat will soon help
@@ -231,7 +236,8 @@ func (r *request) connect() (*conn, moment, *Error) {
 	}
 }
 
-// givesUp decides for a request that has found no connection. After a refusal it waits only briefly.
+// givesUp returns an error if a request that has found no connection should stop waiting. After a
+// refusal, a request waits only briefly.
 func (r *request) givesUp(since, now moment) *Error {
 	c := r.client
 	if r.refusal == nil {
@@ -253,7 +259,8 @@ func (r *request) givesUp(since, now moment) *Error {
 	return r.refusal
 }
 
-// beginsAnew has all nodes asked again after a pause, if their trouble is passing and time is left.
+// beginsAnew reports whether to ask all nodes again after a pause. That happens if their trouble is
+// temporary and enough time is left.
 func (r *request) beginsAnew(now moment) bool {
 	pause := passesSoon + r.client.randomUpTo(passesSoon/2)
 	if !r.passing || r.following || now+2*pause >= r.deadline {
@@ -392,7 +399,8 @@ func (r *request) prepare(o *options, k *conn, now moment) {
 	}
 }
 
-// fixAfterUS decides once, because a repeat must not overtake writes that came later. c.mu is held.
+// fixAfterUS sets the request's after_us only once, because a repeat must not overtake writes that came
+// later. c.mu is held.
 func (r *request) fixAfterUS() {
 	if !r.hasAfterUS {
 		r.afterUS, r.hasAfterUS = r.client.time.lastWriteWinsMin, true
@@ -478,7 +486,7 @@ type trouble int
 const (
 	final       trouble = iota // This includes overloaded, because overload must not create more load.
 	transient                  // Any node may be asked again.
-	cannotWrite                // Another node may not have these two.
+	cannotWrite                // Another node may be free of this trouble and the next one.
 	cannotServe
 )
 

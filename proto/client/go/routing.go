@@ -11,13 +11,16 @@ import (
 )
 
 const (
-	dialsAtOnce = 3   // while no connection is ready; as many more with each tick, as some may be silent
-	readsInARow = 32  // for one owner, so that they share a system call and warm caches
-	connsEnough = 256 // beyond it, any connection is used before an owner is dialled
+	// The dials at once while no connection is ready; more follow in steps, as some nodes may be
+	// silent.
+	dialsAtOnce = 3
+	// This many reads in a row go to one owner, so that they share a system call and warm caches.
+	readsInARow = 32
+	connsEnough = 256 // if the client has more connections, it uses any of them before it dials an owner
 	patienceMax = 250 * time.Millisecond
 )
 
-// A rank orders nodes: the lowest is the best. Its parts are the questions of the rule.
+// A rank orders nodes: the lowest is the best. Its fields are the criteria of "Choosing a node".
 type rank struct {
 	failedLast, unfit, stranger bool
 	shunnedUntil                moment
@@ -202,7 +205,7 @@ func (r *request) isPatient(now moment) bool {
 func (c *Client) ready(n *node, dial bool, now moment) *conn {
 	if k := n.conn; k != nil && k.verified {
 		idle := len(k.calls) == 0 // An increment that is under way could not be repeated.
-		// What has silently dropped one idle connection may have dropped them all.
+		// Whatever has silently dropped one idle connection may have dropped them all.
 		if idle && (!c.isLocal(n) || k.heardAt <= c.silentSince) {
 			k.close(nil)
 		} else if c.isLocal(n) && k.silentTicks < pingTicks {

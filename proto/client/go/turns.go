@@ -76,9 +76,9 @@ func (c *Client) joinLocked(name lineName, lateAt moment) turn {
 	return turn{client: c, name: name, line: l, place: l.join(1, lateAt)}
 }
 
-// await waits for the turn. It returns without one when until comes, or when no turn has ended well
-// for the time stall. In an outage, each goroutine would otherwise wait for the failures of all
-// before it, and a nested call would wait for itself.
+// await waits for the turn. It returns without the turn at the moment until, or if no turn has
+// succeeded for the duration stall. In an outage, each goroutine would otherwise wait for the failures
+// of all before it, and a nested call would wait for itself.
 func (t *turn) await(ctx context.Context, until moment, stall time.Duration) *Error {
 	for t.place != nil {
 		t.client.lines.mu.Lock()

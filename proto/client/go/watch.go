@@ -46,8 +46,8 @@ func watch[T any](r *request, err *Error, m *method, read func(*parser, *request
 	})
 }
 
-// A watcher follows a key with gets that wait for a change. The request first carries the version
-// and the context of the last state.
+// A watcher follows a key with gets that wait for a change. Its field first carries the version and the
+// context of the last state.
 type watcher struct {
 	first  *request
 	method *method

@@ -17,18 +17,18 @@ const (
 	// leaves room for pings, and for the renewals of locks.
 	windowMax, windowMin = 512, 2
 
-	forgetAfter = time.Second // a cut that is so old says nothing about the next burst
+	forgetAfter = time.Second // an older cut of the window says nothing about the next burst
 	strainLasts = 2 * time.Second
 )
 
 // A window is a line whose width follows the answers. line.mu guards it.
 type window struct {
 	line
-	fraction       float64 // of a call, by which the window is larger than its width
+	fraction       float64 // the window's size is its width plus this fraction of a call
 	cutAt, quickAt moment  // when it last shrank, and when a quick answer last came
 }
 
-// A passage is what the window learns from the last attempt of a call.
+// A passage describes how the last attempt of a call went, so that the window can adapt.
 type passage struct {
 	sentAt  moment        // 0 if the call was never sent
 	took    time.Duration // until the attempt was answered or given up
