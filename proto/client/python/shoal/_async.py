@@ -71,22 +71,22 @@ class AsyncClient(BaseClient):
 
     async def put(self, bucket: Data, key: Data, value: Data,
                   **options: Unpack[PutOptions]) -> Written:
-        """Stores a value. It replaces what `context` covers, with `overwrite` what is there now,
-        and otherwise nothing."""
+        """Stores a value. It replaces the values that `context` covers, or with `overwrite` the key's present
+        values. With neither option it replaces nothing."""
         request = self._request('put', options).put(bucket, key, value, new_request_id())
         if not request.needs_turn():
             return cast(Written, await self._run(request))
         return await follow_async(self._overwrite(request, bucket, key, options), self._run)
 
     async def delete(self, bucket: Data, key: Data, **options: Unpack[DeleteOptions]) -> Written:
-        """Removes what `context` covers, or without one what is there now."""
+        """Removes the values that `context` covers, or the key's present values if there is no context."""
         request = self._request('delete', options).delete(bucket, key, new_request_id())
         return cast(Written, await self._run(request))
 
     async def get_many(self, bucket: Data, keys: Iterable[Data],
                        **options: Unpack[GetManyOptions]) -> list[Read]:
-        """Reads any number of keys, each with its own quorum. If some fail, it raises the error of the
-        first, whose `results` has the result or the error of each key."""
+        """Reads any number of keys, each with its own quorum. If some keys fail, it raises the first one's
+        error. That error's `results` has the result or the error of each key."""
         return await follow_async(many.get_many(self, bucket, keys, options), self._run)
 
     async def put_many(self, bucket: Data, items: Puts[Data],
@@ -127,8 +127,8 @@ class AsyncClient(BaseClient):
 
     async def change_set(self, bucket: Data, key: Data, *, add: Names | None = None,
                          remove: Names | None = None, **options: Unpack[ChangeOptions]) -> int:
-        """Removes and adds elements in one step, and returns the size of the set. A remove takes what
-        `context` saw, or without one what is there now."""
+        """Removes and adds elements in one step, and returns the size of the set. A remove affects only the
+        elements that `context` covers, or the present ones if there is no context."""
         request = self._typed_request('change', options)
         return cast(int, await self._run(request.change_set(bucket, key, add, remove, new_request_id())))
 
@@ -185,7 +185,7 @@ class AsyncClient(BaseClient):
 
     def watch_typed(self, bucket: Data, key: Data,
                     **options: Unpack[WatchOptions]) -> AsyncIterator[TypedRead]:
-        """The same for a counter, a set or a map: it yields what `read` returns."""
+        """Like `watch`, but for a counter, a set or a map. It yields what `read` returns."""
         return Changes(self, 'watch', bucket, key, options, typed=True).follow_async(self._run)
 
     async def ping(self, *, timeout_ms: int | None = None) -> bool:
@@ -199,7 +199,7 @@ class AsyncClient(BaseClient):
 
     def lock(self, bucket: Data, key: Data, *, on_lost: Callable[[AsyncLock], object] | None = None,
              **options: Unpack[LockOptions]) -> AsyncLock:
-        """For `async with`, which waits for the lock, renews it, and releases it."""
+        """Returns a lock for `async with`, which waits for it, renews it, and releases it."""
         return AsyncLock(self, bucket, key, on_lost, options)
 
     def bucket(self, name: Data, *, codec: Codec | None = None,

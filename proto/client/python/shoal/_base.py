@@ -65,7 +65,7 @@ class BaseClient:
 
     @property
     def cluster_id(self) -> str | None:
-        """None until a node has told it."""
+        """The cluster's id, or None until a node has reported it."""
         return self._cluster.id
 
     @property
@@ -74,7 +74,8 @@ class BaseClient:
         return self._cluster.regions.active or None
 
     def unix_ms(self) -> int:
-        """The cluster's Unix time, by which values expire. Until a node has told it: this machine's."""
+        """The cluster's Unix time, by which values expire. Until a node has reported it, this is the local
+        time."""
         return int(self._cluster.callers.unix_ms(time.time() * 1000, now()))
 
     def __setstate__(self, state: dict[str, Any]) -> None:
@@ -93,7 +94,8 @@ class BaseClient:
             self._start(self._cluster.for_child())
 
     def _with_level(self, options: Options) -> Options:
-        """Adds the client's level to checked options. Like that of a handle, it yields to their quorums."""
+        """Adds the client's level to checked options. Quorums that the options name take precedence, as they
+        do over the level of a handle."""
         return {'consistency': self._level} | options if self._level else options
 
     def _request(self, method: str, options: Mapping[str, object]) -> Request:
@@ -139,7 +141,8 @@ class BaseClient:
         assert self._on_request
         outcome, node = request.outcome, request.node
         code = outcome.code if isinstance(outcome, ShoalError) else 'ok' if outcome else 'cancelled'
-        method = request.method if request.wait_until is None else 'watch'  # a wait is no latency
+        # So that the wait is not reported as the latency of a get.
+        method = request.method if request.wait_until is None else 'watch'
         attempts = request.repeated + bool(node)
         try:
             self._on_request(Report(method, node.address if node else None,

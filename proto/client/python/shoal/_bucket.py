@@ -68,7 +68,7 @@ class _Handle:
         overwrites = checked.get('overwrite', defaults.get('overwrite'))
         puts = method in ('put', 'put_many')
         if (puts and not overwrites) or (method == 'delete' and 'context' in checked):
-            defaults.pop('r', None)  # a node refuses them where nothing is read
+            defaults.pop('r', None)  # a node refuses read quorums in a request that reads nothing
             defaults.pop('pr', None)
         return join_defaults(defaults, checked)
 

@@ -25,12 +25,12 @@ log.addHandler(logging.NullHandler())
 
 _BACKOFF_S = (0.1, 0.2, 0.4, 0.8, 1.6)
 _SHUN_S = 5
-_BUSY_S = 2  # after a healthy node could not keep up
+_BUSY_S = 2  # how long the cluster counts as busy after a healthy node could not keep up
 _REFRESH_S, _REFRESH_SOON_S = 30, 0.25
-_LEAVE_S = 2  # without a node of the region, before the next is used
-_RETURN_S = 30  # of answers from the home region, before it is used again
-_PROBE_S = 2  # between two greetings of the home region
-_CHOOSE_S = 1  # for the first listed node, once a later one has answered
+_LEAVE_S = 2  # how long no node of a region must be usable before the client fails over
+_RETURN_S = 30  # how long the home region must answer before the client returns to it
+_PROBE_S = 2  # the interval at which the client probes the home region
+_CHOOSE_S = 1  # how long the client waits for the first listed node, once a later one has answered
 _GAP_S, _SECOND_LOOK_S = 1, 0.3  # after a gap without requests, a region may show that it is back
 
 Rank = tuple[bool, float, bool]
@@ -41,18 +41,19 @@ class Node:
 
     def __init__(self, address: str, label: str, name: str) -> None:
         self.address = address
-        self.name = name  # of the host that led here; its certificate must have it
-        self.label = label  # for messages: with the name that led here
-        self.region = ''  # as it told last
+        self.name = name  # the host name that resolved to this address; the node's certificate must have it
+        self.label = label  # for messages; it includes the host name
+        self.region = ''  # the region that the node last reported
         self.failures = 0  # since it last answered
-        self.other_cluster = ''  # its id, if that was the reason of the last failure
+        # The id of the node's cluster, if the last failure was due to a wrong cluster.
+        self.other_cluster = ''
         self.failed_at = self.retry_at = -math.inf
         self.shunned_until = [0.0, 0.0]  # for reads, for writes
         self.health = Health()
-        self.zone = Zone()  # its own, until a layout names it
+        self.zone = Zone()  # the node has a zone of its own until a layout names its zone
 
     def rank(self, writes: bool, now: float) -> Rank:
-        """Requests prefer the node with the lowest."""
+        """Returns the node's rank. Requests prefer the node with the lowest one."""
         return self.health.avoided_as_unfit, max(self.shunned_until[writes], now), self.health.avoided
 
 
@@ -93,7 +94,7 @@ class Regions:
         return bool(self._next()) if self.home else self._choose_at < math.inf
 
     def home_addresses(self) -> list[str]:
-        """To keep beside those of the layout."""
+        """Returns the addresses of the home region, which are kept while another region is active."""
         return [] if self.active == self.home else self.addresses.get(self.home, [])
 
     def greeted(self, region: str, serving: list[str], seeds: list[Host], now: float) -> None:
@@ -139,7 +140,7 @@ class Regions:
             self._enter(region, now)
 
     def next_probe(self, now: float) -> str:
-        """The address at home to greet now; empty if none is known."""
+        """Returns the address in the home region to probe now, or '' if none is known."""
         if not self._home_answered:
             self._home_since, self._probes = math.inf, self._probes + 1
         self._home_answered, self.probe_at = False, now + _PROBE_S
@@ -164,17 +165,20 @@ class Cluster:
                  tls: 'Tls | None' = None, regions: Regions | None = None, zone: str = '') -> None:
         self.zone = zone
         self.regions = regions or Regions('', [])
-        self.layout_region = ''  # all regions have the same digest, but other nodes
-        self.layout_is_from_unfit = False  # so it holds only until a fit node is connected
+        # The region that the layout belongs to. All regions have the same digest, but different nodes.
+        self.layout_region = ''
+        # A layout from an unfit node is used only until a fit node is connected.
+        self.layout_is_from_unfit = False
         self._zones: dict[tuple[str, str], Zone] = {}  # by region and name
         self.busy_until = 0.0  # 0: the cluster is not busy
-        self.ping_at = math.inf  # no ailing node is due for a ping before
+        self.ping_at = math.inf  # the earliest time at which an ailing node is due for a ping
         self._entered = self.regions.active  # the region that `hosts` are for
         self.seeds, self.token, self.tls = seeds, token, tls
-        self._ids = {'id': cluster_id} if cluster_id else {}  # so that setdefault picks one winner
+        # A dict, so that `setdefault` picks one winner among threads.
+        self._ids = {'id': cluster_id} if cluster_id else {}
         self.layout: Layout | None = None
-        self.buckets: dict[bytes, Answer] = {}  # the nodes' settings of those that have any
-        self.timestamp_us = 0  # that the next lww write must exceed
+        self.buckets: dict[bytes, Answer] = {}  # the nodes' settings for each bucket that has any
+        self.timestamp_us = 0  # the timestamp that the next lww write must exceed
         self.callers = Callers()
         self.failure = error_of('unreachable', 'none has answered')
         self.silent_since = -math.inf  # when a connection last fell silent
@@ -193,7 +197,7 @@ class Cluster:
         return self._ids.get('id')
 
     def for_child(self) -> 'Cluster':
-        """For a forked process, in which the parent's lookups never end."""
+        """Returns a copy for a forked process, in which the parent's name lookups would never end."""
         cluster = Cluster(self.seeds, self.token, self.id, self.tls, Regions('', []), self.zone)
         vars(cluster.regions).update(vars(self.regions))
         cluster._entered = self._entered
@@ -214,7 +218,8 @@ class Cluster:
                                           f'{cluster_id}, not {self.id}', {'other_cluster': cluster_id})
 
     def admits(self, node: Node, hello: Answer, now: float) -> bool:
-        """Whether the node is in the active region, and that serves. A node before 0.3 is in 'default'."""
+        """Whether the node is in the active region and that region is serving. A node before 0.3 is in the
+        region 'default'."""
         regions, known_problem = self.regions, self.regions.problem
         node.region = str(hello.get('region', 'default'))
         serving = list(hello.get('regions') or [node.region])
@@ -262,7 +267,8 @@ class Cluster:
         log.log(logging.WARNING if node.failures == 1 and not foreign else logging.DEBUG, '%s', error.message)
 
     def failing_since(self) -> float:
-        """Every node has failed twice and every name was looked up, the last time not before this."""
+        """Returns a time since which every name has been looked up and every node has failed, each for at
+        least the second time."""
         if self.regions.gives_hope():
             return -math.inf
         return min([*(node.failed_at if node.failures > 1 else -math.inf for node in self.nodes()),
@@ -273,7 +279,8 @@ class Cluster:
         """The error of a request that found no node."""
         nodes = self.nodes()
         strangers = [node for node in nodes if node.other_cluster]
-        if 2 * len(strangers) > len(nodes):  # a few may only have taken over the addresses of stopped nodes
+        # A few such nodes may just have taken over the addresses of stopped ones.
+        if 2 * len(strangers) > len(nodes):
             label, other = strangers[0].label, strangers[0].other_cluster
             return error_of('unreachable', f'no node can be used: {label} belongs to another cluster: '
                                            f'{other}, not {self.id}; a client stays with its first cluster, '
@@ -283,7 +290,7 @@ class Cluster:
         slow = [host.name for host in self.hosts.values()
                 if host.lookup_begun is not None and not host.nodes]
         reason = f'the lookup of {slow[0]} has not ended' if slow else self.failure.message
-        # A node that is `overloaded` gives the reason `tls` too, but that passes.
+        # An `overloaded` node also gives the reason `tls`, but its failure is temporary.
         cause = not slow and self.failure.code != 'overloaded' and self.failure.details.get('reason')
         details = {'reason': cause} if cause else {}
         problem, active = self.regions.problem, self.regions.active
@@ -313,7 +320,8 @@ class Cluster:
         self.reassess()
 
     def note_busy(self, now: float) -> None:
-        """A healthy node has more calls than it can take, so it must not get those of the slow ones too."""
+        """Notes that a healthy node has more calls than it can take. Slow nodes are then used again, so that
+        it does not get their calls too."""
         was_busy, self.busy_until = self.busy_until, now + _BUSY_S
         self.ping_at = min(self.ping_at, self.busy_until)
         if not was_busy:
@@ -329,7 +337,8 @@ class Cluster:
         return 2 * (sum(each.slow or each.avoided for each in serving) + 1) <= len(serving)
 
     def _serving(self) -> list[Health]:
-        """One for each address of the layout, except for those that have failed or are cut off."""
+        """Returns the health of each address of the layout, except for those that have failed or are cut
+        off."""
         serving = []
         for address in self.layout.addresses if self.layout else ():
             nodes = host.nodes if (host := self.hosts.get(address)) else ()
@@ -375,7 +384,7 @@ class Cluster:
 
     def asks_for_layout(self, now: float) -> None:
         self._refreshed_at = now
-        self.doubt_layout()  # until the answer has come
+        self.doubt_layout()  # the layout stays in doubt until the answer has come
 
     def adopt(self, answer: Answer, node: Node, now: float) -> None:
         """Takes a node's answer to `layout`."""
@@ -432,6 +441,6 @@ class Cluster:
 
     def _node(self, address: str, host: Host) -> Node:
         label = address if address == host.address else f'{host.address} ({address})'
-        # An address may pass from one name to another, and with it the certificate.
+        # An address may move to another host name, and then needs a certificate for that name.
         key = f'{host.name} {address}' if self.tls and not self.tls.server_name else address
         return self._nodes.setdefault(key, Node(address, label, host.name))

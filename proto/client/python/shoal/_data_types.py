@@ -17,9 +17,10 @@ from ._typing import Self
 
 _ITEMS_MAX = 8192
 _BYTES_MAX = 8 << 20  # of any request; the nodes check the limits of the key itself
-# Nodes before 0.4 give no context for a large map. Nodes refuse this one; an empty one would remove nothing.
+# Nodes before 0.4 give no context for a large map, so this one stands in. Nodes refuse it, which is better
+# than an empty context that silently removes nothing.
 _NO_CONTEXT = b'\0'
-_FINAL = 'refused', 'unknown_method'  # until all members are upgraded
+_FINAL = 'refused', 'unknown_method'  # these errors last until all members are upgraded
 
 T = TypeVar('T')
 

@@ -15,7 +15,8 @@ from ._system import now
 from ._types import Data
 
 ALL: Any = object()  # the prefix of a drop that was given none
-# A repeated page passes a key by if a majority of its owners has the tombstone. That meets these quorums.
+# A repeated page skips a key if a majority of its owners has the tombstone. Such a majority satisfies the
+# quorums that are listed here.
 _MET_BY_MAJORITY = {'r': ('quorum', 'all'), 'w': (1, 2, 'one', 'quorum'), 'pw': (0, 1, 2, 'one', 'quorum'),
                     'dw': (0,)}
 
@@ -24,7 +25,7 @@ class DropRequest(Request):
     """Drops one page."""
     writes = True
     unanswered = False  # a node may still be working on an attempt
-    _may_repeat = True  # after deletes that may have missed their quorum
+    _may_repeat = True  # whether a page may be repeated after deletes that may have missed their quorum
 
     def begin(self, call: Call | None) -> None:
         self.call = call

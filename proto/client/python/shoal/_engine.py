@@ -21,7 +21,8 @@ from ._router import TICK_S, Router
 from ._types import Answer
 from ._window import CALLS_MAX
 
-# Under way for one register. It keeps the outcomes of 128 callers, and other clients need some too.
+# The most writes that may be under way for one register. A register remembers the outcomes of 128 callers,
+# and other clients need some of those too.
 _REGISTER_WRITES_MAX = 64
 _NO_NODE = 'not_ready', 'unreachable'
 _CUT_OFF = 'cut_off', 'broken_link'  # from most other nodes, or from one
@@ -64,12 +65,12 @@ class Engine:
         self._cluster = cluster
         self._active: set[Request] = set()
         self._active_max = CALLS_MAX  # and one more for each get that waits for a change
-        self._waiting: list[Request] = []  # active, but for a link or the end of a pause
+        self._waiting: list[Request] = []  # active requests that wait for a link or for the end of a pause
         self._queue: deque[Request] = deque()  # not active yet
         self._unsent: dict[Link, deque[Request]] = {}  # active, but waiting for room in that link
         self._expiries: list[tuple[float, int, Request]] = []  # a heap of the queued and held ones
         self._turns: dict[Name, _Turns] = {}
-        self._small_answers = 0  # to the latest shortcuts
+        self._small_answers = 0  # how many of the latest shortcuts in a row have had a small answer
         self._serials = itertools.count()
         self._due_at = math.inf
 
@@ -94,8 +95,8 @@ class Engine:
             self._postpone(request, self._queue)
 
     def shortcut(self, request: Request, now: float) -> tuple[Link, bytes] | None:
-        """Spares a blocking driver the events of a get, if the engine has nothing else to do. The
-        driver sends these bytes, and passes the reply to `end_shortcut`."""
+        """A fast path for a get of the blocking driver, if the engine has nothing else to do. The driver
+        sends the returned bytes, and passes the reply to `end_shortcut`."""
         router = self.router
         router.now = now
         if now >= router.tick_at or now >= self._cluster.refresh_at or now >= request.deadline:
@@ -171,7 +172,7 @@ class Engine:
         """Fails all requests, and closes all links. The engine may be used again."""
         held = [request for turns in self._turns.values() for request in turns.held]
         for request in *self._active, *self._queue, *held:
-            if not request.whole:  # the whole ends its parts
+            if not request.whole:  # a part is ended by the request that it belongs to
                 self._finish(request, closed_error())
         self._queue, self._expiries, self._waiting, self._unsent = deque(), [], [], {}
         self.router.close()
@@ -201,7 +202,8 @@ class Engine:
             del self._turns[register]
 
     def _expire_queued(self, now: float) -> None:
-        """In batches, because failing thousands at once would starve those that can still succeed."""
+        """Expires queued requests in batches, because failing thousands at once would starve those that can
+        still succeed."""
         expiries, batch = self._expiries, _EXPIRY_BATCH + len(self._expiries) // 128
         while expiries and expiries[0][0] <= now and batch:
             request = heapq.heappop(expiries)[2]
@@ -278,7 +280,8 @@ class Engine:
                 self._finish(part, None)
 
     def _begin_parts(self, whole: Request, parts: list[Request]) -> None:
-        """They do not queue, because the whole has its place already. They end by its deadline."""
+        """Begins the parts of a request. They do not queue, because the whole request is active already, and
+        they share its deadline."""
         whole.parts_left, whole.ends_at = len(parts), math.inf
         for part in parts:
             part.whole = whole
@@ -336,7 +339,7 @@ class Engine:
             self._due_at = min(self._due_at, self.router.search())
 
     def _try_link(self, request: Request) -> bool:
-        """False: the request has to wait."""
+        """Tries to give the request a link. Returns False if it has to wait."""
         router, now = self.router, self.router.now
         if now < request.resume_at:
             return False
@@ -431,8 +434,8 @@ class Engine:
         self._advance(request, answer)
 
     def _asks_fit_node(self, request: Request, link: Link, answer: Answer) -> bool:
-        """A node that is cut off reads old values, and the others do not get its puts. So its answer
-        counts as lost, if a node that is not cut off can be had."""
+        """Whether to repeat the call at another node. A node that is cut off reads old values, and the others
+        do not get its puts. So its answer is discarded if a node that is not cut off is available."""
         router = self.router
         router.heard(link, answer)
         if answer['unfit'] not in _CUT_OFF or not request.may_ask_again(router.now):

@@ -3,13 +3,13 @@
 (client-protocol.md, "Choosing a node")."""
 import math
 
-LOOK_S = 0.02  # between two looks at the links that owe answers
-LATE_LOOKS = 2  # a node is slow if a ping stays unanswered for so many
-ROUND_TRIPS = 3  # each limit grows by so many of the shortest round trip to the node's zone
+LOOK_S = 0.02  # the interval between checks of the connections that have unanswered calls
+LATE_LOOKS = 2  # a node is slow if a ping stays unanswered for this many checks
+ROUND_TRIPS = 3  # each time limit grows by this many times the shortest round trip to the node's zone
 PING_S = 0.25  # between two pings that check a node, or that ask whether a slow one has recovered
 _UNFIT_PING_S = 1
 _QUICK_PINGS = 5  # in a row, before a slow node is used again
-_PAUSE_S, _PAUSE_MAX_S = 1, 32  # before the first of those pings
+_PAUSE_S, _PAUSE_MAX_S = 1, 32  # the pause before the first ping that checks for a recovery
 _RELAPSE_S = 30  # trouble within this time after a recovery doubles the pause
 _ROUND_TRIP_MAX_S = 0.5
 
@@ -21,9 +21,9 @@ class Zone:
 
 class Health:
     def __init__(self) -> None:
-        self.unfit = ''  # the node's own word for the cause
+        self.unfit = ''  # the reason that the node gives for being unfit
         self.slow = False
-        self.ailing = False  # for either reason
+        self.ailing = False  # the node is unfit or slow
         self.avoided = False  # it is ailing, and enough other nodes are not (`limit_avoidance`)
         self.avoided_as_unfit = False
         self.ping_at = 0.0
@@ -32,7 +32,7 @@ class Health:
         self._recovered_at = -math.inf
 
     def note_ailment(self, unfit: str, now: float) -> None:
-        """The node has said that it is unfit. Without such a word, it was found slow."""
+        """Notes that the node is unfit for the reason `unfit`, or that it is slow if `unfit` is empty."""
         if not self.ailing:
             relapse = now < self._recovered_at + _RELAPSE_S
             self._pause_s = min(2 * self._pause_s, _PAUSE_MAX_S) if relapse else _PAUSE_S
@@ -46,7 +46,7 @@ class Health:
         self.ping_at = now + (_UNFIT_PING_S if self.unfit else PING_S)
 
     def note_answer(self, unfit: bool, quick: bool, now: float) -> bool:
-        """Takes the answer to such a ping. Returns whether the node has recovered with it."""
+        """Processes the answer to a ping of an ailing node. Returns whether the node has now recovered."""
         if not unfit:
             self.unfit = ''
         self._quick_pings = self._quick_pings + 1 if quick else 0

@@ -11,12 +11,13 @@ _ADDRESS = re.compile(r'(?:\[([\w:.%-]+)\]|([\w.-]+)):(\d{1,5})', re.ASCII)
 
 
 def holds_secret(text: str) -> bool:
-    """Whether a token or a cluster key was pasted into it. After a slash, such digits name a directory."""
+    """Whether the text contains a token or a cluster key. Hex digits after a slash do not count, because they
+    name a directory."""
     return bool(re.search('(?<![/0-9a-f])[0-9a-f]{40}', text, re.IGNORECASE))
 
 
 def split_address(address: str) -> tuple[str, int]:
-    if holds_secret(address):  # it must reach neither a name server nor a message
+    if holds_secret(address):  # A token must not be sent to a name server or appear in an error message.
         raise ValueError('the address of a node must not hold a token')
     match = _ADDRESS.fullmatch(address)
     if not match or not 0 < int(match[3]) < 65536:
@@ -92,7 +93,7 @@ class Layout:
 
     @property
     def replicas(self) -> int:
-        """Of each key, in this region."""
+        """The number of replicas of each key in this region."""
         return self._count
 
     def group(self, bucket: bytes, key: bytes) -> bytes:
@@ -101,7 +102,7 @@ class Layout:
         return key[:key.find(separator) + 1] if separator else b''
 
     def owners(self, bucket: bytes, key: bytes) -> list[str]:
-        """Their addresses, the best for writes first."""
+        """Returns the addresses of the key's owners, the best for writes first."""
         if self._separators:
             key = self.group(bucket, key) or key
         name = _BYTES[len(bucket)] + bucket + key

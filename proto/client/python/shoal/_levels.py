@@ -11,9 +11,9 @@ from typing import Any
 from ._errors import error_of
 from ._layout import Layout
 
-OF_LEVEL = 'n', 'r', 'w', 'pr', 'pw'  # a level takes their place
+OF_LEVEL = 'n', 'r', 'w', 'pr', 'pw'  # the quorums that a level replaces
 _OLDER_WORDS = {'local_one': 'one', 'local_quorum': 'quorum'}  # for nodes before 0.3
-# For each level: its `r` or `w`, and its `pr` or `pw`.
+# The quorums of each level: its `r` or `w`, and its `pr` or `pw`.
 _LEVELS: dict[str, tuple[int | str, int | str]] = {
     'any': (1, 0), 'one': (1, 1), 'two': (2, 2), 'three': (3, 3), 'quorum': ('global_quorum', 'quorum'),
     'all': ('each_quorum', 'all'), 'local_one': (1, 1), 'local_quorum': ('quorum', 'quorum'),
@@ -75,7 +75,8 @@ def spell_out_level(method: str, options: dict[str, Any], layout: Layout | None)
         return
     replicas = layout.replicas if layout else _USUAL_REPLICAS
     replicas = min(replicas, _size(options.get('n', 'all'), replicas))
-    if _size(options[count], replicas) < _size(owners, replicas):  # those few must all be owners
+    # If the call names a smaller quorum, all of its replicas must be owners.
+    if _size(options[count], replicas) < _size(owners, replicas):
         owners = 'quorum' if options[count] in _WIDE else options[count]
     options.setdefault(among, owners)
 

@@ -20,8 +20,9 @@ _NEAR_S, _ROUND_TRIP_MAX_S = 0.01, 0.5
 _ANSWER_BYTES_MAX = 64 << 20
 _ANSWER_VALUES_MAX = 1 << 19
 BULK_BYTES = 1 << 14
-UNSENT_BYTES_MAX = 1 << 17  # beyond it, further calls wait where they can still be dropped
-BATCH_KEY_BYTES = 10_000  # a key of a batch may keep a node as busy as so many bytes
+# With more unsent bytes, further calls wait in a queue, where they can still be dropped.
+UNSENT_BYTES_MAX = 1 << 17
+BATCH_KEY_BYTES = 10_000  # one key of a batch may keep a node as busy as this many bytes do
 _BULK_BYTES_PER_S, _BULK_MAX_S = 1e7, 1
 _RECORD_BYTES = 1 << 14
 _SEAL_BYTES = 1 << 16
@@ -38,7 +39,7 @@ _PROTOCOL_FAULTS = {
                     'does not use TLS: it sent plain text'),
     **dict.fromkeys(('UNSUPPORTED_PROTOCOL', 'TLSV1_ALERT_PROTOCOL_VERSION'),
                     'supports neither TLS 1.3 nor TLS 1.2')}
-_REFUSALS = {  # of our certificate
+_REFUSALS = {  # the errors with which a node refuses our certificate
     'TLSV13_ALERT_CERTIFICATE_REQUIRED': 'requires a client certificate',
     'TLSV1_ALERT_UNKNOWN_CA': 'refused our certificate: it is from an unknown authority',
     'SSLV3_ALERT_CERTIFICATE_EXPIRED': 'refused our certificate: it has expired',
@@ -53,20 +54,20 @@ class Link:
         self.opened_at = self.heard_at = now
         self.verified = False  # the node belongs to the cluster, and has accepted the token
         self.lost = False
-        self.methods: frozenset[str] = frozenset()  # that the node has
+        self.methods: frozenset[str] = frozenset()  # the methods that the node supports
         self.waits = False  # the node knows `wait_ms`
         self.waits_until = 0.0  # when its last waiting get ends
         self.watches = 0  # such gets that are under way; the window does not count them
         self.foreign = False  # it was not verified because of the node's region
-        self.tells_region = False  # so the node knows the option `regions`
+        self.tells_region = False  # the node reports its region, so it knows the option `regions`
         self.may_be_far = False  # the cluster has several regions; in one, a slow answer means load
         self._round_trip = _ROUND_TRIP_MAX_S  # the shortest so far
         self.silent_ticks = 0
-        self.late = False  # an answer was, so the next look checks the node with a ping
-        self.check_at = 0.0  # not before
-        self.check_looks: int | None = None  # since that ping, while it is unanswered
+        self.late = False  # an answer was late, so the next check pings the node
+        self.check_at = 0.0  # the earliest time for the next such ping
+        self.check_looks: int | None = None  # The number of checks since that ping, while it is unanswered.
         self.recovery_asked = False  # a ping to an avoided node is unanswered
-        self.busy_until = 0.0  # with large messages, which a ping may have to wait for
+        self.busy_until = 0.0  # until then large messages are in transit, and may delay a ping
         self.has_begun_tls = False
         self.window = Window()
         self.owed = 0  # the calls that were under way when the latest data came
@@ -101,24 +102,26 @@ class Link:
         return self._pack((0, msgid, method, params))
 
     def expect(self, callback: Callback) -> None:
-        """For the answer to the call that was encoded last."""
+        """Registers the callback for the answer to the call that was encoded last."""
         self.calls[self._msgid] = callback
 
     def mark_impatient(self) -> None:
-        """Marks the call that is encoded next."""
+        """Marks the next call that is encoded as one that moves to another node early if this one is
+        silent."""
         if len(self._impatient) > 2 * len(self.calls):
             self._impatient &= self.calls.keys()
         self._impatient.add((self._msgid + 1) & 0xffffffff)
 
     def abandon_impatient(self) -> list[Callback]:
-        """Returns their callbacks. Late answers to them are ignored."""
+        """Gives up the calls that `mark_impatient` has marked, and returns their callbacks. Late answers to
+        them are ignored."""
         msgids, self._impatient = sorted(self._impatient & self.calls.keys()), set()
         callbacks = [self.calls[msgid] for msgid in msgids]
         self.calls.update(dict.fromkeys(msgids, lambda _: None))
         return callbacks
 
     def moved(self, size: int, now: float) -> None:
-        """So many bytes of large messages were sent or received."""
+        """Notes that `size` bytes of large messages were sent or received."""
         self.busy_until = min(max(self.busy_until, now) + size / _BULK_BYTES_PER_S, now + _BULK_MAX_S)
 
     def sole_result(self, data: bytes, now: float) -> Answer:

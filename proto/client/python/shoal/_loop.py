@@ -42,7 +42,7 @@ class Driver:
             self._flush_soon()
 
     def close(self) -> None:
-        """From any thread. A forked process must leave its parent's loop alone."""
+        """May be called from any thread. A forked process must leave its parent's loop alone."""
         if self.loop.is_closed() or self._pid != os.getpid():
             self._sockets.close(unregister=False)
         elif self.loop.is_running():

@@ -112,7 +112,7 @@ def check_options(method: str, options: Mapping[str, object]) -> Options:
 
 
 def _milliseconds(ttl: timedelta) -> int:
-    """Never 0, which means for ever."""
+    """Converts a ttl to milliseconds. The result is never 0, which would mean that it never expires."""
     if ttl <= timedelta(0):
         raise error_of('bad_request', f'the ttl must be positive, not {ttl.total_seconds()} s')
     return -(-ttl // timedelta(milliseconds=1))

@@ -65,7 +65,8 @@ class _Worker:
 
 
 class _Waiter:
-    """Whoever first sets `got['worker']` decides: the pool to a worker, or the caller to None."""
+    """A call that waits for a worker. The pool sets `got['worker']` to a worker, or the caller gives up and
+    sets it to None. Whichever comes first wins."""
 
     def __init__(self) -> None:
         self.got: dict[str, _Worker | None] = {}

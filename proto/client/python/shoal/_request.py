@@ -15,19 +15,22 @@ from ._types import Answer, Data, Entry, Page, Read, Written, counts_of, value_o
 _ATTEMPTS_MAX = 8
 _REFUSALS_MAX = 3
 _PAUSE_S = 0.01  # before the second attempt; doubles
-_SOON_MS = 100  # a node that names no longer pause expects that its trouble will pass
-_TURN_MARGIN_S = 0.05  # the attempt after a refusal for a rate needs so much time
+_SOON_MS = 100  # a node that asks for a pause of at most this length expects to recover soon
+_TURN_MARGIN_S = 0.05  # the time that must be left for another attempt after a rate limit
 _REREAD_PAUSE_S = 0.05  # at most, before an overwrite reads again
-_REREAD_S = 0.2  # with less time left, its refusal would only become a timeout
-_PATIENCE_S = 0.25  # for a better node that is being connected
-_GRACE_S = 0.5  # after the deadline, for the node's own answer
+# An overwrite reads again only with this much time left; else its error would become a timeout.
+_REREAD_S = 0.2
+_PATIENCE_S = 0.25  # how long a request waits for a better node that is being connected
+_GRACE_S = 0.5  # how long the client waits past the deadline for the node's own answer
 
 _TRANSIENT = {'unreachable', 'not_ready', 'unknown'}
-# Another node may not have these troubles. Not `overloaded`: overload must not create load.
+# Another node may be free of these errors. `overloaded` is left out, because retries would add to the
+# overload.
 _CANNOT_WRITE = {'disk_full', 'disk_failed', 'memory_full', 'clock_skew'}
 _CANNOT_SERVE = {'unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'}
 REPEATABLE = _TRANSIENT | _CANNOT_WRITE | _CANNOT_SERVE
-# Both attempts of a put count as one. The repeat of a change may add an item that a later remove misses.
+# The methods that are repeated after an answer from a node that is cut off. Both attempts of a put count as
+# one write. A change is left out, because its repeat may add an item that a later remove misses.
 _ASKED_AGAIN = {'get', 'get_many', 'put', 'put_many', 'list', 'scan'}
 _TIMED_READS = {'get', 'get_many', 'register_get', 'register_get_many'}  # may have `deadline_ms`
 _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
@@ -52,21 +55,21 @@ class Request:
     done = False
     outcome: Any = None  # the result, or a ShoalError
     waiter: Any = None  # belongs to the driver
-    node: Node | None = None  # that was asked last
-    sent_at = 0.0  # its last attempt
+    node: Node | None = None  # the node that was asked last
+    sent_at = 0.0  # when its last attempt was sent
     repeated = 0  # how often one of its calls was sent again
     changes: Name | None = None  # the register, if this is a write of one
     urgent = False  # it keeps or frees a lock, so it shares no queue or connection with other requests
     zoned = True  # an owner in the client's zone serves it best
-    keys = 0  # of a batch
+    keys = 0  # the number of keys, if this is a batch
     is_bulk = False  # it is a batch of a call that has very many keys
     needs = ''  # a method that the node must have named in its hello
     parts: 'list[Request] | None' = None  # if its plan sets them and yields None, it waits for them
     parts_left = 0
-    whole: 'Request | None' = None  # that this is a part of
-    wait_until: float | None = None  # a get that waits for a change
-    version: int | None = None  # that such a get has, and then that of its answer; None: not known
-    _asked_again = False  # after an answer from a node that is cut off
+    whole: 'Request | None' = None  # the request that this one is a part of
+    wait_until: float | None = None  # for a get that waits for a change: when the wait ends
+    version: int | None = None  # the version that such a get knows, later that of its answer; None if unknown
+    _asked_again = False  # the call was repeated because its answer came from a node that is cut off
     _own_id = False  # it has an id from this machine's clock that no node has seen
     # About the present call:
     writes = False
@@ -74,13 +77,13 @@ class Request:
     failure: ShoalError | None = None
     resume_at = _failed_at = 0.0
     _passing = False  # a node has said that a retry will soon help
-    waiting_since = math.inf  # for a link
+    waiting_since = math.inf  # when it began to wait for a link
     _patient_until = 0.0
 
     _key: tuple[bytes, bytes] | None = None
-    _bucket: bytes | None = None  # of a request without a single key
+    _bucket: bytes | None = None  # the bucket, if the request has no single key
     _owners: list[str] | None = None
-    _share = 1.0  # of the time that is left, for the present call
+    _share = 1.0  # the fraction of the remaining time that the present call may use
 
     def __init__(self, cluster: Cluster, method: str, options: Options, timeout_ms: int,
                  now: float) -> None:
@@ -233,7 +236,8 @@ class Request:
                 and max(now, self.resume_at) < self.deadline) or self._begins_anew(now)
 
     def avoids(self, node: Node) -> bool:
-        """After a refusal it avoids every ailing node, because those would probably refuse it too."""
+        """Whether the request avoids this node. After a refusal it avoids every ailing node, because those
+        would probably refuse it too."""
         return node.health.ailing if self.refusals else node.health.avoided
 
     def is_patient(self, now: float) -> bool:
@@ -243,13 +247,15 @@ class Request:
         return now < self._patient_until
 
     def may_ask_again(self, now: float) -> bool:
-        """Whether a fit node should answer in place of one that is cut off. It holds only once."""
+        """Whether a fit node should answer in place of one that is cut off. This is true at most once for a
+        request."""
         again, self._asked_again, self._patient_until = self._asked_again, True, 0
         return (not again and self.call is not None and self.call[0] in _ASKED_AGAIN
                 and self.wait_until is None and now < (self.submitted + self.deadline) / 2)
 
     def gives_up(self, now: float, failing_since: float) -> ShoalError | None:
-        """For a call that waits for a link. After a refusal it waits only briefly."""
+        """Returns an error if a call should stop waiting for a link. After a refusal it waits only
+        briefly."""
         since = self.waiting_since
         if not self.refusals:
             return self._cluster.no_node() if failing_since > since or now >= self.deadline else None
@@ -296,7 +302,8 @@ class Request:
         return self.read(answer)
 
     def _left_ms(self, now: float) -> int:
-        """Neither a wait nor rounding takes it above the timeout, which may be the most that nodes allow."""
+        """Returns the time left for an attempt. Even after a wait or rounding, it is at most the request's
+        timeout, which may be the highest that nodes allow."""
         left_ms = math.ceil((self.deadline - now) * self._share * 1000)
         return left_ms if left_ms < self._timeout_ms else self._timeout_ms  # cheaper than min
 
@@ -390,7 +397,7 @@ class Request:
         return self._cluster.buckets.get(bucket, {})
 
     def _read_first(self, key: tuple[bytes, bytes], options: Options) -> Plan[Answer]:
-        """Fixes what a write replaces, so that a late attempt removes nothing newer."""
+        """Reads the context that a write will replace, so that a late attempt removes nothing newer."""
         self._share = 0.5  # the write needs time too
         return (yield 'get', key, {'notfound_ok': False, **options, 'head': True})
 
@@ -400,7 +407,7 @@ class Request:
 
     def written(self, answer: Answer) -> Written:
         stamp, known = answer.get('timestamp_us'), self._cluster.timestamp_us
-        # A node answers below `after_us` if that came from a clock that was far ahead.
+        # A node returns a timestamp below `after_us` if `after_us` came from a clock that was far ahead.
         if stamp and (stamp > known or known == self._after_us):
             self._cluster.timestamp_us = stamp
         return Written(answer['siblings'], answer['context'] or b'', values=answer.get('values'),

@@ -18,10 +18,13 @@ TICK_S = 0.25
 _PING_TICKS, _DOUBT_TICKS, _SILENT_TICKS_MAX, _GREETING_TICKS_MAX = 2, 3, 5, 12
 _HANDSHAKE_TICKS_MAX = 40  # as long as a node allows; a busy one has many handshakes to compute
 _GREETING_ABANDONED_S = 8  # without ticks; a node closes a connection that shows no token for 10 s
-_ALERT_S = 10  # after a late answer, each call is looked at; otherwise a timer for each would cost too much
-_DIALS_MAX = 3  # while no link is ready; as many more with each tick, as some may be silent
-_READS_IN_A_ROW = 32  # for one owner, so that they share a system call and warm caches
-_LINKS_ENOUGH = 256  # of the whole client; beyond it, any link is used before an owner is dialled
+# For this long after a late answer, each call is checked; always doing so would cost too many timers.
+_ALERT_S = 10
+# The dials at once while no connection is ready; more follow in steps, as some nodes may be silent.
+_DIALS_MAX = 3
+# This many reads in a row go to one owner, so that they share a system call and warm caches.
+_READS_IN_A_ROW = 32
+_LINKS_ENOUGH = 256  # if the client has more connections, it uses any of them before it dials an owner
 _NAME_AGE_MAX_S, _NAME_FAILING_AGE_MAX_S = 30, 1.5
 
 Greeting = Generator[tuple[str, Answer], Answer, None]
@@ -29,7 +32,7 @@ Greeting = Generator[tuple[str, Answer], Answer, None]
 
 class Router:
     def __init__(self, cluster: Cluster) -> None:
-        self.now = 0.0  # of the present event
+        self.now = 0.0  # the time of the present event
         self.tick_at = self.look_at = math.inf
         self.changed: dict[Link, None] = {}  # links that are new, have output, or are lost
         self.lookups: list[Host] = []
@@ -96,7 +99,8 @@ class Router:
                 and request.is_patient(self.now))
 
     def _is_coming(self, host: Host, request: Request) -> bool:
-        """Whether its first lookup or connection has just begun. Bulk waits for an older one too."""
+        """Whether the host's first lookup or connection has just begun. For a bulk request, an older one
+        counts too."""
         return host.looked_up_at == -math.inf or any(
             (link := self._links.get(node)) and not link.verified
             and (request.is_bulk or link.silent_ticks < _PING_TICKS)
@@ -109,7 +113,8 @@ class Router:
             self._cluster.avoid(link.node, str(unfit), self.now)
 
     def took(self, link: Link, seconds: float) -> None:
-        """A late answer proves nothing, because the request may have had much to do. Pings decide."""
+        """Notes how long an answer took. A late answer does not prove that the node is slow, because the
+        request may have had much to do. Pings decide that."""
         zone = link.node.zone
         if seconds < zone.round_trip:
             zone.round_trip = seconds
@@ -249,7 +254,8 @@ class Router:
             if link.silent_ticks - far > (_SILENT_TICKS_MAX if link.verified else greeting_ticks):
                 self.fail(link, 'did not answer')
             elif link.silent_ticks == 1 and self.now < link.waits_until:
-                self.call(link, 'ping', (), lambda _: None)  # so that a wait never looks like silence
+                # This early ping keeps a get that waits for a change from looking like silence.
+                self.call(link, 'ping', (), lambda _: None)
             elif link.verified and link.silent_ticks == _PING_TICKS:
                 self.call(link, 'ping', (), lambda _: None)
             elif link.verified and link.silent_ticks - far == _DOUBT_TICKS:
@@ -275,7 +281,7 @@ class Router:
         elif link and link.verified and link.silent_ticks < _PING_TICKS:
             if link.calls or link.heard_at > self._cluster.silent_since:
                 return link
-            # What has silently dropped one idle connection may have dropped them all.
+            # Whatever has silently dropped one idle connection may have dropped them all.
             self._close(link)
         if dial and len(self._cluster.links) < _LINKS_ENOUGH:
             self._dial(node)
@@ -384,13 +390,13 @@ class Router:
         if layout or cluster.layout_region != link.node.region or (
                 cluster.layout_is_from_unfit and not link.node.health.unfit):
             layout = layout or (yield 'layout', self._layout_options(link))
-            # A fit node may have told its layout meanwhile.
+            # A fit node may have sent its layout meanwhile.
             if not layout.get('unfit') or cluster.layout_region != link.node.region:
                 cluster.adopt(layout, link.node, self.now)
         cluster.buckets = buckets
 
     def _check_region(self, link: Link, hello: Answer) -> Greeting:
-        """A node of another region tells the addresses of all regions, and then counts as failed."""
+        """Asks a node of another region for the addresses of all regions. That node then counts as failed."""
         cluster, node = self._cluster, link.node
         link.tells_region, link.may_be_far = 'region' in hello, len(hello.get('regions', ())) > 1
         if cluster.admits(node, hello, self.now):

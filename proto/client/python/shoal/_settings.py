@@ -111,7 +111,7 @@ def parse_level(consistency: str | None) -> str:
 
 
 def clean_token(token: str) -> str:
-    """Removes what a file adds to it."""
+    """Removes the byte order mark and the white space that a file may add to a token."""
     return token.removeprefix('\ufeff').strip()
 
 

@@ -17,7 +17,7 @@ _PAUSE_FIRST_S, _PAUSE_MAX_S = 0.004, 0.25
 
 @dataclass(frozen=True, slots=True)
 class Returned:
-    """The asyncio client awaits it if it can."""
+    """Wraps the result of a user's function. The asyncio client awaits it if it is awaitable."""
     result: object
 
 
@@ -26,7 +26,7 @@ Steps = Generator[Request | float | Returned, Any, T]
 
 
 def pauses() -> Iterator[float]:
-    """Random and growing, so that contenders fall out of step."""
+    """Yields random, growing pauses, so that contenders fall out of step."""
     most = _PAUSE_FIRST_S
     while True:
         yield random.uniform(0, most)

@@ -47,22 +47,22 @@ class Client(BaseClient):
         return read
 
     def put(self, bucket: Data, key: Data, value: Data, **options: Unpack[PutOptions]) -> Written:
-        """Stores a value. It replaces what `context` covers, with `overwrite` what is there now,
-        and otherwise nothing."""
+        """Stores a value. It replaces the values that `context` covers, or with `overwrite` the key's present
+        values. With neither option it replaces nothing."""
         request = self._request('put', options).put(bucket, key, value, new_request_id())
         if not request.needs_turn():
             return cast(Written, self._run(request))
         return follow(self._overwrite(request, bucket, key, options), self._run)
 
     def delete(self, bucket: Data, key: Data, **options: Unpack[DeleteOptions]) -> Written:
-        """Removes what `context` covers, or without one what is there now."""
+        """Removes the values that `context` covers, or the key's present values if there is no context."""
         request = self._request('delete', options).delete(bucket, key, new_request_id())
         return cast(Written, self._run(request))
 
     def get_many(self, bucket: Data, keys: Iterable[Data],
                  **options: Unpack[GetManyOptions]) -> list[Read]:
-        """Reads any number of keys, each with its own quorum. If some fail, it raises the error of the
-        first, whose `results` has the result or the error of each key."""
+        """Reads any number of keys, each with its own quorum. If some keys fail, it raises the first one's
+        error. That error's `results` has the result or the error of each key."""
         return follow(many.get_many(self, bucket, keys, options), self._run)
 
     def put_many(self, bucket: Data, items: Puts[Data],
@@ -99,8 +99,8 @@ class Client(BaseClient):
 
     def change_set(self, bucket: Data, key: Data, *, add: Names | None = None,
                    remove: Names | None = None, **options: Unpack[ChangeOptions]) -> int:
-        """Removes and adds elements in one step, and returns the size of the set. A remove takes what
-        `context` saw, or without one what is there now."""
+        """Removes and adds elements in one step, and returns the size of the set. A remove affects only the
+        elements that `context` covers, or the present ones if there is no context."""
         request = self._typed_request('change', options)
         return cast(int, self._run(request.change_set(bucket, key, add, remove, new_request_id())))
 
@@ -154,7 +154,7 @@ class Client(BaseClient):
         return Changes(self, 'watch', bucket, key, options).follow(self._run)
 
     def watch_typed(self, bucket: Data, key: Data, **options: Unpack[WatchOptions]) -> Iterator[TypedRead]:
-        """The same for a counter, a set or a map: it yields what `read` returns."""
+        """Like `watch`, but for a counter, a set or a map. It yields what `read` returns."""
         return Changes(self, 'watch', bucket, key, options, typed=True).follow(self._run)
 
     def ping(self, *, timeout_ms: int | None = None) -> bool:
@@ -168,7 +168,7 @@ class Client(BaseClient):
 
     def lock(self, bucket: Data, key: Data, *, on_lost: Callable[[Lock], object] | None = None,
              **options: Unpack[LockOptions]) -> Lock:
-        """For `with`, which waits for the lock, renews it, and releases it."""
+        """Returns a lock for `with`, which waits for it, renews it, and releases it."""
         return Lock(self, bucket, key, on_lost, options)
 
     def bucket(self, name: Data, *, codec: Codec | None = None,

@@ -103,7 +103,7 @@ class _Select:
 
 
 def new_poller() -> Poller:
-    """Not epoll, whose state a forked process would share."""
+    """Returns a poller. It is not epoll, whose state a forked process would share."""
     if hasattr(select, 'poll'):
         return select.poll()
     return _Select()
@@ -116,7 +116,7 @@ class _Socket:
         self.tls = Stream(tls, link.node.name) if tls else None
         self.socket = socket.socket(socket.AF_INET6 if ':' in host else socket.AF_INET)
         self.fd = self.socket.fileno()
-        self.blocked = True  # it connects, or the kernel takes no more
+        self.blocked = True  # the socket is still connecting, or its send buffer is full
         try:
             self.socket.setblocking(False)
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -220,7 +220,7 @@ class Sockets:
             return
         try:
             del link.output[:known.socket.send(link.output, _NO_SIGPIPE)]
-            if known.blocked:  # the progress of a large request is no silence
+            if known.blocked:  # a large request that makes progress must not count as silence
                 link.silent_ticks = 0
         except BlockingIOError:
             pass

@@ -114,7 +114,8 @@ def _load(authorities: str, certificate: str, key: str) -> ssl.SSLContext:
 
 
 def _stamp(authorities: str, certificate: str, key: str) -> list[tuple[int, ...]] | None:
-    """It changes when one of the files does. None: one is a pipe or the like, which is read only once."""
+    """Returns a stamp that changes when one of the files does. It is None if a file is a pipe or the like,
+    which can be read only once."""
     found: list[tuple[int, ...]] = []
     for path in authorities or ssl.get_default_verify_paths().cafile or '', certificate, key:
         try:

@@ -17,7 +17,7 @@ from ._steps import Returned, Steps
 from ._system import now
 from ._typing import Self
 
-STALL_S = 1.0  # after which a turn that runs a user's function passes to the next in line
+STALL_S = 1.0  # a turn that runs a user's function passes to the next in line after this time
 
 
 class _Line:
@@ -29,7 +29,7 @@ class _Line:
 
 
 class Lines:
-    """Those of one client. A line ends with its last turn."""
+    """The lines of one client. A line is removed when its last turn ends."""
 
     def __init__(self) -> None:
         self._lines: weakref.WeakValueDictionary[Hashable, _Line] = weakref.WeakValueDictionary()
@@ -44,7 +44,7 @@ class Lines:
 class Turn:
     """A place in a line, for `with`. The subclasses know how to sleep."""
     terms: object = None  # the options of an overwrite, whose line never breaks up
-    result: Any = None  # of that overwrite, or of the later one for which it has stepped aside
+    result: Any = None  # the result of that overwrite, or of the later one that was sent in its place
 
     def __init__(self, line: _Line, owner: Hashable) -> None:
         self.line, self._owner = line, owner
@@ -57,8 +57,8 @@ class Turn:
         return self
 
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
-        # In an outage all go on at once, or each would wait for the failures of all before it.
-        # A timeout shows no outage if the wait for the turn has counted toward it.
+        # In an outage all waiters go on at once, because each would otherwise wait for the failures of all
+        # before it. A timeout does not indicate an outage if the wait for the turn has used part of it.
         if self.terms is None and (
                 isinstance(error, Unavailable) or isinstance(error, Timeout) and self._until == math.inf):
             for turn in self.line.turns[::-1]:

@@ -24,7 +24,8 @@ _OUTDATED = 'stale', 'context_expired'
 
 
 def _content(state: State) -> object:
-    """A copy, because the caller may change what it was given."""
+    """Returns what is compared to detect a change. It is a copy, because the caller may modify the state that
+    it was given."""
     if isinstance(state, Register):
         return state.version
     return (state.type, copy(state.value)) if isinstance(state, Typed) else tuple(state.values)

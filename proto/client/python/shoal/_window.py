@@ -4,23 +4,24 @@ import math
 
 CALLS_MAX = 512  # a node stops reading from a connection at 1,024
 _CALLS_MIN = 2
-_QUICK_SHARE = 1 / 8  # of a call's timeout
+_QUICK_SHARE = 1 / 8  # a call is quick if it takes at most this fraction of its timeout
 _SLOW_GROWTH = 1 / 16
 _FORGET_S = 1
 _MARGIN = 1.25
-_OVERLOAD_S = 2  # for which a node counts as overloaded after a refusal
+_OVERLOAD_S = 2  # how long a node counts as overloaded after a refusal
 
 
 class Window:
-    """A long call alone never narrows it, because that call may have to wait for another region."""
+    """Limits the calls under way on one connection. A slow call alone never narrows the window, because that
+    call may have to wait for another region."""
 
     def __init__(self) -> None:
         self.size: float = CALLS_MAX
         self.narrow = False
         self._quick_at = self._refused_at = self.cut_at = -math.inf
-        self._pinged_at = math.inf  # while that ping is unanswered
+        self._pinged_at = math.inf  # when the unanswered ping was sent, if there is one
         self._ping_s = 0.0
-        self._answer_s = 0.0  # that the latest call has taken
+        self._answer_s = 0.0  # how long the latest call has taken
 
     def note_ping(self, now: float) -> None:
         self._pinged_at = min(self._pinged_at, now)
@@ -56,7 +57,8 @@ class Window:
         return deadline - now < max(_MARGIN * self._answer_s, share * (deadline - submitted))
 
     def is_hopeless(self, deadline: float, under_way: int, now: float) -> bool:
-        """A few calls are sent all the same, because only their answers can show that the node is quicker."""
+        """Whether a call has less time left than the latest one took. A few such calls are sent all the same,
+        because only their answers can show that the node has become quicker."""
         return deadline - now < self._answer_s and under_way >= _CALLS_MIN
 
     def note_idle(self, now: float) -> None:

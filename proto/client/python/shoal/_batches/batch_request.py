@@ -38,7 +38,7 @@ class Write:
 
 class _Batch(Request):
     """One call of get_many, put_many or delete_many. Its outcome has an answer for each key."""
-    indexes: list[int]  # of its keys, in the whole request
+    indexes: list[int]  # the positions of its keys in the whole request
     preferred: list[str]
 
     def send(self, bucket: bytes, elements: list[Any], share: float) -> '_Batch':
@@ -75,14 +75,15 @@ class _Batch(Request):
 
 
 def _goes_on_alone(error: ShoalError, batch: _Batch) -> bool:
-    """A batch that failed as a whole has had all its attempts, unless its node was too old."""
+    """Whether a key that has failed in a batch is retried in a request of its own. A batch that failed as a
+    whole has had all its attempts, unless its node was too old."""
     if error is batch.outcome:
         return error.code == 'unknown_method'
     return error.code in REPEATABLE or 'batch_answer_bytes' in error.details
 
 
 class Many(Request):
-    """Its outcome has a result or an error for each key."""
+    """A request for many plain keys. Its outcome has a result or an error for each key."""
     _bucket: bytes
 
     def __init__(self, cluster: Cluster, method: str, bucket: bytes, options: Options, timeout_ms: int,
@@ -128,7 +129,7 @@ class Many(Request):
         def again(index: int, error: ShoalError) -> Request:
             writes[index].may_apply = error.may_apply
             if error.code == 'too_many_siblings':
-                writes[index].context = None  # so it reads again
+                writes[index].context = None  # the single request reads the context again
             return self._single_write(writes[index], options)
 
         self._results = [None] * len(writes)
@@ -159,7 +160,8 @@ class Many(Request):
         return self._results
 
     def _read_contexts(self, writes: list[Write], indexes: list[int]) -> Plan[set[int]]:
-        """Fixes what the writes replace, as single ones do. Returns those that begin anew, alone."""
+        """Reads the contexts that the writes will replace, as a single write does. Returns the indexes of the
+        writes that must start over as single requests."""
         options = {**split_options(self._options)[0], 'head': True, 'notfound_ok': self.method == 'put_many'}
         batches = self._read_batches([write.key for write in writes], indexes, options, 0.5)
         yield from self._run(batches)
@@ -172,7 +174,7 @@ class Many(Request):
         return set(self._alone)
 
     def _run(self, batches: list[_Batch]) -> Plan[None]:
-        """Runs them and the single requests side by side."""
+        """Runs the batches and the single requests concurrently."""
         alone, self._alone = self._alone, {}
         self.parts = [*batches, *alone.values()]
         if self.parts:

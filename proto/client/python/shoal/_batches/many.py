@@ -50,7 +50,7 @@ def delete_many(client: 'BaseClient', bucket: Data, keys: Deletes,
 
 def _write(make: Callable[[], Many], writes: list[Write]) -> Steps[list[Written]]:
     def begin(piece: list[Write]) -> Many:
-        for write in piece:  # only now, because the ids hold the time
+        for write in piece:  # the ids are made only now, because they contain the time
             write.request_id = new_request_id()
         return make().write_all(piece)
 
@@ -58,13 +58,13 @@ def _write(make: Callable[[], Many], writes: list[Write]) -> Steps[list[Written]
 
 
 def key_names(keys: Iterable[Data]) -> list[bytes]:
-    """Spares the usual key a call, which would cost a tenth of the time of a batch."""
+    """Encodes the keys. A typical key skips `to_bytes`, which would cost a tenth of a batch's time."""
     return [key.encode() if type(key) is str and 1 <= len(key) <= 256 else to_bytes('key', key, 1, 1024)
             for key in several(keys)]
 
 
 def triples(items: Puts[T]) -> Iterator[tuple[Data, T, bytes | None]]:
-    """Key, value and context."""
+    """Yields the key, the value and the context of each item."""
     rows: Iterable[Any] = items.items() if isinstance(items, Mapping) else several(items)
     for row in rows:
         if not isinstance(row, (tuple, list)) or not 2 <= len(row) <= 3:

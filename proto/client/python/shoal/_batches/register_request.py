@@ -34,7 +34,7 @@ class RegisterWrite(NamedTuple):
 
 class _Batch(RegisterRequest):
     """It is routed and repeated like a request for its first key. Its outcome has an answer for each key."""
-    indexes: Sequence[int]  # of its keys, in the whole request
+    indexes: Sequence[int]  # the positions of its keys in the whole request
 
     def send(self, bucket: bytes, first_key: bytes, indexes: Sequence[int], elements: list[Any]) -> Self:
         self.needs, self.indexes, self._key = self.method, indexes, (bucket, first_key)
@@ -66,7 +66,7 @@ def _goes_on_alone(error: ShoalError) -> bool:
 
 
 class ManyRegisters(RegisterRequest):
-    """Its outcome has a result or an error for each key."""
+    """A request for many registers. Its outcome has a result or an error for each key."""
     _bucket: bytes
 
     def __init__(self, cluster: Cluster, method: str, bucket: bytes, options: Options, timeout_ms: int,
@@ -109,7 +109,8 @@ class ManyRegisters(RegisterRequest):
         return self._results
 
     def _write_once(self, writes: list[RegisterWrite], indexes: list[int]) -> Plan[None]:
-        """The keys differ. The caller stays with this request, so no later id makes this one too old."""
+        """Writes distinct keys under one id. This request holds on to its caller, so no later id can make the
+        shared one too old."""
         request_id = self._next_id(self.submitted)
         large = [index for index in indexes if writes[index].size > ELEMENT_BYTES_MAX]
         small = [index for index in indexes if writes[index].size <= ELEMENT_BYTES_MAX] if large else indexes

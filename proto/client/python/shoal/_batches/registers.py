@@ -49,7 +49,7 @@ def delete_many(client: 'BaseClient', bucket: Data, keys: RegisterDeletes,
 
 
 def rows(items: RegisterPuts[T]) -> Iterator[Any]:
-    """Key, value, and perhaps a version."""
+    """Yields the key, the value and the optional version of each item."""
     given: Iterable[Any] = items.items() if isinstance(items, Mapping) else several(items)
     for row in given:
         if not isinstance(row, (tuple, list)) or not 2 <= len(row) <= 3:

@@ -41,7 +41,8 @@ class KeyChange(Entry):
 
 
 class _Undecoded(KeyChange):
-    """Empty values would let a program that does not look at `error` store a wrong copy."""
+    """A change that the codec could not decode. Its values raise the error, because empty values would let a
+    program that ignores `error` store a wrong copy."""
     __slots__ = ()
 
     def __getattribute__(self, name: str) -> Any:
@@ -108,7 +109,8 @@ def _type_of(item: Item) -> str:
 
 
 def _expiry_of(items: list[Item], is_plain: bool) -> dict[bytes, int]:
-    """Equal siblings, and the amounts of one counter, last as long as the last of them."""
+    """Returns the expiry times of the items. Equal siblings, and the amounts of one counter, expire when the
+    last of them does."""
     ends: dict[tuple[str, bytes], float] = {}
     for item in items:
         name = item.value if is_plain else item.name

@@ -18,7 +18,8 @@ _REMEMBERED_MAX = 1_000_000
 class Doubts:
     def __init__(self, has_known: bool) -> None:
         self.in_reset = False
-        self.unlisted_from = b''  # If set, the program's keys from this one on are yet to be doubted.
+        # If set, the program's keys from this one on have yet to be marked as doubtful.
+        self.unlisted_from = b''
         self._has_known = has_known
         # The partition of each key that has come. With `known` that only saves some reads, so it is kept
         # only during a reset, and only up to a limit.

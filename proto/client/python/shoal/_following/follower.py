@@ -31,7 +31,8 @@ _SLOW_BATCH_S = 1
 _NOW = b'now'
 _STRICT_READ = {'head': True, 'r': 'quorum', 'pr': 'quorum', 'sloppy': False, 'notfound_ok': False}
 _SILENT_S = 5  # A shorter outage is only logged.
-_MISTAKES = 'certificate', 'tls'  # reasons that waiting cannot cure, if they are there from the start
+# Errors of configuration, which waiting cannot cure if they occur from the start.
+_MISTAKES = 'certificate', 'tls'
 
 
 def _show(message: str) -> None:
@@ -90,7 +91,7 @@ class Follower:
         self._pace = _Pace(options.pop('limit', 1000))
         self._saved = to_bytes('cursor', cursor or b'', 0, 4 << 20)
         self._doubts = Doubts(known is not None)
-        self._cursor: bytes | None = None  # for the nodes
+        self._cursor: bytes | None = None  # the cursor that is sent to the nodes
         self._ready: deque[ChangeBatch] = deque()
         self._given: ChangeBatch | None = None  # the batch that the program is working on
         self._given_at = now()
@@ -156,7 +157,7 @@ class Follower:
             page: Answer = yield request.waiting(min(max(self._until - now(), 0), _WAIT_S) if waits else 0,
                                                  0 if self._has_page else None)
         except ShoalError as error:
-            # A node of 0.6 calls such cursors bad, and only its words say why.
+            # A node of 0.6 rejects such a cursor as `bad_cursor`, and only its message says why.
             if self._from_now and error.details.get('reason') == 'bad_cursor' and (
                     cursor == _NOW or 'a later version' in error.message):
                 raise error_of('bad_request', 'from_now needs Shoal 0.7 on all members; upgrade them, and '

@@ -61,7 +61,7 @@ class _Handle(Generic[R]):
 
     @contextlib.contextmanager
     def _decoding_results(self) -> Iterator[None]:
-        """For a call that fails in part."""
+        """Decodes the results in the error of a call that has failed for some keys."""
         try:
             yield
         except ShoalError as error:

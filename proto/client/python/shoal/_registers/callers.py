@@ -30,7 +30,8 @@ class Callers:
         self._epoch_ms: float | None = None  # the cluster's time minus the monotonic clock
 
     def follow_node(self, unix_ms: int, asked: float, answered: float) -> None:
-        """The time moves only as far as the answer demands, so a slow answer changes nothing."""
+        """Corrects the estimate of the cluster's time only as far as is needed to agree with a node's answer.
+        So a slow answer changes nothing."""
         least, most = unix_ms - answered * 1000, unix_ms + 1 - asked * 1000
         self._epoch_ms = min(max(self._epoch_ms or least, least), most)
 

@@ -19,13 +19,14 @@ from .._watch import Watch
 from .calls import RegisterCalls
 from .unsettled import Unsettled
 
-_RENEW_AFTER, _LOST_AFTER = 1 / 3, 0.9  # of the ttl, from when the last put or touch was sent
-_UNDO_S = 0.25  # for which a caller that has failed waits until its lock is free
-_EXPIRIES_MAX = 3  # of its own puts, before the first renewal arrived
+# Fractions of the ttl, counted from when the last put or touch was sent.
+_RENEW_AFTER, _LOST_AFTER = 1 / 3, 0.9
+_UNDO_S = 0.25  # how long a caller that has failed waits for its lock to be freed
+_EXPIRIES_MAX = 3  # how often a newly taken lock may expire before its first renewal arrives
 
 
 class Lease:
-    """The renewal and the holder share it without a lock."""
+    """The state of one lock. The renewal and the holder share it without a mutex."""
 
     def __init__(self, calls: RegisterCalls, name: Name, options: Options, unsettled: Unsettled,
                  spawn: Callable[[Steps[None]], object]) -> None:
@@ -42,7 +43,7 @@ class Lease:
         self._ttl = options['ttl_ms'] / 1000
         self._version = 0
         self._sent = -math.inf
-        self._loss = ''  # its reason
+        self._loss = ''  # why the lock was lost
 
     def lost(self) -> bool:
         """Once true it stays true, even if a late renewal succeeds."""
@@ -97,7 +98,8 @@ class Lease:
                 yield max(min(next(waits), limit - now()), 0)
 
     def renew(self, on_lost: Callable[[], object]) -> Steps[None]:
-        """Until the release or the loss. With gevent, a forked process inherits it."""
+        """Renews the lock until it is released or lost. With gevent, a forked process inherits this loop, so
+        it checks the pid."""
         waits = pauses()
         while self.pid == os.getpid() and not self.ended and not self.lost():
             if (wait := self._sent + _RENEW_AFTER * self._ttl - now()) > 0:
@@ -133,7 +135,7 @@ class Lease:
         self.ended = True
 
     def release(self) -> Steps[None]:
-        """The lock of a forked process is its parent's."""
+        """Frees the lock. It does nothing in a forked process, because the lock belongs to the parent."""
         if self.pid != os.getpid():
             return
         if self._loss:
@@ -205,7 +207,8 @@ class Lease:
         return True
 
     def _free_apart(self) -> Steps[None]:
-        """Frees a lock that may be ours, whatever becomes of the caller, and waits briefly for that."""
+        """Frees a lock that may be ours in the background, so that this goes on if the caller is cancelled.
+        It waits briefly for the result."""
         self._unsettled.add(self)
         self._spawn(self._free())
         yield from self._unsettled.await_one(self, _UNDO_S)

@@ -56,7 +56,7 @@ class _BaseLock:
         if not 1 <= self._options['timeout_ms'] <= 60000:
             raise error_of('bad_request', 'timeout_ms must be 1 to 60000')
         self._client, self._calls, self._on_lost = client, RegisterCalls(client), on_lost
-        self._in_use: dict[str, Lease] = {}  # so that setdefault picks one winner
+        self._in_use: dict[str, Lease] = {}  # a dict, so that `setdefault` picks one winner among threads
 
     def __del__(self) -> None:
         if self._latest:
@@ -144,7 +144,8 @@ class Lock(_BaseLock):
         follow(self._release(self._stop_renewal, failed=kind is not None), self._run)
 
     def _start_renewal(self, lease: Lease) -> None:
-        """Such a thread delays no exit. Where none can start, the lock lasts for one ttl."""
+        """Starts a thread for the renewal, which does not delay the exit of the process. If no thread can
+        start, the lock lasts for one ttl."""
         self._wake = wake = _thread.allocate_lock()  # looked up now, as gevent may have replaced it
         wake.acquire()
         with contextlib.suppress(RuntimeError):

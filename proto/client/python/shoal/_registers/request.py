@@ -8,7 +8,7 @@ from .._types import Answer, Data, Page, Register, RegisterEntry, Sum, Versioned
 from .._typing import Self
 from .callers import Caller
 
-_FINAL = 'refused', 'unknown_method'  # until all members are upgraded
+_FINAL = 'refused', 'unknown_method'  # these errors last until all members are upgraded
 
 
 class RegisterRequest(Request):

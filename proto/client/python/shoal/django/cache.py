@@ -17,7 +17,8 @@ _KEY_BYTES_MAX, _VALUE_BYTES_MAX = 1024, 8 << 20
 
 
 class NotAnInteger(BadRequest, ValueError, TypeError):
-    """The value or the sum of `incr` is no integer of 64 bits. Other backends raise one of the last two."""
+    """The value or the sum of `incr` is not a 64-bit integer. Other backends raise ValueError or TypeError
+    for that."""
 
 
 def _dumps(value: object) -> bytes:

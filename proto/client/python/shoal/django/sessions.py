@@ -33,7 +33,7 @@ def _name(session_key: str) -> bytes:
 
 class SessionStore(SessionBase):  # type: ignore[misc]
     _session_key: str | None
-    _seen_key: str | None = None  # of the session that this object has last loaded or saved
+    _seen_key: str | None = None  # the key of the session that this object has last loaded or saved
 
     def exists(self, session_key: str | None) -> bool:
         return bool(session_key and _connect().get(_name(session_key)).version)
