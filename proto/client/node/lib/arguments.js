@@ -3,7 +3,11 @@
 
 const OPTIONS_TAGS = ['[object Object]', '[object Module]'];
 
-/** `false` comes from `wanted && { ttlMs }`. @param {unknown} options @returns {[string, any][]} */
+/**
+ * Returns the entries of an options object. `false` counts as no options, so that callers can write `wanted && {
+ * ttlMs }`.
+ * @param {unknown} options @returns {[string, any][]}
+ */
 export function optionEntries(options) {
   if (options === undefined || options === null || options === false) return [];
   const tag = Object.prototype.toString.call(options);
@@ -23,8 +27,8 @@ export function checkCount(name, parameters, most) {
 }
 
 /**
- * Makes the methods of a class refuse more arguments than they declare. They reject, except those
- * that return no promise, which `throwing` names.
+ * Makes the methods of a class refuse more arguments than they declare. They return a rejected promise. The methods
+ * that `throwing` names return no promise, so they throw.
  * @param {{prototype: any}} type @param {string[]} throwing
  */
 export function refuseSurplus({ prototype }, throwing) {
@@ -43,7 +47,10 @@ export function refuseSurplus({ prototype }, throwing) {
   }
 }
 
-/** The options of a change may also follow it. @template T @param {T} change @param {unknown} options @returns {T} */
+/**
+ * Merges a change with the options that follow it as a separate argument.
+ * @template T @param {T} change @param {unknown} options @returns {T}
+ */
 export function joined(change, options) {
   const all = Object.fromEntries(optionEntries(change));
   for (const [name, value] of optionEntries(options)) {

@@ -291,7 +291,7 @@ export class Bucket {
     // The `r` of a listing counts only its own region.
     if (KNOWN[method].includes('limit') && /^(global|each)_quorum$/i.test(defaults.r)) defaults.r = 'quorum';
     if (((method === 'put' || method === 'putMany') && !overwrite) || (method === 'delete' && context)) {
-      delete defaults.r; // a node refuses them where nothing is read
+      delete defaults.r; // a node refuses read quorums in a request that reads nothing
       delete defaults.pr;
     }
     yieldDefaults(defaults, given(own));

@@ -63,7 +63,7 @@ export class Client {
     try {
       token ??= defaultToken();
     } catch (error) {
-      // A program that names its nodes may share the variable with the tool, and need no token.
+      // A program that names its nodes may need no token, even if SHOAL_TOKEN_FILE is set for the tool.
       if (!named) throw error;
       warning = /** @type {Error} */ (error).message;
     }

@@ -24,7 +24,8 @@ export class ClusterTime {
   #epochMs;
 
   /**
-   * The time moves only as far as the answer demands, so a slow answer changes nothing.
+   * Corrects the estimate of the cluster's time only as far as is needed to agree with a node's answer. So a slow
+   * answer changes nothing.
    * @param {number} unixMs @param {number} asked
    */
   follow(unixMs, asked) {

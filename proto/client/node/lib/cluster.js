@@ -11,7 +11,8 @@ import { Overwrites } from './overwrites.js';
 import { Regions } from './regions.js';
 import { Schedule } from './schedule.js';
 
-const DIALS_MAX = 3; // while no node is ready; as many more every SEARCH_MS, as some may be silent
+// The dials at once while no connection is ready; more follow in steps, as some nodes may be silent.
+const DIALS_MAX = 3;
 const SEARCH_MS = 250;
 const COMING_MS = 500; // a dial that is older may be to a silent address
 const BACKOFF_MS = [100, 200, 400, 800, 1600];
@@ -43,7 +44,7 @@ function avoids({ health }, refusedBy) {
 }
 
 /**
- * Whether its first lookup or connection has just begun. Bulk waits for an older one too.
+ * Whether the host's first lookup or connection has just begun. For a bulk request, an older one counts too.
  * @param {Host} host @param {Refusers} refusedBy @param {number} time @param {Seeker} request
  */
 function isComing(host, refusedBy, time, { isBulk }) {
@@ -53,9 +54,12 @@ function isComing(host, refusedBy, time, { isBulk }) {
 
 export class Cluster {
   time = new ClusterTime();
-  timestampUs = 0; // that the next lww write must exceed
+  timestampUs = 0; // the timestamp that the next lww write must exceed
   schedule = new Schedule();
-  /** Gets that wait for a change, which nodes do not count toward the limit of a connection, and urgent requests. */
+  /**
+   * The schedule for urgent requests, and for gets that wait for a change. Nodes do not count such gets toward the
+   * limit of a connection.
+   */
   waits = new Schedule(Infinity);
   monitor = new Monitor(() => [...this.#nodes.values()].filter(({ region }) => region === this.regions.active),
     (node) => this.#dial(node), (level, message) => this.log(level, message),
@@ -74,9 +78,9 @@ export class Cluster {
   #zones = new Map();
   /** @type {Layout | undefined} */
   #layout;
-  /** All regions have the same digest, but other nodes. */
+  /** The region that the layout belongs to. All regions have the same digest, but different nodes. */
   #layoutRegion = '';
-  /** So it holds only until a fit node is connected. */
+  /** A layout from an unfit node is used only until a fit node is connected. */
   #layoutIsFromUnfit = false;
   /** Connections to a former region, until their requests are answered. @type {Set<Connection>} */
   #retired = new Set();
@@ -88,7 +92,7 @@ export class Cluster {
   #closed = false;
   #reads = Math.floor(Math.random() * 2 ** 20); // counted to spread them over the owners
   #pickedAt = 0;
-  #smallReads = 0; // in a row
+  #smallReads = 0; // how many reads in a row have had a small answer
 
   /**
    * @param {string[]} seeds @param {string} [token] @param {string} [id] @param {Logger} [logger]
@@ -124,7 +128,7 @@ export class Cluster {
     }
   }
 
-  /** Of each key, in this region. */
+  /** The number of replicas of each key in this region. */
   get replicas() {
     return this.#layout?.replicas;
   }
@@ -275,8 +279,8 @@ export class Cluster {
   }
 
   /**
-   * A connection has been silent since then. What has silently dropped it may have dropped all that
-   * are idle, and a request must not wait for each in turn.
+   * Notes that a connection has been silent since this time. Whatever has dropped it may have dropped all idle
+   * connections, and a request must not wait for each in turn.
    * @param {number} since
    */
   sawSilence(since) {
@@ -291,7 +295,8 @@ export class Cluster {
   }
 
   #noNode() {
-    // One such node may have taken over the address of a member. So many mean a cluster that was formed anew.
+    // One node of another cluster may have taken over the address of a member. If most nodes are such, the cluster
+    // was formed anew.
     const strangers = [...this.#nodes.values()].flatMap(({ stranger }) => stranger ?? []);
     if (2 * strangers.length > this.#nodes.size) {
       return errorOf('unreachable', `no node can be used: ${strangers[0].message}; a client stays with its first ` +
@@ -300,7 +305,7 @@ export class Cluster {
     const slow = [...this.#hosts.values()].find((host) => host.lookingUp && host.nodes.length === 0);
     const reason = slow ? `the lookup of ${slow.name} has not ended` : this.#failure.message;
     const code = this.#failure instanceof Unauthorized ? 'unauthorized' : 'unreachable';
-    // A node that is `overloaded` gives the reason `tls` too, but that passes.
+    // An `overloaded` node also gives the reason `tls`, but its failure is temporary.
     const cause = !slow && this.#failure.code !== 'overloaded' && this.#failure.details.reason;
     const details = cause ? { reason: cause } : {};
     const { active, problem, hasFailover } = this.regions;
@@ -392,7 +397,7 @@ export class Cluster {
     }
   }
 
-  /** Adds those of the home region too. @param {Iterable<string>} addresses */
+  /** Adds hosts for these addresses, and for those of the home region. @param {Iterable<string>} addresses */
   #addHosts(addresses) {
     for (const address of [...addresses, ...this.regions.homeAddresses]) {
       try {
@@ -412,7 +417,7 @@ export class Cluster {
 
   /** @param {string} address @param {Host} host */
   #node(address, host) {
-    // An address may pass from one name to another, and with it the certificate.
+    // An address may move to another host name, and then needs a certificate for that name.
     const name = this.tls?.nameFor(host.name) ?? '';
     const node = this.#nodes.get(`${name} ${address}`) ??
       new Node(address, host.numeric ? address : `${host.address} (${address})`, name);
@@ -420,7 +425,9 @@ export class Cluster {
     return node;
   }
 
-  /** Forgets the nodes that neither the layout nor a name has; busy ones at a later call. */
+  /**
+   * Forgets the nodes that are no longer in the layout or behind a host name. Busy ones are left for a later call.
+   */
   #dropStrays() {
     const known = new Set([...this.#hosts.values()].flatMap((host) => host.nodes));
     for (const [key, node] of this.#nodes) {
@@ -517,7 +524,7 @@ export class Cluster {
     node.zone.note(connection.roundTripMs);
     if (layout || this.#layoutRegion !== node.region || (this.#layoutIsFromUnfit && !node.health.unfit)) {
       const told = layout || await this.#askLayout(connection);
-      // A fit node may have told its layout meanwhile.
+      // A fit node may have sent its layout meanwhile.
       if (!told.unfit || this.#layoutRegion !== node.region) this.#adopt(told, node);
     }
     return true;

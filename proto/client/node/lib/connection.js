@@ -31,10 +31,11 @@ const CLOCK_AGE_MAX_MS = 10_000;
 const NEAR_MS = 10;
 const ROUND_TRIP_MS_MAX = 500;
 const WRITE_BYTES = 64 << 10;
-const UNSENT_BYTES_MAX = 128 << 10; // beyond it, further calls wait where they can still be dropped
+// With more unsent bytes, further calls wait in a queue, where they can still be dropped.
+const UNSENT_BYTES_MAX = 128 << 10;
 const BULK_BYTES = 16 << 10;
 const BULK_BYTES_PER_MS = 10_000;
-const BATCH_KEY_BYTES = 10_000; // a key of a batch may keep a node as busy as so many bytes
+const BATCH_KEY_BYTES = 10_000; // one key of a batch may keep a node as busy as this many bytes do
 const BULK_MAX_MS = 1000;
 const received = Buffer.alloc(64 << 10);
 
@@ -51,7 +52,7 @@ export class Connection {
   watches = 0;
   window = new Window();
   owed = 0; // the calls that were under way when the latest data came
-  /** With large messages, which a ping may have to wait for. */
+  /** Until then large messages are in transit, and may delay a ping. */
   busyUntil = 0;
   openedAt = now();
   heardAt = 0;
@@ -60,7 +61,7 @@ export class Connection {
   /** @type {Slots<Caller>} */
   #calls = new Slots();
   #output = new Output();
-  #writingBytes = 0; // that were taken from the output, and that the socket has yet to take
+  #writingBytes = 0; // the bytes that were taken from the output, but that the socket has yet to accept
   /** The calls that wait for room. @type {Queue<Unsent>} */
   #unsent = new Queue();
   #takesReadDeadlines = false;
@@ -76,7 +77,7 @@ export class Connection {
   #silentTicks = 0;
   roundTripMs = ROUND_TRIP_MS_MAX; // the shortest so far
   #mayBeFar = false; // the cluster has several regions; in one, a slow answer means load
-  tellsRegion = false; // so the node knows the option `regions`
+  tellsRegion = false; // the node reports its region, so it knows the option `regions`
   /**
    * The node's clock showed `ms` at some moment between `asked` and `answered`.
    * @type {{ms: number, asked: number, answered: number} | undefined}
@@ -258,7 +259,10 @@ export class Connection {
     return answer;
   }
 
-  /** Writes small requests together, and large ones in pieces: their progress is no silence. */
+  /**
+   * Writes small requests together. Large ones are written in pieces, so that their progress shows and the node
+   * does not count as silent.
+   */
   async #flush() {
     for (this.#gatherer?.flush(); this.#output.size > 0 && !this.#lost; this.#gatherer?.flush()) {
       const bytes = this.#output.take();
@@ -298,7 +302,8 @@ export class Connection {
     } else if (++this.#silentTicks - far > (this.onLost ? SILENT_TICKS_MAX : greetingTicks)) {
       this.close('did not answer');
     } else if (this.#silentTicks === 1 && now() < this.waitsUntil) {
-      this.call('ping', []).catch(() => {}); // so that a wait never looks like silence
+      // This early ping keeps a get that waits for a change from looking like silence.
+      this.call('ping', []).catch(() => {});
     } else if (this.#silentTicks === PING_TICKS && this.onLost) {
       this.call('ping', []).catch(() => {}); // any answer will do
     } else if (this.#silentTicks - far === DOUBT_TICKS && this.onLost && !this.node.health.recoveryAsked) {

@@ -79,7 +79,10 @@ export class Change {
     return new Change('map', parts, parts.add.size > 0);
   }
 
-  /** As bytes, because a request may have only 256 MessagePack values. @param {boolean} withRemoves */
+  /**
+   * Encodes the change as bytes, because a request may have only 256 MessagePack values.
+   * @param {boolean} withRemoves
+   */
   pack(withRemoves) {
     output.write(this.removes && !withRemoves ? { ...this.#parts, remove: [] } : this.#parts);
     const bytes = output.take();
@@ -118,7 +121,8 @@ export function typedOf(answer) {
   return counted({
     type: answer.type,
     value: valueOf(answer),
-    // Nodes before 0.4 give none for a large map. Nodes refuse one byte; no bytes would remove nothing.
+    // Nodes before 0.4 give no context for a large map, so a single byte stands in. Nodes refuse it, which is
+    // better than an empty context that silently removes nothing.
     context: answer.context ?? Buffer.alloc(answer.type ? 1 : 0),
     others: [...answer.others],
     expiry: mapOf(answer.expiry ?? []),

@@ -8,7 +8,8 @@ import { toBytes } from './options.js';
 /** @import { Request } from './request.js' */
 
 /**
- * A repeated page passes a key by if a majority of its owners has the tombstone. That meets these quorums.
+ * A repeated page skips a key if a majority of its owners has the tombstone. Such a majority satisfies the quorums
+ * that are listed here.
  * @type {Record<string, (number | string)[]>}
  */
 const MET_BY_MAJORITY = { r: ['quorum', 'all'], w: [1, 2, 'one', 'quorum'], pw: [0, 1, 2, 'one', 'quorum'], dw: [0] };

@@ -16,7 +16,7 @@ export class Framer {
   #start = 0; // of the current message
   #next = 0; // where its next value begins; may lie beyond #end
   #end = 0;
-  #values = 1; // that it has announced
+  #values = 1; // how many values the current message has announced
   #valuesSeen = 0;
 
   /** Yields the messages that this chunk completes. @param {Buffer} chunk */

@@ -8,16 +8,17 @@ import { now } from './clock.js';
 /** @import { Connection } from './connection.js' */
 /** @import { Node } from './hosts.js' */
 
-const LOOK_MS = 20; // between two looks at the connections that owe answers
-const LATE_LOOKS = 2; // a node is slow if a ping stays unanswered for so many
-const ROUND_TRIPS = 3; // each limit grows by so many of the shortest round trip to the node's zone
+const LOOK_MS = 20; // the interval between checks of the connections that have unanswered calls
+const LATE_LOOKS = 2; // a node is slow if a ping stays unanswered for this many checks
+const ROUND_TRIPS = 3; // each time limit grows by this many times the shortest round trip to the node's zone
 const ROUND_TRIP_MAX_MS = 500;
-const ALERT_MS = 10_000; // after a late answer, each call is looked at; otherwise a timer for each would cost too much
-const BUSY_MS = 2000; // after a healthy node could not keep up
+// For this long after a late answer, each call is checked; always doing so would cost too many timers.
+const ALERT_MS = 10_000;
+const BUSY_MS = 2000; // how long the cluster counts as busy after a healthy node could not keep up
 const PING_MS = 250; // between two pings that check a node, or that ask whether a slow one has recovered
 const UNFIT_PING_MS = 1000;
 const QUICK_PINGS = 5; // in a row, before a slow node is used again
-const PAUSE_MS = 1000; // before the first of those pings
+const PAUSE_MS = 1000; // the pause before the first ping that checks for a recovery
 const PAUSE_MAX_MS = 32_000;
 const RELAPSE_MS = 30_000; // trouble within this time after a recovery doubles the pause
 
@@ -31,24 +32,27 @@ export class Zone {
   }
 }
 
-/** Of one node. */
+/** The health of one node. */
 export class Health {
-  unfit = ''; // the node's own word for the cause
+  unfit = ''; // the reason that the node gives for being unfit
   slow = false;
-  ailing = false; // for either reason
+  ailing = false; // the node is unfit or slow
   avoided = false; // it is ailing, and enough other nodes are not
   avoidedAsUnfit = false;
   pingAt = 0;
-  late = false; // an answer was, so the next look checks the node with a ping
-  checkAt = 0; // not before
-  /** Since that ping, while it is unanswered. @type {number | undefined} */
+  late = false; // an answer was late, so the next check pings the node
+  checkAt = 0; // the earliest time for the next such ping
+  /** The number of checks since that ping, while it is unanswered. @type {number | undefined} */
   checkLooks;
   recoveryAsked = false; // a ping to an ailing node is unanswered
   #pauseMs = PAUSE_MS;
   #quickPings = 0;
   #recoveredAt = -Infinity;
 
-  /** The node has said that it is unfit. Without such a word, it was found slow. @param {string} unfit @param {number} time */
+  /**
+   * Notes that the node is unfit for the reason `unfit`, or that it is slow if `unfit` is empty.
+   * @param {string} unfit @param {number} time
+   */
   noteAilment(unfit, time) {
     if (!this.ailing) {
       this.#pauseMs = time < this.#recoveredAt + RELAPSE_MS ? Math.min(2 * this.#pauseMs, PAUSE_MAX_MS) : PAUSE_MS;
@@ -74,9 +78,9 @@ export class Health {
 
 /** Keeps the health of all nodes of one client up to date. */
 export class Monitor {
-  /** A request from then on must call `onRequest`. */
+  /** Any request at or after this time must call `onRequest`. */
   dueAt = Infinity;
-  #pingAt = Infinity; // no ailing node is due for a ping before
+  #pingAt = Infinity; // the earliest time at which an ailing node is due for a ping
   #alertUntil = 0;
   #busyUntil = 0; // 0: the cluster is not busy
   #looking = false;
@@ -111,7 +115,11 @@ export class Monitor {
     }
   }
 
-  /** A healthy node has more calls than it can take, so it must not get those of the slow ones too. @param {number} time */
+  /**
+   * Notes that a healthy node has more calls than it can take. Slow nodes are then used again, so that it does not
+   * get their calls too.
+   * @param {number} time
+   */
   noteBusy(time) {
     const wasBusy = this.#busyUntil > 0;
     this.#busyUntil = time + BUSY_MS;
@@ -126,7 +134,7 @@ export class Monitor {
     return 2 * (serving.filter(({ slow, avoided }) => slow || avoided).length + 1) <= serving.length;
   }
 
-  /** One for each address of the layout, except for those that have failed or are cut off. */
+  /** Returns an entry for each address of the layout, except for those that have failed or are cut off. */
   #serving() {
     return this.#members().flatMap((nodes) => {
       const usable = nodes.filter(({ failures, health }) => !failures && health.unfit !== 'cut_off').map(({ health }) => health);
@@ -146,7 +154,8 @@ export class Monitor {
   }
 
   /**
-   * A late answer proves nothing, because the request may have had much to do. Pings decide.
+   * Notes how long an answer took. A late answer does not prove that the node is slow, because the request may have
+   * had much to do. Pings decide that.
    * @param {Connection} connection that has just answered @param {number} since
    */
   took(connection, since) {

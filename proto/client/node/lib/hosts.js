@@ -15,13 +15,13 @@ export class Node {
   connection;
   /** A connection that is not verified yet. @type {Connection | undefined} */
   dialling;
-  region = ''; // as it told last
+  region = ''; // the region that the node last reported
   failures = 0; // since it last answered
   failedAt = 0;
   retryAt = 0;
   shunnedUntil = { read: 0, write: 0 };
   health = new Health();
-  zone = new Zone(); // its own, until a layout names it
+  zone = new Zone(); // the node has a zone of its own until a layout names its zone
 
   /**
    * `label` is for messages. With TLS, its certificate must have `name`.

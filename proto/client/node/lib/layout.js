@@ -2,7 +2,8 @@
 // Which nodes own a key, and their addresses (deploy/manual/reference/client-protocol.md, "Routing").
 
 /**
- * Whether a token or a cluster key was pasted into it. After a slash, such digits name a directory.
+ * Whether the text contains a token or a cluster key. Hex digits after a slash do not count, because they name a
+ * directory.
  * @param {string} text
  */
 export function holdsSecret(text) {
@@ -11,7 +12,7 @@ export function holdsSecret(text) {
 
 /** @param {string} address */
 export function splitAddress(address) {
-  // A token must reach neither a name server nor a message.
+  // A token must not be sent to a name server or appear in an error message.
   if (holdsSecret(address)) throw new TypeError('the address of a node must not hold a token');
   const match = /^(?:\[([\w:.%-]+)\]|([\w.-]+)):(\d{1,5})$/.exec(address);
   const port = Number(match?.[3]);
@@ -133,8 +134,8 @@ export class Layout {
   }
 
   /**
-   * Their addresses, the best first; without a key, those of all nodes. Reads take turns: all reads
-   * of one `turn` prefer the same members, so that they share system calls.
+   * Returns the addresses of the key's owners, the best first, or those of all nodes if there is no key. All reads
+   * with the same `turn` prefer the same members, so that they share system calls.
    * @param {[Buffer, Buffer]?} key @param {number} [turn]
    */
   owners(key, turn) {

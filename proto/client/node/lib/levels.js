@@ -9,9 +9,9 @@ import { errorOf } from './errors.js';
 
 /** @import { Options } from './options.js' */
 
-const OF_LEVEL = ['n', 'r', 'w', 'pr', 'pw']; // a level takes their place
+const OF_LEVEL = ['n', 'r', 'w', 'pr', 'pw']; // the quorums that a level replaces
 const OLDER_WORDS = new Map([['local_one', 'one'], ['local_quorum', 'quorum']]); // for nodes before 0.3
-/** For each level: its `r` or `w`, and its `pr` or `pw`. @type {Record<string, (number | string)[]>} */
+/** The quorums of each level: its `r` or `w`, and its `pr` or `pw`. @type {Record<string, (number | string)[]>} */
 const LEVELS = {
   any: [1, 0], one: [1, 1], two: [2, 2], three: [3, 3], quorum: ['global_quorum', 'quorum'],
   all: ['each_quorum', 'all'], local_one: [1, 1], local_quorum: ['quorum', 'quorum'],
@@ -82,7 +82,8 @@ export function spellOutLevel(method, options, replicas = USUAL_REPLICAS) {
   if (count in options) {
     const n = Math.min(replicas, sizeOf(options.n ?? 'all', replicas));
     const named = WIDE.includes(options[count]) ? 'quorum' : options[count];
-    options[among] ??= sizeOf(named, n) < sizeOf(owners, n) ? named : owners; // those few must all be owners
+    // If the call names a smaller quorum, all of its replicas must be owners.
+    options[among] ??= sizeOf(named, n) < sizeOf(owners, n) ? named : owners;
   } else {
     options[count] = owners === 'all' && among in options ? 'all' : nodes;
     options[among] ??= owners;

@@ -18,7 +18,7 @@ import { Turn } from './turns.js';
 const TTL_MS = 10_000;
 const TTL_MS_MIN = 100;
 const TRUSTED_SHARE = 0.9; // of the ttl; the rest is for late timers and the nodes' clocks
-const EXPIRIES_MAX = 3; // of its own puts, before the first renewal arrived
+const EXPIRIES_MAX = 3; // how often a newly taken lock may expire before its first renewal arrives
 const WATCH_MS = 250; // timers stop while the machine is suspended
 const CLOSE_MS = 2000;
 const POLL_MS = 2;
@@ -34,7 +34,7 @@ export class Locks {
   /** Those that are being taken or freed. Each would stay held until it expires if the client closed now. @type {Set<Lock>} */
   unsettled = new Set();
 
-  /** Waits briefly until there are none. */
+  /** Waits briefly until no lock is being taken or freed. */
   async settle() {
     for (const until = now() + CLOSE_MS; this.unsettled.size > 0 && now() < until;) await sleep(POLL_MS);
   }

@@ -16,7 +16,7 @@ const INCREMENT = ['consistency', 'n', 'w', 'pw', 'dw', 'sloppy', 'ttlMs', 'expi
 const CHANGE = [...INCREMENT, 'add', 'remove', 'r', 'pr', 'context', 'requestId', 'retry'];
 const CONDITIONAL = ['ifExists', 'ifMatch', 'timeoutMs', 'requestId', 'retry'];
 const CONDITIONS = ['ifAbsent', 'ifExists', 'ifMatch', 'min', 'max'];
-// Without these a write does more than its caller may have meant.
+// If one of these options is lost, a write does more than its caller may have meant.
 const GUARDS = [...CONDITIONS, 'afterVersion'];
 const PLAIN_WRITES = ['put', 'delete', 'update', 'add', 'changeSet', 'changeMap', 'putMany', 'deleteMany'];
 export const KNOWN = {
@@ -100,7 +100,7 @@ export function toInt64(name, value) {
   return BigInt(value);
 }
 
-/** A number if that is exact. @param {bigint} integer */
+/** Converts the integer to a number, unless that would round it. @param {bigint} integer */
 export function exact(integer) {
   return Number.isSafeInteger(Number(integer)) ? Number(integer) : integer;
 }
@@ -111,7 +111,7 @@ export function checkTimeout(timeoutMs) {
   throw errorOf('bad_request', 'timeoutMs must be a number from 1 to 60000');
 }
 
-/** Without those that are undefined or null. @param {Options?} [options] @returns {Options} */
+/** Returns the options without those that are undefined or null. @param {Options?} [options] @returns {Options} */
 export function given(options) {
   return Object.fromEntries(
     optionEntries(options).filter(([, value]) => value !== undefined && value !== null));
@@ -122,7 +122,7 @@ function protocolValue(name, value) {
   switch (name) {
   case 'context':
     if (!isUint8Array(value)) throw new TypeError("option 'context' must be a Uint8Array");
-    return value.length > 0 ? toBytes(name, value, 1, 4 << 20) : null; // nodes refuse no bytes
+    return value.length > 0 ? toBytes(name, value, 1, 4 << 20) : null; // nodes refuse an empty context
   case 'prefix': case 'after': case 'before':
     return toBytes(name, value, 0, 1024);
   case 'cursor':

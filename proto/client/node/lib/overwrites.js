@@ -83,7 +83,7 @@ class Place {
 }
 
 export class Overwrites {
-  /** Of the keys that are in use. @type {Map<string, Set<Place>>} */
+  /** The line of each key that is in use. @type {Map<string, Set<Place>>} */
   #lines = new Map();
 
   /** @param {[Buffer, Buffer]} names @param {Times} times @param {Options} options */

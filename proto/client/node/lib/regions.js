@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The regions that a client may use, and which of them it uses now (use/clients.md, "Regions").
 
-const LEAVE_MS = 2000; // without a node of the region, before the next is used
-const RETURN_MS = 30_000; // of answers from the home region, before it is used again
-const PROBE_MS = 2000; // between two greetings of the home region
-const CHOOSE_MS = 1000; // for the first listed node, once a later one has answered
+const LEAVE_MS = 2000; // how long no node of a region must be usable before the client fails over
+const RETURN_MS = 30_000; // how long the home region must answer before the client returns to it
+const PROBE_MS = 2000; // the interval at which the client probes the home region
+const CHOOSE_MS = 1000; // how long the client waits for the first listed node, once a later one has answered
 const GAP_MS = 1000; // without requests; then the region gets SECOND_LOOK_MS to show that it is back
 const SECOND_LOOK_MS = 300;
 
@@ -12,11 +12,11 @@ const SECOND_LOOK_MS = 300;
 /** @import { Host } from './hosts.js' */
 
 export class Regions {
-  /** The one in use; '' until it is known. */
+  /** The region in use, or '' until it is known. */
   active;
   /** Names the known regions, if an allowed one is not among them. */
   problem = '';
-  /** Of the allowed regions that serve. @type {Map<string, string[]>} */
+  /** The addresses of each allowed region that is serving. @type {Map<string, string[]>} */
   addresses = new Map();
   probeAt = Infinity;
   #home;

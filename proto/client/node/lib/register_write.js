@@ -34,7 +34,7 @@ class Caller {
 
 /** What all register writes of a client share. */
 export class Callers {
-  /** The last one is used first, so that few are in use. @type {Caller[]} */
+  /** The idle callers. The last one is taken first, so that few are in use. @type {Caller[]} */
   free = [];
   lanes = new Lanes(WRITES_OF_A_KEY_MAX);
   /** The nodes' Unix time minus now(), once a node has found an id too old. */

@@ -24,19 +24,21 @@ const ATTEMPTS_MAX = 8;
 const REFUSALS_MAX = 3;
 const PAUSE_MS = 10; // before the second attempt; doubles
 const SOON_MS = 100; // the `retry_after_ms` of a register whose owners may be restarting
-const PATIENCE_MS = 250; // for a better node that is being connected
-const TURN_MARGIN_MS = 50; // the attempt after a refusal for a rate needs so much time
+const PATIENCE_MS = 250; // how long a request waits for a better node that is being connected
+const TURN_MARGIN_MS = 50; // the time that must be left for another attempt after a rate limit
 const REREAD_PAUSE_MS = 50; // at most, before an overwrite reads again
-const REREAD_MS = 200; // with less time left, its refusal would only become a timeout
+// An overwrite reads again only with this much time left; else its error would become a timeout.
+const REREAD_MS = 200;
 
 const TRANSIENT = ['unreachable', 'not_ready', 'unknown'];
-// Another node may not have these troubles. Not `overloaded`: overload must not create load.
+// Another node may be free of these errors. `overloaded` is left out, because retries would add to the overload.
 const CANNOT_WRITE = ['disk_full', 'disk_failed', 'memory_full', 'clock_skew'];
 const CANNOT_SERVE = ['unavailable', 'incomplete', 'stale', 'refused', 'unknown_method'];
 const REPEATABLE = [...TRANSIENT, ...CANNOT_WRITE, ...CANNOT_SERVE];
 const TOO_OLD = ['refused', 'unknown_method']; // a member before 0.3 rules out registers and changes
 const CUT_OFF = ['cut_off', 'broken_link']; // from most other nodes, or from one
-// Both attempts of a put count as one. The repeat of a change may add an item that a later remove misses.
+// The methods that are repeated after an answer from a node that is cut off. Both attempts of a put count as one
+// write. A change is left out, because its repeat may add an item that a later remove misses.
 const ASKED_AGAIN = ['get', 'put', 'list', 'scan'];
 const TIMED_READS = ['get', 'register_get']; // may have `deadline_ms`
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
@@ -81,15 +83,15 @@ export class Request {
   /** The node of its last failed attempt. @type {Node | undefined} */
   failedAt;
   #patientUntil = 0;
-  #sentAt = 0; // its last attempt
+  #sentAt = 0; // when its last attempt was sent
   #repeated = 0; // how often one of its calls was sent again
-  #askedAgain = false; // after an answer from a node that is cut off
+  #askedAgain = false; // the call was repeated because its answer came from a node that is cut off
   #cluster;
   /** @type {Key} */
   #key;
-  /** Of a request without a key. @type {Buffer?} */
+  /** The bucket, if the request has no key. @type {Buffer?} */
   #bucket = null;
-  /** Decides the owners. @type {Key} */
+  /** The name that determines the owners. @type {Key} */
   #place;
   /** @type {RegisterWrite | undefined} */
   #registerWrite;
@@ -105,12 +107,12 @@ export class Request {
   #urgent;
   #adding = true; // it has not waited in the schedule
   #method = '';
-  #dropMayRepeat = true; // after deletes that may have missed their quorum
-  /** Of a get that waits for a change. @type {{until: number, version: bigint} | undefined} */
+  #dropMayRepeat = true; // whether a page may be repeated after deletes that may have missed their quorum
+  /** Set for a get that waits for a change. @type {{until: number, version: bigint} | undefined} */
   #wait;
-  /** That was asked last. @type {Node | undefined} */
+  /** The node that was asked last. @type {Node | undefined} */
   #node;
-  /** Of the first attempt of a get. @type {Connection | undefined} */
+  /** The connection of a get's first attempt. @type {Connection | undefined} */
   #connection;
   /** @type {{work?(): Promise<any>, resolve(result: any): void} | undefined} */
   #task;
@@ -353,8 +355,8 @@ export class Request {
   }
 
   /**
-   * A node that is cut off reads old values, and the others do not get its puts. So its answer counts as lost, if a
-   * node that is not cut off can be had.
+   * Whether to repeat the call at another node. A node that is cut off reads old values, and the others do not get
+   * its puts. So its answer is discarded if a node that is not cut off is available.
    * @param {string} method @param {Use} use @param {Answer} answer @param {Map<Node, ShoalError>} [refusals]
    */
   #asksFitNode(method, use, answer, refusals) {
@@ -365,7 +367,7 @@ export class Request {
     return !CUT_OFF.includes(this.#cluster.ready(this.#place, use, refusals, time, this)?.node.health.unfit ?? '');
   }
 
-  /** Its work sends nothing more, because #call checks the deadline. */
+  /** Ends the request because its time is over. It sends nothing more, because #call checks the deadline. */
   expire() {
     if (this.done) return;
     // The stack of a timer tells nothing, and takes most of the time when thousands expire.
@@ -440,8 +442,8 @@ export class Request {
   }
 
   /**
-   * Fixes what the write replaces, so that a late attempt removes nothing newer. An overwrite goes
-   * on with whatever can be read, unless it has a level; a delete needs its quorum.
+   * Reads the context that the write will replace, so that a late attempt removes nothing newer. An overwrite
+   * without a level goes on with whatever can be read. A delete needs its quorum.
    * @param {boolean} overwrite
    */
   async #readContext(overwrite) {
@@ -487,7 +489,7 @@ export class Request {
   async #write(method, value) {
     const answer = await this.#call(method, this.#options, value);
     const [stamp, known] = [Number(answer.timestamp_us ?? 0), this.#cluster.timestampUs];
-    // A node answers below `after_us` if that came from a clock that was far ahead.
+    // A node returns a timestamp below `after_us` if `after_us` came from a clock that was far ahead.
     if (stamp && (stamp > known || known === this.#afterUs)) this.#cluster.timestampUs = stamp;
     return writtenOf(answer);
   }

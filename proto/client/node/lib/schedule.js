@@ -7,7 +7,7 @@ import { CALLS_MAX } from './window.js';
 
 /** @typedef {{submitted: number, deadline: number, slot: number, start(): void, expire(): void}} Request */
 
-const GRACE_MS = 500; // after the deadline, for the node's own answer
+const GRACE_MS = 500; // how long the client waits past the deadline for the node's own answer
 const SLEEP_MS_MAX = 250; // timers stop while the machine is suspended
 const EXPIRY_BATCH = 128;
 const EXPIRY_PAUSE_MS = 2;
@@ -24,7 +24,7 @@ export function backoffMs(round) {
  * @template {{submitted: number, deadline: number}} T
  */
 export class Queue {
-  /** From #first on. @type {T[]} */
+  /** The queued items begin at the index #first. @type {T[]} */
   #items = [];
   #first = 0;
 
@@ -53,7 +53,7 @@ export class Queue {
     this.#items.splice(at, 0, item);
   }
 
-  /** It must not be empty. @param {number} time */
+  /** Takes the next item. The queue must not be empty. @param {number} time */
   next(time) {
     const { submitted, deadline } = this.#items[this.#first];
     return time > (submitted + deadline) / 2 ? this.takeNewest() : this.takeOldest();
@@ -84,7 +84,7 @@ export class Schedule {
   #active = new Slots();
   /** @type {Queue<Request>} */
   #queue = new Queue();
-  /** Their time ran out in the queue. @type {Request[]} */
+  /** The requests whose time ran out in the queue. @type {Request[]} */
   #overdue = [];
   #queueSweptAt = 0;
   /** @type {NodeJS.Timeout | undefined} */
@@ -124,7 +124,7 @@ export class Schedule {
     if (this.idle) this.#rest();
   }
 
-  /** While more requests may come, the timer stays, so that not each of them needs a new one. */
+  /** Keeps the timer while more requests may come, so that they do not each need a new one. */
   #rest() {
     this.#timer?.unref();
     if (!this.#closed) return;
@@ -150,7 +150,8 @@ export class Schedule {
       else wait = Math.min(wait, Math.ceil(left));
     }
     if (time - this.#queueSweptAt > SLEEP_MS_MAX / 2) this.#sweepQueue(time);
-    // In batches, because failing thousands at once would starve those that can still succeed.
+    // Expires queued requests in batches, because failing thousands at once would starve those that can still
+    // succeed.
     for (const request of this.#overdue.splice(-EXPIRY_BATCH - (this.#overdue.length >> 7))) request.expire();
     if (this.#overdue.length > 0) wait = EXPIRY_PAUSE_MS;
     this.#timer = this.idle ? undefined : setTimeout(() => this.#sweep(), wait);
@@ -168,7 +169,7 @@ export class Schedule {
  * client's schedule, so a busy key does not delay other keys.
  */
 export class Lanes {
-  /** Of the keys that are in use. @type {Map<string, Schedule>} */
+  /** The schedule of each key that is in use. @type {Map<string, Schedule>} */
   #schedules = new Map();
   #limit;
 

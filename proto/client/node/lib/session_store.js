@@ -83,7 +83,7 @@ class Sessions {
     const known = this.#marksOf(id, session);
     const own = known.find(({ client }) => client === this.#client);
     if (own) {
-      // A touch that raced with a save may be too close to its date to show.
+      // If a touch has raced with a save, `get` may not have shown its expiry, because the two were too close.
       if (own.expiresMs && own.shownMs === savedMs) ttlMs = Math.max(ttlMs, own.expiresMs - this.#client.unixMs());
       own.savedMs = savedMs;
       return this.#replace(id, text, ttlMs);
@@ -106,7 +106,7 @@ class Sessions {
     const [dateMs, [mark]] = [dateOf(session), this.#marksOf(id, session)];
     if (!dateMs || (mark && !(Math.abs(dateMs - mark.savedMs) <= 2 * COOKIE_PRECISION_MS))) {
       await this.#registers.touch(id, { ttlMs }).catch(ignoreConflict);
-    } else { // `get` might not tell so small a move of the expiry from none
+    } else { // `get` might not notice such a small change of the expiry
       await this.#registers.modify(id, (stored) => stored && withDate(stored, dateMs), { ttlMs });
     }
   }
@@ -158,7 +158,7 @@ class Sessions {
     else await this.#registers.put(id, text, { ttlMs });
   }
 
-  /** Those with this id and this bucket's name. @param {string} id @param {Session} session */
+  /** Returns the session's marks that have this id and this bucket. @param {string} id @param {Session} session */
   #marksOf(id, session) {
     return [session, session.cookie].flatMap((each) => marks.get(each) ?? [])
       .filter((mark) => mark.id === id && mark.bucket === this.#bucket);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /**
- * Items under small numbers, which are used again. A Map or Set that changes with each request makes
- * V8 keep finished requests until a full collection, and that doubles the cost of a request.
+ * Stores items under small numbers, which are reused. A Map or Set that changes with each request makes V8 keep
+ * finished requests until a full collection, and that doubles the cost of a request.
  * @template T
  */
 export class Slots {

@@ -132,7 +132,8 @@ function load([authorities, certificate, key]) {
 }
 
 /**
- * It changes when one of the files does. Undefined: one is a pipe or the like, which is read only once.
+ * Returns a stamp that changes when one of the files does. It is undefined if a file is a pipe or the like, which
+ * can be read only once.
  * @param {string[]} paths
  */
 function stampOf(paths) {

@@ -9,7 +9,7 @@ import { ShoalError, TEMPORARY } from './errors.js';
 /** @typedef {Map<string, {holder: Turn, waiters: Waiter[]}>} Lines */
 
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** The limit of a first round, whose function may itself wait for a call on the same key. */
+/** How long a first round may keep the turn. Its function may itself wait for a call on the same key. */
 export const FIRST_TURN_MS = 500;
 
 export class Turn {

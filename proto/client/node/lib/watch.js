@@ -28,7 +28,10 @@ export class Watch {
   #ask;
   #method;
   #version;
-  /** Of the last answer, for nodes that tell no version. @type {unknown[] | undefined} */
+  /**
+   * The content of the last answer, to detect changes on nodes that report no version.
+   * @type {unknown[] | undefined}
+   */
   #content;
   /** @type {Buffer | undefined} */
   #context;

@@ -3,22 +3,25 @@
 
 export const CALLS_MAX = 512; // a node stops reading from a connection at 1,024
 const CALLS_MIN = 2;
-const QUICK_SHARE = 1 / 8; // of a call's timeout
+const QUICK_SHARE = 1 / 8; // a call is quick if it takes at most this fraction of its timeout
 const SLOW_GROWTH = 1 / 16;
 const FORGET_MS = 1000;
 const MARGIN = 1.25;
-const OVERLOAD_MS = 2000; // for which a node counts as overloaded after a refusal
+const OVERLOAD_MS = 2000; // how long a node counts as overloaded after a refusal
 
-/** A long call alone never narrows it, because that call may have to wait for another region. */
+/**
+ * Limits the calls under way on one connection. A slow call alone never narrows the window, because that call may
+ * have to wait for another region.
+ */
 export class Window {
   size = CALLS_MAX;
   narrow = false;
   #quickAt = -Infinity;
   #refusedAt = -Infinity;
   cutAt = -Infinity;
-  #pingedAt = Infinity; // while that ping is unanswered
+  #pingedAt = Infinity; // when the unanswered ping was sent, if there is one
   #pingMs = 0;
-  #answerMs = 0; // that the latest call has taken
+  #answerMs = 0; // how long the latest call has taken
 
   /** @param {number} time */
   notePing(time) {
@@ -71,7 +74,8 @@ export class Window {
   }
 
   /**
-   * A few calls are sent all the same, because only their answers can show that the node is quicker.
+   * Whether a call has less time left than the latest one took. A few such calls are sent all the same, because
+   * only their answers can show that the node has become quicker.
    * @param {{deadline: number}} call @param {number} underWay @param {number} time
    */
   isHopeless({ deadline }, underWay, time) {

@@ -10,7 +10,8 @@ import { errorOf, withNumbers } from '../errors.js';
 const KEYS_MAX = 256; // half of the requests under way, so that a node has work while an answer is read
 const BATCH_BYTES_MAX = 256 << 10;
 const ELEMENT_BYTES_MAX = 64 << 10;
-const TIMEOUTS_APART_MS = 100; // within a batch, which is answered when its slowest key is done
+// The most by which timeouts within a batch may differ, because a batch waits for its slowest key.
+const TIMEOUTS_APART_MS = 100;
 
 export class Gatherer {
   /** @type {Batch | undefined} */

@@ -13,7 +13,7 @@ import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options
 /** @typedef {{key: Buffer, value?: Buffer, own: Options}} Item */
 
 export const BULK_KEYS = 100;
-const SLICE_KEYS = 1000; // under way; so many failures in a row end the call
+const SLICE_KEYS = 1000; // the most keys under way; this many failures in a row end the call
 const SLICE_BYTES = 8 << 20;
 
 /** @param {Iterable<any>} items */

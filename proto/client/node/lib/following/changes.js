@@ -28,7 +28,8 @@ function typeOf({ kind, name }) {
 }
 
 /**
- * Equal siblings, and the amounts of one counter, last as long as the last of them.
+ * Returns the expiry times of the items. Equal siblings, and the amounts of one counter, expire when the last of
+ * them does.
  * @param {Item<any>[]} items @param {boolean} isPlain
  */
 function expiryOf(items, isPlain) {
@@ -45,7 +46,8 @@ function expiryOf(items, isPlain) {
 }
 
 /**
- * Empty values would let a program that does not look at `error` store a wrong copy.
+ * Builds a change that the codec could not decode. Empty values would let a program that ignores `error` store a
+ * wrong copy.
  * @param {any} change @param {any} cause
  */
 function undecoded(change, cause) {

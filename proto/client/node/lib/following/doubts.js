@@ -22,7 +22,7 @@ function checkOf(head) {
 /** Keys are kept as Latin-1 text, because a Map compares Buffers by their identity. */
 export class Doubts {
   inReset = false;
-  /** If set, the program's keys from this one on are yet to be doubted. */
+  /** If set, the program's keys from this one on have yet to be marked as doubtful. */
   unlistedFrom = '';
   #hasKnown;
   /** Without `known`: the program's keys, by their partition. @type {Map<number, KeyLog>} */

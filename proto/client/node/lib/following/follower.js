@@ -34,7 +34,8 @@ const NO_BYTES = Buffer.alloc(0);
 const NOW = Buffer.from('now');
 const STRICT_READ = { head: true, r: 'quorum', pr: 'quorum', sloppy: false, notfoundOk: false };
 const SILENT_MS = 5000; // A shorter outage is only logged.
-const MISTAKES = ['certificate', 'tls']; // reasons that waiting cannot cure, if they are there from the start
+// Errors of configuration, which waiting cannot cure if they occur from the start.
+const MISTAKES = ['certificate', 'tls'];
 
 /** Makes the pages smaller if the program needs so long for one that a purge overtakes it. */
 class Pace {
@@ -70,7 +71,7 @@ export class Follower {
   #fromNow;
   #pace;
   #doubts;
-  /** For the nodes. @type {Buffer} */
+  /** The cursor that is sent to the nodes. @type {Buffer} */
   #cursor;
   /** @type {ChangeBatch<any>[]} */
   #ready = [];
@@ -156,7 +157,7 @@ export class Follower {
         await this.#host.request(null, options).inBucket(this.#bucket).wait('follow', waits ? leftMs : 0, 0n, signal));
     } catch (error) {
       const { details, message } = asShoalError(error);
-      // A node of 0.6 calls such cursors bad, and only its words say why.
+      // A node of 0.6 rejects such a cursor as `bad_cursor`, and only its message says why.
       const isTooOld = this.#cursor === NOW || (this.#fromNow && message.includes('a later version'));
       if (!isTooOld || details.reason !== 'bad_cursor') throw error;
       throw errorOf('bad_request', "'fromNow' needs Shoal 0.7 on all members; upgrade them, and then try again",

@@ -2,7 +2,7 @@
 // Tables for more keys than one Map takes, which is 2^24. Keys are Latin-1 text.
 
 const MAP_SIZE = 1 << 22; // Deleted entries count toward V8's limit until it rebuilds the Map, so this stays well below it.
-const GONE = 0x8000; // beside the size of a key
+const GONE = 0x8000; // a flag that is stored with the size of a key
 const LOG_SIZE_MIN = 256;
 
 /** @template V */
