@@ -4,18 +4,22 @@
 enum {
     OUTPUT_SIZE_MIN = 4 << 10,
     OUTPUT_SIZE_MAX = 1 << 20,
-    ROOM_US = 10 * 1000, /* a link whose output stays full for longer is slow, and is passed over */
-    OWED_BYTES_MIN = 32 << 10, /* a link may always be owed answers of this size in all */
+    /* A link whose output stays full for longer than this counts as slow, and is skipped. */
+    ROOM_US = 10 * 1000,
+    /* A link may always have outstanding answers of this many bytes in total. */
+    OWED_BYTES_MIN = 32 << 10,
     OWED_MIN = 4,
     WINDOW_MIN = 2 * LINK_WINDOW_UNIT,
-    FORGET_US = 1000 * 1000, /* an older cut of the window says nothing about the next burst */
+    /* An idle link's window may open fully again this long after its last cut. */
+    FORGET_US = 1000 * 1000,
 };
 
 /* --- the order --- */
 
-/* A program that keeps a fixed number of requests under way replaces each one that ends, so the
- * newest would starve the oldest. The order therefore stays as long as the recent rate of answers
- * clears the whole queue in time. */
+/* Whether the newest request should go first, because the oldest has waited too long. A program
+ * that keeps a fixed number of requests under way replaces each one that ends, so serving the
+ * newest would starve the oldest. The oldest therefore go first as long as the recent rate of
+ * answers clears the whole queue in time. */
 bool queue_is_overdue(const struct client_turn *turn, const struct pending *oldest, unsigned count)
 {
     const uint64_t timeout_us = oldest->deadline_us - oldest->submitted_us;
@@ -149,8 +153,9 @@ void queue_adjust_window(struct client_turn *turn, const struct pending *pending
     if (end == ATTEMPT_OVERLOADED) {
         cut_window(link, LINK_WINDOW_UNIT, turn->now_us);
     } else if (patience_us && took_us > patience_us / 3 * 2) {
-        /* The node refuses nothing, because it takes the request for patient. So the window
-         * shrinks to the load that would have taken half of the caller's time. */
+        /* The node refuses nothing, because it sees only the request's timeout, and the caller
+         * gives up earlier. So shrink the window to the load at which the answer would have taken
+         * half of the caller's time. */
         narrow_window(link, patience_us / 2 * pending->load * LINK_WINDOW_UNIT / took_us,
                       turn->now_us);
     } else if (end == ATTEMPT_TIMED_OUT || turn->now_us >= pending->deadline_us) {
@@ -170,7 +175,8 @@ void queue_note_idle(struct client_turn *turn, struct link *link)
         link->window.size = LINK_WINDOW_MAX;
 }
 
-/* One caller's patience is measured roughly, so it only moves the estimate. */
+/* The time after which one caller gave up is only a rough sample, so this keeps a moving
+ * average. */
 void queue_hurry(struct client *client, uint64_t patience_us, uint64_t until_us)
 {
     client->patience_us =
