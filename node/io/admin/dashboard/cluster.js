@@ -18,7 +18,10 @@ function toneOf({ advice }, topics, name) {
   return found.some(({ alarm }) => alarm) ? 'bad' : 'warn';
 }
 
-/** Undefined if the member sends none, or they are old. @param {Answer} answer @param {Member} member */
+/**
+ * Returns a member's figures, or undefined if it sends none or they are out of date.
+ * @param {Answer} answer @param {Member} member
+ */
 const figuresOf = (answer, member) => answer.cluster.figures.find(({ id, present }) => present && id === member.id);
 
 /** @param {Status} status @param {Member} member @returns {[Tone, string]} */
@@ -46,8 +49,10 @@ const command = (words, member) => [
   member?.address && `--node ${shellWord(member.address)}`,
 ].filter(Boolean).join(' ');
 
-/** The advice on a silent member comes before its outlook, which then need not say again that it is silent.
- * @param {Status} status */
+/**
+ * Puts the advice about giving up on a silent member last, so that it need not repeat that the member is silent.
+ * @param {Status} status
+ */
 const inReadingOrder = (status) => [
   ...status.advice.filter(({ about }) => about !== 'give_up'),
   ...status.advice.filter(({ about }) => about === 'give_up').map((outlook) => (

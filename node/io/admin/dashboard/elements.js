@@ -90,7 +90,7 @@ function show(target, ...children) {
   copyChildren(typeof target === 'string' ? byId(target) : target, element('div', ...children));
 }
 
-/** Only decoration: the text beside it has the number. @param {number} fraction */
+/** A bar that is only decoration, because the text beside it has the number. @param {number} fraction */
 function bar(fraction) {
   const filled = element('div');
   filled.style.width = `${Math.min(fraction || 0, 1) * 100}%`;

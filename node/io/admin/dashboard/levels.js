@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The consistency levels in use, and how often their gets may have been stale (node/requests/staleness.h).
 
-/** A rare event must not be rounded to 0, but a few of them justify only one digit.
- * @param {number} count @param {number} total */
+/**
+ * Formats a percentage. A rare event must not be rounded to 0, but a small count justifies only one digit.
+ * @param {number} count @param {number} total
+ */
 function shareOf(count, total) {
   const share = 100 * count / total;
   return `${Number(share.toPrecision(count < 10 && share < 10 ? 1 : 2))}%`;
@@ -11,7 +13,10 @@ function shareOf(count, total) {
 /** @param {number} count @param {number} total */
 const amount = (count, total) => (count ? `${exact(count)} (${shareOf(count, total)})` : '–');
 
-/** To have seen none is no guarantee, so this names the number of samples. @param {number} count @param {number} total */
+/**
+ * Describes how many samples were affected. Finding none is no guarantee, so the text names the number of samples.
+ * @param {number} count @param {number} total
+ */
 function findings(count, total) {
   if (!total) return '–';
   return count ? `${shareOf(count, total)} (${exact(count)} of ${exact(total)})` : `none of ${exact(total)}`;

@@ -11,7 +11,7 @@ const reportsOf = (answer, region, index) => membersOf(answer.status)
   .map((member) => figuresOf(answer, member))
   .map((figures) => (figures?.layout_version === answer.status.layout?.version ? figures?.links[index] : undefined));
 
-/** One for each direction. @param {Answer} answer @returns {Link[]} */
+/** Returns the links between the regions, one for each direction. @param {Answer} answer @returns {Link[]} */
 function linksOf(answer) {
   const { regions } = answer.status;
   return regions.flatMap((from, fromIndex) => regions.flatMap((to, toIndex) => {

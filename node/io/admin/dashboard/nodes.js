@@ -27,7 +27,8 @@ const tile = (title, value, detail, style = '') => element(`div.card.tile.${styl
   element('h3.quiet', title), element('b', value), element('small', detail));
 
 /**
- * Divides the stored keys by their copies. That also works while some members send no figures.
+ * Estimates the number of keys by dividing the stored copies by the copies of each key. That also works while some
+ * members send no figures.
  * @param {Status} status @param {(readonly [Member, Figures])[]} known
  */
 function keysTile(status, known) {

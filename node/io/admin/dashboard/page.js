@@ -2,7 +2,7 @@
 // Polls the node, and shows its own numbers.
 
 const POLL_MS = 2000;
-const GATHER_MS = 700; // until the members have answered for the first time
+const GATHER_MS = 700; // the time that the members get for their first answers
 const TIMEOUT_MS = 5000;
 const TOP_ROWS = 8;
 
@@ -117,7 +117,7 @@ async function ask() {
     const response = await fetch('dashboard.json', { signal: AbortSignal.timeout(TIMEOUT_MS) });
     if (!response.ok) return `It answers with HTTP status ${response.status}.`;
     const answer = await response.json();
-    // A node that stands still cannot renew its verdict.
+    // A stalled node cannot update its verdict, so its answer is not shown.
     return answer.status.members && !answer.stalled ? answer : `It is not ready: ${answer.not_ready}.`;
   } catch {
     return 'It does not answer.';
@@ -134,7 +134,7 @@ async function poll() {
   else showAnswer(answer);
 }
 
-// For example after an upgrade of the node. Old numbers must not pass for live ones.
+// An answer may be unreadable, for example after an upgrade of the node. Old numbers must not look like live ones.
 window.onunhandledrejection = () => showOutage('This page cannot read its answer: reload the page.');
 byId('pause').onclick = () => {
   paused = !paused;

@@ -7,7 +7,10 @@ const [COPY_AWAY, COPY_BEHIND, COPY_MASK, OWNER_ARRIVES, OWNER_LEAVES] = [0, 1, 
 
 const RIM = { away: 'with an owner away', behind: 'behind', moving: 'moving' };
 
-/** The owners of each partition. Empty until all loops serve. @param {Answer['ring']} loops */
+/**
+ * Returns the owners of each partition. The result is empty until all event loops are serving.
+ * @param {Answer['ring']} loops
+ */
 function partitionsOf(loops) {
   /** @type {{ id: unknown, state: number }[][]} */
   const partitions = [];
@@ -30,7 +33,10 @@ function sector(from, to, [inner, outer]) {
     + `L${point(to, inner)}A${inner} ${inner} 0 0 0 ${point(from, inner)}Z`;
 }
 
-/** Red and amber are left to the rim. @param {number} index @param {number} count */
+/**
+ * Returns a member's colour. Red and amber are reserved for the partition states on the rim.
+ * @param {number} index @param {number} count
+ */
 const colourOf = (index, count) => `hsl(${120 + 180 * (index + 0.5) / count} 55% ${index % 2 ? 58 : 42}%)`;
 
 /** @param {Record<string, string>} attributes @param {string} text */
