@@ -3,9 +3,10 @@
 
 #include "proto/base/memory.h"
 
-enum { SITS_OUT_MAX = 256 }; /* each turn that is missed takes a little work */
+/* Limits the turns that a line misses, because skipping each one takes a little work. */
+enum { SITS_OUT_MAX = 256 };
 
-/* What the lines of all connections for one key have in common. */
+/* The state of one key, which the lines of all connections for that key share. */
 struct fair_key {
     uint64_t name;
     unsigned lines;
@@ -13,7 +14,8 @@ struct fair_key {
 };
 
 struct fair_line {
-    struct fair_place place; /* in the line above; a token's `line` is NULL */
+    /* This line's place in its parent line. For a token, `place.line` is NULL. */
+    struct fair_place place;
     struct fair_places places;
     uint64_t name;
     struct fair_key *key; /* only in the line of a key */
@@ -68,7 +70,8 @@ static void join(struct fair_places *places, struct fair_place *place)
     TAILQ_INSERT_TAIL(places, place, in_line);
 }
 
-/* Goes up from the key, until it finds a line that is in the queue already. */
+/* Adds the request to its key's line, and creates any missing lines for its key, connection and
+ * token. */
 void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
                     const uint64_t names[static FAIR_LEVELS])
 {
@@ -143,8 +146,10 @@ void fair_queue_note_overrun(const struct fair_place *place)
     place->line->place.line->overrun = true;
 }
 
-/* A key pays for a request if more wait for it, which spares the other keys of its connections.
- * Each of its lines misses the turns, so it gets one share however many connections ask for it. */
+/* Makes a line miss turns in return for a request of this weight. If more requests wait for the
+ * same key, the key misses them, which spares the other keys of its connections. Each of the key's
+ * lines misses the turns, so the key gets one share however many connections ask for it. Otherwise
+ * the request's connection misses them. */
 static void charge(struct fair_line *line, uint64_t weight)
 {
     struct fair_key *key = line->key;

@@ -2,8 +2,10 @@
 #include "node/requests/overload.h"
 
 enum {
-    ROUND_TARGETS_MAX = 3, /* a round with few successes ends after so many times the target */
-    FEW = 2 * WINDOW_MIN,  /* so little work in progress does not explain a long latency */
+    /* A round with few successes ends this many target latencies after its first success. */
+    ROUND_TARGETS_MAX = 3,
+    /* With at most this much work in progress, a long latency is not due to load. */
+    FEW = 2 * WINDOW_MIN,
     PROBES = 16,
     TIMEOUT_CUT = 4, /* divides the window when nothing succeeds */
 };
@@ -36,11 +38,15 @@ static bool was_idle(const struct window_round *round)
     return !round->full && round->peak <= WINDOW_MIN;
 }
 
-/* The base rises only when hardly anything was in progress. Right after a cut, latency may still
+/* Updates the base latency and the target from the round that has ended.
+ *
+ * The base rises only if hardly anything was in progress, or if the window has been at its minimum
+ * for more than one round. One round is not enough, because right after a cut the latency may still
  * come from earlier work.
  *
- * The target is twice the base, but less if timeouts are short, because the load from other nodes
- * can make the base look too high. It always leaves a request half of its timeout. */
+ * The target is twice the base. It is less if timeouts are short, because the load from other nodes
+ * can make the base look too high. It leaves a request half of its timeout, but is never below
+ * WINDOW_TARGET_US. */
 static void take_latency(struct window *window)
 {
     const struct window_round *round = &window->round;
@@ -58,7 +64,8 @@ static void take_latency(struct window *window)
     window->target_us = MAX(window->target_us, (uint64_t)WINDOW_TARGET_US);
 }
 
-/* The first requests to succeed are the quickest, so a round needs a good part of them. */
+/* Whether the round has measured enough requests to end. The first requests to succeed are the
+ * quickest, so the mean latency is too low until many have succeeded. */
 static bool is_measured(const struct window *window, uint64_t now_us)
 {
     const struct window_round *round = &window->round;
@@ -67,9 +74,9 @@ static bool is_measured(const struct window *window, uint64_t now_us)
            now_us >= round->first_us + ROUND_TARGETS_MAX * window->target_us;
 }
 
-/* Scales the work that was in progress to the latency that is wanted. Growth aims a little above
- * the target, and a cut well below it. So a full window is cut again and again, which reveals a
- * base that has been overestimated. */
+/* Returns the next size of the window: the work that was in progress, scaled by the ratio of the
+ * desired latency to the measured one. Growth aims a little above the target, and a cut well below
+ * it. So a full window is cut again and again, which reveals a base that has been overestimated. */
 static uint64_t next_size(const struct window *window, bool cuts)
 {
     const struct window_round *round = &window->round;
@@ -90,13 +97,15 @@ void window_end_round(struct window *window, uint64_t now_us)
         return;
     take_latency(window);
     cuts = window->latency_us > window->target_us && !was_idle(round);
-    if (cuts && window->was_cut && window->latency_us < before_us) /* The last cut is at work. */
+    /* If the latency is already falling after the last cut, do not cut again. */
+    if (cuts && window->was_cut && window->latency_us < before_us)
         begin_round(window, window->size, false, now_us);
     else
         begin_round(window, next_size(window, cuts), cuts, now_us);
 }
 
-/* Without a success, no latency would tell that the window is far too large. */
+/* A round without successes measures no latency, so only timeouts can show that the window is far
+ * too large. */
 void window_note_timeout(struct window *window, uint64_t begun_us, uint64_t now_us)
 {
     if (begun_us < window->cut_us || now_us < window->round.begun_us + window->target_us)
@@ -107,8 +116,9 @@ void window_note_timeout(struct window *window, uint64_t begun_us, uint64_t now_
         begin_round(window, window->size / TIMEOUT_CUT, true, now_us);
 }
 
-/* Old requests are stuck, and not queued, if newer ones overtake them. When nothing succeeds at
- * all, a few more requests may begin, to find that out. */
+/* Stops counting old requests as in progress once newer ones have overtaken them, because they are
+ * then stuck and not merely queued. If nothing succeeds at all, it admits a few extra requests to
+ * see whether those overtake. */
 static void forget_stuck(struct window *window, uint64_t now_us)
 {
     uint64_t *older = &window->used_by[(window->generation + 1) % 2];
@@ -128,8 +138,8 @@ static void forget_stuck(struct window *window, uint64_t now_us)
     }
 }
 
-/* Whether a whole window has passed through far below the target. A burst then need not wait for
- * the end of the round until the window grows. */
+/* Whether a whole window's worth of requests has succeeded with a latency far below the target. The
+ * window then grows at once, so a burst need not wait for the end of the round. */
 static bool is_far_too_small(const struct window *window)
 {
     const struct window_round *round = &window->round;

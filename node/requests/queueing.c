@@ -62,7 +62,8 @@ enum request_next queueing_fail_late(struct requests *requests, struct request *
 
 /* --- waiting for the window --- */
 
-/* Only the owners know a record's size, so the client's last request stands in for it. */
+/* Estimates a request's weight. Only the owners know a record's size, so the estimate uses the size
+ * of the client's last request. */
 static uint32_t weight_of(const struct request *request, const struct client *client)
 {
     return window_weight(MAX(client->taken[request->admission.blind], request->block.size));
@@ -76,9 +77,9 @@ void queueing_weigh_record(struct requests *requests, struct request *request)
         window_reweigh(request->admission.window, &request->admission.share, window_weight(size));
 }
 
-/* The last moment at which a request may begin, which leaves it the usual latency. While not all
- * requests can be served, there are enough others to be more careful, and to allow for the swings
- * of the latency around its target. */
+/* Returns the last moment at which a request can begin and still finish with the usual latency.
+ * While the loop cannot serve all requests, the margin is larger, to allow for the swings of the
+ * latency around its target. That wastes no capacity, because enough other requests are waiting. */
 static uint64_t last_start_ms(const struct requests *requests, const struct request *request)
 {
     const struct window *window = &requests->window;
@@ -105,8 +106,9 @@ static enum request_next refuse(struct requests *requests, struct request *reque
                         "again later");
 }
 
-/* A system call costs more than a refusal. So timers are rounded up, by as much as a quarter of the
- * timeout, and the refusals for one connection leave together. */
+/* Refuses a queued request if it is too late to begin, and otherwise sets its timer. A system call
+ * costs more than a refusal, so the timer is rounded up by as much as a quarter of the timeout. The
+ * refusals for one connection are then sent together. */
 enum request_next queueing_wake(struct requests *requests, struct request *request)
 {
     const uint64_t last_ms = last_start_ms(requests, request);
@@ -120,7 +122,8 @@ enum request_next queueing_wake(struct requests *requests, struct request *reque
     return REQUEST_WAITS;
 }
 
-/* Whether the whole queue takes longer than this request has time, at the window's present rate. */
+/* Whether draining the whole queue at the window's present rate would take longer than this request
+ * can wait. */
 static bool is_queue_too_long(const struct requests *requests, const struct request *request)
 {
     const struct window *window = &requests->window;
@@ -134,7 +137,7 @@ static void await_window(struct requests *requests, struct request *request,
                          const struct client *client)
 {
     const uint64_t names[FAIR_LEVELS] = {
-        [FAIR_TOKEN] = (uint64_t)client->token + 2, /* -1 stands for none */
+        [FAIR_TOKEN] = (uint64_t)client->token + 2, /* the token is -1 if there is none */
         [FAIR_CONNECTION] = client->id,
         [FAIR_KEY] = hash64(requests->env->keys.tree_key, request->key)};
 
@@ -184,7 +187,7 @@ void queueing_start(struct requests *requests, struct request *request, const st
                !window_has_room(window, requests->env->now_us)) {
         await_window(requests, request, client);
     } else if (request->options.deadline_ms && window->used > WINDOW_MIN &&
-               is_too_late(requests, request)) { /* it has done its waiting in the socket */
+               is_too_late(requests, request)) { /* it has already waited in the socket */
         request_advance(requests, request, refuse(requests, request));
     } else if (needs_memory(requests, request)) {
         queueing_await_memory(requests, request);
