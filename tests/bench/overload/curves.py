@@ -51,6 +51,16 @@ def table(rows: list[Row]) -> str:
     return '\n'.join(f'| {" | ".join(line)} |' for line in lines)
 
 
+def summary(rows: list[Row]) -> str:
+    """Gives the medians of Shoal's rows, and shows only the other stores and the rows that miss a goal."""
+    ours = [row for row in rows if row.case.way not in PEERS]
+    medians = [f'{100 * statistics.median(each):.0f} %' for each in zip(*(row.goodput for row in ours))]
+    shown = [row for row in rows if row.case.way in PEERS or misses(row)]
+    return (f'Of {len(ours)} cases, {sum(not misses(row) for row in ours)} meet all goals. The median '
+            f'goodput at 2, 5 and 10 times is\n{medians[-3]}, {medians[-2]} and {medians[-1]}. '
+            f'These fall short:\n\n{table(shown)}')
+
+
 def chart(rows: list[Row]) -> str:
     """Draws a curve for each store, from the rows whose servers are short of processor time."""
     left, top, bottom, right = MARGIN + 44, 44, 264, WIDTH - 230

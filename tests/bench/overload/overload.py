@@ -7,8 +7,8 @@ their capacity with callers that wait for each answer. Then it begins writes at 
 that rate, whatever has become of earlier ones. Goodput is the rate of the writes that succeed within a
 second, as a percentage of the capacity. Exits with 1 if a row of Shoal misses a goal.
 
-The rows are all combinations of the flags' values. With --publish, the table and the chart replace those
-of the manual."""
+The rows are all combinations of the flags' values. With --publish, the chart and the rows that miss a
+goal replace those of the manual."""
 import argparse
 import contextlib
 import functools
@@ -27,7 +27,7 @@ from typing import NamedTuple
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(1, str(HERE.parent / 'compare'))
 from compare import PAGE, ROOT, publish, servers_of_its_own  # noqa: E402
-from curves import LOADS, PEERS, Case, Row, chart, misses, table  # noqa: E402
+from curves import LOADS, PEERS, Case, Row, chart, misses, summary, table  # noqa: E402
 from etcd_peer import start_etcd  # noqa: E402
 from harness import go_client  # noqa: E402
 from harness.admin import ask, start_with_admin  # noqa: E402
@@ -39,6 +39,7 @@ from harness.regions import delaying, found  # noqa: E402
 from redis_peer import start_valkey  # noqa: E402
 
 LIBRARIES, GATEWAYS = ['libshoal', 'go', 'python', 'node'], ['http', 'redis']
+LIMITS = ['processor', 'links', 'tls']
 KINDS = ['plain', 'counters', 'registers']
 # The callers must be able to offer ten times the capacity, so small writes get slower links.
 LINK_BYTES_PER_S = {'plain': 125_000, 'registers': 125_000, 'counters': 30_000, 'hot': 4_000_000}
@@ -199,17 +200,22 @@ def measure(case: Case, percent: float, step_s: int) -> Row:
 
 
 def exists(case: Case) -> bool:
-    """A Redis key is always a register. Only Go's caller has the kind `hot`, which adds to one large set."""
+    """A Redis key is always a register. Only Go's caller has the kind `hot`, which adds to one large set.
+    TLS and a hot key each need only one number of clients: a crowd, and one with a modest neighbour."""
     if case.way in PEERS:
         return (case.limit, case.kind, case.clients) == ('processor', 'plain', 1)
-    return (case.way, case.kind) != ('redis', 'plain') and (case.kind != 'hot' or case.way == 'go')
+    if case.limit == 'tls' and (case.kind != 'plain' or case.clients == 1):
+        return False
+    if case.kind == 'hot':
+        return (case.way, case.clients) == ('go', 1)
+    return (case.way, case.kind) != ('redis', 'plain')
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     ways = [*LIBRARIES, *GATEWAYS, *PEERS]
-    parser.add_argument('--limits', nargs='+', default=['processor', 'links'],
-                        choices=['processor', 'links', 'tls'], help='`tls` is `processor` with TLS')
+    parser.add_argument('--limits', nargs='+', default=LIMITS, choices=LIMITS,
+                        help='`tls` is `processor` with TLS')
     parser.add_argument('--ways', nargs='+', default=ways, choices=ways)
     parser.add_argument('--kinds', nargs='+', default=[*KINDS, 'hot'], choices=[*KINDS, 'hot'])
     parser.add_argument('--clients', nargs='+', type=int, default=[1, 30])
@@ -227,7 +233,7 @@ def main() -> int:
     print(table(rows))
     (PAGE.parent if given.publish else ROOT / 'build').joinpath('overload.svg').write_text(chart(rows))
     if given.publish:
-        publish('overload', table(rows) + '\n')
+        publish('overload', summary(rows) + '\n')
     return any(misses(row) for row in rows if row.case.way not in PEERS)
 
 
