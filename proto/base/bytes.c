@@ -24,7 +24,8 @@ void buffer_grow(struct buffer *buffer, size_t more)
 
     assert(more <= SIZE_MAX / 4 - buffer->size);
     buffer->capacity = MAX(buffer->size + more, least);
-    /* Fresh, as only that comes in huge pages; and of the old only what is in use is copied. */
+    /* Allocate a new block instead of resizing, because only new memory gets huge pages. This also
+     * copies only the bytes that are in use. */
     data = mem_resize(NULL, buffer->capacity, 1);
     if (buffer->data)
         memcpy(data, buffer->data, buffer->size);
@@ -70,7 +71,8 @@ void reader_text(struct reader *reader, char *ret_text, size_t size_max)
 
 size_t text_character_size(const uint8_t *text, size_t size)
 {
-    /* By size. No longer form than is needed; and below 0x20 and 0xa0 are control characters. */
+    /* The lowest code point allowed for each length of encoding. This rules out overlong encodings,
+     * and the control characters below 0x20 and from 0x80 to 0x9f. */
     static const uint32_t least[] = {0, 0x20, 0xa0, 0x800, 0x10000};
     size_t length = 1;
     uint32_t code = text[0];

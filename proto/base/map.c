@@ -65,8 +65,9 @@ void *map_remove(struct map *map, uint64_t key)
     for (at = (hole + 1) & mask; map->at[at].key; at = (at + 1) & mask) {
         unsigned distance = (at - home(map, map->at[at].key)) & mask;
 
+        /* In the hole, this entry would lie before its home slot, where lookups start. */
         if (distance < ((at - hole) & mask))
-            continue; /* it would no longer be found from its home */
+            continue;
         map->at[hole] = map->at[at];
         hole = at;
     }

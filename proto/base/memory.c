@@ -37,19 +37,21 @@ void *mem_alloc(size_t size)
     return must(calloc(1, size ? size : 1), size);
 }
 
-/* In the largest pages that systems use; what is not touched takes no memory. */
+/* Rounds `size` up to a multiple of the largest common page size. The excess takes no memory,
+ * because it is never touched. */
 static size_t whole_pages(size_t size)
 {
     return (size + PAGE_SIZE_MAX - 1) & ~(size_t)(PAGE_SIZE_MAX - 1);
 }
 
-/* Memory of megabytes that was not written to yet: in huge pages, where the system has them, as
- * each page that it must bring takes time. */
+/* Asks the kernel to back a large block with huge pages, which saves page faults when the block is
+ * first written. */
 static void prepare(void *data, size_t size)
 {
     const uintptr_t begin = (uintptr_t)data, rest = -begin % MEM_PAGES_ALIGNMENT;
 
-    if (size >= rest + MEM_PAGES_ALIGNMENT) /* refused where there are none */
+    /* On a system without huge pages, madvise fails and does no harm. */
+    if (size >= rest + MEM_PAGES_ALIGNMENT)
         (void)madvise((uint8_t *)data + rest, (size - rest) & ~(size_t)(MEM_PAGES_ALIGNMENT - 1),
                       MADV_HUGEPAGE);
 }

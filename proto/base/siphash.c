@@ -72,8 +72,8 @@ static ALWAYS_INLINE void add(struct siphash *hash, struct bytes bytes)
     hash->tail = bytes_load64(bytes.data + bytes.size - 8) >> 8 >> (56 - 8 * left);
 }
 
-/* On a copy, which stays in registers: the compiler must assume that `bytes` may overlap `*hash`.
- */
+/* Works on a copy of the state, which can stay in registers. `*hash` itself cannot, because the
+ * compiler must assume that `bytes` may overlap it. */
 void siphash_add(struct siphash *hash, struct bytes bytes)
 {
     struct siphash copy = *hash;

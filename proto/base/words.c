@@ -4,7 +4,8 @@
 #include <string.h>
 
 enum { WORD_SIZE_MAX = 64, MISSPELT_MAX = 3 };
-/* Fewer than a secret has, because a message may show only the beginning of a long word. */
+/* A run of this many hex digits counts as a secret. Real secrets are longer, but a message may show
+ * only the beginning of one. */
 enum { SECRET_DIGITS_MIN = 40 };
 
 static const char hex_digits[] = "0123456789abcdefABCDEF";
