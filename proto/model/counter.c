@@ -255,7 +255,8 @@ bool counter_reset(struct counter *counter, const struct counter_tally *seen, ui
     return measure_resets(counter, UINT64_MAX, 0).count != gone;
 }
 
-/* The first epoch after `after` with an increment or a reset. UINT64_MAX: there is none. */
+/* Returns the first epoch after `after` that has an increment or a reset, or UINT64_MAX if there is
+ * none. */
 static uint64_t next_written(const struct counter *counter, uint64_t after, unsigned next_share)
 {
     const struct counter_tally *added = &counter->added;

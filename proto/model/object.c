@@ -235,7 +235,8 @@ static bool covers_request(const struct object *object, const struct context *co
     return false;
 }
 
-/* Drops what the context covers, and remembers the ids whose first attempt may surface later. */
+/* Drops the versions that the context covers. The request ids of dropped retries are remembered,
+ * because their first attempts may still arrive. */
 static void supersede(struct object *object, const struct context *context)
 {
     unsigned cursor = 0;

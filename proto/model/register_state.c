@@ -90,7 +90,7 @@ uint64_t register_latest_id_ms(uint64_t forgotten_ms, struct bytes receipts)
     return latest_ms;
 }
 
-/* The receipt of the last write of this id's caller, or NULL. */
+/* Returns the receipt of the last write by the caller that issued `id`, or NULL. */
 static struct receipt *find_receipt(const struct register_state *state, const struct request_id *id)
 {
     struct receipt *at = (struct receipt *)state->receipts.data;
@@ -168,7 +168,7 @@ static struct bytes pack_receipts(struct register_state *state, struct buffer *p
 
 /* --- numbers --- */
 
-/* Decimal digits with an optional minus, within 64 bits. */
+/* Parses decimal digits, with an optional minus sign, as a signed 64-bit number. */
 static enum register_verdict parse_number(struct bytes text, int64_t *ret_number)
 {
     const bool negative = text.size > 0 && text.data[0] == '-';

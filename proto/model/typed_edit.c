@@ -392,8 +392,8 @@ static void remove_dropped(struct object *object)
     object->version_count = kept;
 }
 
-/* Gives dots to `count` new versions, and inserts them: the counters with TWIN_COUNTERS, otherwise
- * all the rest. */
+/* Assigns dots to `count` new versions, and inserts them into the object. With TWIN_COUNTERS it
+ * takes the new counters, and otherwise all other new versions. */
 static void mint(struct edit *edit, enum twin twin, unsigned count)
 {
     struct object *object = edit->object;
