@@ -24,7 +24,7 @@ json_t *json_text(struct bytes text)
     return json ? json : json_bytes(text);
 }
 
-/* A value that holds no other; containers become empty ones. */
+/* Converts a scalar to JSON. An array or a map becomes an empty one, which the caller fills. */
 static json_t *json_of_object(const msgpack_object *object)
 {
     switch (object->type) {
@@ -66,7 +66,8 @@ static uint32_t frame_size(const struct frame *frame)
     return frame->object->type == MSGPACK_OBJECT_MAP ? frame->object->via.map.size : 0;
 }
 
-/* JSON readers keep 53 bits of a number. */
+/* Whether the number under this key is an identifier. Those are written as hex strings, because
+ * many JSON readers keep only 53 bits of a number. */
 static bool names_something(const char *key)
 {
     static const char *const names[] = {"id", "digest", "layout", "store_id", "position"};
@@ -78,7 +79,7 @@ static bool names_something(const char *key)
     return false;
 }
 
-/* Adds the next child; returns what was made of it. */
+/* Converts the container's next child, adds it to `frame->json`, and returns the new JSON value. */
 static json_t *add_child(struct frame *frame, const msgpack_object **ret_child)
 {
     char key[256] = "?";

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/msgpack/read.h"
 
-/* `size` bytes, at most 8, big-endian. */
+/* Reads a big-endian number of `size` bytes, which must be at most 8. */
 static uint64_t read_big(struct reader *reader, unsigned size)
 {
     struct bytes bytes = reader_bytes(reader, size);
@@ -35,7 +35,8 @@ static void read_head(enum packed_type type, uint64_t count, struct packed *valu
     value->number = count;
 }
 
-/* The first bytes 0xc0 to 0xdf. False: there is no such value. */
+/* Reads a value whose first byte is between 0xc0 and 0xdf. Returns false if that byte is invalid or
+ * the value is truncated. */
 static bool read_long(struct reader *reader, uint8_t first, struct packed *value)
 {
     switch (first) {
@@ -51,7 +52,7 @@ static bool read_long(struct reader *reader, uint8_t first, struct packed *value
     case 0xc6:
         read_content(reader, PACKED_BIN, read_big(reader, 1U << (first - 0xc4)), value);
         break;
-    case 0xc7: /* ext 8, 16, 32: and its type */
+    case 0xc7: /* ext 8, 16, 32; a type byte precedes the data */
     case 0xc8:
     case 0xc9:
         read_content(reader, PACKED_EXT, 1 + read_big(reader, 1U << (first - 0xc7)), value);
@@ -121,7 +122,8 @@ static __attribute__((noinline)) bool read_any(struct reader *reader, struct pac
     return !reader->failed;
 }
 
-/* The forms that nearly every request consists of need no call, once this is inlined. */
+/* The encodings that nearly every request uses are decoded here, so that they cost no call once
+ * this function is inlined. All others go to read_any. */
 bool packed_next(struct reader *reader, struct packed *ret_value)
 {
     const uint8_t *data = reader->rest.data;

@@ -3,8 +3,8 @@
 
 #include "proto/base/memory.h"
 
-/* A request with options has about 20 values of 24 bytes: it fits the first chunk, which is small
- * enough for the allocator to have one at hand (tcache, up to 1,032 bytes). */
+/* A request with options has about 20 values of 24 bytes each, so it fits in one chunk. The chunk
+ * is small enough for glibc's per-thread cache, which serves up to 1,032 bytes. */
 enum { ZONE_CHUNK_SIZE = 960 };
 
 bool unpack(struct unpacked *unpacked, struct bytes bytes, const struct scan_limits *limits)

@@ -16,15 +16,16 @@ enum { SCAN_DEPTH_MAX = 16 };
  * configured (8 MiB), its key and its context. */
 const struct scan_limits scan_request = {.depth_max = 8, .objects_max = 256, .size_max = 9 << 20};
 
-/* `status` of 1,024 members, `layout` of 256, a listed key with 65,535 items of 7 values. */
+/* These limits allow for the largest answers: `status` with 1,024 members, `layout` with 256, and a
+ * listed key with 65,535 items of 7 values each. */
 const struct scan_limits scan_answer = {
     .depth_max = 16, .objects_max = 1 << 19, .size_max = 64 << 20};
 
-/* Messages between nodes are flat; the rest is for fields of later versions. The size is
- * FRAME_SIZE_MAX (message.h). */
+/* Messages between nodes are flat maps. The spare depth and values are for fields that later
+ * versions may add. The size equals FRAME_SIZE_MAX (message.h). */
 const struct scan_limits scan_frame = {.depth_max = 8, .objects_max = 1024, .size_max = 32 << 20};
 
-/* The first byte of a value, and `size` bytes of a number, big-endian. */
+/* Appends the byte `first`, and then `number` as `size` big-endian bytes. */
 static void put(struct buffer *buffer, unsigned first, uint64_t number, unsigned size)
 {
     uint8_t *at;
@@ -179,16 +180,16 @@ void pack_raw(struct buffer *buffer, struct bytes packed)
     buffer_append(buffer, packed.data, packed.size);
 }
 
-/* How a value begins: what its first byte says. */
+/* What the first byte of a value says about its layout. */
 struct header {
     unsigned length_size; /* bytes of the length field that follows the first byte */
     uint64_t size;        /* bytes of content, besides what the length field adds */
-    unsigned children;    /* values in it, for each one that the length field (or `size`) counts */
+    unsigned children;    /* values per element: 1 in an array, 2 in a map */
     bool counts;          /* the length counts children, not bytes */
     bool refused;
 };
 
-/* The first bytes 0xc0 to 0xdf. */
+/* The layouts of values whose first byte is between 0xc0 and 0xdf, indexed by its low 5 bits. */
 static const struct header headers[32] = {
     [0x00] = {0},                /* nil */
     [0x01] = {.refused = true},  /* never used */
@@ -197,7 +198,7 @@ static const struct header headers[32] = {
     [0x04] = {.length_size = 1}, /* bin 8, 16, 32 */
     [0x05] = {.length_size = 2},
     [0x06] = {.length_size = 4},
-    [0x07] = {.length_size = 1, .size = 1}, /* ext 8, 16, 32: and its type */
+    [0x07] = {.length_size = 1, .size = 1}, /* ext 8, 16, 32, with a type byte */
     [0x08] = {.length_size = 2, .size = 1},
     [0x09] = {.length_size = 4, .size = 1},
     [0x0a] = {.size = 4}, /* float 32, 64 */
@@ -246,16 +247,18 @@ static uint64_t read_length(const uint8_t *data, unsigned size)
     return length;
 }
 
-/* A walk over one message. `at` may pass the end: then the value before it is incomplete. */
+/* The state of a scan through one message. If `at` lies beyond the end of the input, the last value
+ * is incomplete. */
 struct scan {
     uint64_t at;      /* where the next value begins */
-    uint64_t pending; /* values that were announced and not looked at yet: a byte each at least */
+    uint64_t pending; /* values announced but not yet scanned; each takes at least a byte */
     uint64_t objects;
     uint32_t depth;                /* containers that are open */
-    uint64_t left[SCAN_DEPTH_MAX]; /* what is still to come in each */
+    uint64_t left[SCAN_DEPTH_MAX]; /* the values that remain in each open container */
 };
 
-/* Enters a container, or passes a value; then leaves what is complete. */
+/* Counts one value as scanned, and opens it as a container if it has children. Then closes the
+ * containers that are complete. */
 static void scan_pass(struct scan *scan, uint64_t children)
 {
     scan->pending--;
@@ -269,7 +272,7 @@ static void scan_pass(struct scan *scan, uint64_t children)
         scan->depth--;
 }
 
-/* Takes one value (of a container: its head). 0, or an outcome of message_size. */
+/* Scans one value, or only the head of a container. Returns 0, SCAN_E_MORE or SCAN_E_REFUSED. */
 static int scan_value(struct scan *scan, struct bytes bytes, const struct scan_limits *limits,
                       const char **ret_why)
 {
@@ -300,8 +303,9 @@ static int scan_value(struct scan *scan, struct bytes bytes, const struct scan_l
     return 0;
 }
 
-/* Measures a complete message of the forms that most requests have. It needs no stack, because a
- * message with few containers cannot be nested too deeply. 0: only the whole scan can tell. */
+/* Returns the size of a complete message that uses only the most common encodings, or 0 if
+ * scan_message must decide. It needs no stack, because a message with few containers cannot be
+ * nested too deeply. */
 static size_t simple_size(struct bytes bytes, const struct scan_limits *limits)
 {
     size_t at = 0;
