@@ -80,7 +80,8 @@ static bool is_blank(uint8_t byte)
     return byte == ' ' || byte == '\t' || byte == '\r';
 }
 
-/* Printable, without blanks; a name not with what begins a comment, either. */
+/* Whether `text` has 1 to `size_max` printable ASCII characters, none of which is a space or occurs
+ * in `without`. */
 static bool is_word(struct bytes text, size_t size_max, const char *without)
 {
     if (text.size < 1 || text.size > size_max)
@@ -107,7 +108,8 @@ static bool has_comment_mark(const char *word)
     return strpbrk(word, "#;") || strstr(word, "//");
 }
 
-/* Taken for a prefix, it would limit nothing. */
+/* Whether a word among the bucket prefixes is really a rate limit. If it were accepted as a prefix,
+ * the limit would silently have no effect. */
 static bool is_misplaced_limit(struct bytes word)
 {
     for (unsigned i = 0; i < AUTH_RATES; i++) {
@@ -178,7 +180,8 @@ bool auth_line(const struct auth_token *token, struct buffer *text)
     return true;
 }
 
-/* How many words the line has; WORDS_MAX + 1: too many. */
+/* Splits the line into `words`, and returns their number, or WORDS_MAX + 1 if there are too
+ * many. */
 static unsigned split(struct bytes line, struct bytes *words)
 {
     unsigned count = 0;
@@ -292,8 +295,8 @@ int auth_decode(struct bytes text, struct auth *ret_auth, unsigned *ret_line)
     *ret_line = 0;
     while (text.size > 0) {
         const bool ended = memchr(text.data, '\n', text.size);
-        struct bytes line =
-            text_file_without_bom(text_file_next_line(&text)); /* files get concatenated */
+        /* Any line may begin with a byte order mark, because files get concatenated. */
+        struct bytes line = text_file_without_bom(text_file_next_line(&text));
         unsigned count = split(line, words);
         struct auth_token token;
 

@@ -63,7 +63,7 @@ enum field_type {
     FIELD_U64,
     FIELD_BYTES, /* a view */
     FIELD_LINE,  /* a view; text without control characters */
-    FIELD_LINES, /* the same, but for '\n' */
+    FIELD_LINES, /* like FIELD_LINE, but newlines are allowed */
     FIELD_HASH,  /* 16 bytes: low, then high, little-endian */
     FIELD_ID16,  /* 16 bytes */
 };
@@ -128,7 +128,8 @@ static bool printable(struct bytes text, enum field_type type)
 
 static const struct request_id no_id; /* stands for none */
 
-/* A register is never a hint. Inlined, this would slow down the decoding of all messages. */
+/* Whether the key is a valid register name and the message has no `target`, since registers are
+ * never stored as hints. Inlining this would slow down the decoding of all messages. */
 __attribute__((noinline, cold)) static bool names_register(const struct message *message)
 {
     struct bytes bucket, key;
@@ -143,7 +144,8 @@ static bool has_valid_name(const struct message *message)
     return message->key.size == 0 || names_register(message);
 }
 
-/* Checks the rules that concern several fields. `present`: the fields that the message carries. */
+/* Checks the rules that concern several fields. `present` is the set of fields that the message
+ * carries. */
 static ALWAYS_INLINE bool consistent(enum message_kind kind, const struct message *message,
                                      field_set present)
 {
@@ -363,7 +365,8 @@ static field_set decode_fields(struct reader *reader, uint64_t count, field_set 
     return present;
 }
 
-/* Shoal writes the fields in the order of their keys. Any others are left to decode_fields. */
+/* Decodes the fields on a fast path while they come in the order of their keys, as Shoal writes
+ * them. decode_fields reads whatever remains. */
 static ALWAYS_INLINE bool decode_as(enum message_kind kind, struct reader reader, uint64_t count,
                                     struct message *message)
 {

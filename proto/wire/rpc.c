@@ -31,7 +31,8 @@ static const struct {
     [RPC_TAKES_KEYS] = {2, "bucket, keys"},
 };
 
-/* Names of future methods and options. Clients could not tell if they meant something else. */
+/* These names are reserved for future methods and options. They must not be used for anything else,
+ * because a client could not tell which meaning a node gives them. */
 static const char *const reserved[] = {"if_absent", "if_match", "auth"};
 
 static const char *const error_texts[] = {[RPC_OK] = "ok",
@@ -127,7 +128,7 @@ static int decode_method(struct reader *reader, enum rpc_method *ret_method,
                       rpc_quote(name.bytes).text);
 }
 
-/* A bucket, key or value. */
+/* Decodes a bucket, a key or a value. If `size_max` is 0, any size is accepted. */
 static int decode_name(struct reader *reader, const char *what, size_t size_max,
                        struct bytes *ret_name, struct rpc_refusal *ret_refusal)
 {
@@ -268,7 +269,8 @@ int rpc_request_decode(struct bytes bytes, struct rpc_request *ret_request,
         return RPC_E_GARBAGE;
     ret_request->id = (uint32_t)id;
     r = decode_call(&reader, ret_request, ret_refusal);
-    if (r == 0) /* it was read to the end: or something follows */
+    /* The whole request was decoded, so any remaining bytes are garbage. */
+    if (r == 0)
         return reader.rest.size == 0 ? 0 : RPC_E_GARBAGE;
     limits = rpc_method_is(ret_request->method, RPC_BATCH) ? &scan_batch : &scan_request;
     return packed_whole(bytes, limits) ? r : RPC_E_GARBAGE;
@@ -339,7 +341,8 @@ static void encode_details(struct buffer *buffer, const struct rpc_details *deta
     pack_map_close(&map);
 }
 
-/* Up to the details, which are packed next, and then nil. */
+/* Packs the beginning of an error response. The caller then packs the details, and nil as the
+ * result. */
 static void error_begin(struct buffer *buffer, uint32_t id, enum rpc_error error,
                         const char *message)
 {

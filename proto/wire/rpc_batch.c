@@ -3,7 +3,8 @@
 
 #include "proto/wire/rpc_options.h"
 
-/* Far more values than RPC_BATCH_KEYS_MAX keys need, so that too many keys get an answer. */
+/* These limits allow far more values than RPC_BATCH_KEYS_MAX keys need, so that a batch with too
+ * many keys can still be parsed and answered with an error. */
 const struct scan_limits scan_batch = {.depth_max = 8, .objects_max = 1 << 17, .size_max = 9 << 20};
 
 /* Only the methods with the trait RPC_BATCH have an entry. */
@@ -74,13 +75,15 @@ int rpc_batch_decode(struct reader *reader, struct rpc_request *request,
     return packed_take(reader, &scan_batch, &request->value) ? 0 : RPC_E_GARBAGE;
 }
 
-/* How many parameters of a single request stand for one key. */
+/* Returns the number of parameters in each element of the batch: 2 for a key and a value, or 1 for
+ * a key alone. */
 static unsigned parameters_of(const struct rpc_batch *batch)
 {
     return rpc_methods[batch->method].parameters == RPC_TAKES_VALUE ? 2 : 1;
 }
 
-/* The keys were measured when they were decoded. */
+/* Reads a scalar or the head of a container. This cannot fail, because rpc_batch_decode has checked
+ * that the array of keys is complete. */
 static struct packed take_head(struct reader *reader)
 {
     struct packed value = {0};
@@ -97,7 +100,7 @@ static uint64_t children_of(const struct packed *value)
     return value->type == PACKED_ARRAY ? value->number : 0;
 }
 
-/* Takes so many values with all that is in them. */
+/* Consumes `count` values, including all that is nested in them, and returns their bytes. */
 static struct bytes take_values(struct reader *reader, uint64_t count)
 {
     const struct bytes before = reader->rest;
@@ -140,13 +143,13 @@ void rpc_batch_fini(struct rpc_batch *batch)
     buffer_fini(&batch->keys);
 }
 
-/* What the array of keys has for one of them, still packed. */
+/* One element of a batch's array of keys, still encoded as MessagePack. */
 struct element {
     struct bytes parameters, options;
     uint32_t option_count;
 };
 
-/* Takes one element, whatever it is. False: it has the wrong form. */
+/* Consumes the next element, even a malformed one. Returns false if it is malformed. */
 static bool take_element(struct rpc_batch *batch, struct element *ret_element)
 {
     const unsigned needed = parameters_of(batch);
@@ -205,7 +208,8 @@ int rpc_batch_next(struct rpc_batch *batch, struct buffer *message, struct rpc_r
                           parameters_of(batch) == 2 ? "[key, value] or [key, value, options]"
                                                     : "a key or [key, options]");
     }
-    if (r == 0 && ret_request->options.force != batch->force) /* the batch was authorised without */
+    /* Authorisation saw only the batch's own `force`, so a key must not change it. */
+    if (r == 0 && ret_request->options.force != batch->force)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST,
                           "option 'force' is for the whole batch, not for one key");
     if (r == 0 && (ret_request->options.set & RPC_BATCH_BARRED_OPTIONS)) {

@@ -6,7 +6,7 @@ struct walk {
     struct rpc_change summary;
     struct item_changes *changes; /* NULL: the change is only checked */
     struct rpc_refusal *refusal;
-    int64_t amount; /* the last one */
+    int64_t amount; /* the amount that was read last */
     uint64_t items;
 };
 
@@ -111,7 +111,8 @@ static int walk_part(struct walk *walk, enum part part)
     return r;
 }
 
-/* A counter has the first part, a set the first two, and a map all. */
+/* Reads the name of the change's next part. A counter accepts "add", a set also "remove", and a map
+ * also "set". */
 static int find_part(struct walk *walk, enum part *ret_part)
 {
     static const char *const known[] = {[DATA_COUNTER] = "only 'add'; delete resets it",

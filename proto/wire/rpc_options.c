@@ -141,7 +141,8 @@ uint64_t rpc_options_per_bucket(void)
     return bits;
 }
 
-/* Unrolled, the loop compares with constants, and only with those of the same size. */
+/* Once the loop is unrolled, `name` is compared with constants, and only with those of its own
+ * length. */
 const struct rpc_option_row *rpc_option_find(struct bytes name)
 {
 #pragma GCC unroll 64
@@ -200,7 +201,8 @@ static int decode_bytes(const struct rpc_option_row *option, const struct packed
 {
     struct bytes given = value->bytes;
 
-    if (value->type == PACKED_NIL) { /* as get answers it when there is none */
+    /* Nil is accepted because a get returns it when there is no context. */
+    if (value->type == PACKED_NIL) {
         *ret_bytes = bytes_of(NULL, 0);
         return 0;
     }
@@ -230,7 +232,7 @@ static int decode_id(const struct rpc_option_row *option, const struct packed *v
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option '%s' must be %d bytes; got %zu",
                           option->name, REQUEST_ID_SIZE, id.size);
     memcpy(ret_id->bytes, id.data, REQUEST_ID_SIZE);
-    /* On the wire between nodes, zeros say that there is none. */
+    /* In messages between nodes, an id of all zeros means that the request has no id. */
     if (memcmp(ret_id->bytes, none.bytes, REQUEST_ID_SIZE) == 0)
         return rpc_refuse(ret_refusal, RPC_BAD_REQUEST, "option '%s' must not be all zeros",
                           option->name);
@@ -359,7 +361,8 @@ static bool skips_read(const struct rpc_options *options, enum rpc_method method
            (method == RPC_DELETE && options->context.data);
 }
 
-/* No quorum can be larger than n. Without `n` only the layout can tell. */
+/* Refuses a quorum that is larger than the option `n`. If the request has no `n`, the limit depends
+ * on the cluster's layout and cannot be checked here. */
 static int check_counts(const struct rpc_options *options, struct rpc_refusal *ret_refusal)
 {
     if (!(options->set & RPC_OPTION_N))

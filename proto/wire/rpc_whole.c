@@ -55,7 +55,8 @@ static const char *check_part(const struct item *part)
     return NULL;
 }
 
-/* The capacity is the next power of two. */
+/* Appends an item. The array's capacity is not stored: it is the count, rounded up to a power of
+ * two. */
 static void append(struct items *items, const struct item *item)
 {
     if ((items->count & (items->count - 1)) == 0)
@@ -63,7 +64,8 @@ static void append(struct items *items, const struct item *item)
     items->at[items->count++] = *item;
 }
 
-/* Only the windows of a counter may share a kind and a name. One that never expires is last. */
+/* Orders items by kind and name. Only a counter's time windows may share both; they are ordered by
+ * expiry, and a window that never expires comes last. */
 static int item_order(const void *one, const void *other)
 {
     const struct item *a = one, *b = other;

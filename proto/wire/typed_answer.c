@@ -14,7 +14,8 @@ static struct items items_with(const struct items *items, enum item_kind kind)
     return (struct items){.count = end - first, .at = items->at + first};
 }
 
-/* Whether a counter has the name of this value. Where a name can stand once, it is the counter. */
+/* Whether this item is a map's value that has the same name as one of its counters. Where an answer
+ * can list a name only once, the counter wins. */
 static bool is_hidden(const struct items *items, const struct item *item)
 {
     const struct items counters = items_with(items, ITEM_MAP_COUNTER);
