@@ -71,7 +71,7 @@ struct member_counts {
     unsigned wanting;        /* they want exactly this node's changes */
     unsigned agreed, ready;  /* agreed to those changes; ready for the next epoch */
     unsigned quiet;          /* in this epoch, and wanting nothing */
-    /* rival: a member is in a different epoch with the same or a higher number. */
+    /* `rival` is set if a member is in a different epoch with the same or a higher number. */
     bool told_all, rival;
     bool established_missing;
 };
@@ -129,8 +129,9 @@ bool agreement_some_ready(const struct agreement *agreement)
     return count_members(agreement).ready > 0;
 }
 
-/* `backed` is lost in a restart, so this also waits until every member has answered since. Until
- * then, a member may still rely on a removal that this node agreed to before the restart. */
+/* A restart loses `backed`, which records the removal that this node has agreed to. So this
+ * function also waits until every member has answered since the restart. Until then, a member may
+ * still rely on what this node agreed to before. */
 bool agreement_may_keep(const struct agreement *agreement)
 {
     const struct member_counts counts = count_members(agreement);
@@ -268,7 +269,8 @@ static bool is_established(const struct epoch *epoch, uint64_t id)
            epoch->from->members[layout_find(epoch->from, id)].rev < epoch->number;
 }
 
-/* Whether this node would adopt the peer's epoch, or believe the peer that it was removed. */
+/* Whether this node would adopt the peer's epoch, or would believe the peer's claim that this node
+ * was removed. */
 static bool may_follow(const struct agreement *agreement, const struct heard *peer)
 {
     const struct epoch *epoch = agreement->epoch;
@@ -353,8 +355,9 @@ void agreement_got_epoch(struct agreement *agreement, struct epoch *epoch)
         return;
     if (!agreement->certain ||
         epoch->digest != epoch_next_digest(agreement->epoch, epoch->changes.digest)) {
-        /* This is not the successor of our epoch, although no epoch ends without us. So either our
-         * data directory is old, or we are a new member switching to a rival epoch. */
+        /* This epoch is not the successor of ours, although an epoch cannot end without our
+         * agreement. So either our data directory is an old copy, or we are a new member that is
+         * switching to a rival epoch. */
         agreement->certain = false;
         changes_fini(&agreement->wanted);
     }
@@ -371,11 +374,12 @@ static void follow(struct agreement *agreement, const struct announcement *ahead
         advance(agreement, &(struct changes){0});
 }
 
-/* Returns the epoch of an unknown member that tells this node to rejoin after an automatic removal,
- * or 0. It is believed because all known members may have been replaced meanwhile.
+/* If an unknown member tells this node to rejoin after an automatic removal, returns that member's
+ * epoch number, and otherwise 0. The unknown member is believed because all the members that this
+ * node knows may have been replaced meanwhile.
  *
- * Clusters below three members remove nobody automatically. A node in one was split off by force,
- * so it ignores the call and keeps its data. */
+ * A cluster of fewer than three members removes nobody automatically. A node of such a cluster must
+ * have been split off by force, so it ignores the request and keeps its data. */
 static uint64_t recalled_in(const struct agreement *agreement, const struct member_counts *counts)
 {
     const struct epoch *epoch = agreement->epoch;
@@ -396,8 +400,8 @@ static bool is_confirmed(const struct agreement *agreement, const struct member_
     const struct layout_member *self =
         &epoch->from->members[layout_find(epoch->from, agreement->self)];
 
-    /* A new member trusts its epoch once too few older members remain outside it to form a rival
-     * one. */
+    /* A new member trusts its epoch once the older members that have not entered it are too few to
+     * form a rival epoch. */
     if (self->rev == epoch->number && epoch->number > 1) {
         return counts->established_here > 0 &&
                (2 * counts->established_here >= counts->established ||

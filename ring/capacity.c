@@ -58,7 +58,8 @@ static bool memory_is_news(const struct capacity_memory *before, const struct ca
            capacity_memory_is_full(before) != capacity_memory_is_full(now);
 }
 
-/* Whether a large partition has changed much. The totals can hide that, if another one shrinks. */
+/* Whether the size of a large partition has changed much. The totals can hide this, if one
+ * partition grows while another shrinks. */
 static bool large_is_news(const struct capacity *before, const struct capacity *now)
 {
     if (before->large_count != now->large_count)

@@ -3,8 +3,8 @@
 
 #include "ring/epoch.h"
 
-/* Whether a declaration of groups may proceed. Any other change aborts it, so that no bucket
- * refuses writes throughout a move or a hold. */
+/* Whether a declaration of groups may proceed. Any other change aborts the declaration, because its
+ * bucket would otherwise refuse writes for as long as a move of data or a hold lasts. */
 static bool leaves_way_for_declaration(const struct epoch *next)
 {
     for (unsigned i = 0; i < next->changes.count; i++)

@@ -79,8 +79,8 @@ unsigned epoch_nominal_copies(const struct epoch *epoch, unsigned region)
     assert(region < epoch->to->region_count);
     for (unsigned i = 0; i < epoch->given_up.count; i++)
         count += strcmp(epoch->given_up.at[i].region, now->name) == 0;
-    /* `shoal replace` takes a member off the list above before its successor has the data, so count
-     * the new owners too. */
+    /* `shoal replace` takes a member off `given_up` before its successor has the data, so count the
+     * owners of the target layout too. */
     if (changes_remove_any(&epoch->changes))
         count = MAX(count, (unsigned)epoch->to->regions[region].owner_count);
     return MIN(count, (unsigned)now->copies);

@@ -387,7 +387,8 @@ static bool gather_regions(struct formation *f, const struct formation_input *in
     return true;
 }
 
-/* Fails if a founder's release lacks regions, or a region has too few nodes, as after a typo. */
+/* Fails if a founder runs a release that does not support regions, or if a region has too few
+ * nodes, as happens when its name is misspelt on one of them. */
 static bool check_regions(struct formation *f, const struct formation_input *input,
                           const struct layout *layout)
 {

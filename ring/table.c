@@ -151,8 +151,8 @@ static void set_weight(struct table *table, struct table_row *row, const struct 
     row->goal.leaving = change->kind == CHANGE_DRAIN;
 }
 
-/* Drains the region's members, unless no other region keeps the data, as after two concurrent
- * removals. */
+/* Drains the region's members. It does nothing if no other region would keep the data, which can
+ * happen when two regions are removed concurrently. */
 static void drain_region(struct table *table, unsigned region)
 {
     if (!table_can_spare(table, region))

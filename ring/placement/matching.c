@@ -148,7 +148,8 @@ struct step {
     unsigned partition;
 };
 
-/* The unvisited nodes, by zone. Zone z has `lefts[z]` of them, from `nodes[starts[z]]` on. */
+/* The unvisited nodes, grouped by zone. Those of zone z start at `nodes[starts[z]]`, and there are
+ * `lefts[z]` of them. */
 struct unseen {
     uint16_t *nodes;
     unsigned *starts;

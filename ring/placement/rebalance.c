@@ -25,7 +25,8 @@ struct rebalance {
     struct prng prng;
 };
 
-/* Whole partitions above the node's share. */
+/* Returns how many partitions the node owns beyond its share. The result is negative if it owns
+ * fewer. */
 static int64_t surplus(const struct rebalance *r, unsigned node)
 {
     return (int64_t)r->loads[node] - (int64_t)(r->shares[node] >> SHARE_BITS);
@@ -70,7 +71,8 @@ static bool may_take(const struct rebalance *r, enum move move, unsigned node)
     return move == MOVE_FILL || move == MOVE_DETOUR || r->loads[node] < r->limits->caps[node];
 }
 
-/* Moves one copy of the partition from the fullest giver to the emptiest taker. */
+/* Moves one copy of the partition from an owner to another node. Of the pairs that are allowed, it
+ * picks the one whose surpluses differ the most. */
 static bool move_one(struct rebalance *r, enum move move, unsigned partition)
 {
     uint16_t *owners = r->owners + (size_t)partition * r->limits->owner_count;
@@ -102,7 +104,8 @@ static bool move_one(struct rebalance *r, enum move move, unsigned partition)
 }
 
 /* Visits the partitions in random order, and moves at most one copy of each, so that new nodes get
- * different partitions. An odd stride reaches all, as their number is a power of two. */
+ * different partitions. An odd stride reaches every partition, because the number of partitions is
+ * a power of two. */
 static bool sweep(struct rebalance *r, enum move move)
 {
     uint64_t at = prng_next(&r->prng), stride = prng_next(&r->prng) | 1;

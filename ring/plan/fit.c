@@ -13,7 +13,8 @@ struct share {
 
 enum measure { BY_BYTES, BY_KEYS };
 
-/* No partition counts as empty, so that a member that fetches any needs some room. */
+/* Every partition has at least this weight, so that a member needs some room even to fetch an empty
+ * one. */
 #define WEIGHT_MIN 1e-6
 
 /* The bytes of a partition of average size. */
@@ -38,14 +39,16 @@ static uint64_t compressed_size(uint64_t plain, const struct capacity *members)
     return MIN(size + size / 8 + 1, plain);
 }
 
-/* Whether the node's figures count for the average. One that is catching up would lower it. */
+/* Whether the node's figures count toward the average size of a partition. A node that is still
+ * catching up lacks data, and would lower the average. */
 static bool has_its_data(const struct plan_input *input, const struct plan_node *node)
 {
     return !node->catching_up && epoch_has_member(input->epoch, node->id);
 }
 
-/* Computes the size of an average partition. Members overestimate their tombstones, so an eighth is
- * taken off. Otherwise a new disk as large as their full ones would be refused. */
+/* Computes the size of an average partition. Members overestimate the size of their tombstones, so
+ * that figure is reduced by an eighth. Otherwise, when the members' disks are full, a new disk of
+ * the same size would be refused. */
 static struct partition_size partition_bytes(const struct plan_input *input)
 {
     struct capacity sum = {0}, compressing = {0}, indexed = {0};

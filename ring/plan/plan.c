@@ -32,7 +32,8 @@ static void note_reason(struct planner *planner, enum rpc_reason reason)
 
 void planner_want(struct planner *planner, struct change change)
 {
-    /* Changes with a weight sort first, so that the table never lacks owners in between. */
+    /* Changes that give a member a weight are applied first, so that the table has owners at every
+     * step. */
     change.rev = planner->rev + (change.weight == 0);
     change.forced |= planner->command->force;
     changes_add(&planner->plan->changes, &change);
@@ -169,7 +170,8 @@ static bool is_joining(const struct planner *planner, const struct table_row *ro
     return row->goal.joining && weight_now(planner, row) == 0;
 }
 
-/* The member of this name whose removal is wanted already, or has begun; NULL: there is none. */
+/* Returns the member of this name if its removal has been requested or has begun, and otherwise
+ * NULL. */
 static const struct layout_member *given_up(const struct planner *planner, const char *name)
 {
     const struct layout *layout = planner->input->epoch->from;
@@ -468,8 +470,8 @@ static void check_safety(struct planner *planner, const struct changes *all)
                        input->wanted->count);
 }
 
-/* Refuses a risky plan unless it is forced. The message names every risk, since --force accepts
- * all. */
+/* Refuses a risky plan unless it is forced. The message names every risk, because --force accepts
+ * them all at once. */
 static void check_risks(struct planner *planner, const struct changes *all, const char *lack)
 {
     planner_name_losses(planner, all);

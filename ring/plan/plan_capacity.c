@@ -11,7 +11,8 @@
 
 enum { ROUNDS_MAX = 8 };
 
-/* The layouts that a set of changes leads to. The arrays have the layouts' indexes. */
+/* The layouts that a set of changes leads to. `full` and `fits` are indexed like the layouts'
+ * members. */
 struct move {
     struct table *table;
     struct layout *from;
@@ -98,8 +99,8 @@ static bool is_named(const struct plan_command *command, const char *name)
     return false;
 }
 
-/* Whether the command lowers a weight. No member is then marked as full, or partitions would stay
- * where they are and the command would only seem to work. */
+/* Whether the command lowers a member's weight. Such a command flags no member as full. Otherwise
+ * partitions would stay where they are, and the command would only seem to work. */
 static bool lowers_weight(const struct move *move, const struct plan_command *command)
 {
     for (unsigned i = 0; command->verb == PLAN_WEIGHT && i < move->from->member_count; i++) {
@@ -153,8 +154,8 @@ static void choose_marks(struct move *move, const struct plan_input *input,
         unmark_all(move, input);
 }
 
-/* Adds the changes that set or clear `full` flags. Set flags are repeated, because the change that
- * set them may end, and clear them, before this one begins. */
+/* Adds the changes that set or clear `full` flags. A flag that is already set is requested again,
+ * because the change that set it may finish, and so clear it, before this one begins. */
 static void want_marks(struct plan *plan, const struct move *move, const struct changes *all)
 {
     for (unsigned i = 0; i < move->from->member_count; i++) {
@@ -167,8 +168,8 @@ static void want_marks(struct plan *plan, const struct move *move, const struct 
     }
 }
 
-/* Whether a member has run short of room since the last plan, so that a repeated command
- * replans. */
+/* Whether a member has run short of room since the last plan. If so, repeating a command makes a
+ * new plan. */
 static bool has_filled(const struct move *move, const struct plan_command *command)
 {
     for (unsigned i = 0; i < move->from->member_count; i++) {
@@ -231,7 +232,8 @@ static void describe_lack(const struct move *move, const struct plan_input *inpu
                    remedy_for(command, move->to->members[worst].name));
 }
 
-/* A node before 0.3 cannot read an epoch with full members. */
+/* Refuses to add a node older than 0.3 while any member is flagged as full, which means that it has
+ * no room for more partitions. Such a node cannot read an epoch that has this flag. */
 static void check_newcomers(struct plan *plan, const struct plan_input *input)
 {
     for (unsigned i = 0; i < plan->changes.count && has_marks(input); i++) {

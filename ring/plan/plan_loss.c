@@ -48,8 +48,8 @@ static void name_unsafe_loss(struct planner *planner, const struct loss *loss,
     planner_add_risk(planner, text);
 }
 
-/* Counts the members that the changes remove. Joining nodes are omitted, so a cancel needs no
- * force. */
+/* Counts the members that the changes remove. Nodes that are still joining do not count, so that
+ * cancelling their addition needs no --force. */
 static unsigned count_given_up(const struct epoch *epoch, const struct changes *changes)
 {
     const struct layout *layout = epoch_read_layout(epoch);
@@ -99,7 +99,8 @@ void planner_name_losses(struct planner *planner, const struct changes *all)
     }
 }
 
-/* Joining nodes are not kept, because a cancel removes them anyway. */
+/* Adds to `keeps` the changes that take back the pending removals of members. It skips nodes that
+ * are still joining, because a cancel removes those anyway. */
 void planner_keep_members(const struct plan_input *input, struct changes *keeps)
 {
     const struct layout *layout = epoch_read_layout(input->epoch);

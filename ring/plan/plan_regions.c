@@ -176,8 +176,8 @@ static void add_again(struct planner *planner, unsigned region)
     }
 }
 
-/* Warns that registers need a majority of the regions, and that the new one counts even while
- * copying. */
+/* Warns that registers need a majority of the regions, and that the new region counts toward their
+ * number even while it is still copying data. */
 static void warn_of_registers(struct planner *planner)
 {
     unsigned regions = 1;
