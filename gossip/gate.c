@@ -34,7 +34,8 @@ struct stranger {
         struct address address; /* of the stranger's own record */
     } view;
 
-    /* Consecutive answers with an id alive at two addresses; one counts per RETRY_MS. */
+    /* How many answers in a row have shown one id alive at two addresses. At most one answer is
+     * counted in each RETRY_MS. */
     unsigned conflicts;
     uint64_t conflict_ms;
     struct address duplicate; /* another address at which it sees this node alive; port 0: none */
@@ -118,8 +119,9 @@ static bool may_pass(const struct gate *gate, uint64_t id, const struct address 
 
 /* Table requests */
 
-/* Asks the stranger for its member table. The request is a digest that matches nothing and carries
- * no records, so even a node without a gate answers in full and learns nothing. */
+/* Asks the stranger for its member table. The request is a digest that matches no table, so even a
+ * node without a gate answers with all its members. It carries no records, so the stranger learns
+ * nothing about this cluster. */
 static void request_table(struct gate *gate, struct stranger *stranger)
 {
     struct datagram datagram = {
@@ -168,7 +170,8 @@ void gate_call_member(struct gate *gate, uint64_t id, const struct address *addr
                       uint64_t now_ms, const struct gossip_effects *effects)
 {
     struct stranger *stranger = stranger_at(gate, address);
-    /* If the process there has just contacted us, do not insist on `id`: it awaits admission. */
+    /* If the process at this address has just contacted us, it is waiting for admission. Do not
+     * send a request that expects `id`, because that process may have another id. */
     bool calls =
         stranger->requested_ms != 0 && now_ms < stranger->requested_ms + REQUEST_BACK_PAUSE_MS;
 
@@ -214,7 +217,8 @@ static void on_table_request(struct gate *gate, const struct datagram *datagram,
     bool same_identity = datagram->from == gate->gossip->config.self_id;
     struct stranger *asked = same_identity ? stranger_with(gate, datagram->sequence) : NULL;
 
-    if (asked != NULL) { /* our own request: this node has several addresses */
+    /* If this node has received its own request, the address that it asked is one of its own. */
+    if (asked != NULL) {
         asked->is_self = true;
         return;
     }
@@ -315,9 +319,9 @@ static bool view_add(const struct gossip *gossip, struct view *view, const struc
     return part->high == UINT64_MAX;
 }
 
-/* Whether to delay an admission because this node, just started, may be a copy of a node that is
- * down. Its other seeds would then lead to other copied nodes, whose addresses reveal the
- * conflict. */
+/* Whether to delay an admission until more seeds have answered. A node that has just started may
+ * run on a copy of the data directory of a member that is down. Its other seeds would then lead to
+ * other copied nodes, whose addresses reveal the conflict. */
 static bool waits_for_seeds(const struct gate *gate, const struct view *view)
 {
     const struct gossip *gossip = gate->gossip;
@@ -384,14 +388,15 @@ static void hold(struct stranger *stranger, struct bytes datagram)
     buffer_append(&stranger->held, datagram.data, datagram.size);
 }
 
-/* Passes gossip the last part of an admitted stranger's table, and then its held datagrams. Earlier
- * parts of the table are fetched again. */
+/* Hands the last datagram of an admitted stranger's table to gossip, followed by the datagrams that
+ * were held back. If the table had earlier parts, a push-pull fetches them again. */
 static void let_in(struct gate *gate, struct stranger *stranger, const struct datagram *part,
                    struct gossip_event event)
 {
     CLEANUP(buffer_fini) struct buffer held = stranger->held;
     struct reader reader = {.rest = buffer_bytes(&held)};
-    /* Datagrams that were held for longer may come from an earlier process at that address. */
+    /* Held datagrams are dropped after RETRY_MS, because they may then come from an earlier process
+     * at that address. */
     bool fresh = gate->now_ms < stranger->requested_ms + RETRY_MS;
 
     stranger->held = (struct buffer){0};

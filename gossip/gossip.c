@@ -123,8 +123,8 @@ static void adopt(struct gossip *gossip, struct member *member, const struct rec
     }
     members_set_state(&gossip->members, member, state, gossip->now_ms);
     if (state == GOSSIP_SUSPECT) {
-        /* For a suspect at this site, count only this site's members: they must suffice to confirm
-         * its death. */
+        /* If the suspect is at this site, count only this site's members, so that they can confirm
+         * its death without the other sites. */
         const unsigned judges =
             gossip->members.count - (member_is_far(member) ? 0 : gossip->members.far_count);
 
@@ -214,7 +214,8 @@ static void merge_self(struct gossip *gossip, const struct record *record)
         gossip_tell(gossip, self);
         return;
     }
-    /* A payload from before a restart must not outrank the present one. */
+    /* Peers may remember a higher payload version from before this node's restart. Move past that
+     * version, so that the current payload wins. */
     if (record->payload_version > self->is.payload_version &&
         record->payload_version < (UINT64_C(1) << 63) - 1) {
         self->is.payload_version = record->payload_version + 1;
@@ -396,7 +397,8 @@ static uint64_t suspicion_run(struct gossip *gossip)
     return next_ms;
 }
 
-/* Extends all timeouts after a pause or a clock jump: the answers may be waiting in the socket. */
+/* Extends all timeouts after this process was paused or the clock jumped, because the answers may
+ * already be waiting in the socket. */
 static void grant(struct gossip *gossip, uint64_t late_ms)
 {
     probe_shift(gossip, late_ms);
@@ -479,7 +481,8 @@ struct gossip *gossip_new(const struct gossip_config *config, struct bytes paylo
     gossip->prng.state = config->seed;
     gossip->sequence = (uint32_t)prng_next(&gossip->prng);
     gossip->self = members_add(&gossip->members, &record, &gossip->prng, now_ms);
-    /* Start above the payload versions of earlier runs: each incarnation has a million of them. */
+    /* Start above the payload versions of earlier runs. Each incarnation has its own range of about
+     * a million versions. */
     member_set_payload(gossip->self, (config->incarnation << PAYLOAD_VERSION_SHIFT) + 1, payload);
     gossip->broadcast.urgent = &gossip->self->rumour;
     spread(gossip, gossip->self);

@@ -207,7 +207,8 @@ void probe_on_ping(struct gossip *gossip, const struct datagram *datagram,
                            .target = gossip->config.self_id,
                            .digest = members_digest(&gossip->members)};
 
-    /* The ping may be meant for an earlier node at this address. */
+    /* Answer only a ping for this node's id. Any other was meant for an earlier node at this
+     * address. */
     if (datagram->target == gossip->config.self_id)
         gossip_send_with_rumours(gossip, &ack, NULL, from);
 }
@@ -224,7 +225,7 @@ static void relay_ack(struct gossip *gossip, struct relay *relay)
     gossip_send_with_rumours(gossip, &ack, NULL, &relay->requester);
 }
 
-/* The probe under way that an ack or nack answers; NULL: none. */
+/* Returns the running probe that this ack or nack answers, or NULL. */
 static struct probe *probe_answered(struct gossip *gossip, const struct datagram *datagram)
 {
     for (struct probe *probe = gossip->probes; probe < gossip->probes + PROBES; probe++) {
@@ -307,7 +308,8 @@ void probe_on_request(struct gossip *gossip, const struct datagram *datagram,
     *relay = (struct relay){
         .repeat_ms = gossip->now_ms + datagram->window_ms / 3,
         .nack_ms = MAX(gossip->now_ms + (uint64_t)datagram->window_ms * 2 / 3, 1),
-        /* A repeated request keeps its number, since the ack may be on its way. */
+        /* A repeated request keeps its sequence number, because the ack for the first ping may
+         * still be on its way. */
         .sequence = renewed ? relay->sequence : ++gossip->sequence,
         .their_sequence = datagram->sequence,
         .requester = *from,

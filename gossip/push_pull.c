@@ -87,7 +87,8 @@ static void open_run(struct gossip *gossip)
         send_digest(gossip, &peer->is.address, NULL);
 }
 
-/* One difference suggests more, so the next push-pull comes soon. */
+/* Schedules the next push-pull early, because tables that differed once probably have more
+ * differences. */
 static void push_pull_soon(struct gossip *gossip)
 {
     uint64_t soon_ms =

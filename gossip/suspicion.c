@@ -70,8 +70,9 @@ void suspicion_hasten(struct suspicion *suspicion)
 
 uint64_t suspicion_deadline_ms(const struct suspicion *suspicion)
 {
-    /* How far the timeout has shrunk, in thousandths, with c of k needed confirmations: share[k][c]
-     * = ln(c + 1) / ln(k + 1). */
+    /* share[k][c] says how far the timeout has shrunk from its maximum toward its minimum, in
+     * thousandths, once c of the k needed confirmations have arrived. It is ln(c + 1) / ln(k +
+     * 1). */
     static const uint16_t share[SUSPICION_CONFIRMATIONS_MAX + 1][SUSPICION_CONFIRMATIONS_MAX + 1] =
         {{1000}, {0, 1000}, {0, 631, 1000}, {0, 500, 792, 1000}};
     unsigned confirmations = suspicion->accusers_count > 0 ? suspicion->accusers_count - 1 : 0;
