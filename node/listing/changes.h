@@ -27,7 +27,8 @@ struct changes_query {
     bool limited;
     /* An owner sends the name of a damaged record, instead of refusing to answer. */
     bool names_damage;
-    /* The buckets, each preceded by its size in one byte. It is empty for all buckets. */
+    /* The names of the selected buckets, each preceded by its size in one byte. An empty list
+     * selects all buckets. */
     struct bytes names;
     struct bytes ranges; /* ranges of the ring, ascending and without overlaps */
     /* The client's sum of hashes for each range. If this is empty, the ranges are read instead of

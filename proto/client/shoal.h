@@ -651,12 +651,18 @@ const char *shoal_cluster_id(const struct shoal *shoal);
  * already. */
 SHOAL_MUST_CHECK int shoal_expect_cluster(struct shoal *shoal, const char *cluster_id);
 
-/* Names the handle's home region, and those that it may fail over to, in order and with commas
- * between them: "us,asia". NULL or "" is the default of each. The handle fails over after 2 s
- * without any node of its region, never for an error answer, and returns after 30 s of answers from
- * home. With `no_routing` it uses all named nodes unless `region` is given, and has no failover.
- * SHOAL_E_REGION: a name or the list is too long, there is `failover` with `no_routing`, or a
- * request was submitted already. */
+/* Sets the handle's home region, and the regions that it may fail over to. If `region` is NULL or
+ * "", the home is the region of the first node that answers. `failover` lists regions in order of
+ * preference, separated by commas: "us,asia". If it is NULL or "", the handle never fails over.
+ *
+ * The handle fails over when no node of its region has answered for 2 s. An error answer never
+ * causes a failover. The handle returns home once its home region has answered for 30 s.
+ *
+ * A handle with `no_routing` cannot fail over. Unless `region` is given, it uses all the nodes that
+ * it was given, whatever their region.
+ *
+ * Returns SHOAL_E_REGION if a name or the list is too long, if `failover` is combined with
+ * `no_routing`, or if a request was submitted already. */
 SHOAL_MUST_CHECK int shoal_set_region(struct shoal *shoal, const char *region,
                                       const char *failover);
 /* The region in use; "" until it is known. Valid until the next call with this handle. */

@@ -77,7 +77,9 @@ static void choose_records(struct listing *listing, struct reporting *work,
         const struct store_change change = ((const struct store_change *)found->data)[i];
 
         assert(change.sequence >=
-               partition->bookmark.next); /* A cut never moves the bookmark back. */
+               /* If the report is cut short at this change, the client's next bookmark is its
+                * sequence number, and a bookmark must never move back. */
+               partition->bookmark.next);
         work->bytes += change.item.size;
         if (work->records == work->records_max || (work->records && work->bytes > SLICE_BYTES)) {
             work->records_max = work->records;

@@ -186,7 +186,9 @@ static enum repeat find_repeat(const struct listing *listing, const struct follo
 static void add_entry(struct listing *listing, struct follow_round *round,
                       const struct follow_key *key, const struct page_entry *entry)
 {
-    assert(follow_is_majority(round, key->holders)); /* One lost disk cannot undo it. */
+    /* A change is listed only once a majority holds it, so that the loss of one disk cannot undo a
+     * change that the client has seen. */
+    assert(follow_is_majority(round, key->holders));
     round->page.values +=
         entry_pack_change(entry, listing->env, round->request.options.return_body,
                           follow_partition(listing, round, key->row), &round->entries);

@@ -51,7 +51,8 @@ bool increments_ride(struct requests *requests, struct request *request)
     struct replica_op *last = replica_last_in_line(requests->replica, &key);
     struct request *leader;
 
-    /* The last waiter for the lock is not a client's write. */
+    /* An increment can join only another client's write. Give up if nothing waits for the key's
+     * lock, or if the last operation in its queue is of another kind. */
     if (!last || last->run != request->writing.op.run)
         return false;
     leader = CONTAINER_OF(last, struct request, writing.op);
