@@ -150,7 +150,7 @@ static void begin_repair(struct node *node, struct client_call *call)
         return;
     }
     audit_command(&node->clients, call->client, call->request);
-    repair_status_demand_all(&node->background, call->request->options.lost);
+    repair_start_on_all_members(&node->background, call->request->options.lost);
     pack_map(result_of(call), 0);
 }
 

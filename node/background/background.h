@@ -170,7 +170,7 @@ uint64_t handover_keys(const struct background *background);
 struct purge_status purging_status(const struct background *background);
 /* Carries out the method `repair` on all members. `gives_up` is its option `lost`. The node must
  * have a layout. */
-void repair_status_demand_all(struct background *background, bool gives_up);
+void repair_start_on_all_members(struct background *background, bool gives_up);
 struct repair_report repair_status_of_loop(const struct background *background);
 /* Adds up the loops' reports. False: a loop does not serve yet. */
 bool repair_status_of_node(const struct background *background, struct repair_report *ret_report);

@@ -346,7 +346,7 @@ bool repair_status_of_node(const struct background *background, struct repair_re
 
 /* --- other members --- */
 
-void repair_status_demand_all(struct background *background, bool gives_up)
+void repair_start_on_all_members(struct background *background, bool gives_up)
 {
     assert(background->cluster->layout);
     demand_here(background, gives_up);

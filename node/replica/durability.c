@@ -48,7 +48,7 @@ static void store_has_opened(struct replica *replica)
                     status.torn_bytes);
     }
     if (status.torn_bytes)
-        trust_log_was_cut(replica);
+        trust_revoke_after_log_cut(replica);
     if (status.unreadable) {
         effects_log(replica->env->effects, LOG_WARNING,
                     "store-damaged unreadable-keys=%" PRIu64 " hint=\"their values are damaged; "

@@ -154,8 +154,8 @@ static int read_memory(struct store *store, const struct store_key *key, const s
     if (store_stalled(store) &&
         store_writer_number(&store->writer, entry->segment, entry->offset) >=
             store->stalled_write &&
-        (r != 0 || !store_writer_has_copy(&store->writer, entry->segment, entry->offset,
-                                          ret_record->sequence)))
+        (r != 0 || !store_writer_is_compaction_copy(&store->writer, entry->segment, entry->offset,
+                                                    ret_record->sequence)))
         return STORE_E_REFUSED;
     return r;
 }

@@ -47,7 +47,7 @@ void trust_begin(struct replica *replica)
 /* Distrusts the store, because what looks like a torn write may be damage to a synced and
  * acknowledged one. With assume_no_rollback, a torn write after a machine crash is accepted,
  * because it is normal then. */
-void trust_log_was_cut(struct replica *replica)
+void trust_revoke_after_log_cut(struct replica *replica)
 {
     assert(!replica->votes.repair);
     if (replica->trust.distrust != DISTRUST_NONE || replica->env->config.trust_store)

@@ -30,7 +30,8 @@ struct trust {
     uint64_t first_sequence; /* records below it are from before this run */
 };
 
-void trust_log_was_cut(struct replica *replica); /* call it if the log ends in a torn write */
+/* Call this if the log ends in a torn write. */
+void trust_revoke_after_log_cut(struct replica *replica);
 void trust_greeted(struct replica *replica, const struct message *hello);
 /* How many partitions do not vote on registers yet, and why. */
 unsigned trust_waiting(const struct replica *replica, enum distrust *ret_why);

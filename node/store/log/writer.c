@@ -454,8 +454,8 @@ uint64_t store_writer_number(const struct store_writer *writer, uint64_t segment
     return write ? write->number : 0;
 }
 
-bool store_writer_has_copy(const struct store_writer *writer, uint64_t segment, uint64_t offset,
-                           uint64_t sequence)
+bool store_writer_is_compaction_copy(const struct store_writer *writer, uint64_t segment,
+                                     uint64_t offset, uint64_t sequence)
 {
     return sequence < find_write(writer, segment, offset)->first_sequence;
 }

@@ -112,8 +112,8 @@ struct bytes store_writer_find(const struct store_writer *writer, uint64_t segme
 uint64_t store_writer_number(const struct store_writer *writer, uint64_t segment, uint64_t offset);
 /* Returns whether the unsynced record at this place, which has this sequence number, is a copy that
  * compaction made of a synced one. */
-bool store_writer_has_copy(const struct store_writer *writer, uint64_t segment, uint64_t offset,
-                           uint64_t sequence);
+bool store_writer_is_compaction_copy(const struct store_writer *writer, uint64_t segment,
+                                     uint64_t offset, uint64_t sequence);
 
 /* Returns how many bytes of writes are held in memory because they are not synced yet. */
 uint64_t store_writer_unsynced(const struct store_writer *writer);

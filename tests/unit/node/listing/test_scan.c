@@ -553,7 +553,7 @@ static void test_only_an_index_that_was_in_use_makes_a_node_behind(void **state)
     assert_null(node_lacks(f->rig.machines[0].node));
     sorted_adopt(replica_of(f, 0), bytes_of("\0\0\0\0\0\0\0\0\1b", 10), true);
     assert_non_null(strstr(node_lacks(f->rig.machines[0].node), "sorted indexes"));
-    repair_status_demand_all(background, false);
+    repair_start_on_all_members(background, false);
     node_rig_run(&f->rig, 3000);
     assert_int_equal(repair_status_of_loop(background).of[REPORT_UNCOMPARED], 1);
     f->rig.machines[0].reads_stall = false;
