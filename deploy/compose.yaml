@@ -14,7 +14,7 @@ x-node: &node   # What all nodes share: the image, the cluster key, the common s
   extends: {file: compose/node.yaml, service: node}
   depends_on: &setup {shoal-setup: {condition: service_completed_successfully}}
 
-# The folder with your shoald.conf. If you name none, the volume `key` only fills its place.
+# The folder with your shoald.conf. Compose needs a source here, so `key` is a placeholder if you name none.
 x-settings: &settings ${SHOAL_SETTINGS_DIR:-key}:/settings:ro
 
 services:
@@ -86,9 +86,10 @@ services:
     ports: ["127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_6:-7406}:7406"]
     volumes: ["data6:/var/lib/shoal", *settings]
 
-  # To add a node, start this spare one: docker compose up -d node7. It takes over its share of the data.
-  # For one more, copy it, write node8, data8, SHOAL_PORT_8 and 7408, and add data8 to `volumes` below.
-  # While such a node is a member, keep COMPOSE_PROFILES=grow in .env, so that `up` and `stop` include it.
+  # To grow a running cluster, put COMPOSE_PROFILES=grow into .env, so that `up` and `stop` include this
+  # spare node. Then run `docker compose up -d node7`, and it takes over its share of the data.
+  # For an eighth node, copy this one. Replace every node7, data7, SHOAL_PORT_7 and 7407, choose zone b,
+  # and add data8 to `volumes` below. Before you delete a node, run `shoal remove node7 --wait`.
   node7:
     <<: *node
     profiles: [grow]
@@ -115,7 +116,7 @@ services:
     extends: {file: compose/tool.yaml, service: cluster}
     depends_on: {shoal-ready: {condition: service_completed_successfully}}
 
-  # A service with `profiles` starts only when you name it, as in: docker compose up -d gateway
+  # A service with `profiles` starts only if you enable that profile, or name it: docker compose up -d gateway
   # These are HTTP and Redis access, backups, an example application, and a second region.
   gateway: {profiles: [gateway], extends: {file: compose/gateway.yaml, service: gateway}, depends_on: *setup}
   backup: {profiles: [backup], extends: {file: compose/backup.yaml, service: backup}}
