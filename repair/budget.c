@@ -3,11 +3,12 @@
 
 enum {
     SMOOTHING_MS = 100,
-    LOADED = 1000,       /* operations per second from which a loop is loaded */
-    IDLE_MS = 1000,      /* a loop is idle after this long without requests */
-    SHARE_STEP = 100,    /* by which the share may grow in one tick */
-    SLOW_DISK_SHARE = 5, /* so little that any disk keeps up */
-    TIMER_US = 1000,     /* waking up this much too late forfeits no budget */
+    LOADED = 1000,    /* operations per second from which a loop is loaded */
+    IDLE_MS = 1000,   /* a loop is idle after this long without requests */
+    SHARE_STEP = 100, /* by which the share may grow in one tick */
+    /* Background work's share while the disk is slow. Any disk keeps up with so little. */
+    SLOW_DISK_SHARE = 5,
+    TIMER_US = 1000, /* waking up this much too late forfeits no budget */
     IDLE_BYTES = 1 << 20,
     LIMITED_PORTIONS = 20, /* portions per second under a rate limit */
     COPIES_MIN = 4,        /* a tick that copied fewer batches does not count as copying */

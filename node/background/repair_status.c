@@ -240,7 +240,7 @@ static uint64_t last_demand_ms(const struct background *background)
     return last_ms;
 }
 
-static void demand_here(struct background *background, bool gives_up)
+static void note_repair_command(struct background *background, bool gives_up)
 {
     background->reporting.demanded_ms =
         MAX(background->env->now_ms, last_demand_ms(background) + 1);
@@ -250,7 +250,7 @@ static void demand_here(struct background *background, bool gives_up)
 
 void repair_status_demand_here(struct background *background)
 {
-    demand_here(background, false);
+    note_repair_command(background, false);
 }
 
 static void follow_giving_up(struct background *background)
@@ -349,7 +349,7 @@ bool repair_status_of_node(const struct background *background, struct repair_re
 void repair_start_on_all_members(struct background *background, bool gives_up)
 {
     assert(background->cluster->layout);
-    demand_here(background, gives_up);
+    note_repair_command(background, gives_up);
     for (unsigned i = 0; i < background->cluster->layout->member_count; i++) {
         background->partners[i].demand.stage = REPORT_WANTED;
         /* A member that is away must not give up the keys that are damaged when it returns. */
@@ -505,7 +505,7 @@ struct bytes repair_status_answer(struct background *background, const struct me
 
     assert(ping->kind == MESSAGE_PING);
     if (ping->flags & MESSAGE_REPAIR)
-        demand_here(background, ping->flags & MESSAGE_GIVE_UP);
+        note_repair_command(background, ping->flags & MESSAGE_GIVE_UP);
     if (ping->flags & MESSAGE_RESUME)
         background_end_pauses(background);
     buffer_clear(&background->env->scratch);

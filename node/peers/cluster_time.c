@@ -106,7 +106,7 @@ static int64_t early_median_us(const struct clocks *clocks)
     return clocks->least_us[(clocks->count - 1) / 2];
 }
 
-static int64_t told_offset_us(const struct clocks *clocks, int64_t offset_us)
+static int64_t fit_offset_to_peer_time(const struct clocks *clocks, int64_t offset_us)
 {
     const struct peer *teller = clocks->teller;
     const int64_t least = least_us(teller) + (teller->wall.time_ahead_ms - 1) * 1000,
@@ -144,7 +144,7 @@ static int64_t agree(struct peers *peers, const struct clocks *clocks, unsigned 
     peers->env->wall_uncertainty_ms = 0;
     peers->env->facts_changed = true;
     if (clocks->teller)
-        return told_offset_us(clocks, offset_us);
+        return fit_offset_to_peer_time(clocks, offset_us);
     return offset_us > clocks->most_us[majority - 1] ? early_median_us(clocks) : offset_us;
 }
 

@@ -117,7 +117,7 @@ void client_tls_decrypt(struct client_tls *tls, struct tls_client *client, struc
         connection_receive(connection, buffer_bytes(&tls->content));
 }
 
-/* A stream that fails is being closed, so the content is dropped. */
+/* Encrypts `content` into `wire`. If that fails, it closes the connection. */
 void client_tls_seal(struct connection *connection, struct bytes content, struct buffer *wire)
 {
     struct tls_client *client = CONTAINER_OF(connection, struct tls_client, connection);

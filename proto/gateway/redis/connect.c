@@ -220,7 +220,7 @@ void redis_greet(struct redis_command *command)
                      "the gateway has too many tokens in use");
         return;
     }
-    redis_wait(command);
+    redis_defer_answer(command);
     session->call.done = token_tested;
     GATEWAY_SUBMIT(&session->call, shoal_submit, &ping);
 }

@@ -138,7 +138,7 @@ void redis_keys_queue(struct redis_command *root, struct redis_step *step)
     root->session->load++;
     redis_keys_requeue(step);
     redis_hold_bytes(root, sizeof(struct redis_key) + step->key.size);
-    redis_wait(root);
+    redis_defer_answer(root);
 }
 
 void redis_keys_drop(struct redis_step *step)

@@ -286,7 +286,7 @@ static void begin(struct redis_command *command, struct redis_listing listing)
     session->listing = mem_copy(&listing, sizeof(listing));
     renew_deadline(session);
     session->call.done = call_done;
-    redis_wait(command);
+    redis_defer_answer(command);
     ask(session);
 }
 

@@ -109,7 +109,7 @@ void redis_commands_free(struct redis_commands *commands)
     TAILQ_INIT(commands);
 }
 
-void redis_wait(struct redis_command *command)
+void redis_defer_answer(struct redis_command *command)
 {
     if (command->waiting++ == 0)
         gateway_hold(command->session->connection);

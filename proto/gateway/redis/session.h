@@ -48,7 +48,7 @@ struct redis_spec {
     const char *name;
     int arity; /* the number of arguments, including the name; -N means at least N */
     unsigned traits;
-    /* Begins the command. It writes the answer, adds steps, or calls redis_wait. */
+    /* Begins the command. It writes the answer, adds steps, or calls redis_defer_answer. */
     void (*begin)(struct redis_command *command);
     struct redis_action action; /* a template, which `begin` completes from the arguments */
     enum redis_shape shape;
@@ -164,9 +164,9 @@ bool redis_is_refusal(struct bytes answer);
 void redis_command_free(struct redis_command *command);
 void redis_commands_free(struct redis_commands *commands);
 void redis_hold_bytes(struct redis_command *command, size_t size);
-/* redis_wait delays the command's answer until a matching call of redis_continue. The calls may be
- * nested. */
-void redis_wait(struct redis_command *command);
+/* redis_defer_answer delays the command's answer until a matching call of redis_continue. The calls
+ * may be nested. */
+void redis_defer_answer(struct redis_command *command);
 void redis_continue(struct redis_command *command);
 /* redis_error_code translates an error code of libshoal into the first word of a Redis error.
  * redis_fail makes such an error the command's answer, unless the command has an answer already. */
