@@ -38,16 +38,14 @@ def misses(row: Row) -> bool:
 
 def table(rows: list[Row]) -> str:
     lines = [['Limit', 'Way', 'Keys', 'Clients', 'Capacity', *(f'{load:g}×' for load in LOADS),
-              'Highest load', 'Failed at 0.5×', 'Failed afterwards', 'False alarms', 'Modest client loses',
-              'Goals']]
+              'Highest load', 'Failed at 0.5×', 'Failed afterwards', 'False alarms', 'Modest client loses']]
     lines.append(['---'] * len(lines[0]))
     for row in rows:
         lines.append([*map(str, row.case), f'{row.capacity:,.0f}',
                       *(f'{100 * each:.0f}' for each in row.goodput),
                       f'{row.highest_load:.1f}×', str(row.failed_at_half), str(row.failed_afterwards),
                       str(row.false_alarms),
-                      '' if row.modest_loss is None else f'{100 * row.modest_loss:.1f} %',
-                      'missed' if misses(row) else 'met'])
+                      '' if row.modest_loss is None else f'{100 * row.modest_loss:.1f} %'])
     return '\n'.join(f'| {" | ".join(line)} |' for line in lines)
 
 
@@ -58,7 +56,7 @@ def summary(rows: list[Row]) -> str:
     shown = [row for row in rows if row.case.way in PEERS or misses(row)]
     return (f'Of {len(ours)} cases, {sum(not misses(row) for row in ours)} meet all goals. The median '
             f'goodput at 2, 5 and 10 times is\n{medians[-3]}, {medians[-2]} and {medians[-1]}. '
-            f'These fall short:\n\n{table(shown)}')
+            f'These fall short, beside the other stores:\n\n{table(shown)}')
 
 
 def chart(rows: list[Row]) -> str:

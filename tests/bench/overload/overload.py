@@ -231,6 +231,8 @@ def main() -> int:
     with ProcessPoolExecutor(given.jobs, max_tasks_per_child=1) as pool:
         rows = list(pool.map(functools.partial(measure, percent=given.percent, step_s=given.seconds), cases))
     print(table(rows))
+    if any(row.case.way not in PEERS for row in rows):
+        print('\n' + summary(rows))
     (PAGE.parent if given.publish else ROOT / 'build').joinpath('overload.svg').write_text(chart(rows))
     if given.publish:
         publish('overload', summary(rows) + '\n')
