@@ -212,7 +212,9 @@ __attribute__((noreturn)) static void be_guard(int fd, char *const *program,
         watch.command = 0;
         watch.report.code = CODE_ERROR;
     }
-    (void)setpgid(0, 0); /* signals to the whole job must not stop or kill the guard */
+    /* Signals to the whole job must not stop or kill the guard. A new process group would not do:
+     * at the command's end, the kernel could take the job for newly orphaned, and send SIGHUP. */
+    (void)setsid();
     (void)dup2(fd, STDIN_FILENO);
     closefrom(STDOUT_FILENO);
     (void)sigemptyset(&set);

@@ -143,10 +143,19 @@ def check_a_terminal(tool):
     tool.register('get', 'jobs', 'tty', code=1)
 
 
+def check_a_stopped_neighbour(tool):
+    """As under cron, the script leads its session. The end of the command must not signal its other jobs."""
+    script = """sleep 60 >/dev/null & kill -STOP $!; until grep -q '^State:.T' /proc/$!/status; do :; done
+                "$@" lock jobs cron -- sleep 0.1; grep '^State' /proc/$!/status; kill -KILL $!"""
+    said = subprocess.run(['sh', '-c', script, 'sh', *TOOL], env={**environment(), **tool.variables},
+                          stdout=subprocess.PIPE, text=True, timeout=SLOW_S, start_new_session=True)
+    assert 'stopped' in said.stdout, said
+
+
 def test_the_commands_can_be_scripted(cluster):
     tool = Tool(cluster, 'a')
     for check in (check_conditions, check_sums, check_mistakes, check_the_command, check_signals,
-                  check_a_terminal):
+                  check_a_terminal, check_a_stopped_neighbour):
         check(tool)
 
 
