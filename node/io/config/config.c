@@ -338,12 +338,13 @@ static void check_tls(struct config *config, char *ret_error)
     }
     if (node->tls == TLS_OFF || *node->tls_certificate_file)
         return;
-    if (node->tls != TLS_AUTO)
+    if (node->tls != TLS_AUTO) {
         config_add_error(ret_error, "tls = %s needs tls_certificate_file",
                          tls_mode_name(node->tls));
-    else if (*node->tls_key_file || *node->tls_client_ca_file)
+    } else if (*node->tls_key_file || *node->tls_client_ca_file) {
         config_add_error(ret_error, "%s needs tls_certificate_file",
                          *node->tls_key_file ? "tls_key_file" : "tls_client_ca_file");
+    }
 }
 
 bool config_is_default(const struct config *config, const char *key)

@@ -142,15 +142,16 @@ static int on_pair(void *user, const char *section, const char *key, const char 
     if (*written == '"' || *written == '\'') /* libinih would cut a quoted value at a `;` */
         value = written;
     (void)snprintf(origin, sizeof(origin), "%s:%u", reader->path, reader->line);
-    if (*section)
+    if (*section) {
         config_set_bucket(reader->config, section, key, value, &source, errors);
-    else if (!setting && config_is_bucket_key(key))
+    } else if (!setting && config_is_bucket_key(key)) {
         config_add_error(errors, "%s: '%s' belongs below a line such as [bucket NAME]", origin,
                          key);
-    else if (!setting)
+    } else if (!setting) {
         unknown_key(errors, origin, "key", key, setting_suggest(key));
-    else
+    } else {
         config_set(reader->config, setting, value, &source, errors);
+    }
     return 1;
 }
 
