@@ -190,10 +190,11 @@ static void fill_values(struct shoal_reply *reply, struct bytes result, const st
     struct bytes value;
 
     for (unsigned i = 0; i < parts->value_count; i++) {
-        if (read_value(&parts->values->via.array.ptr[i], parts->head, &value))
+        if (read_value(&parts->values->via.array.ptr[i], parts->head, &value)) {
             reply->values[reply->value_count++] = parts->head
                                                       ? (struct shoal_bytes){NULL, value.size}
                                                       : view_in_copy(reply, result, value);
+        }
     }
 }
 
