@@ -566,7 +566,8 @@ export class Request {
     if (this.#wait) {
       this.#addWait(sent, connection, this.#wait);
     } else if (!writes && TIMED_READS.includes(method)) {
-      delete sent.deadline_ms; // a first attempt may have left that of another node's clock
+      // A first attempt may have left a deadline on another node's clock. A needless delete is slow.
+      if (sent.deadline_ms !== undefined) delete sent.deadline_ms;
       connection.addReadDeadline(sent, this.deadline, time);
     }
     this.#registerWrite?.identify(sent, this.#mayApply, this.#cluster.time.unixMs());
