@@ -236,8 +236,9 @@ def test_a_full_disk_takes_deletes_and_space_returns(cluster):
         assert len(taken) > 50, len(taken)
         assert node.call('get', BUCKET, taken[0])['values'], 'reads go on'
         refused('disk_full', '', node.call, 'put', BUCKET, 'more', b'v' * 200000)
-        assert node.status()['disk_full'] and 'make room' in shoal(
-            'status', '--node', node.address).stdout.lower()
+        assert node.status()['disk_full']
+        wait_until('the status gives the cure',  # a node judges its fitness at its next tick
+                   lambda: 'Make room' in shoal('status', '--node', node.address).stdout)
         wait_until('it logs the lack of space', lambda: 'disk-space-low' in node.log())
         node.kill()  # nor does a full disk keep it from starting and reading
         node.start()
