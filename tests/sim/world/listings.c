@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/world/workload.h"
 
+enum { SMALL_PAGES_MAX = 40, FULL_PAGE_KEYS = 1000 };
+
 void listings_draw(struct prng *prng, struct workload_order *order)
 {
     static const int32_t quorums[] = {RPC_QUORUM_MAJORITY, RPC_QUORUM_MAJORITY, RPC_QUORUM_MAJORITY,
                                       RPC_QUORUM_ALL, RPC_QUORUM_ONE};
-    static const uint32_t limits[] = {1, 2, 3, 1000, 1000, 1000};
+    static const uint32_t limits[] = {1, 2, 3, FULL_PAGE_KEYS, FULL_PAGE_KEYS, FULL_PAGE_KEYS};
     /* Only loose keys may be deleted by a client that has not read them. */
     const bool drops = ledger_class(order->key) == KEY_LOOSE && prng_chance(prng, 500000);
     struct rpc_options *options = &order->request.options;
@@ -70,6 +72,10 @@ bool listings_take_page(struct workload *workload, struct workload_client *clien
                        client->index);
         return true;
     }
+    /* A listing of all buckets also meets the thousands of keys that regions/overload.c writes. In
+     * pages of one key, each from a far region, it would go on for many minutes. */
+    if (++listing->pages == SMALL_PAGES_MAX)
+        request->options.limit = FULL_PAGE_KEYS;
     request->options.cursor = bytes_of(listing->page.cursor, listing->page.cursor_size);
     return listing->page.cursor_size == 0;
 }

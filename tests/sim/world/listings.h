@@ -23,7 +23,7 @@ struct workload_order;
 /* The listing or drop that a client has under way. */
 struct sim_listing {
     bool open;
-    unsigned failures;
+    unsigned pages, failures;
     unsigned sites;         /* that have answered its pages, by bit */
     struct shoal_page page; /* the last one, for its cursor */
     struct seen_key seen[LEDGER_KEYS];
