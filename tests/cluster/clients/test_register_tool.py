@@ -146,8 +146,11 @@ def check_a_terminal(tool):
 def check_a_stopped_neighbour(tool):
     """As under cron, the script leads its session. The end of the command must not signal its other jobs."""
     script = """sleep 60 >/dev/null & kill -STOP $!; until grep -q '^State:.T' /proc/$!/status; do :; done
-                "$@" lock jobs cron -- sleep 0.1; grep '^State' /proc/$!/status; kill -KILL $!"""
-    said = subprocess.run(['sh', '-c', script, 'sh', *TOOL], env={**environment(), **tool.variables},
+                "$@"; grep '^State' /proc/$!/status; kill -KILL $!"""
+    # The command ends once its parent, the guard, has left the script's process group.
+    command = 'until grep -q "^NSpgid:.$PPID\\b" /proc/$PPID/status; do :; done'
+    locked = [*TOOL, 'lock', 'jobs', 'cron', '--', 'sh', '-c', command]
+    said = subprocess.run(['sh', '-c', script, 'sh', *locked], env={**environment(), **tool.variables},
                           stdout=subprocess.PIPE, text=True, timeout=SLOW_S, start_new_session=True)
     assert 'stopped' in said.stdout, said
 
