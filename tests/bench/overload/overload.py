@@ -4,7 +4,7 @@
 
 Each row starts three servers, and limits their processor time or the links between them. It measures
 their capacity with callers that wait for each answer. Then it begins writes at 0.5, 1, 2, 5 and 10 times
-that rate, whatever has become of earlier ones. Goodput is the rate of the writes that succeed within a
+that rate, without waiting for earlier answers. Goodput is the rate of the writes that succeed within a
 second, as a percentage of the capacity. Exits with 1 if a row of Shoal misses a goal.
 
 The rows are all combinations of the flags' values. With --publish, the chart and the rows that miss a
@@ -30,7 +30,7 @@ from compare import PAGE, ROOT, publish, servers_of_its_own  # noqa: E402
 from curves import LOADS, PEERS, Case, Row, chart, misses, summary, table  # noqa: E402
 from etcd_peer import start_etcd  # noqa: E402
 from harness import go_client  # noqa: E402
-from harness.admin import ask, start_with_admin  # noqa: E402
+from harness.admin import ask, give_admin_port, start_with_admin  # noqa: E402
 from harness.certificates import Authority  # noqa: E402
 from harness.cluster import Cluster, Node, environment, free_port  # noqa: E402
 from harness.control_groups import processor_group  # noqa: E402
@@ -103,10 +103,7 @@ def start_shoal(case: Case, cluster: Cluster,
     """Returns the nodes, and the variables that a client needs."""
     if case.limit == 'links':
         wan = stack.enter_context(delaying(cluster, 0))
-        nodes = [wan.add('default', name, site=name, loops=1) for name in 'abc']
-        for node in nodes:
-            node.admin_port = free_port()
-            node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
+        nodes = [give_admin_port(wan.add('default', name, site=name, loops=1)) for name in 'abc']
         found([nodes])
         wan.limit(LINK_BYTES_PER_S[case.kind], LINK_QUEUE_MS)
         return nodes, {}

@@ -14,8 +14,8 @@ from collections.abc import Callable
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'compare'))
 from compare import servers_of_its_own  # noqa: E402
-from harness.admin import metrics  # noqa: E402
-from harness.cluster import SHOAL, Node, free_port  # noqa: E402
+from harness.admin import give_admin_port, metrics  # noqa: E402
+from harness.cluster import SHOAL, Node  # noqa: E402
 from harness.redis_port import add_gateway  # noqa: E402
 from harness.regions import delaying, found  # noqa: E402
 
@@ -47,10 +47,7 @@ def main() -> int:
 
     values = [os.urandom(VALUE_SIZE // 2).hex() for _ in range(KEYS)]
     with servers_of_its_own() as cluster, delaying(cluster, LINK_DELAY_MS) as wan:
-        nodes = [wan.add('default', name, site=name, loops=1) for name in 'abc']
-        for node in nodes:
-            node.admin_port = free_port()
-            node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
+        nodes = [give_admin_port(wan.add('default', name, site=name, loops=1)) for name in 'abc']
         found([nodes])
         gateway = add_gateway(cluster, nodes).start()
         rows, export, backups = (cluster.directory / name for name in ('rows.csv', 'export', 'backups'))

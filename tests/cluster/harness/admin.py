@@ -36,12 +36,15 @@ def metrics(node):
     return found
 
 
+def give_admin_port(node):
+    """Call it before the node starts. Returns the node."""
+    node.admin_port = free_port()
+    node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
+    return node
+
+
 def with_admin(cluster, names, **settings):
-    nodes = cluster.add_group(names, **settings)
-    for node in nodes:
-        node.admin_port = free_port()
-        node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
-    return nodes
+    return [give_admin_port(node) for node in cluster.add_group(names, **settings)]
 
 
 def start_with_admin(cluster, names='abc', **settings):

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from harness import last_release, mixed_load
-from harness.admin import metrics
+from harness.admin import give_admin_port, metrics
 from harness.cluster import (Cluster, Node, Skipped, free_port, shoald, temporary_cluster, wait_until,
                              wait_voting, wait_whole)
 from harness.control_groups import processor_group
@@ -57,9 +57,7 @@ class Ward:
         node = self.cluster.add(name, listen_node=address, advertise_node=address, **SETTINGS,
                                 listen_client=f'0.0.0.0:{port}',
                                 advertise_client=f'{self.wan.host_for("clients", name)}:{port}')
-        node.admin_port = free_port()
-        node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
-        return node
+        return give_admin_port(node)
 
     def kill(self) -> None:
         for node in self.victims:
