@@ -135,7 +135,7 @@ def test_writes_go_to_the_best_owner_at_its_current_address(cluster, connect):
         wait_until('the new address is used', lambda: reaches(moved, b'k'))
 
 
-def test_a_late_attempt_removes_nothing_newer(cluster, connect):
+def test_a_late_attempt_removes_nothing_newer(cluster, connect, patient_clients):
     proxies = behind_proxies(cluster)
     best = proxies[0]
     for method, value, options in ('delete', [], {}), ('put', ['second'], {'overwrite': True}):
@@ -177,7 +177,7 @@ def test_silent_addresses_do_not_hide_a_node_that_answers(cluster, connect):
             assert db.put('b', 'k', 'v').siblings == 1
 
 
-def test_troubled_nodes_are_avoided_and_errors_are_honest(cluster, connect):
+def test_troubled_nodes_are_avoided_and_errors_are_honest(cluster, connect, patient_clients):
     proxies = behind_proxies(cluster)
     best = proxies[0]
     full = ['disk_full', 'no room', {'may_apply': False}]

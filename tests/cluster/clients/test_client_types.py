@@ -109,7 +109,7 @@ def test_calls_give_native_values_and_name_mistakes(cluster, patient_clients):
     play(cluster, 'calls', [node.address])
 
 
-def test_changes_go_to_the_first_owner_and_an_old_node_has_applied_none(cluster):
+def test_changes_go_to_the_first_owner_and_an_old_node_has_applied_none(cluster, patient_clients):
     first, *others = proxies = behind_proxies(cluster)
     addresses = [proxy.address for proxy in proxies]
     with shoal.Client(addresses) as db:
