@@ -136,10 +136,15 @@ def test_help_and_version_have_their_usual_spellings():
 
 
 def test_advice_is_wrapped_on_a_terminal_and_its_command_is_not(cluster):
+    def advice_and_screen():
+        """The advice can change between two requests, while gossip about the other member arrives."""
+        for advice in first.status()['advice']:
+            if advice['command'].startswith('replace'):
+                shown = on_terminal('status', '--node', first.address)
+                return advice['text'] in ' '.join(shown.split()) and (advice, shown)
+
     first, _, last = cluster.start('abc', give_up_after='never')
     last.stop()
-    advice, = wait_until('there is advice', lambda: [
-        each for each in first.status()['advice'] if each['command'].startswith('replace')])
-    shown = on_terminal('status', '--node', first.address)
-    assert advice['text'] not in shown and advice['text'] in ' '.join(shown.split())
+    advice, shown = wait_until("the tool shows the node's advice", advice_and_screen)
+    assert advice['text'] not in shown
     assert f'shoal {advice["command"]} --node {first.address}' in map(str.strip, shown.splitlines())
