@@ -43,7 +43,9 @@ def test_it_refuses_what_has_waited_for_its_timeout_but_renews_locks(cluster):
     blocked = Blocked(cluster, 1500)
     redis = Connection(blocked.redis_port)
     redis.send(['set', 'k', 'v'])
-    answer = blocked.gateway.exchange(PUT)
+    with blocked.gateway.dial() as http:  # It does not half-close, because a late close counts as giving up.
+        http.sendall(PUT.replace(b'\r\n\r\n', b'\r\nConnection: close\r\n\r\n'))
+        answer = http.makefile('rb').read()
     assert answer.startswith(b'HTTP/1.1 503') and b'Retry-After: 1' in answer, answer
     assert b'"overloaded"' in answer and b'"may_apply":false' in answer and b' 1500 ms' in answer, answer
     assert redis.receive().code == 'UNAVAILABLE'
