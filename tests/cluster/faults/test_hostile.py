@@ -12,7 +12,7 @@ import msgpack
 import pytest
 
 from harness import node_port
-from harness.cluster import QUICK, SLOW_S, Refused, located, refused, wait_until
+from harness.cluster import QUICK, SLOW_S, Refused, located, refused, wait_until, with_timeout
 from harness.crowds import BUCKET, MIB, Watch, dialled, hello_of
 
 CONNECTIONS = 500 if QUICK else 2000
@@ -259,7 +259,9 @@ def test_ten_thousand_pipelined_requests_are_each_answered_once(cluster):
     kinds = [lambda i: ('put', [BUCKET, f'p{i % 500}', b'%d' % i, {'overwrite': True, 'w': 1}]),
              lambda i: ('get', [BUCKET, f'p{i % 500}']), lambda i: ('ping', []),
              lambda i: ('get', [BUCKET, f'p{i}', {'r': 1, 'head': True}])]
-    data = b''.join(msgpack.packb([0, i, *kinds[i % 4](i)]) for i in range(count))
+    requests = [kinds[i % 4](i) for i in range(count)]
+    data = b''.join(msgpack.packb([0, i, method, with_timeout(method, params)])
+                    for i, (method, params) in enumerate(requests))
     with Watch(nodes), nodes[1].connect() as client:
         sender = threading.Thread(target=client.socket.sendall, args=(data,))
         sender.start()
