@@ -88,7 +88,8 @@ def test_a_rolling_restart_can_cure_nodes_that_are_all_full(cluster):
     overfill(nodes[0])
     for node in nodes:
         set_memory(node, LEAST_MEMORY)
-    wait_until('all are full', lambda: all(reasons(one, other) for one in nodes for other in nodes))
+    wait_until('all are full', lambda: all(
+        'memory_full' in reasons(one, other) for one in nodes for other in nodes))
     assert [ask(node, '/warmed-up')[0] for node in nodes] == [200] * 3
     for node in nodes:
         assert ask(node, '/caught-up')[0] == 503
