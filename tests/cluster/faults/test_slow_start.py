@@ -26,11 +26,13 @@ def start_filled(cluster):
 
 
 def wait_advancing(observer, verb):
-    """Waits until the status has shown three percentages, and returns its last advice."""
+    """Waits until the status has shown three percentages, and returns its last advice. That on registers
+    is left out: while a second member is silent, it may name d as the owner that does not answer."""
     percents, texts = set(), []
 
     def has_advanced():
-        texts[:] = [advice['text'] for advice in observer.status()['advice']]
+        texts[:] = [advice['text'] for advice in observer.status()['advice']
+                    if advice['about'] != 'registers']
         percents.update(re.findall(rf'd is starting, and has {verb} (\d+) %', ' '.join(texts)))
         return len(percents) >= 3
     wait_until(f'd has {verb} more of its store', has_advanced)
