@@ -41,11 +41,12 @@ def test_status_begins_with_the_verdict(cluster):
 
     def shown():
         return shoal('status', '--node', a.address).stdout
-    wait_until('all is well', lambda: shown().startswith('Healthy. '))
-    assert max(map(len, shown().splitlines())) <= 100
+    healthy = wait_until('all is well', lambda: (text := shown()).startswith('Healthy. ') and text)
+    assert max(map(len, healthy.splitlines())) <= 100
     c.kill()
-    wait_until('one is away', lambda: shown().startswith('Degraded. '))
-    assert shown().count('\n  advice ') == 1
+    # A busy machine can make a or b slow for a while, which adds a piece of advice.
+    wait_until('one is away, and there is one piece of advice',
+               lambda: (text := shown()).startswith('Degraded. ') and text.count('\n  advice ') == 1)
     b.kill()
     wait_until('two are away', lambda: shown().startswith('Alarm. Some keys have no quorum'))
     assert max(map(len, shown().split('answers in')[1].splitlines())) <= 100
