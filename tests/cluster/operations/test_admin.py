@@ -96,9 +96,14 @@ def test_what_is_kept_for_a_dead_node_is_counted(cluster):
         'shoal_peer_routed_around{peer="d"}'] == 1)
     for number in range(50):
         nodes[0].call('put', BUCKET, f'k{number}', b'v')
-    alive = [metrics(node) for node in nodes[:3]]
+
+    def counted():
+        """A put is answered after two copies, so the last hints may still be on their way."""
+        shown = [metrics(node) for node in nodes[:3]]
+        pending = sum(node.status()['hints_pending'] for node in nodes[:3])
+        return 0 < pending == sum(each['shoal_hints_pending'] for each in shown) and shown
+    alive = wait_until('the metrics and the status count the same hints', counted)
     kept = sum(each['shoal_hints_pending'] for each in alive)
-    assert 0 < kept == sum(node.status()['hints_pending'] for node in nodes[:3]), kept
     assert sum(each['shoal_hints_pending_bytes'] for each in alive) > kept
     assert sum(each['shoal_fallback_writes_total'] for each in alive) >= kept
     nodes[3].start()
