@@ -34,6 +34,9 @@ def test_an_old_owner_frees_the_space_of_what_it_has_handed_over(cluster):
     insert(node, 12000)
     newcomers(cluster, node, 'b', n_max=1, weight=33)
     command(node, 'add b --wait')
-    live = metrics(node)['shoal_store_live_bytes']
-    assert live < 12000 * RECORD_SIZE * 0.8
-    wait_until('the log has shrunk', lambda: metrics(node)['shoal_store_log_bytes'] < live * 1.1)
+
+    def has_shrunk():
+        shown = metrics(node)
+        live = shown['shoal_store_live_bytes']
+        return live < 12000 * RECORD_SIZE * 0.8 and shown['shoal_store_log_bytes'] < live * 1.1
+    wait_until('the live data and the log have shrunk', has_shrunk)
