@@ -131,6 +131,7 @@ def check_repeats(nodes):
         assert add(node.call, 'owned', 1)['acks']['owners'] == 3  # another node has forwarded it
     owner = nodes[0].call('locate', 'b', 'hot')['owners'][0]['name']
     with next(node for node in nodes if node.name == owner).connect() as client:
+        client.shows_slowness = True
         # With a slow disk, it would pass the changes to several owners, whose sums can be equal.
         wait_until('it coordinates its writes', lambda: client.call('ping').get('unfit') != 'disk_slow')
         answers = client.pipeline([('change', 'b', 'hot', 'counter', {'add': 1})] * 1000)

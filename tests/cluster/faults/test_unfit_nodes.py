@@ -75,11 +75,13 @@ def test_a_node_that_keeps_pausing_is_slow_in_the_log_and_the_metrics(cluster):
 
     def is_only_slow():
         """A busy machine can add other reasons for a while, and the slowness ends soon after the pauses."""
-        return (reasons(a, c) == ['slow'] and c.call('ping').get('unfit') == 'slow'
+        return (reasons(a, c) == ['slow'] and client.call('ping').get('unfit') == 'slow'
                 and ask(c, '/readyz')[0] == 200
                 and [metrics(node)['shoal_node_unfit{reason="slow"}'] for node in nodes] == [0, 0, 1])
 
-    wait_until('only c is slow, and its clients are told', pause_until_slow, steady=True)
+    with c.connect() as client:
+        client.shows_slowness = True
+        wait_until('only c is slow, and its clients are told', pause_until_slow, steady=True)
 
 
 @pytest.mark.slow

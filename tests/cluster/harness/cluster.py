@@ -150,8 +150,18 @@ def wait_until(what, condition, seconds=SLOW_S, steady=False):
         time.sleep(0.02 if steady else min(max(waited / 20, 0.02), 0.2))
 
 
+def hide_slowness(error, result):
+    """A busy machine can make any node or its disk slow for some seconds, and all answers of the node say so
+    in the key `unfit`. This removes the key for these two reasons, so that a test can compare whole
+    answers, and a library behind a proxy keeps choosing the same node."""
+    told = error[2] if isinstance(error, list) else result
+    if isinstance(told, dict) and told.get('unfit') in ('slow', 'disk_slow'):
+        del told['unfit']
+
+
 class Client:
     """One connection that speaks MessagePack-RPC: send, then receive, or both as call."""
+    shows_slowness = False
 
     def __init__(self, port, timeout=ANSWER_S, host='127.0.0.1'):
         self.socket = socket.create_connection((host, port), timeout)
@@ -170,6 +180,8 @@ class Client:
             for message in self.unpacker:
                 kind, msgid, error, result = message
                 assert kind == 1, message
+                if not self.shows_slowness:
+                    hide_slowness(error, result)
                 return msgid, Refused(error) if error is not None else result
             data = self.socket.recv(1 << 20)
             if not data:

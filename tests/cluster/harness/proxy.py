@@ -7,6 +7,8 @@ import threading
 
 import msgpack
 
+from harness.cluster import hide_slowness
+
 WITHHOLD = object()  # the node does not get the request, and the connection breaks
 
 
@@ -113,6 +115,7 @@ class Proxy:
     def _answers(self, server, client, batches):
         with contextlib.suppress(OSError):
             for answer in messages(server):
+                hide_slowness(*answer[2:])
                 for key in self.hidden if answer[3] else ():
                     answer[3].pop(key, None)
                 if self.edit and answer[3]:
