@@ -3,11 +3,13 @@
 import http.client
 import pathlib
 import re
+import time
 
 from harness.cluster import SLOW_S, free_port, wait_until, wait_voting
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 SERIES = re.compile(r'^([a-z0-9_]+)(\{.*\})? ([0-9.]+)$')
+SNAPSHOT_WAIT_S = 0.1  # ADMIN_WAIT_MS of node/io/admin/admin.h
 
 
 def ask(node, path, method='GET'):
@@ -21,8 +23,13 @@ def ask(node, path, method='GET'):
 
 
 def metrics(node):
-    """Each series, as it is spelled, with its value."""
-    status, text = ask(node, '/metrics')
+    """Each series, as it is spelled, with its value. A node whose loops answer late shows its previous
+    snapshot, so a late answer is asked for again. A node that stands still has no newer one."""
+    for _ in range(3):
+        begun = time.monotonic()
+        status, text = ask(node, '/metrics')
+        if time.monotonic() < begun + SNAPSHOT_WAIT_S:
+            break
     assert status == 200, status
     found = {}
     for line in text.splitlines():

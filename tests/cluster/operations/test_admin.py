@@ -147,7 +147,7 @@ def test_a_node_that_stands_still_is_not_ready(cluster):
         node.start()
     wait_whole(nodes)
     assert ask(nodes[0], '/readyz')[0] == 200
-    faults.write_ms = 4000
+    faults.write_ms = 6000  # It reports this after 3 s, and the checks below must fit into the rest.
     with nodes[0].connect() as client:
         client.send('put', BUCKET, 'k', b'v')
         said = wait_until('it says so', lambda: [
