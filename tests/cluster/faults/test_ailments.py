@@ -45,7 +45,8 @@ def test_going_around_nodes_does_no_harm(name):
     today, old, killed = runs.values()
     # Each cluster has another ring, so the ailing nodes own more keys in one run than in the next.
     assert today.bad_share() <= 1.2 * min(old.bad_share(), killed.bad_share()) + 0.01
-    assert today.troubled_share() <= min(old.troubled_share(), killed.troubled_share()) + NOISE
+    assert today.troubled_share() <= max(min(old.troubled_share(), killed.troubled_share()) + NOISE,
+                                         ailment.must_wait + NOISE / 2)
     # The others may take over the load of a minority, but a few nodes must not get the load of most.
     avoided = killed if today.reasons and 2 * ailment.count <= WIDE_SIZE else old
     for share, *limits in zip(today.busiest_shares(), old.busiest_shares(), avoided.busiest_shares()):

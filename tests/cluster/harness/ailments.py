@@ -103,6 +103,7 @@ class Ailment:
     # The outcomes by which it stays worse than a kill. deploy/manual/operate/unfit-nodes.md says why.
     worse: str = ''
     count: int = 1  # of the nodes that ail
+    must_wait: float = 0  # the share of the requests that cannot be answered without a late node
 
 
 def cut_off_from(ward: Ward, others: list[Node]) -> None:
@@ -268,7 +269,10 @@ WIDE_AILMENTS = {
     'two_full': Ailment('Two disks are full', fill_disk, use_small_disk, count=2),
     'most_full': Ailment('Four disks are full', fill_disk, use_small_disk, count=4),
     'all_full': Ailment('All disks are full', fill_disk, use_small_disk, count=5),
-    'two_late': Ailment('Two nodes answer 100 ms late', AILMENTS['late'].begin, count=2),
+    # Every scan needs one of the two, and so do the six other requests with a quorum in mixed_load.MIX,
+    # for the three keys in ten that both own. After a kill, fallbacks take those writes without waiting.
+    'two_late': Ailment('Two nodes answer 100 ms late', AILMENTS['late'].begin, count=2,
+                        must_wait=0.1 + 0.6 * 0.3),
     'most_slow_syncs': Ailment('Four disks take 600 ms to sync', lambda ward: delay_disk(ward, 0, 600),
                                count=4),
     'far_zones': Ailment('Three zones are 25 ms apart', lambda ward: None,
