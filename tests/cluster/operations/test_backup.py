@@ -182,8 +182,11 @@ def test_a_register_that_full_disks_cannot_settle_is_named_and_the_rest_is_saved
         node.start()
     wait_voting(nodes)
     a = first_owner(nodes, 'b', 'lock')
-    call_all(a, [('put', 'b', f'k{i}', 'v', ALL) for i in range(20)])
+    # A proposer loses its ballots when its anti-entropy starts, and would then not store the second write.
+    assert shoal('repair', '--wait', '--node', a.address).returncode == 0
     a.call('register_put', 'b', 'lock', 'ann')
+    # These follow the register on each link, so all owners have written it before their disks are full.
+    call_all(a, [('put', 'b', f'k{i}', 'v', ALL) for i in range(20)])
 
     def fill(node):
         disks[node].no_space = errno.ENOSPC
