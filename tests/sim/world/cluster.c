@@ -555,6 +555,19 @@ static bool some_node_stops(const struct sim_cluster *cluster)
     return false;
 }
 
+/* A node that the interruptions have kept away for long may have been given up. The checkers begin
+ * with all nodes as members, so they wait until it has been taken back. */
+static bool some_node_is_given_up(const struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const struct control *control = cluster->driver.machines[i].parts[MACHINE_CONTROL].control;
+
+        if (control && control->epoch && control->epoch->given_up.count > 0)
+            return true;
+    }
+    return false;
+}
+
 bool cluster_form(struct sim_cluster *cluster)
 {
     uint64_t until_us;
@@ -563,7 +576,8 @@ bool cluster_form(struct sim_cluster *cluster)
         cluster->faults.enabled & ~FAULT_MEMBERS && !interrupt_formation(cluster))
         return false;
     until_us = cluster->heap.now_us + FORM_S * (uint64_t)SECOND_US;
-    while (cluster_serving(cluster) < cluster->driver.nodes || some_node_stops(cluster)) {
+    while (cluster_serving(cluster) < cluster->driver.nodes || some_node_stops(cluster) ||
+           some_node_is_given_up(cluster)) {
         for (unsigned i = 0; i < cluster->driver.nodes; i++)
             if (!driver_running(&cluster->driver, i)) /* not yet, or an orderly stop has ended */
                 driver_start(&cluster->driver, i);
