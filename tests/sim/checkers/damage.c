@@ -49,6 +49,21 @@ static struct survey take_survey(const struct sim_cluster *cluster, const struct
     return survey;
 }
 
+/* A kill can end a write after the header of its chunk. The first chunk of a segment proves nothing
+ * without the list of segments that follows it, because only that list names the holes. */
+static bool is_unfinished_opening(const struct disk *disk, struct log_location chunk)
+{
+    struct log_location list = chunk;
+    struct log_record record;
+    struct bytes bytes;
+
+    list.offset += LOG_CHUNK_SIZE;
+    return chunk.offset == 0 &&
+           !(disk_read(disk, list.segment, list.offset, UINT16_MAX, &bytes) &&
+             log_read_header(list, bytes, &record) == 0 && record.size <= bytes.size &&
+             log_decode_object(bytes, &record) == 0);
+}
+
 /* Whether no chunk of the log says that it was synced up to `end`. This does not ask the store's
  * recovery, whose judgement is what the simulator tests. */
 static bool ends_log(const struct disk *disk, uint64_t store_id, struct disk_place end)
@@ -67,6 +82,7 @@ static bool ends_log(const struct disk *disk, uint64_t store_id, struct disk_pla
                bytes.size == LOG_CHUNK_SIZE;
              location.offset += LOG_ALIGN) {
             if (log_decode_chunk(location, bytes, &chunk) == 0 &&
+                !is_unfinished_opening(disk, location) &&
                 (chunk.synced_segment > end.file ||
                  (chunk.synced_segment == end.file && chunk.synced_offset >= end.offset)))
                 return false;
