@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #define GUARANTEES "deploy/manual/reference/guarantees.md"
+#define GROUPS     "deploy/manual/use/groups.md"
 #define MEMBERS    "deploy/manual/operate/absent-members.md"
 #define REGIONS    "deploy/manual/use/regions.md"
 #define REGISTERS  "deploy/manual/use/registers.md"
@@ -117,6 +118,8 @@ static const struct {
         "being removed."},
     [EXCUSE_DECLARATION] = {"declaration", "results", REGIONS,
         "While an empty bucket gets its groups, requests for that bucket wait for all regions."},
+    [EXCUSE_CLOSED_BUCKET] = {"closed_bucket", "results", GROUPS,
+        "requests for the bucket wait, and get `not_ready` after half of their timeout."},
     [EXCUSE_REGION_CUT_OFF] = {"region_cut_off", "results", GUARANTEES,
         "A request with local quorums does not depend on other regions"},
     /* clang-format on */

@@ -33,6 +33,15 @@ bool workload_must_serve(const struct workload *workload, const struct rpc_optio
            !excused(EXCUSE_REGION_CUT_OFF, meets_cut && !is_local(options, method));
 }
 
+bool region_clients_met_declaration(const struct workload *workload,
+                                    const struct workload_client *client)
+{
+    const struct op *op = &workload->checker->ledger.ops[client->op];
+
+    return (workload->regions.closed_loops > 0 || client->sent_us < workload->regions.closed_us) &&
+           bytes_equal(ledger_bucket(op->key), bytes_of_string("users"));
+}
+
 bool region_clients_may_batch(const struct workload *workload, const struct rpc_request *request)
 {
     return workload->regions.local_us_max == 0 || is_local(&request->options, request->method);
@@ -97,9 +106,7 @@ void region_clients_answered(struct workload *workload, const struct workload_cl
                    result.size > 0 && unpack_part(&unpacked, result) ? &unpacked.root : NULL);
     if (workload->regions.local_us_max > 0 && took_us > workload->regions.local_us_max &&
         is_local(&client->request.options, client->request.method) &&
-        !excused(EXCUSE_DECLARATION,
-                 client->sent_us < workload->regions.closed_us &&
-                     bytes_equal(ledger_bucket(op->key), bytes_of_string("users"))))
+        !excused(EXCUSE_DECLARATION, region_clients_met_declaration(workload, client)))
         checker_broken(checker, 21, (int)op->key, "a local request of client %u takes %.1f ms",
                        client->index, (double)took_us / 1e3);
 }

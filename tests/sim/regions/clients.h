@@ -24,6 +24,7 @@ struct region_clients {
     /* Until when a line was cut, and a region was being removed. UINT64_MAX: it still is. */
     uint64_t cut_until_us, removal_until_us;
     uint64_t closed_us; /* when a declaration last closed or opened the bucket `users` at a node */
+    unsigned closed_loops; /* how many loops have that bucket closed now */
     uint64_t local_us_max; /* that a local request may take; 0: any time */
 };
 
@@ -35,6 +36,10 @@ void region_clients_note(uint64_t *until_us, bool lasts, uint64_t over_us);
  * other regions. A removal excuses only `stale`, and only for a request with a context. */
 bool workload_must_serve(const struct workload *workload, const struct rpc_options *options,
                          enum rpc_method method, enum rpc_error error, uint64_t sent_us);
+/* Whether a declaration of groups has closed the bucket while the client's request was under way.
+ */
+bool region_clients_met_declaration(const struct workload *workload,
+                                    const struct workload_client *client);
 /* Whether it may share a batch with other clients' requests. A batch is as slow as its last key. */
 bool region_clients_may_batch(const struct workload *workload, const struct rpc_request *request);
 

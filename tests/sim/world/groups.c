@@ -134,6 +134,7 @@ static void note_closing(struct sim_cluster *cluster, const struct driver_part *
 
     if (closes || *closed)
         cluster->workload.regions.closed_us = cluster->heap.now_us;
+    cluster->workload.regions.closed_loops += closes - *closed;
     *closed = closes;
 }
 

@@ -386,7 +386,9 @@ static void on_failure(struct workload *workload, struct workload_client *client
     region_clients_failed(workload, client);
     if (workload_must_serve(workload, &client->request.options, client->request.method,
                             rpc_error_of(bytes_of_string(op->code)), client->sent_us) &&
-        strcmp(op->code, "too_many_siblings") != 0 && strcmp(op->code, "bad_request") != 0) {
+        strcmp(op->code, "too_many_siblings") != 0 && strcmp(op->code, "bad_request") != 0 &&
+        !excused(EXCUSE_CLOSED_BUCKET, strcmp(op->code, "not_ready") == 0 &&
+                                           region_clients_met_declaration(workload, client))) {
         checker_broken(workload->checker, 14, (int)op->key,
                        "a request of client %u fails without a fault: %s: %s", client->index,
                        op->code, reply->message);
