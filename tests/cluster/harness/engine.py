@@ -16,6 +16,7 @@ import time
 import pytest
 
 from harness.client_rules import CACHE
+from harness.cluster import Skipped, mounted
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BASE = 'debian:bookworm-slim'  # what deploy/Dockerfile begins with
@@ -88,6 +89,21 @@ def make_base_archive(why_not_pulled):
     unfinished.replace(BASE_ARCHIVE)
 
 
+@contextlib.contextmanager
+def scratch_disk(place):
+    """Mounts a file system there that lies in one sparse file and ignores syncs. The layers of an image are
+    tens of thousands of files, and some disks need minutes to delete them one by one. Where the kernel
+    gives no loop device, the place stays an ordinary directory."""
+    file = place.with_suffix('.ext4')
+    file.touch()
+    os.truncate(file, shutil.disk_usage(file).free)
+    run('mkfs.ext4', '-q', '-O', '^has_journal', file)
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(Skipped):
+            stack.enter_context(mounted(place, '-o', 'loop,nobarrier', file))
+        yield place
+
+
 class Engine:
     """Use as a context; inside, `docker` reaches it."""
 
@@ -95,6 +111,7 @@ class Engine:
         self.install = install
         self.daemon = None
         self.directory = None
+        self.mounts = contextlib.ExitStack()
         self.base_made = False
         self.saved = {}
 
@@ -124,6 +141,7 @@ class Engine:
                 self.daemon.kill()
                 self.daemon.wait()
             self._put_back()
+        self.mounts.close()
         if self.directory:
             shutil.rmtree(self.directory, ignore_errors=True)
 
@@ -136,12 +154,12 @@ class Engine:
         os.environ['DOCKER_HOST'] = f'unix://{self.directory}/socket'
         for variable in ('DOCKER_CONTEXT', 'DOCKER_TLS_VERIFY', 'COMPOSE_FILE', 'DOCKER_BUILDKIT'):
             os.environ.pop(variable, None)
+        data = self.mounts.enter_context(scratch_disk(self.directory / 'data'))
         with open(self.directory / 'log', 'wb') as log:
             self.daemon = subprocess.Popen(
-                ['dockerd', '--data-root', self.directory / 'data', '--exec-root',
-                 self.directory / 'exec', '--pidfile', self.directory / 'pid', '--host',
-                 os.environ['DOCKER_HOST']], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                start_new_session=True,
+                ['dockerd', '--data-root', data, '--exec-root', self.directory / 'exec', '--pidfile',
+                 self.directory / 'pid', '--host', os.environ['DOCKER_HOST']],
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
                 preexec_fn=lambda: _prctl(PR_SET_PDEATHSIG, signal.SIGTERM))
         end = time.monotonic() + START_S
         while not answers()[0]:
