@@ -288,7 +288,10 @@ def test_keys_in_another_order_are_named_before_the_cluster_forms(cluster):
         words = wait_until('it says what differs', lambda at=node: [
             text for text in [at.status()['waiting_for'] or ''] if 'cluster_key_file' in text])[0]
         assert f'{key_of(there).text} at' in words and f'{key_of(here).text} here' in words, words
-    told_of_keys(nodes[2], one, two)
+    # A node refuses another first key as long as it has heard of a member, but not yet of that one's keys.
+    wait_until('c knows the keys of all', lambda: [
+        len(member['keys']) for member in nodes[2].status()['members']] == [2, 2, 2])
+    assert told_of_keys(nodes[2], one, two).startswith('keys-changed')
     wait_whole(nodes)
 
 
