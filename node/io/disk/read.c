@@ -33,6 +33,7 @@ struct read_job {
     struct disk *disk;
     struct segment *segment;
     uint64_t tag, offset, size, begun_us;
+    bool in_order;
     int error;
     uint8_t *data;
     size_t got;
@@ -86,6 +87,7 @@ static void start_reads(struct disk *disk)
         if (disk->helper_reads > 0 && disk->helper_bytes + read->size > bytes_max)
             break; /* the loop handles all these results in one turn */
         disk->first_read = read->next;
+        disk->counters.reads_elsewhere++;
         disk->helper_reads++;
         disk->helper_bytes += read->size;
         read->data = mem_resize(NULL, read->size, 1);
@@ -95,46 +97,6 @@ static void start_reads(struct disk *disk)
         job_list_add(&started, &read->job);
     }
     worker_add_all(&disk->reader, started);
-}
-
-static void done_read(struct job *job)
-{
-    struct read_job *read = CONTAINER_OF(job, struct read_job, job);
-    struct disk *disk = read->disk;
-
-    if (disk->last_started == read)
-        disk->last_started = NULL;
-    disk->helper_reads--;
-    disk->helper_bytes -= read->size;
-    segment_release(read->segment);
-    feed_event(disk->feed,
-               (struct event){.kind = EVENT_DISK_READ,
-                              .from = read->tag,
-                              .bytes = bytes_of(read->data, read->error ? 0 : read->got),
-                              .error = read->error,
-                              .took_us = MAX(clock_us() - read->begun_us, UINT64_C(1))});
-    mem_free(read->data);
-    mem_free(read);
-    start_reads(disk);
-}
-
-static void queue_for_helper(struct disk *disk, const struct coming_read *coming)
-{
-    struct read_job *read = mem_alloc(sizeof(*read));
-
-    *read = (struct read_job){.job = {.run = run_read, .done = done_read},
-                              .disk = disk,
-                              .segment = coming->segment,
-                              .tag = coming->tag,
-                              .offset = coming->offset,
-                              .size = coming->size,
-                              .begun_us = clock_us()};
-    disk->counters.reads_elsewhere++;
-    if (disk->first_read)
-        disk->last_read->next = read;
-    else
-        disk->first_read = read;
-    disk->last_read = read;
 }
 
 /* Tries to read through the mapping. The kernel evicts pages without notice, and only a slow read
@@ -184,6 +146,70 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     if (!read->in_order)
         mapped_segment_mark_resident(&segment->window, read->offset, read->size);
     return true;
+}
+
+static void finish_read(struct read_job *read, struct bytes bytes)
+{
+    segment_release(read->segment);
+    feed_event(read->disk->feed,
+               (struct event){.kind = EVENT_DISK_READ,
+                              .from = read->tag,
+                              .bytes = bytes,
+                              .error = read->error,
+                              .took_us = MAX(clock_us() - read->begun_us, UINT64_C(1))});
+    mem_free(read->data);
+    mem_free(read);
+}
+
+/* A reader in ring order asks for hundreds of records at once, and they lie in a few blocks. Once
+ * the helper has waited for a block, the other records in it are cached. So the loop reads those
+ * itself, instead of passing them through the helper in portions of HELPER_READS_MAX. */
+static void finish_cached_reads(struct disk *disk)
+{
+    struct read_job *read;
+
+    while ((read = disk->first_read) && read->in_order &&
+           read_now(disk, &(struct coming_read){.segment = read->segment,
+                                                .offset = read->offset,
+                                                .size = read->size,
+                                                .in_order = true})) {
+        disk->first_read = read->next;
+        disk->counters.reads_here++;
+        finish_read(read, bytes_of(disk->scratch.data, read->size));
+    }
+}
+
+static void done_read(struct job *job)
+{
+    struct read_job *read = CONTAINER_OF(job, struct read_job, job);
+    struct disk *disk = read->disk;
+
+    if (disk->last_started == read)
+        disk->last_started = NULL;
+    disk->helper_reads--;
+    disk->helper_bytes -= read->size;
+    finish_read(read, bytes_of(read->data, read->error ? 0 : read->got));
+    finish_cached_reads(disk);
+    start_reads(disk);
+}
+
+static void queue_for_helper(struct disk *disk, const struct coming_read *coming)
+{
+    struct read_job *read = mem_alloc(sizeof(*read));
+
+    *read = (struct read_job){.job = {.run = run_read, .done = done_read},
+                              .disk = disk,
+                              .segment = coming->segment,
+                              .tag = coming->tag,
+                              .offset = coming->offset,
+                              .size = coming->size,
+                              .in_order = coming->in_order,
+                              .begun_us = clock_us()};
+    if (disk->first_read)
+        disk->last_read->next = read;
+    else
+        disk->first_read = read;
+    disk->last_read = read;
 }
 
 /* Recovery and compaction read a segment sequentially. So the disk reads ahead while the store

@@ -259,6 +259,28 @@ static void test_the_disk_hears_of_all_reads_before_the_helper_waits_for_one(voi
     }
 }
 
+static void test_records_that_were_cached_meanwhile_do_not_go_to_the_helper(void **state)
+{
+    enum { READS = 500 };
+    const struct effect read = {.kind = EFFECT_DISK_READ, .file = 3, .size = 5, .in_order = true};
+    struct fixture *fixture = *state;
+    unsigned started;
+
+    write_at(fixture, 1, 3, "hello");
+    expect(fixture, EVENT_WRITTEN, 1);
+    fixture->disk.turn_reads = UINT64_MAX; /* The first attempts fail, as for an uncached block. */
+    for (unsigned i = 0; i < READS; i++)
+        disk_read(&fixture->disk, &read);
+    carry_out_reads(fixture, true);
+    started = fixture->disk.helper_reads;
+    assert_in_range(started, 1, READS / 10);
+    fixture->disk.turn_reads = 0;
+    for (unsigned i = 0; i < READS; i++)
+        assert_memory_equal(next(fixture)->bytes.data, "hello", 5);
+    assert_int_equal(fixture->disk.counters.reads_elsewhere, started);
+    assert_int_equal(fixture->disk.counters.reads_here, READS - started);
+}
+
 static bool is_known(const struct fixture *fixture, uint64_t size)
 {
     uint8_t bytes[8];
@@ -572,6 +594,7 @@ int main(void)
         TEST(test_large_reads_go_to_the_helper_one_by_one),
         TEST(test_a_small_read_does_not_wait_behind_large_ones),
         TEST(test_the_disk_hears_of_all_reads_before_the_helper_waits_for_one),
+        TEST(test_records_that_were_cached_meanwhile_do_not_go_to_the_helper),
         TEST(test_every_read_of_a_busy_turn_is_answered),
         TEST(test_what_was_found_in_memory_is_known_until_the_thread_waits),
         TEST(test_the_mapping_is_not_read_during_the_pause_after_a_fault),
