@@ -377,6 +377,15 @@ static void keep_values(struct workload *workload, struct workload_client *clien
     }
 }
 
+static bool waited_for_closed_bucket(const struct workload *workload,
+                                     const struct workload_client *client)
+{
+    const uint64_t half_us = (uint64_t)client->request.options.timeout_ms * 1000 / 2;
+
+    return region_clients_met_declaration(workload, client) &&
+           workload->heap->now_us + ROUNDING_US >= client->sent_us + half_us;
+}
+
 static void on_failure(struct workload *workload, struct workload_client *client,
                        const struct shoal_reply *reply)
 {
@@ -388,7 +397,7 @@ static void on_failure(struct workload *workload, struct workload_client *client
                             rpc_error_of(bytes_of_string(op->code)), client->sent_us) &&
         strcmp(op->code, "too_many_siblings") != 0 && strcmp(op->code, "bad_request") != 0 &&
         !excused(EXCUSE_CLOSED_BUCKET, strcmp(op->code, "not_ready") == 0 &&
-                                           region_clients_met_declaration(workload, client))) {
+                                           waited_for_closed_bucket(workload, client))) {
         checker_broken(workload->checker, 14, (int)op->key,
                        "a request of client %u fails without a fault: %s: %s", client->index,
                        op->code, reply->message);
