@@ -218,11 +218,10 @@ static bool needs_first_links(const struct requests *requests, const struct requ
  * It fails after half of its timeout, or if its key now belongs to another loop. */
 static enum request_next await_groups(struct requests *requests, struct request *request)
 {
-    const uint64_t again_ms = requests->env->now_ms + LINKING_CHECK_MS;
+    const uint64_t now_ms = requests->env->now_ms;
 
-    if (again_ms < request->half_ms &&
-        !other_loop_for(requests->peers, request->preflist.partition))
-        return request_pause(requests, request, again_ms);
+    if (now_ms < request->half_ms && !other_loop_for(requests->peers, request->preflist.partition))
+        return request_pause(requests, request, MIN(now_ms + LINKING_CHECK_MS, request->half_ms));
     if (request->forwarded_here && !request->in_doubt)
         return request_refuse(requests, request, MESSAGE_NOT_READY);
     return request_fail(requests, request, RPC_NOT_READY,

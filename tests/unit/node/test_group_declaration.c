@@ -94,7 +94,9 @@ static void test_a_closed_bucket_takes_no_record_and_its_requests_wait(void **st
     get = node_rig_get(&f->rig, 0, "k1", &f->options);
     put = node_rig_put(&f->rig, 0, "k1", text("v"), NULL);
     of_register = node_rig_put_register(&f->rig, 0, "k1", text("v"));
-    node_rig_run(&f->rig, 200);
+    node_rig_run(&f->rig, 45);
+    assert_string_equal(code(f, get), "no answer");
+    node_rig_run(&f->rig, 155);
     assert_string_equal(code(f, get), "not_ready");
     assert_string_equal(code(f, put), "no answer");
     finish_declaration(f, 1);
