@@ -17,8 +17,8 @@ BEGIN {
     # What each layer may include. Longest prefix names the layer; tests may include anything.
     allowed["proto"] = " proto "
     allowed["proto/client"] = " proto proto/client "
-    allowed["deploy/tool"] = " proto proto/client proto/gateway deploy/tool deploy/tool/io "
-    allowed["deploy/tool/io"] = " proto proto/client deploy/tool/io "
+    allowed["proto/tool"] = " proto proto/client proto/gateway proto/tool proto/tool/io "
+    allowed["proto/tool/io"] = " proto proto/client proto/tool/io "
     allowed["proto/client/io"] = " proto proto/client proto/client/io "
     allowed["proto/gateway"] = " proto proto/client proto/gateway "
     allowed["proto/gateway/io"] = allowed["proto/gateway"] "proto/client/io proto/gateway/io "
@@ -49,9 +49,9 @@ BEGIN {
     libraries["^llhttp[.]h$"] = "proto/gateway"
     libraries["^(lua|lualib|lauxlib)[.]h$"] = "proto/gateway"
     libraries["^ini[.]h$"] = "node/io"
-    libraries["^csv[.]h$"] = "deploy/tool"
-    libraries["^(msgpack|sodium|jansson)([.]h|/)"] = "proto or deploy/tool"
-    libraries["^(zstd|zdict)[.]h$"] = "node/store or deploy/tool"
+    libraries["^csv[.]h$"] = "proto/tool"
+    libraries["^(msgpack|sodium|jansson)([.]h|/)"] = "proto"
+    libraries["^(zstd|zdict)[.]h$"] = "node/store or proto/tool"
     libraries["^openssl/"] = "proto"
 
     # The C library as far as it only computes. Only the folders called io may include more, and of
@@ -73,7 +73,7 @@ function module(name, below,    each, i) {
         allowed["node/" name] = allowed["node/" name] allowed[each[i]]
 }
 function layer_of(path) {
-    if (match(path, /^(deploy\/tool|proto\/gateway|proto\/client)\/(io\/|examples\/)?/))
+    if (match(path, /^(proto\/tool|proto\/gateway|proto\/client)\/(io\/|examples\/)?/))
         return substr(path, 1, RLENGTH - 1)
     if (path ~ /^deploy\//) return "tests" # its relay is no part of the product either
     if (match(path, /^node\/[a-z]+\//)) return substr(path, 1, RLENGTH - 1)
@@ -157,7 +157,7 @@ FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/c
         breach("memory is allocated and freed in proto/base/memory.c only")
     if (!worldly && calls(outside)) breach("time, chance and sleep come in events")
     if (layer != "tests" && !worldly && !stranger &&
-        (calls(programs) || (layer != "deploy/tool" && calls(streams))))
+        (calls(programs) || (layer != "proto/tool" && calls(streams))))
         breach("files, variables and processes are for the folders called io")
     if (layer ~ /^node/ && calls("store_(put|erase)[a-z_]*") &&
         FILENAME !~ /^node\/(store\/|replica\/write[.]c|io\/disk\/reshard[.]c)/)
@@ -259,11 +259,11 @@ self_test()
     plant proto/client/a.c '#include "proto/client/io/a.h"' 'proto/client includes proto/client/io'
     plant proto/client/a.c '#include "ring/layout.h"' 'proto/client includes ring'
     plant proto/client/io/a.c '#include "node/node.h"' 'proto/client/io includes node'
-    plant proto/client/a.c '#include "deploy/tool/cli/json.h"' 'proto/client includes deploy/tool'
-    plant deploy/tool/a.c '#include "proto/client/io/a.h"' 'tool includes proto/client/io'
-    plant proto/client/io/a.c '#include "deploy/tool/io/a.h"' 'io includes deploy/tool/io'
+    plant proto/client/a.c '#include "proto/tool/cli/json.h"' 'proto/client includes proto/tool'
+    plant proto/tool/a.c '#include "proto/client/io/a.h"' 'tool includes proto/client/io'
+    plant proto/client/io/a.c '#include "proto/tool/io/a.h"' 'io includes proto/tool/io'
     plant proto/client/examples/a.c '#include "proto/base/bytes.h"' 'examples includes proto/base/bytes.h'
-    plant proto/gateway/io/a.c '#include "deploy/tool/cli/tool.h"' 'gateway/io includes deploy/tool'
+    plant proto/gateway/io/a.c '#include "proto/tool/cli/tool.h"' 'gateway/io includes proto/tool'
     plant proto/client/a.c '#include "proto/gateway/gateway.h"' 'client includes proto/gateway'
     plant ring/a.c '#include "gossip/gossip.h"' 'ring includes gossip'
     plant gossip/a.h '# include "ring/layout.h"' 'gossip includes ring'
@@ -303,14 +303,14 @@ self_test()
     for header in sys/ioctl.h sys/inotify.h sys/socket.h spawn.h linux/fs.h; do
         plant ring/a.c "#include <$header>" "$header outside the folders called io"
     done
-    plant deploy/tool/a.c '#include <fcntl.h>' 'fcntl.h outside'
+    plant proto/tool/a.c '#include <fcntl.h>' 'fcntl.h outside'
     plant proto/base/bytes.c '#include <sys/mman.h>' 'sys/mman.h outside'
     plant ring/a.c '#include <jansson.h>' 'jansson.h outside proto'
     plant proto/a.c '#include <ini.h>' 'ini.h outside node/io'
     for call in 'f = fopen(name, "r")' 'x = getenv("X")' 'system("ls")' 'printf("x")' 'exit(1)'; do
         plant node/a.c "$call;" 'files, variables and processes'
     done
-    plant deploy/tool/a.c 'system("ls");' 'files, variables and processes'
+    plant proto/tool/a.c 'system("ls");' 'files, variables and processes'
     plant ring/a.c 'x = rand();' 'come in events'
     plant node/a.c 'x = 1 + time(NULL);' 'come in events'
     plant proto/a.c 'clock_gettime(CLOCK_MONOTONIC, &now);' 'come in events'
@@ -335,7 +335,7 @@ self_test()
     plant ring/a.c 'x->free(y); z.time(1); say("time(1)"); uptime(2); c = \x27"\x27;' ''
     plant gossip/a.h '#include <sys/queue.h>' ''
     plant proto/base/memory.c '#include <sys/mman.h>\nfree(x);' ''
-    plant deploy/tool/a.c '#include <stdio.h>\nx = getenv("X"); f = fopen(x, "r"); puts(x);' ''
+    plant proto/tool/a.c '#include <stdio.h>\nx = getenv("X"); f = fopen(x, "r"); puts(x);' ''
     plant node/io/a.c '#include <sys/inotify.h>\n#include <ini.h>\nx = getenv("X"); exit(1);' ''
     plant node/a.c 'snprintf(x, 3, "%d", y); x->exit(1); abort();' ''
     plant proto/client/examples/a.c '#include <poll.h>\n#include <shoal.h>\nx = malloc(1);' ''

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The method `changes`, by which a backup finds and reads changed keys
- * (deploy/tool/backup/README.md has the reasoning). Each request asks the owners of one
+ * (proto/tool/backup/README.md has the reasoning). Each request asks the owners of one
  * partition (gather.h), for plain keys and registers alike. It either compares ranges of the ring
  * with the client's sums of hashes, which needs only the index, or reads their records.
  *

@@ -22,7 +22,7 @@ foreach example : ['blocking', 'event_loop']
     override_options: 'c_std=c99')
 endforeach
 
-# The sources are in deploy/tool. The program is linked here because users have this folder of the
+# The sources are in proto/tool. The program is linked here because users have this folder of the
 # build directory on their PATH.
 shoal = executable('shoal', dependencies: tool_program_dep, install: true)
 

@@ -5,8 +5,8 @@
  *
  *     first index's size u8, first data's size u8, second index's size u8, those three, second data
  */
-#include "deploy/tool/backup/files/layer.h"
 #include "proto/base/memory.h"
+#include "proto/tool/backup/files/layer.h"
 
 #include <stdlib.h>
 

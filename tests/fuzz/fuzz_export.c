@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The input as a file for `shoal import`, and as a node's answer to `list`. */
-#include "deploy/tool/backup/export/export_file.h"
 #include "proto/base/memory.h"
+#include "proto/tool/backup/export/export_file.h"
 
 /* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -15,10 +15,10 @@
  *     increments DEPTH MS KEYS  increments, of the first KEYS records alike */
 #include "tests/bench/compare/load.h"
 
-#include "deploy/tool/cli/histogram.h"
 #include "proto/base/memory.h"
 #include "proto/base/prng.h"
 #include "proto/client/shoal.h"
+#include "proto/tool/cli/histogram.h"
 
 #include <err.h>
 #include <inttypes.h>

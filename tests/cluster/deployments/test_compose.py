@@ -132,7 +132,7 @@ def test_the_image_knows_its_commit(composed):
     said = run('docker', 'run', '--rm', IMAGE, 'shoald', '--version').stdout
     commit = re.search(r'\b[0-9a-f]{12}\b', said)[0]
     # Later commits may have changed other files.
-    run('git', 'diff', '--exit-code', commit, 'HEAD', '--', 'node/*.[ch]', 'deploy/tool/*.[ch]', cwd=ROOT)
+    run('git', 'diff', '--exit-code', commit, 'HEAD', '--', 'node/*.[ch]', 'proto/tool/*.[ch]', cwd=ROOT)
 
 
 def test_one_variable_moves_every_port_of_the_host(composed):

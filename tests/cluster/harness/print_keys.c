@@ -6,10 +6,10 @@
  *     print_keys <EXPORT
  *
  * Each key is a MessagePack array: bucket, key, version, key_ttl_ms, damaged, values, items. */
-#include "deploy/tool/backup/reader.h"
-#include "deploy/tool/io/wait.h"
 #include "proto/base/memory.h"
 #include "proto/msgpack/write.h"
+#include "proto/tool/backup/reader.h"
+#include "proto/tool/io/wait.h"
 
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "deploy/tool/backup/dates.h"
-#include "deploy/tool/backup/keep.h"
+#include "proto/tool/backup/dates.h"
+#include "proto/tool/backup/keep.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The parts of `shoal` that need no cluster. */
-#include "deploy/tool/cli/arguments.h"
-#include "deploy/tool/cli/help.h"
-#include "deploy/tool/cli/histogram.h"
-#include "deploy/tool/cli/json.h"
-#include "deploy/tool/cli/lines.h"
-#include "deploy/tool/cli/request_stats.h"
 #include "proto/base/base64.h"
 #include "proto/msgpack/write.h"
+#include "proto/tool/cli/arguments.h"
+#include "proto/tool/cli/help.h"
+#include "proto/tool/cli/histogram.h"
+#include "proto/tool/cli/json.h"
+#include "proto/tool/cli/lines.h"
+#include "proto/tool/cli/request_stats.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

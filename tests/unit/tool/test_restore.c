@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The parts of `shoal restore` that need no cluster. */
-#include "deploy/tool/backup/restore/positions.h"
-#include "deploy/tool/io/moment.h"
 #include "proto/base/prng.h"
+#include "proto/tool/backup/restore/positions.h"
+#include "proto/tool/io/moment.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The second half of `restore --exact`: lists the cluster, and deletes the keys that are newer than
+ * the backup. It spares buckets of which the backup has no key, and keys that the backup could not
+ * read. */
+#pragma once
+
+#include "proto/tool/backup/import/jobs.h"
+#include "proto/tool/backup/restore/positions.h"
+#include "proto/tool/backup/restore/records.h"
+
+struct sweep {
+    const struct backup_info *backup;
+    struct selection selection;
+    struct route layout; /* the layout of the cluster */
+    /* The positions that the backup's selected keys have in the cluster's ring. */
+    struct positions saved;
+    struct key_set buckets; /* the buckets in which the backup has a key */
+    /* The positions of the keys that the backup could not read. They refer to the backup's ring,
+     * and are in ascending order. */
+    struct buffer damaged;
+    bool too_damaged; /* `damaged` has overflowed */
+    /* Counts the keys that are spared because the backup has no key of their bucket. */
+    uint64_t foreign;
+};
+
+/* Asks for the cluster's layout. On failure, it prints the cause and returns false. Call sweep_fini
+ * in either case. */
+MUST_CHECK bool sweep_init(struct sweep *sweep, struct tool *tool, const struct backup_info *backup,
+                           struct selection selection);
+/* Call these while the backup is read. sweep_note_bucket and sweep_note_key expect the name that
+ * the bucket has in the cluster. */
+void sweep_note_bucket(struct sweep *sweep, struct shoal_bytes bucket);
+void sweep_note_key(struct sweep *sweep, const struct export_key *key);
+void sweep_note_damage(struct sweep *sweep, uint64_t backup_position);
+/* Deletes the newer keys. Call it only after the whole backup has been read. If it has to stop, it
+ * prints the cause and returns false. */
+MUST_CHECK bool sweep_run(struct sweep *sweep, struct import *import);
+void sweep_fini(struct sweep *sweep);

@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * shoal: the command line tool. */
+#include "proto/client/lib/reply.h"
+#include "proto/client/lib/wire/numbers.h"
+#include "proto/commit.h"
+#include "proto/tool/backup/restore/look.h"
+#include "proto/tool/cli/help.h"
+#include "proto/tool/cli/lines.h"
+#include "proto/tool/cli/tool.h"
+#include "proto/tool/io/interrupt.h"
+#include "proto/tool/io/secret_file.h"
+#include "proto/tool/io/terminal.h"
+#include "proto/tool/io/wait.h"
+#include "proto/version.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+enum exit_code tool_complain(const char *format, ...)
+{
+    va_list arguments;
+
+    (void)fputs("shoal: ", stderr);
+    va_start(arguments, format);
+    (void)vfprintf(stderr, format, arguments);
+    va_end(arguments);
+    (void)fputc('\n', stderr);
+    return TOOL_ERROR;
+}
+
+enum exit_code tool_refused(int outcome)
+{
+    return tool_complain("%s", shoal_outcome_text(outcome));
+}
+
+static const char *advice(const struct shoal_reply *reply)
+{
+    static const struct {
+        const char *code, *text;
+    } advices[] = {
+        {"unreachable", "does a node run there, and is it its client port (listen_client)? Name "
+                        "others with --node or SHOAL_NODES"},
+        {"unavailable", "try again when more nodes are up, or ask for less"},
+        {"incomplete", "try again, or ask for less: --consistency one"},
+        {"timeout", "try again"},
+        {"unknown", "read the key to see; repeating the put is safe with --request-id and --retry"},
+        {"context_expired", "get the key again and use its new context"},
+        {"stale", "try again, or read without --context"},
+        {"too_many_siblings", "get the key, make one value of them, put it with --context"},
+        {"not_ready", "shoal health shows which nodes serve"},
+        {"unknown_method", "that node runs an older version: upgrade it, or ask another"},
+        {"wrong_type", "shoal get shows what the key holds"},
+        {"overloaded", "try again later"},
+        {"unauthorized",
+         "name a file with a token that allows it: --token-file, or SHOAL_TOKEN_FILE"},
+    };
+    const char *code = reply->code;
+    const bool is_register = method_is(reply->method, RPC_ON_REGISTER);
+
+    if (reply_has_reason(reply, REASON_CERTIFICATE))
+        return "see --ca-file, --server-name and --certificate-file in shoal help";
+    if (strcmp(code, "unreachable") == 0 && reply_has_reason(reply, REASON_TLS))
+        return NULL;
+    if (strcmp(code, "unreachable") == 0 && reply_has_reason(reply, REASON_REGION))
+        return "see --region and --failover in shoal help";
+    if (reply_has_reason(reply, REASON_OTHER_CLUSTER))
+        return NULL; /* the library's message has the advice */
+    if (reply_has_reason(reply, REASON_RATE_LIMIT))
+        return "send less, or raise --timeout-ms so that the tool can wait for its turn";
+    if (reply_has_reason(reply, REASON_TTL_TOO_SHORT))
+        return "raise --ttl-ms";
+    if (shoal_regions_of(reply).cause[0] && reply->may_apply != 1 && strcmp(code, "stale") != 0) {
+        return is_register
+                   ? "try again when a majority of the regions answers"
+                   : "try again when that region answers; local_quorum does not wait for it";
+    }
+    if ((reply_has_reason(reply, REASON_DAMAGED) || reply_has_reason(reply, REASON_LAST_COPY)) &&
+        strcmp(code, "timeout") != 0) {
+        return "shoal status names damaged keys; put or delete each, or give all up with shoal "
+               "repair --lost --wait";
+    }
+    if (reply->method == SHOAL_CHANGE && reply->may_apply == 1)
+        return "read the key to see; an increment that you repeat may count twice";
+    if (is_register && reply->may_apply == 1)
+        return "read the register to see";
+    if (is_register && strcmp(code, "unavailable") == 0)
+        return "try again when a majority of the owners is up";
+    if (reply->method == SHOAL_GET && strcmp(code, "incomplete") == 0)
+        return "try again, or ask for less: --consistency one, or shoal get --notfound-ok";
+    if (tool_lacks_types(reply))
+        code = "unknown_method";
+    if ((reply->method == SHOAL_LIST || reply->method == SHOAL_SCAN) &&
+        strcmp(code, "unavailable") == 0)
+        return "try again when more nodes are up, or ask for less and risk missing recent changes";
+    if (reply->method == SHOAL_DROP && reply->retry_after_ms >= 0)
+        return NULL;
+    if (strcmp(code, "timeout") == 0 && reply->method != SHOAL_DROP && reply->may_apply == 1)
+        code = "unknown";
+    for (unsigned i = 0; i < ARRAY_SIZE(advices); i++) {
+        if (strcmp(code, advices[i].code) == 0)
+            return advices[i].text;
+    }
+    return NULL;
+}
+
+void tool_print_failure(const struct shoal_reply *reply)
+{
+    const char *what = advice(reply);
+
+    (void)fprintf(stderr, "shoal: %s", reply->code);
+    if (reply->node[0])
+        (void)fprintf(stderr, " from %s", reply->node);
+    (void)fprintf(stderr, ": %s", reply->message);
+    if (reply->may_apply == 1)
+        (void)fputs(" (the write may be stored all the same)", stderr);
+    (void)fprintf(stderr, "%s%s\n", what ? "; " : "", what ? what : "");
+}
+
+enum exit_code tool_failed(const struct tool *tool, const struct shoal_reply *reply)
+{
+    if (tool->arguments.json)
+        json_print(json_of_reply(reply));
+    else
+        tool_print_failure(reply);
+    return TOOL_ERROR;
+}
+
+enum exit_code tool_call(struct tool *tool, struct shoal_request *request,
+                         struct shoal_reply *ret_reply)
+{
+    int r;
+
+    request->options = tool->arguments.options;
+    r = shoal_call(tool->shoal, request, ret_reply);
+    if (r)
+        return tool_refused(r);
+    return ret_reply->failed ? tool_failed(tool, ret_reply) : TOOL_OK;
+}
+
+json_t *tool_ask(struct tool *tool, enum shoal_method method)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+    if (tool_call(tool, &(struct shoal_request){.method = method}, &reply) != TOOL_OK)
+        return NULL;
+    return json_of_reply(&reply);
+}
+
+FILE *tool_open_input(const char *name)
+{
+    FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
+
+    if (!file)
+        tool_complain("cannot open %s: %s", name, strerror(errno));
+    return file;
+}
+
+/* `ret_error` gets the reason if TLS cannot be set up. It may be NULL. */
+static int open_handle(const struct tool *tool, const struct shoal_config *config, char *ret_error,
+                       struct shoal **ret_shoal)
+{
+    if (tool->arguments.tls)
+        return shoal_open_tls(config, &tool->arguments.tls_settings, ret_error, ret_shoal);
+    return shoal_open(config, ret_shoal);
+}
+
+int tool_open_node(const struct tool *tool, const char *node, struct shoal **ret_shoal)
+{
+    const struct shoal_config config = {
+        .nodes = &node, .node_count = 1, .no_routing = true, .token = tool->token};
+
+    return open_handle(tool, &config, NULL, ret_shoal);
+}
+
+int tool_stay_with(struct tool *tool, const char *node)
+{
+    struct shoal *shoal;
+    int r = tool_open_node(tool, node, &shoal);
+
+    if (r)
+        return r;
+    r = shoal_expect_cluster(shoal, shoal_cluster_id(tool->shoal));
+    shoal_close(tool->shoal);
+    tool->shoal = shoal;
+    unix_time_from(shoal);
+    return r;
+}
+
+static enum exit_code (*const handlers[])(struct tool *tool) = {
+#define COMMAND(id, handler, ...) [COMMAND_##id] = (handler),
+#include "proto/tool/cli/command_table.h"
+};
+
+/* Replaces the text by its first line that is neither blank nor a comment. */
+static void keep_first_line(struct buffer *text)
+{
+    CLEANUP(lines_fini) struct lines lines = {.file = fmemopen(text->data, text->size, "r")};
+    struct bytes line, first = {0};
+
+    while (lines.file && first.size == 0 && lines_next(&lines, &line)) {
+        line = line_trim(line);
+        if (line.size > 0 && line.data[0] != '#')
+            first = line;
+    }
+    if (lines.file)
+        (void)fclose(lines.file);
+    buffer_clear(text);
+    buffer_append(text, first.data, first.size);
+    buffer_append_u8(text, 0);
+}
+
+static enum exit_code read_token(struct tool *tool, struct buffer *text)
+{
+    const char *path = tool->arguments.token_file;
+    char error[SECRET_FILE_ERROR_SIZE];
+
+    /* The gateway must have no rights of its own. */
+    if (tool->arguments.command == COMMAND_GATEWAY)
+        return TOOL_OK;
+    if (!path)
+        path = getenv("SHOAL_TOKEN_FILE");
+    if (!path || !*path)
+        return TOOL_OK;
+    if (secret_file_load(path, text, error) != 0)
+        return tool_complain("%s", error);
+    keep_first_line(text);
+    tool->token = (const char *)text->data;
+    /* The user may have named another file by mistake, such as that of the cluster key. So send
+     * only what looks like a token. */
+    if (strchr(tool->token, '.') && !strpbrk(tool->token, " \t"))
+        return TOOL_OK;
+    return tool_complain(
+        "%s holds no token, as 'shoald --make-token NAME --token-file FILE' writes it", path);
+}
+
+/* The environment variables apply only to commands that route. The other commands ask the named
+ * nodes, in whatever region those are. */
+static int set_region(const struct arguments *arguments, bool routes, struct shoal *shoal)
+{
+    const char *region = arguments->region, *failover = arguments->failover;
+
+    /* Any member can show or change the number of replicas of any region. */
+    if (arguments->command == COMMAND_REPLICAS)
+        return 0;
+    if (!routes)
+        return shoal_set_region(shoal, region, NULL);
+    return shoal_set_region(shoal, region ? region : getenv("SHOAL_CLIENT_REGION"),
+                            failover ? failover : getenv("SHOAL_FAILOVER"));
+}
+
+static int open_for_command(const struct tool *tool, const char *token, char *ret_error,
+                            struct shoal **ret_shoal)
+{
+    const struct arguments *arguments = &tool->arguments;
+    const bool routes = (help_commands[arguments->command].traits & ROUTES) && !arguments->no_route;
+    const struct shoal_config config = {.nodes = arguments->nodes,
+                                        .node_count = arguments->node_count,
+                                        .connections = (unsigned)arguments->connections,
+                                        .no_routing = !routes,
+                                        .token = token};
+    int r = open_handle(tool, &config, ret_error, ret_shoal);
+
+    if (r)
+        return r;
+    r = set_region(arguments, routes, *ret_shoal);
+    if (r == 0 && routes)
+        r = shoal_set_zone(*ret_shoal, arguments->zone);
+    if (r)
+        shoal_close(TAKE(*ret_shoal));
+    return r;
+}
+
+int tool_open_as(const struct tool *tool, const char *token, struct shoal **ret_shoal)
+{
+    return open_for_command(tool, token, NULL, ret_shoal);
+}
+
+static enum exit_code open_and_run(struct tool *tool)
+{
+    const struct arguments *arguments = &tool->arguments;
+    char error[SHOAL_ERROR_SIZE];
+    enum exit_code code;
+    int r;
+
+    r = open_for_command(tool, tool->token, error, &tool->shoal);
+    if (r == SHOAL_E_TLS)
+        return tool_complain("%s", error);
+    if (r)
+        return tool_refused(r);
+    unix_time_from(tool->shoal);
+    r = shoal_write_after(tool->shoal, arguments->after_us);
+    if (r)
+        code = tool_refused(r);
+    else
+        code = arguments->backup ? look_into_backup(tool) : handlers[arguments->command](tool);
+    if (code != TOOL_ERROR && *shoal_region_problem(tool->shoal))
+        tool_complain("warning: %s", shoal_region_problem(tool->shoal));
+    unix_time_from(NULL);
+    shoal_close(tool->shoal);
+    return code;
+}
+
+int main(int argc, char **argv)
+{
+    CLEANUP(buffer_fini) struct buffer token = {0};
+    struct tool tool = {0};
+    enum exit_code code = TOOL_OK;
+
+    if (!terminal_begin())
+        return tool_refused(-errno);
+    if (!arguments_parse(&tool.arguments, argc, argv, getenv("SHOAL_NODES")))
+        code = TOOL_ERROR;
+    else if (tool.arguments.help)
+        arguments_help(tool.arguments.command);
+    else if (tool.arguments.version)
+        printf("shoal " SHOAL_VERSION " (commit %s)\n", source_commit);
+    else
+        code = read_token(&tool, &token) == TOOL_OK ? open_and_run(&tool) : TOOL_ERROR;
+    arguments_fini(&tool.arguments);
+    if (!terminal_end())
+        code = TOOL_ERROR;
+    interrupt_deliver();
+    if (code == TOOL_ERROR && tool.arguments.command == COMMAND_LOCK)
+        return TOOL_LOCK_ERROR;
+    return code == TOOL_OK ? tool.program_code : (int)code;
+}

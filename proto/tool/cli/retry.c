@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/tool/cli/retry.h"
+
+#include "proto/tool/io/interrupt.h"
+#include "proto/tool/io/terminal.h"
+#include "proto/tool/io/wait.h"
+
+enum { TELL_US = 10 * 1000 * 1000 };
+
+/* A full disk is worth waiting for too. A long job can write faster than the nodes compress or
+ * compact, and then they make room by themselves. */
+bool retry_is_worth_waiting(const struct shoal_reply *reply)
+{
+    if (strcmp(shoal_reason_of(reply), REPLY_UNCONFIRMED) == 0)
+        return false;
+    return reply_may_pass(reply) || strcmp(reply->code, "disk_full") == 0;
+}
+
+bool retry_repeats(struct patience *patience, const struct tool *tool,
+                   const struct shoal_reply *reply, uint64_t *failing_us)
+{
+    uint64_t now_us;
+
+    /* Until a node has been reached, nothing is repeated, so that a wrong address fails at once. */
+    patience->reached |= reply->attempts > 0;
+    if (!reply->failed) {
+        *failing_us = 0;
+        return false;
+    }
+    now_us = shoal_now_us();
+    if (*failing_us == 0)
+        *failing_us = now_us;
+    if (!patience->reached || !retry_is_worth_waiting(reply) || interrupted() ||
+        now_us >= *failing_us + tool->arguments.retry_seconds * 1000000)
+        return false;
+    if (patience->told_us == 0 || now_us >= patience->told_us + TELL_US) {
+        patience->told_us = now_us;
+        if (terminal_is(stderr))
+            terminal_erase_line();
+        tool_complain("%s: %s; trying again", reply->code, reply->message);
+    }
+    return true;
+}
+
+int retry_call(struct patience *patience, const struct tool *tool,
+               const struct shoal_request *request, struct shoal_reply *ret_reply)
+{
+    for (uint64_t failing_us = 0;; wait_readable(-1, RETRY_PAUSE_US)) {
+        const int r = shoal_call(tool->shoal, request, ret_reply);
+
+        if (r)
+            return r;
+        patience->may_have_applied |= ret_reply->may_apply == 1;
+        if (!retry_repeats(patience, tool, ret_reply, &failing_us))
+            return 0;
+        shoal_reply_fini(ret_reply);
+    }
+}
+
+static bool ask(struct patience *patience, const struct tool *tool, enum shoal_method method,
+                struct shoal_reply *ret_reply)
+{
+    const struct shoal_options *given = &tool->arguments.options;
+    const struct shoal_request request = {
+        .method = method,
+        .options = {.set = given->set & SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = given->timeout_ms}};
+    const int r = retry_call(patience, tool, &request, ret_reply);
+
+    if (r)
+        (void)tool_refused(r);
+    else if (ret_reply->failed)
+        tool_print_failure(ret_reply);
+    return !r && !ret_reply->failed;
+}
+
+bool retry_ask_limits(struct patience *patience, const struct tool *tool,
+                      struct key_limits *ret_limits)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    json_auto_t *hello = NULL;
+
+    if (!ask(patience, tool, SHOAL_HELLO, &reply))
+        return false;
+    hello = json_of_packed(reply.result);
+    *ret_limits = key_limits_of_json(json_object_get(hello, "limits"));
+    return true;
+}
+
+bool retry_ask_layout(struct patience *patience, const struct tool *tool, struct route *ret_route)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+    if (!ask(patience, tool, SHOAL_LAYOUT, &reply))
+        return false;
+    if (route_decode(ret_route, bytes_of(reply.result.data, reply.result.size)) == 0)
+        return true;
+    tool_complain("%s sent a malformed layout", reply.node);
+    return false;
+}

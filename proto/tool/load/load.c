@@ -1,0 +1,449 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * load: stores each row of a file.
+ *
+ * Concurrent writes of one key would leave siblings. So the file is read in batches, only the last
+ * row of each key in a batch is written, and a batch is finished before the next one begins.
+ * Puts that may succeed later are repeated at the end of their batch. */
+#include "proto/base/memory.h"
+#include "proto/base/value_limit.h"
+#include "proto/tool/cli/progress.h"
+#include "proto/tool/cli/request_stats.h"
+#include "proto/tool/cli/retry.h"
+#include "proto/tool/cli/tool.h"
+#include "proto/tool/commands/key_set.h"
+#include "proto/tool/io/interrupt.h"
+#include "proto/tool/io/wait.h"
+#include "proto/tool/load/rows.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum {
+    DEPTH_DEFAULT = 256,
+    ERRORS_SHOWN = 3,
+    ERRORS_TEXT_SIZE = 512,
+    BATCH_ROWS_MAX = 1 << 17,
+    BATCH_SIZE_MAX = 16 << 20,
+    /* A batch from a slow pipe is written after this time, even if it is not full. */
+    BATCH_PIPE_US = 1000 * 1000,
+};
+
+struct entry {
+    struct bytes key, value; /* views into `data` */
+    uint64_t line, consumed, failing_us;
+    unsigned index; /* the entry's index in the batch */
+    /* Counts this row and the earlier rows that it replaces. It is 0 once the row has been replaced
+     * or counted. */
+    unsigned rows;
+    bool may_apply; /* an attempt under `request_id` may have been stored */
+    uint8_t request_id[SHOAL_REQUEST_ID_SIZE];
+    uint8_t data[];
+};
+
+/* Counts rows that are stored, but perhaps not as the user meant. */
+struct warning {
+    uint64_t count, first_line;
+};
+
+struct load {
+    struct tool *tool;
+    struct rows rows;
+    struct entry **batch;
+    size_t batch_count;
+    struct progress progress;
+    struct request_stats stats;
+    struct patience patience;
+    struct key_set keys;                        /* the keys that were stored */
+    uint64_t stored, replaced, failed, skipped; /* Each row is counted in one of these. */
+    struct warning repeated, uncertain, undivided, unreadable, totals, siblings;
+    uint64_t failing_us; /* Since when all puts have failed, or 0 if the last one succeeded. */
+    bool impatient;      /* a put was repeated in vain, so no more are repeated */
+    bool repeats, stopped;
+};
+
+static void warn(struct warning *warning, uint64_t line)
+{
+    if (warning->count++ == 0 || line < warning->first_line)
+        warning->first_line = line;
+}
+
+static uint64_t rows_done(const struct load *load)
+{
+    return load->stored + load->replaced + load->failed;
+}
+
+static void print_key_source(const struct dialect *dialect, const struct row *first)
+{
+    (void)fprintf(stderr, "format %s; the key is ", dialect_format_name(dialect->format));
+    if (dialect->format == FORMAT_JSONL) {
+        (void)fprintf(stderr, "the member '%s'", dialect->key_name);
+    } else if (dialect->delimiter == '\n') {
+        (void)fputs("the whole row", stderr);
+    } else {
+        (void)fprintf(stderr, "column %lu, delimited by '%s'", dialect->column,
+                      dialect_delimiter_name(dialect->delimiter).text);
+    }
+    (void)fprintf(
+        stderr, "; the first key is '%.*s'%s\n", (int)first->key.size,
+        (const char *)first->key.data,
+        dialect->header || dialect->format == FORMAT_JSONL ? "" : " (--header skips that row)");
+}
+
+static void print_titles(const struct rows *rows)
+{
+    const char *what = "they are left out";
+
+    if (rows->titles.count == 0 || !(rows->dialect.header || rows->titles.certain))
+        return;
+    if (!rows->dialect.header)
+        what = "--header would leave out them and the header";
+    else if (!rows->titles.certain)
+        what = "if that line is the header, it is stored: remove the titles, or give --key NAME";
+    (void)fprintf(stderr, "shoal: the rows above line %" PRIu64 " look like titles; %s\n",
+                  rows->table_line, what);
+}
+
+static struct entry *entry_new(struct load *load, const struct row *row)
+{
+    const size_t value_at = row->key.size + 1; /* The key is followed by a NUL. */
+    struct entry *entry = mem_alloc(sizeof(*entry) + value_at + row->text.size);
+
+    entry->key = bytes_of(memcpy(entry->data, row->key.data, row->key.size), row->key.size);
+    entry->value =
+        bytes_of(memcpy(entry->data + value_at, row->text.data, row->text.size), row->text.size);
+    entry->line = row->line;
+    entry->consumed = MIN(load->rows.lines.consumed, load->progress.total);
+    entry->index = (unsigned)load->batch_count;
+    entry->rows = 1;
+    if (row->columns == 1 && load->rows.dialect.delimiter != '\n')
+        warn(&load->undivided, row->line);
+    if (row->columns > 1 && titles_is_total(entry->key))
+        warn(&load->totals, row->line);
+    if (!text_is_readable((const char *)entry->data))
+        warn(&load->unreadable, row->line);
+    return entry;
+}
+
+static void clear_batch(struct load *load)
+{
+    while (load->batch_count > 0)
+        mem_free(load->batch[--load->batch_count]);
+}
+
+/* Returns false if no row is left, if the file cannot be read, or after an interrupt. */
+static bool read_batch(struct load *load)
+{
+    const uint64_t end_us = shoal_now_us() + BATCH_PIPE_US;
+    const struct row *row;
+    size_t size = 0;
+
+    clear_batch(load);
+    while (load->batch_count < BATCH_ROWS_MAX && size < BATCH_SIZE_MAX && !interrupted() &&
+           (row = rows_next(&load->rows))) {
+        if (row->problem[0]) {
+            if (++load->skipped <= ERRORS_SHOWN)
+                (void)fprintf(stderr, "shoal: line %" PRIu64 " is skipped: %s\n", row->line,
+                              row->problem);
+            continue;
+        }
+        if (rows_done(load) + load->batch_count == 0 && !load->tool->arguments.json)
+            print_key_source(&load->rows.dialect, row);
+        load->batch[load->batch_count] = entry_new(load, row);
+        load->batch_count++;
+        size += row->key.size + row->text.size;
+        if (!load->progress.total && shoal_now_us() > end_us)
+            break;
+    }
+    /* An interrupt also ends the program that feeds a pipe, perhaps in the middle of a row. */
+    return load->batch_count > 0 && !rows_error(&load->rows) && !interrupted();
+}
+
+static int by_key_and_index(const void *left, const void *right)
+{
+    const struct entry *a = *(struct entry *const *)left, *b = *(struct entry *const *)right;
+    const int order = bytes_compare(a->key, b->key);
+
+    return order ? order : (a->index > b->index) - (a->index < b->index);
+}
+
+static void keep_last_rows(struct load *load)
+{
+    struct entry **sorted = mem_copy(load->batch, load->batch_count * sizeof(struct entry *));
+
+    qsort(sorted, load->batch_count, sizeof(struct entry *), by_key_and_index);
+    for (size_t i = 1; i < load->batch_count; i++) {
+        if (bytes_equal(sorted[i - 1]->key, sorted[i]->key)) {
+            sorted[i]->rows += sorted[i - 1]->rows;
+            sorted[i - 1]->rows = 0;
+            warn(&load->repeated, sorted[i]->line);
+        }
+    }
+    mem_free(sorted);
+}
+
+static void count_stored(struct load *load, struct entry *entry, const struct shoal_reply *reply)
+{
+    const struct arguments *arguments = &load->tool->arguments;
+
+    if (key_set_add(&load->keys, shoal_text(arguments->positional[0]),
+                    shoal_view(entry->key.data, entry->key.size)) ||
+        (arguments->sibling && !arguments->options.lww)) {
+        load->stored++;
+        entry->rows--;
+    } else {
+        warn(&load->repeated, entry->line);
+    }
+    load->replaced += entry->rows;
+    entry->rows = 0;
+    if (reply->siblings > 1 && !arguments->sibling)
+        warn(&load->siblings, entry->line);
+}
+
+static void count_failed(struct load *load, struct entry *entry)
+{
+    if (entry->may_apply)
+        warn(&load->uncertain, entry->line);
+    load->failed += entry->rows;
+    entry->rows = 0;
+}
+
+/* Some keys may be unavailable while others are stored. If all fail, the load stops. */
+static void watch_cluster(struct load *load, const struct shoal_reply *reply, bool first_attempt)
+{
+    const uint64_t now_us = shoal_now_us();
+
+    if (!reply->failed || !retry_is_worth_waiting(reply)) {
+        load->failing_us = 0;
+    } else if (first_attempt) {
+        load->failing_us = load->failing_us ? load->failing_us : now_us;
+        load->stopped |= !load->patience.reached ||
+                         now_us >= load->failing_us + load->tool->arguments.retry_seconds * 1000000;
+    }
+}
+
+static void take_reply(struct load *load, const struct shoal_reply *reply)
+{
+    struct entry *entry = load->batch[reply->tag];
+    const bool first_attempt = entry->failing_us == 0;
+    const bool repeats = !load->impatient && !load->stopped &&
+                         retry_repeats(&load->patience, load->tool, reply, &entry->failing_us);
+
+    watch_cluster(load, reply, first_attempt);
+    if (reply->failed && reply->may_apply != 0) {
+        entry->may_apply = true;
+        memcpy(entry->request_id, reply->request_id, sizeof(entry->request_id));
+    }
+    load->repeats |= repeats;
+    if (repeats)
+        return;
+    request_stats_add(&load->stats, reply);
+    if (!reply->failed) {
+        count_stored(load, entry, reply);
+    } else {
+        count_failed(load, entry);
+        load->impatient |= retry_is_worth_waiting(reply);
+        if (load->stats.failed <= ERRORS_SHOWN) {
+            (void)fprintf(stderr, "line %" PRIu64 ": ", entry->line);
+            tool_print_failure(reply);
+        }
+    }
+    progress_show(&load->progress, entry->consumed, rows_done(load), shoal_now_us());
+}
+
+static int await_replies(struct load *load)
+{
+    const int r = shoal_step(load->tool->shoal, shoal_under_way(load->tool->shoal) ? -1 : 0);
+    struct shoal_reply reply;
+
+    while (shoal_next(load->tool->shoal, &reply)) {
+        take_reply(load, &reply);
+        shoal_reply_fini(&reply);
+    }
+    return r;
+}
+
+/* Submits the put of one row, after waiting until the pipeline has room. */
+static int submit(struct load *load, size_t index)
+{
+    const struct arguments *arguments = &load->tool->arguments;
+    const uint64_t depth = arguments->depth ? arguments->depth : DEPTH_DEFAULT;
+    const struct entry *entry = load->batch[index];
+    struct shoal_request request = {.method = SHOAL_PUT,
+                                    .bucket = shoal_text(arguments->positional[0]),
+                                    .key = {entry->key.data, entry->key.size},
+                                    .value = {entry->value.data, entry->value.size},
+                                    .options = arguments->options,
+                                    .tag = index};
+    int r;
+
+    if (entry->may_apply) {
+        request.options.set |= SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY;
+        request.options.retry = true;
+        memcpy(request.options.request_id, entry->request_id, sizeof(entry->request_id));
+    }
+    do {
+        const bool room = shoal_under_way(load->tool->shoal) < depth * arguments->connections;
+
+        r = room ? shoal_batch_submit(load->tool->shoal, &request, NULL) : SHOAL_E_FULL;
+    } while (r == SHOAL_E_FULL && (r = await_replies(load)) == 0);
+    return r;
+}
+
+/* Puts the rows that are not counted yet, and takes all replies. */
+static int write_round(struct load *load)
+{
+    int r = 0, waited;
+
+    load->repeats = false;
+    for (size_t i = 0; r == 0 && !load->stopped && !interrupted() && i < load->batch_count; i++) {
+        if (load->batch[i]->rows && !(load->impatient && load->batch[i]->failing_us))
+            r = submit(load, i);
+    }
+    do
+        waited = await_replies(load);
+    while (waited == 0 && shoal_under_way(load->tool->shoal) > 0);
+    return r ? r : waited;
+}
+
+static int write_batch(struct load *load)
+{
+    int r;
+
+    if (!load->tool->arguments.sibling)
+        keep_last_rows(load);
+    while ((r = write_round(load)) == 0 && load->repeats && !load->stopped)
+        wait_readable(-1, RETRY_PAUSE_US);
+    for (size_t i = 0; i < load->batch_count; i++) {
+        if (load->batch[i]->rows && (load->batch[i]->failing_us || !interrupted()))
+            count_failed(load, load->batch[i]);
+    }
+    return r;
+}
+
+static void print_warning(const struct warning *warning, const char *text)
+{
+    if (warning->count)
+        (void)fprintf(stderr, "shoal: %s: %" PRIu64 ", the first at line %" PRIu64 "\n", text,
+                      warning->count, warning->first_line);
+}
+
+static void print_file_error(const struct tool *tool, const struct rows *rows)
+{
+    const bool too_long = rows->lines.text.size > LINE_SIZE_MAX;
+
+    tool_complain("%s: %s%s", tool->arguments.positional[1], rows_error(rows),
+                  too_long ? "; " VALUE_LIMIT_TEXT : "");
+}
+
+/* GeoJSON and the answers of many services have their rows inside one object. */
+static void print_wrapped_rows(const struct rows *rows)
+{
+    const bool too_long = rows->dialect.format == FORMAT_JSONL && rows->objects == 0 &&
+                          rows_error(rows) && rows->lines.text.size > LINE_SIZE_MAX;
+
+    if (too_long) {
+        tool_complain("if the file is one object around an array, load the array's elements:");
+    } else if (rows->objects == 1 && rows->inner_count > 0) {
+        tool_complain("the file is one object, and so one row; to give a key to each of the %zu "
+                      "objects in its array:",
+                      rows->inner_count);
+    } else {
+        return;
+    }
+    (void)fprintf(stderr, "jq -c '%s[]' FILE | shoal load BUCKET - --key MEMBER\n",
+                  too_long ? ".ARRAY" : rows->inner_path);
+}
+
+static void report_json(const struct load *load, double seconds, bool complete)
+{
+    const struct dialect *dialect = &load->rows.dialect;
+    json_t *key = dialect->key_name ? json_text(bytes_of_string(dialect->key_name))
+                                    : json_integer((json_int_t)dialect->column);
+
+    json_print(json_pack("{s:I, s:I, s:I, s:I, s:I, s:b, s:f, s:s, s:o}", "stored",
+                         (json_int_t)load->stored, "replaced", (json_int_t)load->replaced, "failed",
+                         (json_int_t)load->failed, "uncertain", (json_int_t)load->uncertain.count,
+                         "skipped", (json_int_t)load->skipped, "complete", complete, "seconds",
+                         seconds, "format", dialect_format_name(dialect->format), "key", key));
+}
+
+static void report(const struct load *load, bool complete)
+{
+    const struct dialect *dialect = &load->rows.dialect;
+    const double seconds = (double)(shoal_now_us() - load->progress.begun_us) / 1e6;
+    char errors[ERRORS_TEXT_SIZE];
+
+    if (dialect->rival)
+        tool_complain("--delimiter '%s' fits this file equally well",
+                      dialect_delimiter_name(dialect->rival).text);
+    print_warning(&load->repeated, "rows that replace an earlier row with the same key");
+    print_warning(&load->undivided, "rows without the delimiter, each its own key");
+    print_warning(&load->unreadable, "keys that are not printable UTF-8, stored unconverted");
+    print_warning(&load->totals, "rows that look like totals, stored like the others");
+    print_warning(&load->siblings, "keys that have siblings now");
+    print_warning(&load->uncertain, "failed rows that may be stored all the same");
+    if (load->rows.header_repeats > 0)
+        (void)fprintf(stderr, "shoal: rows that repeat the header, left out: %" PRIu64 "\n",
+                      load->rows.header_repeats);
+    print_wrapped_rows(&load->rows);
+    key_set_warn(&load->keys);
+    if (load->tool->arguments.json) {
+        report_json(load, seconds, complete);
+        return;
+    }
+    printf("%" PRIu64 " stored, %" PRIu64 " failed, %" PRIu64 " skipped in %.1f s; errors: %s\n",
+           load->stored, load->failed, load->skipped, seconds,
+           complete ? request_stats_errors(&load->stats, errors, sizeof(errors)) : "stopped early");
+}
+
+static enum exit_code load_file(struct tool *tool, FILE *file)
+{
+    struct load load = {.tool = tool,
+                        .batch = mem_resize(NULL, BATCH_ROWS_MAX, sizeof(struct entry *)),
+                        .keys = {.bytes_max = KEY_SET_BYTES_MAX}};
+    bool complete;
+    int r = 0;
+
+    interrupt_defer();
+    progress_begin(&load.progress, "loading", file == stdin ? 0 : lines_file_size(file),
+                   shoal_now_us());
+    load.progress.quiet = tool->arguments.json;
+    rows_init(&load.rows, file, &tool->arguments);
+    print_titles(&load.rows);
+    while (r == 0 && !load.stopped && read_batch(&load))
+        r = write_batch(&load);
+    complete = r == 0 && !load.stopped && !interrupted() && !rows_error(&load.rows);
+    if (rows_done(&load) > 0 && complete)
+        progress_end(&load.progress, rows_done(&load), shoal_now_us());
+    else if (load.progress.shown_us)
+        (void)fputc('\n', stderr);
+    if (r)
+        (void)tool_refused(r);
+    if (rows_error(&load.rows) && !interrupted())
+        print_file_error(tool, &load.rows);
+    report(&load, complete);
+    clear_batch(&load);
+    mem_free(load.batch);
+    key_set_fini(&load.keys);
+    rows_fini(&load.rows);
+    return complete && load.failed + load.skipped == 0 ? TOOL_OK : TOOL_ERROR;
+}
+
+enum exit_code tool_load(struct tool *tool)
+{
+    struct arguments *arguments = &tool->arguments;
+    FILE *file = tool_open_input(arguments->positional[1]);
+    enum exit_code code;
+
+    if (!file)
+        return TOOL_ERROR;
+    if (!arguments->sibling) {
+        arguments->options.overwrite = true;
+        arguments->options.set |= SHOAL_OPTION_OVERWRITE;
+    }
+    code = load_file(tool, file);
+    if (file != stdin && fclose(file))
+        code = TOOL_ERROR;
+    return code;
+}

@@ -1,0 +1,310 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/tool/load/rows.h"
+
+#include "proto/base/memory.h"
+#include "proto/base/value_limit.h"
+#include "proto/tool/backup/export/json_key.h"
+
+#include <csv.h>
+#include <inttypes.h>
+
+static void fail(struct rows *rows, const char *why)
+{
+    (void)snprintf(rows->error, sizeof(rows->error), "line %" PRIu64 ": %s", rows->row.line, why);
+}
+
+static void set_problem(struct row *row, const char *problem)
+{
+    if (!row->problem[0])
+        (void)snprintf(row->problem, sizeof(row->problem), "%s", problem);
+}
+
+/* Notes the column if its name is the one that --key gives. Case is ignored, unless another column
+ * matches exactly. */
+static void match_column(struct dialect *dialect, struct bytes name, unsigned long column)
+{
+    const struct bytes wanted = bytes_of_string(dialect->key_name);
+
+    if (bytes_equal(name, wanted) ||
+        (!dialect->column && name.size == wanted.size &&
+         strncasecmp((const char *)name.data, dialect->key_name, name.size) == 0))
+        dialect->column = column;
+}
+
+static void take_field(struct rows *rows, struct bytes field)
+{
+    struct dialect *dialect = &rows->dialect;
+    struct row *row = &rows->row;
+
+    row->columns++;
+    row->empty &= line_trim(field).size == 0;
+    if (rows->in_header)
+        row_shape_add(&row->shape, row->columns, line_trim(field));
+    if (rows->in_header && dialect->key_name)
+        match_column(dialect, line_trim(field), row->columns);
+    if (row->columns == dialect->column)
+        buffer_append(&row->key, field.data, field.size);
+}
+
+static void split_plain(struct rows *rows, struct bytes line)
+{
+    const uint8_t *at = line.data, *end = line.data + line.size, *found;
+
+    for (; (found = memchr(at, rows->dialect.delimiter, (size_t)(end - at))); at = found + 1)
+        take_field(rows, bytes_of(at, (size_t)(found - at)));
+    take_field(rows, bytes_of(at, (size_t)(end - at)));
+}
+
+/* --- CSV and TSV --- */
+
+struct csv_row {
+    struct rows *rows;
+    struct csv_parser parser;
+    bool ended;
+};
+
+static void on_field(void *data, size_t size, void *context)
+{
+    take_field(((struct csv_row *)context)->rows, bytes_of(data, size));
+}
+
+static void on_row_end(int character, void *context)
+{
+    (void)character;
+    ((struct csv_row *)context)->ended = true;
+}
+
+/* Passes one line to the CSV parser. Returns false if a quote is misplaced. */
+static bool feed(struct csv_row *csv, struct bytes line)
+{
+    /* The parser's buffer grows in steps of this size, so one step is enough for the row so far. */
+    csv_set_blk_size(&csv->parser, csv->rows->row.text.size + 1);
+    if (csv_parse(&csv->parser, line.data, line.size, on_field, on_row_end, csv) != line.size)
+        return false;
+    if (csv->ended)
+        fail(csv->rows, "a lone CR ends this row, but LF ends others; convert the line ends");
+    return csv_parse(&csv->parser, "\n", 1, on_field, on_row_end, csv) == 1;
+}
+
+/* A misplaced quote, as in `nail,5" long`, comes from a program that does not quote its fields. So
+ * it is treated as ordinary text. */
+static void take_unquoted(struct rows *rows, struct bytes line)
+{
+    struct row *row = &rows->row;
+
+    row->empty = false;
+    if (row->columns == 0)
+        split_plain(rows, line);
+    else if (row->columns++ < rows->dialect.column)
+        set_problem(row, "a misplaced quote hides the key; --format lines reads quotes as text");
+}
+
+static bool read_more_lines(struct csv_row *csv)
+{
+    struct buffer *text = &csv->rows->row.text;
+    struct bytes line;
+
+    while (!csv->ended) {
+        if (text->size > LINE_SIZE_MAX || !lines_next(&csv->rows->lines, &line))
+            return false;
+        buffer_append_u8(text, '\n');
+        buffer_append(text, line.data, line.size);
+        if (!feed(csv, line))
+            return false;
+    }
+    return true;
+}
+
+static void split_csv(struct rows *rows, struct bytes line)
+{
+    struct csv_row csv = {.rows = rows};
+
+    (void)csv_init(&csv.parser, CSV_STRICT);
+    csv_set_delim(&csv.parser,
+                  rows->dialect.delimiter == '\n' ? 0 : (uint8_t)rows->dialect.delimiter);
+    if (!feed(&csv, line))
+        take_unquoted(rows, line);
+    else if (!read_more_lines(&csv))
+        fail(rows, "a quoted field is not closed properly; --format lines reads quotes as text");
+    csv_free(&csv.parser);
+}
+
+/* --- JSON Lines --- */
+
+static void take_member(struct row *row, json_t *object, const char *name)
+{
+    json_t *key = json_key_find(object, name);
+    void *inner = json_object_iter(key);
+
+    if (json_key_append(key, &row->key))
+        return;
+    if (inner) {
+        (void)snprintf(row->problem, sizeof(row->problem),
+                       "the member '%s' is an object; name a member of it, as in --key '%s.%s'",
+                       name, name, json_object_iter_key(inner));
+    } else {
+        (void)snprintf(row->problem, sizeof(row->problem),
+                       "the member '%s' is %s; --key names another", name,
+                       key ? "neither a string nor an exact integer" : "missing");
+    }
+}
+
+static void split_json(struct rows *rows, struct bytes text)
+{
+    struct row *row = &rows->row;
+    json_error_t error;
+    json_auto_t *object = json_values_parse(text, &error);
+
+    row->empty = false;
+    if (!rows->dialect.key_name && json_object_get(object, "shoal_export")) {
+        fail(rows, "this file is an export; use 'shoal import'");
+    } else if (json_is_object(object)) {
+        if (rows->objects++ == 0)
+            rows->inner_count =
+                json_key_find_rows(object, rows->inner_path, sizeof(rows->inner_path));
+        if (!rows->dialect.key_name)
+            rows->dialect.key_name = rows->member = mem_string(json_key_default_name(object));
+        take_member(row, object, rows->dialect.key_name);
+    } else {
+        (void)snprintf(row->problem, sizeof(row->problem), "not a JSON object: %s",
+                       object ? "an array, or a single value" : error.text);
+    }
+}
+
+/* --- any format --- */
+
+static void clear_row(struct row *row)
+{
+    *row = (struct row){.text = row->text, .key = row->key, .empty = true};
+    buffer_clear(&row->text);
+    buffer_clear(&row->key);
+}
+
+static bool read_spread_json(struct rows *rows)
+{
+    struct row *row = &rows->row;
+
+    if (rows_error(rows))
+        return false;
+    clear_row(row);
+    if (json_values_next(&rows->values, &rows->lines, &row->text, &row->line))
+        split_json(rows, buffer_bytes(&row->text));
+    else if (rows->values.error)
+        fail(rows, rows->values.error);
+    return !row->empty && !rows_error(rows);
+}
+
+static bool read_row(struct rows *rows)
+{
+    const enum format format = rows->dialect.format;
+    struct row *row = &rows->row;
+    struct bytes line;
+
+    if (rows->dialect.spread)
+        return read_spread_json(rows);
+    do {
+        if (rows_error(rows) || !lines_next(&rows->lines, &line))
+            return false;
+        clear_row(row);
+        row->line = rows->lines.number;
+        buffer_append(&row->text, line.data, line.size);
+        if (line_trim(line).size == 0 || (format != FORMAT_KEYS && line_is_fence(line)))
+            continue;
+        if (format == FORMAT_JSONL)
+            split_json(rows, line);
+        else if (format == FORMAT_CSV || format == FORMAT_TSV)
+            split_csv(rows, line);
+        else
+            split_plain(rows, line);
+    } while (row->empty);
+    return !rows_error(rows);
+}
+
+/* Looks for titles in a copy of the first rows, so that those rows are not consumed. */
+static void find_titles(struct rows *rows)
+{
+    const struct bytes sample = dialect_sample(&rows->lines);
+    struct rows ahead = {
+        .lines = {.encoding = LINES_BYTES, .number = rows->lines.number, .ended = true},
+        .dialect = rows->dialect,
+        .in_header = true};
+    struct row_shape shapes[TITLES_ROWS];
+    uint64_t lines[TITLES_ROWS] = {0};
+    unsigned count = 0;
+
+    buffer_append(&ahead.lines.text, sample.data, sample.size);
+    for (; sample.size > 0 && count < TITLES_ROWS && read_row(&ahead); count++) {
+        shapes[count] = ahead.row.shape;
+        shapes[count].has_key_name = ahead.dialect.key_name && ahead.dialect.column;
+        lines[count] = ahead.row.line;
+        ahead.dialect.column = rows->dialect.column;
+    }
+    rows->titles = titles_find(shapes, count, rows->dialect.key_name != NULL);
+    rows->table_line = lines[rows->titles.count];
+    rows_fini(&ahead);
+}
+
+static bool read_header(struct rows *rows)
+{
+    const unsigned long column = rows->dialect.column;
+
+    for (unsigned i = 0; i <= (rows->titles.certain ? rows->titles.count : 0); i++) {
+        rows->dialect.column = column;
+        if (!read_row(rows))
+            return false;
+    }
+    if (rows->row.columns > 1)
+        buffer_append(&rows->header, rows->row.text.data, rows->row.text.size);
+    return true;
+}
+
+void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments)
+{
+    const struct row *header = &rows->row;
+
+    *rows = (struct rows){.lines = {.file = file}, .in_header = true};
+    if (!dialect_choose(arguments, &rows->lines, &rows->dialect, rows->error))
+        return;
+    if (rows->dialect.format != FORMAT_JSONL)
+        find_titles(rows);
+    if (!rows->dialect.header || !read_header(rows) || rows->dialect.column)
+        return;
+    (void)snprintf(rows->error, sizeof(rows->error),
+                   "line %" PRIu64 ": the header has no column '%s': %.*s", header->line,
+                   arguments->key, (int)header->text.size, (const char *)header->text.data);
+}
+
+const struct row *rows_next(struct rows *rows)
+{
+    struct row *row = &rows->row;
+
+    rows->in_header = false;
+    for (;; rows->header_repeats++) {
+        if (!read_row(rows))
+            return NULL;
+        if (!bytes_equal(buffer_bytes(&row->text), buffer_bytes(&rows->header)))
+            break;
+    }
+    if (row->key.size == 0)
+        set_problem(row, rows->dialect.column == 1 ? "the first field, its key, is empty"
+                                                   : "its key is missing or empty");
+    if (row->key.size > SHOAL_KEY_SIZE_MAX)
+        set_problem(row, "its key is longer than 1024 bytes");
+    if (row->text.size > SHOAL_VALUE_SIZE_MAX)
+        set_problem(row, "it is too long: " VALUE_LIMIT_TEXT);
+    return row;
+}
+
+const char *rows_error(const struct rows *rows)
+{
+    return rows->lines.error ? rows->lines.error : rows->error[0] ? rows->error : NULL;
+}
+
+void rows_fini(struct rows *rows)
+{
+    lines_fini(&rows->lines);
+    buffer_fini(&rows->row.text);
+    buffer_fini(&rows->row.key);
+    buffer_fini(&rows->header);
+    mem_free(rows->member);
+}

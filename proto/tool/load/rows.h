@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The rows of the file of `shoal load`, each with its key. A row is a line, or several lines if a
+ * quoted field contains line breaks. Empty rows, the header and titles above it are left out. */
+#pragma once
+
+#include "proto/tool/backup/export/json_values.h"
+#include "proto/tool/load/dialect.h"
+#include "proto/tool/load/titles.h"
+
+struct row {
+    uint64_t line; /* the number of the line on which the row starts */
+    struct buffer text, key;
+    unsigned long columns;
+    struct row_shape shape; /* is filled only for the rows at the top of the file */
+    bool empty;
+    char problem[DIALECT_ERROR_SIZE]; /* why the row cannot be stored, or "" */
+};
+
+struct rows {
+    struct lines lines;
+    struct dialect dialect;
+    struct row row;
+    struct json_values values;
+    bool in_header;
+    struct titles titles;
+    uint64_t table_line;  /* The line number of the first row below the titles. */
+    struct buffer header; /* the text of the header row */
+    /* Counts the rows that repeat the header, as in joined files. They are left out. */
+    uint64_t header_repeats;
+    /* The name of the key's member, if it was guessed for JSON Lines without --key.
+     * `dialect.key_name` then points to it. */
+    char *member;
+    uint64_t objects; /* JSON objects read so far */
+    /* The length of the longest array of objects within the first JSON object. */
+    size_t inner_count;
+    char inner_path[128];           /* the path of that array, in the syntax of jq */
+    char error[DIALECT_ERROR_SIZE]; /* see rows_error */
+};
+
+void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments);
+void rows_fini(struct rows *rows); /* leaves the file open */
+
+/* Returns the next row, which is valid until the next call. Returns NULL at the end of the file, or
+ * after a failure, which rows_error then describes. */
+const struct row *rows_next(struct rows *rows);
+
+/* Returns why the rest of the file cannot be read, or NULL if nothing has failed. */
+const char *rows_error(const struct rows *rows);
