@@ -354,9 +354,9 @@ static uint64_t check_pending(struct client_turn *turn, struct pending *pending)
         return UINT64_MAX;
     if (turn->now_us >= over_us) {
         link = sent ? endpoints_link(&turn->client->endpoints, pending->link, &index) : NULL;
-        dispatch_expired(turn, pending);
         if (link)
             link_uncount_request(link, pending->size, pending->waits);
+        dispatch_expired(turn, pending);
         return UINT64_MAX;
     }
     if (sent && pending_on_register(pending) && !pending->waits) {

@@ -146,6 +146,9 @@ struct client {
     bool ignores_unfit, ignores_slow;
     bool has_room;    /* a link's output is no longer full (queue.h) */
     uint32_t answers; /* the number of answers so far; wraps around */
+    /* All windows stay open, and the oldest request always goes first. Tests set this to see what
+     * the rules of pacing.h cost. */
+    bool unpaced;
     /* Callers give up after `patience_us`, or wait for their timeouts if that is 0. This holds
      * until `hurry_until_us` (queue_hurry). */
     uint64_t patience_us, hurry_until_us;

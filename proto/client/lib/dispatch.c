@@ -167,13 +167,12 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     if (link->under_way == (pending->waits ? 0 : link->waits)) {
         link->heard_us = turn->now_us;
         dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
-        if (link->window.size < LINK_WINDOW_MAX)
+        if (link->window.size < PACING_FULL)
             queue_note_idle(turn, link);
     }
     health_look_soon(turn);
     link->under_way++;
     link->waits += pending->waits;
-    pending->load = link->under_way - link->waits;
     link->under_way_bytes += pending->waits ? 0 : pending->size;
     dispatch_wake(turn->client, pending->deadline_us + CLIENT_GRACE_US);
     if (pending->overwrite.in_line)
@@ -592,19 +591,19 @@ static bool fail_if_too_late(struct client_turn *turn, struct pending *pending, 
 {
     if (rpc_error_of(response->code) != RPC_NOT_READY || !timing_came_late(turn, pending, link))
         return false;
-    queue_adjust_window(turn, pending, link, ATTEMPT_TIMED_OUT);
+    queue_adjust_window(turn, pending, link, PACING_TIMED_OUT);
     fail(turn, pending, (int)index, "timeout", "%s did not begin the request within %u ms",
          turn->client->endpoints.at[index].address, timeout_ms_of(pending));
     return true;
 }
 
-static enum attempt_end end_of(const struct pending *pending, const struct rpc_response *response)
+static enum pacing_end end_of(const struct pending *pending, const struct rpc_response *response)
 {
     if (!response->failed || reply_has_reason(&pending->reply, REASON_RATE_LIMIT))
-        return ATTEMPT_ANSWERED;
+        return PACING_ANSWERED;
     if (rpc_error_of(response->code) == RPC_OVERLOADED)
-        return ATTEMPT_OVERLOADED;
-    return rpc_error_of(response->code) == RPC_TIMEOUT ? ATTEMPT_TIMED_OUT : ATTEMPT_ANSWERED;
+        return PACING_REFUSED;
+    return rpc_error_of(response->code) == RPC_TIMEOUT ? PACING_TIMED_OUT : PACING_ANSWERED;
 }
 
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
@@ -625,7 +624,7 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
         return;
     }
     notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
-    if (response->failed || link->window.size < LINK_WINDOW_MAX || client->patience_us ||
+    if (response->failed || link->window.size < PACING_FULL || client->patience_us ||
         turn->now_us >= pending->deadline_us)
         queue_adjust_window(turn, pending, link, end_of(pending, response));
     if (!pending->waits && !response->failed) {
@@ -733,7 +732,7 @@ void dispatch_expired(struct client_turn *turn, struct pending *pending)
                             : NULL;
 
     if (link) {
-        queue_adjust_window(turn, pending, link, ATTEMPT_TIMED_OUT);
+        queue_adjust_window(turn, pending, link, PACING_TIMED_OUT);
         pending->maybe_applied |= pending_sends_write(pending);
         fail(turn, pending, (int)index, "timeout", "%s did not answer within %u ms",
              turn->client->endpoints.at[index].address, timeout_ms);

@@ -7,16 +7,15 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/round_trip.h"
+#include "proto/client/lib/pacing.h"
 #include "proto/client/shoal.h"
 #include "proto/wire/remote_clock.h"
 #include "proto/wire/rpc.h"
 
 enum {
     ENDPOINTS_MAX = 1024 + SHOAL_NODES_MAX,
-    ENDPOINT_PIPELINE_MAX = 512, /* requests under way on one link; servers stop at 1,024 */
-    LINK_WINDOW_UNIT = 16,       /* lets a window change by a fraction of a request */
-    LINK_WINDOW_MAX = ENDPOINT_PIPELINE_MAX * LINK_WINDOW_UNIT,
-    ENDPOINT_URGENT_MAX = 768, /* a lock's request may use a link up to this load */
+    ENDPOINT_PIPELINE_MAX = PACING_CALLS_MAX, /* requests under way on one link */
+    ENDPOINT_URGENT_MAX = 768,                /* a lock's request may use a link up to this load */
     /* The most bytes of requests that are under way on one link. Nodes stop reading at 8 MiB. */
     ENDPOINT_PIPELINE_BYTES_MAX = 4 << 20,
     /* A new link counts as full when its output has this size (queue.h). */
@@ -78,11 +77,7 @@ struct link {
     uint64_t secure_us;
     unsigned under_way, under_way_max;
     /* Another limit of `under_way`, which follows the node's load (queue_adjust_window). */
-    struct {
-        unsigned size;     /* one request takes LINK_WINDOW_UNIT of it */
-        uint64_t cut_us;   /* when it was last narrowed */
-        uint64_t quick_us; /* when a quick answer last came */
-    } window;
+    struct pacing_window window;
     struct link_answers answers;
     uint64_t under_way_bytes;
     /* How many of the requests under way wait for a change. Their bytes are not counted. */

@@ -48,7 +48,6 @@ struct pending {
     uint64_t submitted_us;
     uint64_t deadline_us; /* its answer is awaited for CLIENT_GRACE_US beyond this time */
     uint64_t resume_us, sent_us;
-    unsigned load;           /* the requests on its link when it was sent, including itself */
     uint32_t answers_before; /* the client's count of answers at its submission */
     uint64_t link;           /* the id of the link that it was last given to; 0: none yet */
     uint64_t size;           /* what it adds to its link's bytes under way */

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * libshoal under overload (manual/operate/overload.md). Requests wait in the list `waiting`, where
- * they can still be reordered and dropped, until a link has room. Two limits decide that:
+ * they can still be reordered and dropped, until a link has room. Three limits decide that:
  *
  * - Its output holds about as many bytes as its socket takes at once.
  * - If its answers are large, it is owed only as many as it delivers in a quarter of a timeout.
  * - It has fewer requests under way after the node has refused some, or has let them time out
- *   (proto/client/LOAD.md).
+ *   (pacing.h).
  *
  * The gateway's callers may leave long before their timeouts, which the nodes cannot know. While
- * they do, the newest requests go first, and late answers narrow the last window too. */
+ * they do, the order and the window follow the time that those callers wait. */
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
@@ -35,11 +35,10 @@ bool queue_expects_room(struct client_turn *turn, unsigned index);
 void queue_note_answer(struct client_turn *turn, const struct pending *pending, struct link *link,
                        size_t size);
 
-enum attempt_end { ATTEMPT_ANSWERED, ATTEMPT_OVERLOADED, ATTEMPT_TIMED_OUT };
-
-/* Changes how many requests the link may have under way, by how this request's attempt ended. */
+/* Changes how many requests the link may have under way, by how this request's attempt ended. The
+ * link has stopped counting the request. */
 void queue_adjust_window(struct client_turn *turn, const struct pending *pending, struct link *link,
-                         enum attempt_end end);
+                         enum pacing_end end);
 /* Call it when a link with nothing under way gets a request. The window may then open fully. */
 void queue_note_idle(struct client_turn *turn, struct link *link);
 /* Reports that callers give up after `patience_us`. That holds until `until_us`, unless a later
