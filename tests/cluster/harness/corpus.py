@@ -10,7 +10,8 @@ from harness.cluster import wait_whole
 CORPUS = pathlib.Path(__file__).parents[1] / 'corpus'
 RELEASES = FIRST, FIRST_WITH_EXPORT, *WITH_REGIONS = [
     CORPUS / commit
-    for commit in ('7dc81ca', '6925da1', '7520a05', '8311efd', '3a33c82', '2efc47d', '4287676', 'e7dbcc7')]
+    for commit in ('7dc81ca', '6925da1', '7520a05', '8311efd', '3a33c82', '2efc47d', '4287676', 'e7dbcc7',
+                   '4fc1306')]
 
 
 def expected(release):

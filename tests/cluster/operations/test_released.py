@@ -11,7 +11,8 @@ From 7520a05 on, there are also registers and data types, and node4 with the onl
 3a33c82 adds a second cluster with a member that was given up, which faults/test_old_stores.py opens.
 2efc47d adds a bucket with groups, and a follower's saved cursor.
 4287676 adds the spare slots of the small files, and the cursor of a follower that began at the present.
-e7dbcc7 adds no format."""
+e7dbcc7 adds no format.
+4fc1306 adds the tags of buckets to the checkpoints."""
 import base64
 import json
 import operator
