@@ -3,6 +3,7 @@
  * follow: prints the changes of a bucket as they happen. A script should not have to know about
  * partitions, so any reset becomes one of all keys. */
 #include "proto/base/base64.h"
+#include "proto/client/shoal.h"
 #include "proto/client/shoal_follow.h"
 #include "proto/tool/cli/retry.h"
 #include "proto/tool/io/directory.h"
