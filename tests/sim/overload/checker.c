@@ -15,14 +15,15 @@ void checker_note_work(struct load *load, struct bytes key)
     if (!request || request->begun)
         return;
     request->begun = true;
-    load_expect(load, !request->refused, "a request is begun although it was refused");
-    load_expect(load, request->flow->no_deadlines || load->heap.now_us < request->deadline_us,
-                "a request is begun %llu us after its deadline",
-                (unsigned long long)(load->heap.now_us - request->deadline_us));
+    testbed_expect(&load->bed, !request->refused, "a request is begun although it was refused");
+    testbed_expect(&load->bed,
+                   request->flow->no_deadlines || load->bed.heap.now_us < request->deadline_us,
+                   "a request is begun %llu us after its deadline",
+                   (unsigned long long)(load->bed.heap.now_us - request->deadline_us));
 }
 
 void checker_note_refusal(struct load *load, struct sent_request *request)
 {
     request->refused = true;
-    load_expect(load, !request->begun, "a request is refused although it was begun");
+    testbed_expect(&load->bed, !request->begun, "a request is refused although it was begun");
 }
