@@ -206,8 +206,10 @@ static struct changes_record record_of(const struct env *env, const struct chang
     struct register_record state;
 
     buffer_clear(packed);
-    entry->record =
-        (struct slice_record){copy->position, false, copy->bucket, copy->key, copy->object};
+    entry->record = (struct slice_record){.position = copy->position,
+                                          .bucket = copy->bucket,
+                                          .key = copy->key,
+                                          .object = copy->object};
     entry->is_register = register_is_record(copy->object);
     if (entry->is_register && register_decode(copy->object, &state) && state.step == 0) {
         record.hash = merkle_hash(copy->position, copy->object); /* it has only a promise */

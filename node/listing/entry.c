@@ -23,14 +23,12 @@ static bool last_write_wins(const struct page_entry *entry, const struct node_co
 
 static bool open_register(struct page_entry *entry, uint64_t wall_ms)
 {
-    const struct register_view *state = &entry->state;
     struct register_record record;
 
     if (!register_decode(entry->record.object, &record) ||
         !register_view_of(record.state, &entry->state))
         return false;
-    entry->shown_count =
-        state->has_value && (state->expires_ms == 0 || state->expires_ms > wall_ms);
+    entry->shown_count = register_view_is_live(&entry->state, wall_ms);
     return true;
 }
 
@@ -58,6 +56,13 @@ bool entry_next(struct page_entry *entry, const struct env *env, struct reader *
     opened = entry_open(entry, env);
     assert(opened); /* the merge has checked it */
     return true;
+}
+
+/* A register has a state without a version if it was never written, but a get had to rule out a
+ * failed write. */
+bool entry_is_listed(const struct page_entry *entry, bool deleted)
+{
+    return entry->shown_count > 0 || (deleted && entry->state.version > 0);
 }
 
 static void pack_version(const struct version *version, bool lww, struct buffer *buffer)
@@ -89,6 +94,8 @@ static void pack_register(const struct page_entry *entry, bool with_value, struc
     pack_uint(pack_key(&state, "version"), entry->state.version);
     if (expires)
         pack_uint(pack_key(&state, "expires_ms"), entry->state.expires_ms);
+    if (entry->record.unsettled)
+        pack_bool(pack_key(&state, "unsettled"), true);
     pack_map_close(&state);
 }
 

@@ -385,7 +385,9 @@ static void send_merged(struct listing *listing, struct gather *gather)
 {
     CLEANUP(mem_freep) struct scan_part *parts = mem_alloc(gather->ask_count * sizeof(*parts));
     CLEANUP(buffer_fini) struct buffer merged = {0};
-    struct merge_parts all = {.at = parts, .partitions = listing->env->config.partitions};
+    struct merge_parts all = {.at = parts,
+                              .partitions = listing->env->config.partitions,
+                              .wall_ms = listing->env->wall_ms};
     struct gather_failure failure = {0};
 
     for (unsigned i = 0; i < gather->ask_count; i++)

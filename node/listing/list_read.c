@@ -43,11 +43,13 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
 
         whole = !slice_query_matches(&read->query, &bucket, &key);
     } else if (found) {
-        struct slice_record record = {position, false, found->key.bucket, found->key.key,
-                                      found->object};
+        struct slice_record record = {.position = position,
+                                      .bucket = found->key.bucket,
+                                      .key = found->key.key,
+                                      .object = found->object};
 
         whole = !slice_query_matches(&read->query, &record.bucket, &record.key) ||
-                owner_read_add(owner, read, record);
+                owner_read_add(owner, op, record);
     }
     if (!whole && position == read->query.first)
         read->trouble = MESSAGE_UNREADABLE;

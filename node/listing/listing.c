@@ -64,6 +64,8 @@ void listing_reply(struct listing *listing, const struct call_for *call,
         page_take_probe(listing, call, reply);
     else if (call->kind == CALL_LIST_PAGE)
         page_take_slice(listing, call, reply);
+    else if (call->kind == CALL_SETTLE)
+        settle_take_get(listing, call, reply->payload);
     else
         page_take_delete(listing, call, reply->payload);
 }

@@ -7,6 +7,7 @@
  *     the client's loop fills a page          page.c              scan_page.c
  *     it saves round trips                    empty_partitions.c, read_ahead.c
  *     a loop asks the owners, and merges      gather.h, merge.h   the same
+ *     gets decide doubtful registers          settle.c            the same
  *     an owner reads from its store           list_read.c         scan_read.c
  *     the payloads between them               slice.h             scan_query.h
  *
@@ -41,7 +42,8 @@ struct listing {
     /* Each page, gather and round of `follow` has a timer here as long as it exists, so these also
      * serve as their lists. */
     struct timers pages, gathers, rounds;
-    unsigned scan_pages;                                        /* how many of `pages` are scans */
+    unsigned scan_pages;    /* how many of `pages` are scans */
+    unsigned settling_gets; /* the gets that pages have under way (settle.c) */
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
     struct ownership ownership;
     /* The survey for the method `buckets` that is under way or recent enough to reuse, or NULL. */

@@ -81,20 +81,38 @@ static struct bytes join_copies(const struct slice_record *copies, size_t count,
     return buffer_bytes(scratch);
 }
 
-/* The slices carry no promises, so the join is the copy with the highest stamp. */
-static struct bytes newest_register(const struct slice_record *copies, size_t count)
+/* Chooses what to show of a register whose copies differ, in case no get settles it. That is the
+ * newest value that any owner has, because the delete that hides it may never take effect. The
+ * version is the highest of all copies. */
+static struct bytes guess_register(const struct slice_record *copies, size_t count,
+                                   uint64_t wall_ms, struct buffer *scratch)
 {
-    struct register_record joined = {0}, copy;
-    struct bytes newest = {0};
+    struct register_record newest = {0};
+    struct register_view guess = {0};
+    uint64_t version = 0;
 
     for (size_t i = 0; i < count; i++) {
-        const bool decoded = register_decode(copies[i].object, &copy);
+        struct register_record copy;
+        struct register_view view;
+        const bool decoded =
+            register_decode(copies[i].object, &copy) && register_view_of(copy.state, &view);
 
         assert(decoded);
-        if (register_join(&joined, &copy))
-            newest = copies[i].object;
+        version = MAX(version, view.version);
+        if (register_view_is_live(&view, wall_ms) && register_join(&newest, &copy))
+            guess = view;
     }
-    return newest;
+    guess.version = version;
+    buffer_clear(scratch);
+    slice_encode_register(&guess, scratch);
+    return buffer_bytes(scratch);
+}
+
+static struct bytes merge_copies(struct merge_parts parts, const struct slice_record *copies,
+                                 size_t count, struct buffer *scratch)
+{
+    return parts.registers ? guess_register(copies, count, parts.wall_ms, scratch)
+                           : join_copies(copies, count, scratch);
 }
 
 bool merge_slices(struct merge_parts parts, struct buffer *ret_slice,
@@ -112,13 +130,13 @@ bool merge_slices(struct merge_parts parts, struct buffer *ret_slice,
         struct slice_record record = all[at];
         unsigned equal = 0;
 
-        for (; end < count && compare_keys(&record, &all[end]) == 0; end++)
+        for (; end < count && compare_keys(&record, &all[end]) == 0; end++) {
             equal += bytes_equal(record.object, all[end].object);
-        record.differs = equal < parts.count;
-        if (equal < end - at) {
-            record.object = parts.registers ? newest_register(&all[at], end - at)
-                                            : join_copies(&all[at], end - at, &scratch);
+            record.differs |= all[end].differs;
         }
+        record.differs |= equal < parts.count;
+        if (equal < end - at)
+            record.object = merge_copies(parts, &all[at], end - at, &scratch);
         if (at > 0 && all[at - 1].position < record.position &&
             ret_slice->size + record.object.size > SLICE_BYTES) {
             slice_shorten(ret_slice, slice_end_between(all[at - 1].position, record.position));

@@ -18,6 +18,7 @@ struct merge_parts {
     unsigned partitions; /* the number of partitions in the ring */
     bool reverse;        /* the scan runs in descending order */
     bool registers;      /* the slices have registers, not objects */
+    uint64_t wall_ms;    /* for registers: values that have expired by then do not count */
 };
 
 /* Merges the slices of a listing into one, which has each key once, in ring order. Returns false if

@@ -24,6 +24,7 @@ listing_lib = static_library('listing',
   'scan_page.c',
   'scan_query.c',
   'scan_read.c',
+  'settle.c',
   'slice.c',
   'survey.c',
   dependencies: [replica_dep, clients_dep])

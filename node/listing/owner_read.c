@@ -28,17 +28,40 @@ static bool strip_values(struct listing *listing, struct bytes *bytes)
     return true;
 }
 
+/* Whether the partition has an owner that is still to copy it. */
+static bool gets_new_owner(const struct epoch *epoch, unsigned partition)
+{
+    const uint16_t *owners = epoch->to->owners + (size_t)partition * epoch->to->owner_count;
+
+    for (unsigned i = 0; epoch->stage == EPOCH_COPYING && i < epoch->to->owner_count; i++)
+        if (!layout_owns(epoch->from, partition, owners[i]))
+            return true;
+    return false;
+}
+
+/* Whether this copy may count toward a majority that proves its state. These are the conditions of
+ * a read round (node/REGISTERS.md, "Why it is safe"). A state from the time of a move also needs
+ * the new owners, which a listing does not ask. */
+static bool may_prove_state(const struct listing *listing, const struct replica_op *op,
+                            const struct register_record *record)
+{
+    const struct epoch *epoch = listing->cluster->epoch;
+
+    return register_settled(record) && !op->has_damage_marker &&
+           replica_after_register(listing->replica, &op->key).write == 0 &&
+           replica_votes_on_registers(listing->replica, &op->key) &&
+           !(record->ballot.epoch >= epoch->changed && gets_new_owner(epoch, op->key.partition));
+}
+
 /* Like strip_values, for a register. It removes the promise and the receipts, which a listing does
  * not need, and the value unless `keeps_value` is set. If the register has no state, the result is
  * empty. */
-static bool strip_register(struct listing *listing, bool keeps_value, struct bytes *bytes)
+static struct bytes strip_register(struct listing *listing, bool keeps_value,
+                                   struct register_record record)
 {
     struct buffer *stripped = &listing->env->scratch;
-    struct register_record record;
     struct register_view view;
 
-    if (!register_decode(*bytes, &record))
-        return false;
     buffer_clear(stripped);
     if (register_view_of(record.state, &view)) {
         struct register_state state = {.has_value = view.has_value,
@@ -51,15 +74,21 @@ static bool strip_register(struct listing *listing, bool keeps_value, struct byt
         register_encode(&record, stripped);
         register_state_save(&state, &(struct register_rules){0}, stripped);
     }
-    *bytes = buffer_bytes(stripped);
-    return true;
+    return buffer_bytes(stripped);
 }
 
-bool owner_read_add(struct listing *listing, struct owner_read *read, struct slice_record record)
+bool owner_read_add(struct listing *listing, const struct replica_op *op,
+                    struct slice_record record)
 {
+    struct owner_read *read = CONTAINER_OF(op, struct owner_op, op)->read;
+
     if (read->query.registers) {
-        if (!strip_register(listing, read->query.values, &record.object))
+        struct register_record stored;
+
+        if (!register_decode(record.object, &stored))
             return false;
+        record.differs = !may_prove_state(listing, op, &stored);
+        record.object = strip_register(listing, read->query.values, stored);
         if (record.object.size == 0)
             return true;
     } else if (!read->query.values && !strip_values(listing, &record.object)) {

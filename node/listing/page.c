@@ -110,6 +110,7 @@ static void page_free(struct listing *listing, struct page *page)
             call_abandon(page->deletes[i].call);
     if (page->scan)
         scan_page_free(listing, page);
+    settling_free(listing, page->settling);
     probe_free(page->probe);
     read_ahead_free(listing, page->ahead);
     mem_free(page->deletes);
@@ -294,6 +295,8 @@ static bool take_next_slice(struct listing *listing, struct page *page)
         ask_slice(listing, page);
     if (result != READ_AHEAD_TAKEN)
         return false;
+    if (settle_begin(listing, page, buffer_bytes(&slice)))
+        return false;
     take_entries(listing, page, buffer_bytes(&slice));
     return page->deletes_waiting == 0;
 }
@@ -454,11 +457,13 @@ static void take_entries(struct listing *listing, struct page *page, struct byte
     page->last = slice_last(slice);
     page->slice_empty = reader.rest.size == 0;
     while (entry_next(&entry, listing->env, &reader)) {
-        if (!auth_reaches(&page->token, entry.record.bucket) ||
-            !(drops ? entry_needs_delete(&entry, page->confirms_tombstones)
-                    : entry.shown_count > 0 || page->request.options.deleted))
+        const bool is_due = settle_is_due(page, &entry.record);
+        const bool is_wanted = drops ? entry_needs_delete(&entry, page->confirms_tombstones)
+                                     : entry_is_listed(&entry, page->request.options.deleted);
+
+        if (!auth_reaches(&page->token, entry.record.bucket) || !(is_wanted || is_due))
             continue;
-        if (entry.record.position != taken && !page_has_room(page, &entry)) {
+        if (entry.record.position != taken && (is_due || !page_has_room(page, &entry))) {
             page->last = entry.record.position - 1;
             page->full = true;
             return;
@@ -466,9 +471,16 @@ static void take_entries(struct listing *listing, struct page *page, struct byte
         taken = entry.record.position;
         if (drops)
             begin_delete(listing, page, &entry);
-        else
+        else if (is_wanted)
             page_add_entry(listing, page, &entry);
     }
+}
+
+void page_take_settled(struct listing *listing, struct page *page, struct bytes slice)
+{
+    take_entries(listing, page, slice);
+    if (page->deletes_waiting == 0)
+        end_slice(listing, page);
 }
 
 void page_take_slice(struct listing *listing, const struct call_for *call,
@@ -496,6 +508,8 @@ void page_take_slice(struct listing *listing, const struct call_for *call,
             return;
     } else if (reply->outcome == MESSAGE_DONE) {
         read_ahead_note(listing, page, reply->payload);
+        if (settle_begin(listing, page, reply->payload))
+            return;
         take_entries(listing, page, reply->payload);
     } else {
         page_take_refusal(page, reply);
@@ -634,7 +648,9 @@ void pages_wake(struct listing *listing)
     for (struct timer *timer; (timer = timers_pop(&listing->pages, listing->env->now_ms));) {
         struct page *page = CONTAINER_OF(timer, struct page, timer);
 
-        if (page->pauses)
+        if (page->settling)
+            settle_wake(listing, page);
+        else if (page->pauses)
             page_finish(listing, page);
         else
             page_finish_late(listing, page);

@@ -42,6 +42,9 @@ struct page {
         uint64_t version; /* the version that a register had when it was listed */
     } * deletes;
 
+    bool settles;              /* gets decide the registers whose copies differ */
+    struct settling *settling; /* NULL unless the present slice waits for such gets */
+
     bool slice_empty;
     /* The search for empty partitions, or NULL if the page has not begun one. */
     struct probe *probe;
@@ -72,8 +75,8 @@ bool page_goes_on(const struct listing *listing, struct page *page);
 void page_finish(struct listing *listing, struct page *page);
 void page_finish_late(struct listing *listing, struct page *page);
 
-/* Sets `query.r` and `confirms_tombstones` from the request's quorums (page_quorums.c). Unless it
- * returns 0, `page->failure` says why the quorums are refused. */
+/* Sets `query.r`, `settles` and `confirms_tombstones` from the request's quorums (page_quorums.c).
+ * Unless it returns 0, `page->failure` says why the quorums are refused. */
 MUST_CHECK int page_resolve_quorums(const struct listing *listing, struct page *page);
 /* Sets the page's failure from the reply of a gather that has failed. */
 void page_take_refusal(struct page *page, const struct message *reply);
@@ -93,6 +96,16 @@ bool probe_found_empty(const struct listing *listing, const struct page *page, u
 /* Moves the page over the partitions that are known to be empty. */
 void probe_skip(const struct listing *listing, struct page *page);
 void probe_free(struct probe *probe);
+
+/* Begins the gets for the doubtful registers of a merged slice (settle.c). Returns false if the
+ * page can take the slice as it is. Otherwise the page waits, and later either fails or gets the
+ * slice through page_take_settled. */
+MUST_CHECK bool settle_begin(struct listing *listing, struct page *page, struct bytes slice);
+/* Whether the record still needs its get. The page must then end before it. */
+bool settle_is_due(const struct page *page, const struct slice_record *record);
+void settle_wake(struct listing *listing, struct page *page);
+void settling_free(struct listing *listing, struct settling *settling);
+void page_take_settled(struct listing *listing, struct page *page, struct bytes slice);
 
 /* read_ahead.c */
 enum read_ahead_result {

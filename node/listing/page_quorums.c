@@ -103,6 +103,9 @@ int page_resolve_quorums(const struct listing *listing, struct page *page)
         else if (check_region(&page->request, resolved.r, &page->failure) != 0)
             return RPC_E_REFUSED;
     }
+    /* Fewer owners prove nothing even if they agree, and such a listing must work without gets. */
+    page->settles = page->query.registers &&
+                    count_here(cluster, options->r) >= count_here(cluster, RPC_QUORUM_MAJORITY);
     page->confirms_tombstones = must_confirm_tombstones(cluster, page, &resolved);
     return check_count(cluster, page);
 }

@@ -26,6 +26,7 @@ struct page;
 void page_take_slice(struct listing *listing, const struct call_for *call,
                      const struct message *reply);
 void page_take_delete(struct listing *listing, const struct call_for *call, struct bytes answer);
+void settle_take_get(struct listing *listing, const struct call_for *call, struct bytes answer);
 void page_take_probe(struct listing *listing, const struct call_for *call,
                      const struct message *reply);
 /* Unless these return 0, `why` says why this node cannot make a page. */
@@ -82,9 +83,9 @@ struct owner_read *owner_read_new(struct listing *listing, struct owner_reads *q
 /* Reads the record with the key's position and fingerprint. `op.run` is called in a later step. */
 void owner_read_fetch(struct listing *listing, struct owner_read *read, struct replica_op op,
                       uint64_t size);
-/* Appends a record to the read's slice. Returns false if the record is malformed, or too large to
- * send. */
-MUST_CHECK bool owner_read_add(struct listing *listing, struct owner_read *read,
+/* Appends the record that `op` has read to the read's slice. Returns false if the record is
+ * malformed, or too large to send. */
+MUST_CHECK bool owner_read_add(struct listing *listing, const struct replica_op *op,
                                struct slice_record record);
 /* Sends the reply, and frees the read. */
 void owner_read_end(struct listing *listing, struct owner_read *read, struct message reply);
@@ -113,6 +114,8 @@ struct page_entry {
 MUST_CHECK bool entry_open(struct page_entry *entry, const struct env *env);
 /* Decodes the next record of a merged slice into `entry`. Returns false if there is none. */
 MUST_CHECK bool entry_next(struct page_entry *entry, const struct env *env, struct reader *slice);
+/* Whether a listing shows the entry. With `deleted`, that includes registers without a value. */
+bool entry_is_listed(const struct page_entry *entry, bool deleted);
 /* Packs the entry for the client's answer. Returns how many values and items it has packed. */
 unsigned entry_pack(const struct page_entry *entry, const struct env *env, bool values,
                     struct buffer *buffer);

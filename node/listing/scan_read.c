@@ -60,9 +60,11 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
     bool whole = outcome == STORE_E_ABSENT;
 
     if (found) {
-        whole = owner_read_add(owner, read,
-                               (struct slice_record){found->key.position, false, found->key.bucket,
-                                                     found->key.key, found->object});
+        whole = owner_read_add(owner, op,
+                               (struct slice_record){.position = found->key.position,
+                                                     .bucket = found->key.bucket,
+                                                     .key = found->key.key,
+                                                     .object = found->object});
     }
     if (!whole)
         leave_out(read, op->key.partition, MESSAGE_UNREADABLE);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/listing/slice.h"
 
-#include "proto/model/register.h"
+enum { RECORD_DIFFERS = 1, RECORD_UNSETTLED = 2 };
 
 static void append_names(struct buffer *bytes, struct bytes bucket, struct bytes key)
 {
@@ -76,7 +76,8 @@ void slice_append(struct buffer *slice, const struct slice_record *record)
 {
     assert(slice->size >= sizeof(uint64_t));
     buffer_append_u64(slice, record->position);
-    buffer_append_u8(slice, record->differs);
+    buffer_append_u8(slice, (record->differs ? RECORD_DIFFERS : 0) |
+                                (record->unsettled ? RECORD_UNSETTLED : 0));
     append_names(slice, record->bucket, record->key);
     buffer_append_u32(slice, (uint32_t)record->object.size);
     buffer_append(slice, record->object.data, record->object.size);
@@ -92,14 +93,24 @@ struct reader slice_records(struct bytes slice)
 
 bool slice_next(struct reader *reader, struct slice_record *ret_record)
 {
+    uint8_t flags;
+
     if (reader->rest.size == 0)
         return false;
     ret_record->position = reader_u64(reader);
-    ret_record->differs = reader_u8(reader) != 0;
+    flags = reader_u8(reader);
+    ret_record->differs = flags & RECORD_DIFFERS;
+    ret_record->unsettled = flags & RECORD_UNSETTLED;
     read_names(reader, &ret_record->bucket, &ret_record->key);
     ret_record->object = reader_bytes(reader, reader_u32(reader));
     reader->failed |= ret_record->bucket.size == 0 || ret_record->key.size == 0;
     return !reader->failed;
+}
+
+void slice_encode_register(const struct register_view *state, struct buffer *object)
+{
+    register_encode(&(struct register_record){.step = 1}, object);
+    register_view_encode(state, object);
 }
 
 uint64_t slice_end_between(uint64_t included, uint64_t excluded)

@@ -7,6 +7,7 @@
  * to its ballot. */
 #pragma once
 
+#include "proto/model/register_state.h"
 #include "proto/wire/message.h"
 
 enum {
@@ -30,8 +31,11 @@ struct slice_query {
 
 struct slice_record {
     uint64_t position;
-    bool differs; /* In a merged slice: some owner lacked the record, or had other bytes. */
+    /* In a merged slice: some owner lacked the record, had other bytes, or has set this flag. An
+     * owner sets it for a register whose copy cannot prove that its state has taken effect. */
+    bool differs;
     struct bytes bucket, key, object;
+    bool unsettled; /* the copies of this register differ, and a get has failed (settle.c) */
 };
 
 /* Replaces the content of `bytes`. */
@@ -49,6 +53,9 @@ struct reader slice_records(struct bytes slice);
 /* Decodes the next record. Returns false at the end, or if the bytes are malformed, which sets
  * `reader->failed`. */
 MUST_CHECK bool slice_next(struct reader *reader, struct slice_record *ret_record);
+
+/* Appends a register's record that has this state, and no stamp of any meaning. */
+void slice_encode_register(const struct register_view *state, struct buffer *object);
 
 /* Returns a position from `included` to before `excluded` at which a slice can end. It has as many
  * trailing one bits as possible, so that a cursor does not reveal a key's hash. */

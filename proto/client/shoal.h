@@ -642,6 +642,10 @@ SHOAL_MUST_CHECK bool shoal_entry_next(struct shoal_entry *entry, struct shoal_v
 /* Returns the version of a listed register, or 0 for any other entry. A node before 0.4 sends the
  * version only with `return_body`. Call this before shoal_entry_next. */
 uint64_t shoal_entry_version(const struct shoal_entry *entry);
+/* Returns whether the owners of a listed register differ, and could not decide its state. The entry
+ * may then show a write that never takes effect, or a value that was deleted. Call this before
+ * shoal_entry_next. */
+bool shoal_entry_is_unsettled(const struct shoal_entry *entry);
 
 /* The handle's cluster: 16 hexadecimal digits, or "" until a node has told it. Lives as long as the
  * handle. */

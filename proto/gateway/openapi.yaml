@@ -490,6 +490,7 @@ components:
         expires_ms: *time
         changed: {type: boolean}
         deleted: {type: boolean}
+        unsettled: {type: boolean, description: "The owners of this listed register differ and could not decide, so its state may be wrong."}
         partition: {type: integer, description: The number by which a reset names this key.}
         items:
           description: For a follower, if a part of the key expires, all its parts.

@@ -94,6 +94,12 @@ struct register_view {
     struct bytes receipts, packed_receipts, value;
 };
 MUST_CHECK bool register_view_of(struct bytes encoded, struct register_view *ret_view);
+
+static inline bool register_view_is_live(const struct register_view *view, uint64_t wall_ms)
+{
+    return view->has_value && (view->expires_ms == 0 || view->expires_ms > wall_ms);
+}
+
 /* These read only the flags, so they are for a state that is known to be well-formed. */
 bool register_state_has_value(struct bytes encoded);
 bool register_state_has_packed_receipts(struct bytes encoded);

@@ -44,7 +44,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     must(encoded.size <= size);
     if (scan_part_decode(bytes_of(data + encoded.size, size - encoded.size), &part) &&
         merge_part_fits(&query, &part) &&
-        merge_parts((struct merge_parts){&part, 1, LAYOUT_PARTITIONS_MIN, query.reverse, false},
+        merge_parts((struct merge_parts){.at = &part,
+                                         .count = 1,
+                                         .partitions = LAYOUT_PARTITIONS_MIN,
+                                         .reverse = query.reverse},
                     &encoded, &oversized))
         check_merged(&query, buffer_bytes(&encoded));
     return 0;

@@ -25,7 +25,7 @@ foreach name : ['region_requests', 'region_repair', 'region_moves', 'region_memo
     'region_links']
   unit_tests += {'node/regions/' + name: node_rig_dep}
 endforeach
-unit_tests += {'node/listing/follow': node_rig_dep}
+unit_tests += {'node/listing/follow': node_rig_dep, 'node/listing/settle': node_rig_dep}
 unit_tests += {'node/listing/scan': node_rig_dep, 'node/store/store_names': store_dep}
 unit_tests += {'node/requests/put_whole': node_rig_dep}
 unit_tests += {'node/requests/staleness': node_rig_dep, 'node/requests/short_steps': node_rig_dep}

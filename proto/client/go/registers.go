@@ -38,6 +38,9 @@ type Register struct {
 	Version uint64
 	// Expires is the zero time if the value never expires.
 	Expires time.Time
+	// Unsettled is set only in a listing, if the register's owners differ and could not decide. This
+	// state may then be wrong.
+	Unsettled bool
 }
 
 // DeleteRegister is what the function of [Registers.Modify] returns as its error to delete the
@@ -176,11 +179,15 @@ func (whole *request) modify(change func(Register) ([]byte, error)) (Register, e
 func (g *Registers) List(ctx context.Context, opts ...Option) *Iterator[Register] {
 	r, err := g.request(ctx, "Registers.List", opts, forPage|ofListing)
 	r.options.put(optRegisters, 1)
-	return iterate(r, err, pages(r, methodList, func(p *parser, _ *request, entry value) Register {
-		register := p.register(r, entry.get("values").at(0))
-		register.Key = p.text(entry.get("key"))
-		return register
-	}))
+	return iterate(r, err, pages(r, methodList, (*parser).listedRegister))
+}
+
+func (p *parser) listedRegister(r *request, entry value) Register {
+	state := entry.get("values").at(0)
+	register := p.register(r, state)
+	register.Key = p.text(entry.get("key"))
+	register.Unsettled = state.get("unsettled").bool()
+	return register
 }
 
 // Drop is [Bucket.Drop] for registers. It takes [Prefix].

@@ -410,6 +410,8 @@ export interface RegisterEntry<Value = Buffer> extends Omit<Register<Value>, 'va
   value?: Value | null;
   bucket: Buffer;
   key: Buffer;
+  /** Only if its owners differ, and could not decide. This state may then be wrong. */
+  unsettled?: true;
 }
 
 /** Gets null for an absent register, and returns null to delete. */

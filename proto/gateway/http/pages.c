@@ -17,6 +17,8 @@ static json_t *json_of_entry(const struct http_request *request, struct shoal_en
 
     if (version)
         http_set_number(json, "version", version);
+    if (shoal_entry_is_unsettled(entry))
+        json_object_set_new(json, "unsettled", json_true());
     if (!request->options.plain.return_body)
         return json;
     while (shoal_entry_next(entry, &value))

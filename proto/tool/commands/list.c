@@ -8,6 +8,7 @@
 #include "proto/tool/cli/retry.h"
 #include "proto/tool/io/interrupt.h"
 #include "proto/tool/io/terminal.h"
+#include "proto/tool/reads/entries.h"
 #include "proto/tool/reads/hints.h"
 
 #include <inttypes.h>
@@ -30,6 +31,7 @@ struct walk {
     struct key_limits limits;    /* for the header of an export */
     const struct groups *groups; /* for the header of an export */
     struct export_totals exported;
+    uint64_t unsettled; /* the exported registers whose state is not certain */
     /* An export is walking through the registers, and the plain keys come next. */
     bool plain_follows;
     uint64_t count;
@@ -187,6 +189,7 @@ void tool_print_listed(const struct arguments *arguments, const struct shoal_ent
 
 static void print_key(struct walk *walk, const struct listed *listed)
 {
+    (void)entry_warn_if_unsettled(&listed->entry);
     tool_print_listed(&walk->tool->arguments, &listed->entry, listed->typed.type);
 }
 
@@ -259,6 +262,7 @@ static void export_key(struct walk *walk, const struct listed *listed)
 {
     if (walk->plain_follows && walk->exported.keys == 0)
         write_header(walk, true);
+    walk->unsettled += entry_warn_if_unsettled(&listed->entry);
     export_write_key(stdout, &walk->exported, listed->entry, listed->typed, listed->key_ttl_ms);
 }
 
@@ -285,5 +289,10 @@ enum exit_code tool_export(struct tool *tool)
         tool_complain("found no keys in the bucket '%s'; 'shoal export >FILE' exports all buckets",
                       tool->arguments.positional[0]);
     }
-    return TOOL_OK;
+    if (walk.unsettled == 0)
+        return TOOL_OK;
+    return tool_complain("the export has all keys, but may be wrong about the %" PRIu64
+                         " %s named above; export again when 'shoal register get' can read %s",
+                         walk.unsettled, walk.unsettled == 1 ? "register" : "registers",
+                         walk.unsettled == 1 ? "it" : "them");
 }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """list, drop, locate, export, import, tokens and monitoring cover registers."""
 import json
+import shutil
 import time
 
 from harness.admin import ask, metrics, start_with_admin
@@ -91,6 +92,31 @@ def test_list_drop_and_locate_keep_the_two_kinds_of_key_apart(cluster):
         assert done.stdout == result and f'--registers {command}s them' in done.stderr, done
     assert tool(node, 'drop', 'b', '--registers').stdout == '20 registers dropped\n'
     assert set(registers(nodes)) == {(b'bk', b'1'), LONGEST} and not tool(node, 'list', 'b').stderr
+
+
+def test_registers_that_cannot_be_settled_stop_no_listing_but_fail_an_export(cluster):
+    a, b, c = with_registers(cluster.start('abc', partitions=16))
+    names = [f'{i}-' + 'long' * 20 for i in range(3)]
+    for name in names:
+        put(a, 'b', name, 'v')
+    a.call('put', 'b', 'plain', 'v', {'w': 3})
+    wait_whole([a, b, c])
+    a.kill()
+    b.stop()  # It returns from a copy, so it does not vote on registers while a is away.
+    shutil.copytree(b.data.rename(b.data.with_name('original')), b.data)
+    b.start()
+    found = wait_until('b lists', lambda: registers([c], 'b'))
+    assert [(held['value'], held['unsettled']) for held in found.values()] == [(b'v', True)] * 3
+    listed, exported = tool(c, 'list', 'b', '--registers'), tool(c, 'export', 'b', code=2)
+    assert sorted(listed.stdout.split()) == names
+    for name in names:
+        assert f'"b" "{name}": unsettled' in listed.stderr and f'"b" "{name}": unsettled' in exported.stderr
+    assert 'the 3 registers named above' in exported.stderr
+    assert json.loads(exported.stdout.splitlines()[-1])['keys'] == 4
+    assert 'unsettled' not in tool(c, 'export', 'b', '--r', '1').stderr
+
+    a.start()
+    wait_until('they are settled', lambda: not any('unsettled' in held for held in registers([c]).values()))
 
 
 def file_of(*lines):

@@ -33,6 +33,14 @@ uint64_t shoal_entry_version(const struct shoal_entry *entry)
     return wanted_read(&values, &version, 1) ? version.value.number : 0;
 }
 
+bool shoal_entry_is_unsettled(const struct shoal_entry *entry)
+{
+    struct wanted unsettled = {.name = "unsettled", .type = PACKED_BOOL};
+    struct shoal_bytes values = entry ? entry->rest : shoal_view(NULL, 0);
+
+    return wanted_read(&values, &unsettled, 1) && unsettled.value.number != 0;
+}
+
 static bool take_entry(struct shoal_page *page, struct shoal_entry *ret_entry,
                        struct shoal_typed *ret_typed)
 {

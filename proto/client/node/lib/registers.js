@@ -31,7 +31,7 @@ function registerOf(answer) {
 /** @param {Answer} entry @param {boolean} withValue */
 function entryOf({ bucket, key, values }, withValue) {
   const { value, ...rest } = registerOf(values[0]);
-  return { bucket, key, ...withValue && { value }, ...rest };
+  return { bucket, key, ...withValue && { value }, ...rest, ...values[0].unsettled && { unsettled: true } };
 }
 
 /** Settles like `result`, or fails at the deadline. @template T @param {T} result @param {number} deadline */

@@ -330,6 +330,7 @@ class RegisterEntry:
     value: bytes | None = None
     version: int = 0
     expires_ms: int | None = None
+    unsettled: bool = False  # Its owners differ, and could not decide. So this state may be wrong.
 
 
 @dataclass(frozen=True, slots=True)

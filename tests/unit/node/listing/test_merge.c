@@ -30,8 +30,10 @@ static void append(struct buffer *slice, struct copy copy)
     else
         assert_true(object_put(&object, NULL, &version));
     object_encode(&object, &encoded);
-    slice_append(slice, &(struct slice_record){copy.position, false, bytes_of_string("b"),
-                                               bytes_of_string(copy.key), buffer_bytes(&encoded)});
+    slice_append(slice, &(struct slice_record){.position = copy.position,
+                                               .bucket = bytes_of_string("b"),
+                                               .key = bytes_of_string(copy.key),
+                                               .object = buffer_bytes(&encoded)});
 }
 
 struct merge {

@@ -80,7 +80,7 @@ class _Handle(Generic[R]):
 
     def _entry(self, entry: RegisterEntry) -> DecodedRegisterEntry:
         return DecodedRegisterEntry(entry.bucket, entry.key, self._decode(entry.value), entry.version,
-                                    entry.expires_ms)
+                                    entry.expires_ms, entry.unsettled)
 
 
 class BucketRegisters(_Handle[Registers]):

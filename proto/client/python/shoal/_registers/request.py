@@ -112,7 +112,8 @@ class RegisterRequest(Request):
     def _entry(self, entry: Answer) -> RegisterEntry:
         held = entry['values'][0]
         value = held.get('value') if self._options['return_body'] else None
-        return RegisterEntry(entry['bucket'], entry['key'], value, held['version'], held.get('expires_ms'))
+        return RegisterEntry(entry['bucket'], entry['key'], value, held['version'], held.get('expires_ms'),
+                             bool(held.get('unsettled')))
 
     def _page(self, bucket: bytes | None) -> Plan[Page]:
         self._options['registers'] = True

@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Settles the doubtful registers of a merged slice, before a page takes its entries. If the owners
+ * of a register differ, the newest copy may be a write that never takes effect. Only a get decides
+ * that, so this file makes an ordinary get of each such register, and gives the page a slice that
+ * has the results in place of the copies.
+ *
+ * A get may have to write, so it can fail where a listing works: on full disks, or in a region that
+ * is cut off. The register is then *unsettled*, and keeps the state that merge.c has chosen.
+ *
+ * Load is no such reason, because it passes. A get that is refused for it is repeated after a
+ * pause. If the page runs out of time meanwhile, it ends before that register. */
+#include "node/listing/page.h"
+#include "proto/base/memory.h"
+#include "proto/msgpack/read.h"
+#include "proto/wire/rpc_options.h"
+
+enum {
+    /* The gets of one loop's pages that may be under way. Beyond that, each page has only one. */
+    GETS_MAX = 64,
+    PAUSE_MS_MIN = 5, /* the first pause after a refusal; it doubles each time */
+};
+
+struct doubtful {
+    struct slice_record record; /* points into the settling's `slice`, or into `settled` */
+    uint64_t version;           /* the highest that an owner has */
+    struct call *call;
+    bool has_time; /* its get was given so much time that a timeout is no accident */
+    struct buffer settled;
+};
+
+struct settling {
+    struct buffer slice;
+    unsigned next;              /* the registers before this one have been asked for */
+    unsigned waiting;           /* the gets that are under way */
+    uint64_t bytes;             /* of all results */
+    uint64_t charged;           /* the bytes that have been added to env->request_bytes */
+    uint64_t pause_ms;          /* 0 until a get has been refused */
+    bool refused;               /* a get was refused since the last pause */
+    struct rpc_refusal refusal; /* the reason for that */
+    unsigned count;
+    struct doubtful registers[];
+};
+
+bool settle_is_due(const struct page *page, const struct slice_record *record)
+{
+    return page->settles && record->differs && !record->unsettled;
+}
+
+static void charge(struct listing *listing, struct settling *settling, uint64_t bytes)
+{
+    settling->charged += bytes;
+    listing->env->request_bytes += bytes;
+}
+
+void settling_free(struct listing *listing, struct settling *settling)
+{
+    if (!settling)
+        return;
+    for (unsigned i = 0; i < settling->count; i++) {
+        if (settling->registers[i].call)
+            call_abandon(settling->registers[i].call);
+        buffer_fini(&settling->registers[i].settled);
+    }
+    assert(listing->settling_gets >= settling->waiting);
+    listing->settling_gets -= settling->waiting;
+    listing->env->request_bytes -= settling->charged;
+    buffer_fini(&settling->slice);
+    mem_free(settling);
+}
+
+/* The get has half of the time that is left, so that a drop can still delete after a timeout. */
+static void begin_get(struct listing *listing, struct page *page, unsigned number)
+{
+    struct env *env = listing->env;
+    struct settling *settling = page->settling;
+    struct doubtful *doubtful = &settling->registers[number];
+    const struct rpc_request get = {
+        .method = RPC_REGISTER_GET, .bucket = doubtful->record.bucket, .key = doubtful->record.key};
+    const unsigned partition =
+        layout_partition(listing->cluster->layout, doubtful->record.position);
+    struct message message = {.kind = MESSAGE_FORWARD,
+                              .flags = MESSAGE_HOP,
+                              .clock_ms = env->now_ms,
+                              .timeout_ms = (uint32_t)(page->deadline_ms - env->now_ms + 1) / 2};
+
+    assert(env->now_ms < page->deadline_ms && !doubtful->call);
+    buffer_clear(&env->scratch);
+    rpc_request_encode(&get, &env->scratch);
+    message.payload = buffer_bytes(&env->scratch);
+    cluster_stamp(listing->cluster->epoch, &message);
+    doubtful->has_time = env->now_ms < page->half_ms;
+    doubtful->call =
+        peers_call(listing->peers, loop_for(listing->peers, partition),
+                   (struct call_for){CALL_SETTLE, page, number}, &message, (struct after){0});
+    settling->refused = !doubtful->call;
+    settling->waiting += !settling->refused;
+    listing->settling_gets += !settling->refused;
+}
+
+/* Begins further gets. After a refusal, they go one at a time. */
+static void begin_gets(struct listing *listing, struct page *page)
+{
+    struct settling *settling = page->settling;
+
+    for (; settling->next < settling->count && !settling->refused; settling->next++) {
+        if (settling->waiting > 0 && (settling->pause_ms > 0 || listing->settling_gets >= GETS_MAX))
+            return;
+        if (settle_is_due(page, &settling->registers[settling->next].record))
+            begin_get(listing, page, settling->next);
+    }
+}
+
+/* Waits before the refused gets are repeated. */
+static void begin_pause(struct listing *listing, struct page *page)
+{
+    struct settling *settling = page->settling;
+
+    assert(settling->waiting == 0);
+    settling->pause_ms = MAX(2 * settling->pause_ms, (uint64_t)PAUSE_MS_MIN);
+    settling->next = 0;
+    timers_set(&listing->pages, &page->timer,
+               MIN(listing->env->now_ms + settling->pause_ms, page->half_ms));
+}
+
+/* Writes the slice again, with the results. */
+static void rewrite_slice(const struct settling *settling, struct buffer *ret_slice)
+{
+    const struct bytes slice = buffer_bytes(&settling->slice);
+    const struct doubtful *next = settling->registers, *end = next + settling->count;
+    struct slice_record record;
+
+    buffer_append_u64(ret_slice, slice_last(slice));
+    for (struct reader reader = slice_records(slice); slice_next(&reader, &record);) {
+        if (next < end && next->record.key.data == record.key.data)
+            record = next++->record;
+        slice_append(ret_slice, &record);
+    }
+    assert(next == end);
+}
+
+/* Hands the slice to the page. If the page could not get past its first record, it fails
+ * instead. */
+static void end_settling(struct listing *listing, struct page *page)
+{
+    CLEANUP(buffer_fini) struct buffer slice = {0};
+    struct slice_record first;
+    struct reader reader;
+
+    rewrite_slice(page->settling, &slice);
+    reader = slice_records(buffer_bytes(&slice));
+    if (slice_next(&reader, &first) && auth_reaches(&page->token, first.bucket) &&
+        settle_is_due(page, &first)) {
+        page->failure = page->settling->refusal;
+        page_finish(listing, page);
+        return;
+    }
+    settling_free(listing, TAKE(page->settling));
+    page_take_settled(listing, page, buffer_bytes(&slice));
+}
+
+static void advance(struct listing *listing, struct page *page)
+{
+    struct settling *settling = page->settling;
+    const bool goes_on = listing->env->now_ms < page->half_ms && settling->bytes < PAGE_BYTES;
+
+    if (listing->env->now_ms >= page->deadline_ms) {
+        page_finish_late(listing, page);
+        return;
+    }
+    if (goes_on)
+        begin_gets(listing, page);
+    if (settling->waiting > 0)
+        return;
+    if (goes_on && settling->refused)
+        begin_pause(listing, page);
+    else
+        end_settling(listing, page);
+}
+
+void settle_wake(struct listing *listing, struct page *page)
+{
+    page->settling->refused = false;
+    timers_set(&listing->pages, &page->timer, page->deadline_ms);
+    advance(listing, page);
+}
+
+/* Reads the answer to a get. Returns false if it is malformed. */
+static bool read_state(struct bytes result, struct register_view *ret_state)
+{
+    struct reader reader = {.rest = result};
+    struct packed map, value;
+    struct bytes name;
+
+    if (!packed_next(&reader, &map))
+        return false;
+    while (packed_bytes(&reader, &name) && packed_next(&reader, &value)) {
+        if (bytes_equal(name, bytes_of_string("value")) && packed_is_bytes(&value)) {
+            ret_state->has_value = true;
+            ret_state->value = value.bytes;
+        } else if (bytes_equal(name, bytes_of_string("version"))) {
+            ret_state->version = value.number;
+        } else if (bytes_equal(name, bytes_of_string("expires_ms"))) {
+            ret_state->expires_ms = value.number;
+        }
+    }
+    return reader.rest.size == 0 && ret_state->has_value == (ret_state->version > 0);
+}
+
+/* Replaces the record by the result of its get. A get does not tell the version of a deleted
+ * register, so the owners' highest one stands for it: an export needs only an upper bound. */
+static void take_state(struct listing *listing, struct page *page, struct doubtful *doubtful,
+                       struct register_view state)
+{
+    if (!state.has_value)
+        state = (struct register_view){.version = doubtful->version};
+    if (!page->query.values)
+        state.value.size = 0;
+    slice_encode_register(&state, &doubtful->settled);
+    doubtful->record.object = buffer_bytes(&doubtful->settled);
+    doubtful->record.differs = false;
+    page->settling->bytes += doubtful->settled.size;
+    charge(listing, page->settling, doubtful->settled.size);
+}
+
+/* Whether the get has failed only because of load, or because the page had little time left. */
+static bool may_succeed_later(const struct doubtful *doubtful, const struct rpc_response *response)
+{
+    const enum rpc_error error = rpc_error_of(response->code);
+
+    return error == RPC_OVERLOADED || error == RPC_NOT_READY ||
+           (error == RPC_TIMEOUT && !doubtful->has_time);
+}
+
+void settle_take_get(struct listing *listing, const struct call_for *call, struct bytes answer)
+{
+    struct page *page = call->owner;
+    struct doubtful *doubtful = &page->settling->registers[call->target];
+    struct register_view state = {0};
+    struct rpc_response response;
+    const bool decoded = rpc_response_decode(answer, &response) == 0;
+
+    assert(doubtful->call && page->settling->waiting > 0);
+    doubtful->call = NULL;
+    page->settling->waiting--;
+    listing->settling_gets--;
+    if (decoded && !response.failed && read_state(response.result, &state)) {
+        take_state(listing, page, doubtful, state);
+    } else if (decoded && response.failed && may_succeed_later(doubtful, &response)) {
+        page->settling->refused = true;
+        (void)rpc_refuse(&page->settling->refusal, rpc_error_of(response.code),
+                         "the page needs a get of a register: %.*s", (int)response.message.size,
+                         (const char *)response.message.data);
+    } else {
+        doubtful->record.unsettled = true;
+    }
+    advance(listing, page);
+}
+
+/* Finds the doubtful registers among those for which the page may have room, and returns their
+ * number. `ret_registers` may be NULL. */
+static unsigned find_doubtful(const struct listing *listing, const struct page *page,
+                              struct bytes slice, struct doubtful *ret_registers)
+{
+    CLEANUP(entry_fini) struct page_entry entry = {.is_register = true};
+    struct reader reader = slice_records(slice);
+    unsigned room = page->request.options.limit - page->keys, count = 0;
+
+    while (room > 0 && entry_next(&entry, listing->env, &reader)) {
+        if (!auth_reaches(&page->token, entry.record.bucket))
+            continue;
+        room -= entry.shown_count;
+        if (entry.record.differs && ret_registers)
+            ret_registers[count] = (struct doubtful){entry.record, .version = entry.state.version};
+        count += entry.record.differs;
+    }
+    return count;
+}
+
+bool settle_begin(struct listing *listing, struct page *page, struct bytes slice)
+{
+    const unsigned count = page->settles ? find_doubtful(listing, page, slice, NULL) : 0;
+    const size_t size = sizeof(struct settling) + count * sizeof(struct doubtful);
+    struct settling *settling;
+
+    assert(!page->settling);
+    if (count == 0)
+        return false;
+    settling = page->settling = mem_alloc(size);
+    buffer_append(&settling->slice, slice.data, slice.size);
+    settling->count =
+        find_doubtful(listing, page, buffer_bytes(&settling->slice), settling->registers);
+    charge(listing, settling, size + slice.size);
+    (void)rpc_refuse(&settling->refusal, RPC_OVERLOADED,
+                     "this node has too much under way (" PEER_LIMITS_TEXT ")");
+    begin_gets(listing, page);
+    if (settling->waiting == 0)
+        begin_pause(listing, page);
+    return true;
+}

@@ -1,0 +1,414 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Pages of registers whose owners differ, among whole nodes. Each key is one letter, and each value
+ * one digit. */
+#include "proto/model/register.h"
+#include "proto/msgpack/tree.h"
+#include "tests/unit/node/machine_fixture.h"
+
+enum { SHOWN_SIZE = 256, LETTERS = 26 };
+
+static enum rpc_method page_method = RPC_LIST;
+
+struct walk {
+    struct rpc_options options;
+    /* For each letter: its value or "-", followed by "?" if it is unsettled. */
+    char seen[LETTERS][3];
+};
+
+static const char *await(struct fixture *f, uint32_t request)
+{
+    for (unsigned ms = 0; ms <= TIMEOUT_MS_DEFAULT && !node_rig_code(&f->rig, request); ms++)
+        node_rig_run(&f->rig, 1);
+    return code(f, request);
+}
+
+static void put(struct fixture *f, unsigned machine, const char *letters, const char *value)
+{
+    for (; *letters; letters++) {
+        const char key[] = {*letters, 0};
+
+        assert_string_equal(await(f, node_rig_put_register(&f->rig, machine, key, text(value))),
+                            "");
+    }
+}
+
+static uint32_t ask_page(struct fixture *f, unsigned machine, struct walk *walk)
+{
+    struct rpc_options *options = &walk->options;
+
+    options->set |= RPC_OPTION_REGISTERS | RPC_OPTION_RETURN_BODY | RPC_OPTION_CURSOR;
+    options->set |= (options->r ? RPC_OPTION_R : 0) | (options->limit ? RPC_OPTION_LIMIT : 0) |
+                    (options->deleted ? RPC_OPTION_DELETED : 0);
+    options->registers = options->return_body = true;
+    return node_rig_ask(&f->rig, machine, page_method, options);
+}
+
+static void take_entry(struct walk *walk, const msgpack_object *entry)
+{
+    const msgpack_object *state = unpack_find(entry, "values")->via.array.ptr;
+    struct bytes key, value = text("-");
+    char *seen;
+
+    assert_true(unpack_bytes(unpack_find(entry, "key"), &key));
+    seen = walk->seen[key.data[0] - 'a'];
+    assert_int_equal(seen[0], 0);
+    assert_true(unpack_find(state, "version")->via.u64 > 0);
+    assert_true(unpack_bytes(unpack_find(state, "value"), &value) || walk->options.deleted);
+    seen[0] = (char)value.data[0];
+    seen[1] = unpack_find(state, "unsettled") ? '?' : 0;
+}
+
+static void open_page(struct fixture *f, uint32_t request, struct unpacked *ret_page)
+{
+    struct rpc_response response;
+
+    assert_string_equal(await(f, request), "");
+    assert_false(rpc_response_decode(buffer_bytes(&f->rig.answers[request].bytes), &response));
+    assert_true(unpack_part(ret_page, response.result));
+}
+
+/* Returns false after the last page. */
+static bool take_page(struct fixture *f, uint32_t request, struct walk *walk)
+{
+    CLEANUP(unpacked_fini) struct unpacked page = {0};
+    const msgpack_object *entries;
+
+    open_page(f, request, &page);
+    entries = unpack_find(&page.root, "entries");
+    for (unsigned i = 0; i < entries->via.array.size; i++)
+        take_entry(walk, &entries->via.array.ptr[i]);
+    return unpack_bytes(unpack_find(&page.root, "cursor"), &walk->options.cursor);
+}
+
+/* Returns all entries in the order of their keys, as in "a1b2?". */
+static const char *text_of(const struct walk *walk)
+{
+    static char shown[SHOWN_SIZE];
+    size_t size = 0;
+
+    shown[0] = 0;
+    for (unsigned i = 0; i < LETTERS; i++)
+        if (walk->seen[i][0])
+            size +=
+                (size_t)snprintf(shown + size, SHOWN_SIZE - size, "%c%s", 'a' + i, walk->seen[i]);
+    return shown;
+}
+
+static const char *shown(struct fixture *f, unsigned machine, struct rpc_options options)
+{
+    struct walk walk = {.options = options};
+
+    while (take_page(f, ask_page(f, machine, &walk), &walk)) {
+    }
+    for (unsigned i = 0; i < f->rig.count; i++)
+        assert_true(!node_of(f, i) || node_of(f, i)->listing.settling_gets == 0);
+    return text_of(&walk);
+}
+
+static const struct rpc_options usual = {0}, at_all = {.r = 3};
+
+/* Returns the machine that is the nth owner of the register "k". */
+static unsigned owner(struct fixture *f, unsigned nth)
+{
+    const struct cluster *cluster = &node_of(f, 0)->cluster;
+    struct key_preflist preflist;
+
+    cluster_register_preflist(cluster, cluster->epoch, text("b"), text("k"), &preflist);
+    return (unsigned)(preflist_member(&preflist, nth)->id - node_rig_id(0));
+}
+
+static struct fixture *formed(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    node_rig_run(&f->rig, 3000);
+    f->rig.no_exchange = true;
+    return f;
+}
+
+static bool lose_joins(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)from;
+    return message->kind != MESSAGE_JOIN || (context && to != *(const unsigned *)context);
+}
+
+static bool lose_accepts(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    struct register_record record;
+
+    return lose_joins(context, from, to, message) || !register_decode(message->object, &record) ||
+           record.step == 0;
+}
+
+/* Leaves a write of "k" with its first owner alone. `value` NULL: it is a delete. */
+static void fail_write(struct fixture *f, const char *value)
+{
+    const unsigned first = owner(f, 0);
+
+    f->rig.filter = lose_accepts;
+    f->rig.filter_context = NULL;
+    assert_string_equal(await(f, value ? node_rig_put_register(&f->rig, first, "k", text(value))
+                                       : node_rig_ask(&f->rig, first, RPC_REGISTER_DELETE, NULL)),
+                        "timeout");
+}
+
+/* The machine 2 has missed the writes of 2 to "acegk", some of which were new. */
+static struct fixture *with_stale_owner(void **state)
+{
+    struct fixture *f = formed(state);
+
+    put(f, 0, "abcd", "1");
+    node_rig_kill(&f->rig, 2);
+    node_rig_run(&f->rig, 100);
+    put(f, 0, "acegk", "2");
+    node_rig_start(&f->rig, 2);
+    node_rig_run(&f->rig, 3000);
+    return f;
+}
+
+#define AFTER_ABSENCE "a2b1c2d1e2g2k2"
+
+static uint64_t rounds(struct fixture *f)
+{
+    uint64_t count = 0;
+
+    for (unsigned i = 0; i < f->rig.count; i++)
+        for (unsigned kind = 0; kind < 3; kind++)
+            count += node_of(f, i)->env.counters.register_rounds[kind];
+    return count;
+}
+
+static void test_registers_on_which_the_owners_agree_need_no_get(void **state)
+{
+    struct fixture *f = formed(state);
+    uint64_t before;
+
+    put(f, 0, "abk", "1");
+    assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_DELETE, NULL)), "");
+    node_rig_run(&f->rig, 100);
+    before = rounds(f);
+    assert_string_equal(shown(f, 0, at_all), "a1b1");
+    assert_int_equal(rounds(f), before);
+}
+
+static void test_a_stale_owner_changes_no_page(void **state)
+{
+    struct fixture *f = with_stale_owner(state);
+
+    for (uint32_t limit = 1; limit <= 8; limit++)
+        assert_string_equal(shown(f, 2, (struct rpc_options){.r = 3, .limit = limit}),
+                            AFTER_ABSENCE);
+}
+
+static void test_a_page_shows_a_failed_put_only_if_it_stays(void **state)
+{
+    struct fixture *f = formed(state);
+    const unsigned first = owner(f, 0), second = owner(f, 1);
+
+    put(f, 0, "k", "1");
+    fail_write(f, "2");
+    f->rig.filter = NULL;
+    assert_string_equal(shown(f, second, at_all), "k2");
+    node_rig_kill(&f->rig, first);
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(shown(f, second, usual), "k2");
+}
+
+/* The second owner has missed the put, so none of the two that are asked has a value. Whichever
+ * way the get decides, it must stay so. */
+static void test_a_failed_delete_hides_a_register_only_if_it_stays(void **state)
+{
+    struct fixture *f = formed(state);
+    unsigned first = owner(f, 0), second = owner(f, 1);
+
+    f->rig.filter = lose_joins;
+    f->rig.filter_context = &second;
+    put(f, first, "k", "1");
+    fail_write(f, NULL);
+    f->rig.filter = NULL;
+    f->rig.machines[owner(f, 2)].reads_stall = true;
+    assert_string_equal(shown(f, second, usual), "");
+    f->rig.machines[owner(f, 2)].reads_stall = false;
+    node_rig_release(&f->rig);
+    node_rig_kill(&f->rig, first);
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(shown(f, second, usual), "");
+}
+
+static void test_a_register_that_cannot_be_settled_is_shown_with_any_value(void **state)
+{
+    struct fixture *f = formed(state);
+
+    put(f, 0, "akz", "1");
+    fail_write(f, NULL);
+    assert_string_equal(shown(f, 0, at_all), "a1k1?z1");
+    fail_write(f, "2");
+    assert_string_equal(shown(f, 0, (struct rpc_options){.r = 3, .limit = 1}), "a1k2?z1");
+}
+
+static void test_an_acknowledged_delete_stays_behind_a_stale_owner(void **state)
+{
+    struct fixture *f = formed(state);
+    unsigned third = owner(f, 2);
+
+    put(f, 0, "ak", "1");
+    f->rig.filter = lose_joins;
+    f->rig.filter_context = &third;
+    assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_DELETE, NULL)), "");
+    assert_string_equal(shown(f, third, at_all), "a1");
+    if (page_method == RPC_LIST)
+        assert_string_equal(shown(f, third, (struct rpc_options){.r = 3, .deleted = true}), "a1k-");
+}
+
+/* The get that rules out the first put of a register leaves a state without a version. */
+static void test_a_register_that_was_never_written_is_not_listed_as_deleted(void **state)
+{
+    struct fixture *f = formed(state);
+    const unsigned first = owner(f, 0), second = owner(f, 1);
+
+    fail_write(f, "1");
+    node_rig_kill(&f->rig, first);
+    f->rig.filter = NULL;
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(await(f, node_rig_ask(&f->rig, second, RPC_REGISTER_GET, NULL)), "");
+    assert_string_equal(shown(f, second, (struct rpc_options){.deleted = true}), "");
+}
+
+static void test_a_page_of_one_owner_makes_no_gets(void **state)
+{
+    struct fixture *f = formed(state);
+
+    put(f, 0, "k", "1");
+    fail_write(f, "2");
+    assert_string_equal(shown(f, owner(f, 0), at_all), "k2?");
+    assert_string_equal(shown(f, owner(f, 0), (struct rpc_options){.r = 1}), "k2");
+}
+
+/* Begins a page, and then fills the memory for requests, so that the node refuses every get. */
+static uint32_t ask_overloaded(struct fixture *f, struct walk *walk)
+{
+    struct env *env = &node_of(f, 0)->env;
+    uint32_t page;
+
+    f->rig.machines[1].frozen = true;
+    page = ask_page(f, 0, walk);
+    env->request_bytes += env->config.inflight_bytes_max;
+    f->rig.machines[1].frozen = false;
+    node_rig_release(&f->rig);
+    return page;
+}
+
+static void end_overload(struct fixture *f)
+{
+    struct env *env = &node_of(f, 0)->env;
+
+    env->request_bytes -= env->config.inflight_bytes_max;
+}
+
+static void test_a_short_overload_only_delays_a_page(void **state)
+{
+    struct fixture *f = with_stale_owner(state);
+    struct walk walk = {.options = at_all};
+    uint32_t page = ask_overloaded(f, &walk);
+
+    node_rig_run(&f->rig, 1000);
+    assert_null(node_rig_code(&f->rig, page));
+    end_overload(f);
+    while (take_page(f, page, &walk))
+        page = ask_page(f, 0, &walk);
+    assert_string_equal(text_of(&walk), AFTER_ABSENCE);
+}
+
+/* Each page goes as far as it can, and the one that can take nothing fails. */
+static void test_a_long_overload_leaves_no_register_unsettled(void **state)
+{
+    struct fixture *f = with_stale_owner(state);
+    struct walk walk = {.options = at_all};
+    uint32_t page;
+
+    for (;;) {
+        page = ask_overloaded(f, &walk);
+        (void)await(f, page);
+        end_overload(f);
+        if (code(f, page)[0])
+            break;
+        assert_true(take_page(f, page, &walk));
+    }
+    assert_string_equal(code(f, page), "overloaded");
+    while (take_page(f, ask_page(f, 0, &walk), &walk)) {
+    }
+    assert_string_equal(text_of(&walk), AFTER_ABSENCE);
+}
+
+static void test_a_drop_deletes_what_a_stale_owner_lacks(void **state)
+{
+    struct fixture *f = with_stale_owner(state);
+    const struct rpc_options options = {
+        .set = RPC_OPTION_REGISTERS | RPC_OPTION_R, .registers = true, .r = 3};
+    const uint32_t drop = node_rig_ask(&f->rig, 2, RPC_DROP, &options);
+
+    assert_string_equal(await(f, drop), "");
+    assert_int_equal(node_rig_number(&f->rig, drop, "dropped", NULL), 7);
+    assert_string_equal(shown(f, 0, at_all), "");
+}
+
+/* The third owner has a value, but is not asked. The drop cannot reach it, so it must fail. */
+static void test_a_drop_does_not_trust_an_unsettled_delete(void **state)
+{
+    struct fixture *f = formed(state);
+    struct rpc_options options = {.set = RPC_OPTION_REGISTERS | RPC_OPTION_CURSOR,
+                                  .registers = true};
+    unsigned second = owner(f, 1), third = owner(f, 2);
+    uint32_t drop;
+
+    f->rig.filter = lose_joins;
+    f->rig.filter_context = &second;
+    put(f, owner(f, 0), "k", "1");
+    fail_write(f, NULL);
+    node_rig_kill(&f->rig, third);
+    node_rig_run(&f->rig, 100);
+    while (!await(f, drop = node_rig_ask(&f->rig, second, RPC_DROP, &options))[0]) {
+        CLEANUP(unpacked_fini) struct unpacked page = {0};
+
+        open_page(f, drop, &page);
+        assert_true(unpack_bytes(unpack_find(&page.root, "cursor"), &options.cursor));
+    }
+}
+
+static void test_a_node_can_stop_while_a_page_waits_for_gets(void **state)
+{
+    struct fixture *f = with_stale_owner(state);
+
+    f->rig.filter = lose_joins;
+    (void)ask_page(f, 0, &(struct walk){.options = at_all});
+    node_rig_run(&f->rig, 100);
+    assert_true(node_of(f, 0)->listing.settling_gets > 0);
+    node_rig_kill(&f->rig, 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_registers_on_which_the_owners_agree_need_no_get),
+        TEST(test_a_stale_owner_changes_no_page),
+        TEST(test_a_page_shows_a_failed_put_only_if_it_stays),
+        TEST(test_a_failed_delete_hides_a_register_only_if_it_stays),
+        TEST(test_a_register_that_cannot_be_settled_is_shown_with_any_value),
+        TEST(test_an_acknowledged_delete_stays_behind_a_stale_owner),
+        TEST(test_a_register_that_was_never_written_is_not_listed_as_deleted),
+        TEST(test_a_page_of_one_owner_makes_no_gets),
+        TEST(test_a_short_overload_only_delays_a_page),
+        TEST(test_a_long_overload_leaves_no_register_unsettled),
+        TEST(test_a_drop_deletes_what_a_stale_owner_lacks),
+        TEST(test_a_drop_does_not_trust_an_unsettled_delete),
+        TEST(test_a_node_can_stop_while_a_page_waits_for_gets),
+    };
+
+    if (hash_start() < 0)
+        return 1;
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
