@@ -37,6 +37,7 @@ struct segment {
     bool shrinks;          /* the samples show that compression is worth a rewrite */
     /* For reordering (upkeep/scatter.h). */
     bool scattered;        /* the last survey found many records out of ring order */
+    bool closed_for_order; /* reordering has closed it early, in order to rewrite it */
     uint8_t stray_percent; /* the percentage of its records that are out of ring order */
     uint64_t copied;       /* the part of `size` that compaction has written since the start */
     uint64_t surveyed;     /* `size` minus `copied`, at the beginning of the last survey */

@@ -15,6 +15,7 @@ enum {
     RATE_MAX = 8 << 20,
     RATE_MS = 1000,
     ROUNDS_MAX = 4,
+    FRESH_PER_COPY = 4, /* see close_if_scattered */
     /* After a pass that was too slow, its rate limit holds for this many times the duration of the
      * pass. */
     REST_FACTOR = 64,
@@ -67,15 +68,25 @@ static void measure_rate(struct store *store)
     reorder->rate_ms = store->now_ms;
 }
 
-/* Compaction takes closed segments only, and in a small store the open one is a large part. */
+static void close_open_segment(struct store *store, struct segment *open)
+{
+    open->closed_for_order = !segment_was_ordered(open);
+    store_writer_close_segment(&store->writer);
+}
+
+/* Compaction takes closed segments only, and in a small store the open one is a large part. But it
+ * also has the copies of the last pass, which would be written again after each burst of puts. So
+ * it stays open until the puts far outweigh those copies. */
 static void close_if_scattered(struct store *store)
 {
-    const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
+    struct segment *open = store_segments_find(&store->segments, store->writer.segment);
+    const uint64_t fresh = open ? open->live - MIN(open->live, open->copied) : 0;
 
     if (open && store->idle && is_due(store, open) && !segment_needs_survey(open) &&
-        open->live >= store->segments.live / BATCH_PART && !store->options.reorder_eagerly &&
-        store->compaction.state == COMPACTION_IDLE && store_space_allows_growth(store, open->live))
-        store_writer_close_segment(&store->writer);
+        fresh >= store->segments.live / BATCH_PART && fresh >= FRESH_PER_COPY * open->copied &&
+        !store->options.reorder_eagerly && store->compaction.state == COMPACTION_IDLE &&
+        store_space_allows_growth(store, open->live))
+        close_open_segment(store, open);
 }
 
 void store_reorder_tick(struct store *store)
@@ -102,12 +113,12 @@ void store_reorder_tick(struct store *store)
  * may be much smaller, because it is rewritten soon anyway. */
 static void separate_copies_from_puts(struct store *store, bool copies)
 {
-    const struct segment *open = store_segments_find(&store->segments, store->writer.segment);
+    struct segment *open = store_segments_find(&store->segments, store->writer.segment);
     const unsigned part = copies || store->options.reorder_eagerly ? 2 : 2 * SCATTER_PART;
 
     if (open && segment_was_ordered(open) == copies &&
         open->live >= store->writer.segment_bytes / part)
-        store_writer_close_segment(&store->writer);
+        close_open_segment(store, open);
 }
 
 static void begin_pass(struct store *store, const struct store_victims *victims)
@@ -130,6 +141,17 @@ static void begin_pass(struct store *store, const struct store_victims *victims)
     reorder->total_bytes += victims->live;
 }
 
+/* Ordinary compaction takes a segment that was closed early, because most of its file is unused.
+ * If reordering has closed it, these copies are its cost too. */
+static void count_early_victims(struct store *store, const struct store_victims *victims)
+{
+    for (unsigned i = 0; i < victims->count; i++) {
+        const struct segment *segment = store_segments_find(&store->segments, victims->at[i]);
+
+        store->reorder.total_bytes += segment->closed_for_order ? segment->live : 0;
+    }
+}
+
 /* The oldest go first, because young records are the likeliest to be overwritten. Small segments
  * are taken together, so that their records form one long run. */
 void store_reorder_choose(struct store *store, struct store_victims *victims)
@@ -137,8 +159,10 @@ void store_reorder_choose(struct store *store, struct store_victims *victims)
     const uint64_t live_max = store_held_reorder_max(store, SEGMENT_SIZE_DEFAULT);
 
     if (!store->reorder.in_batch || !may_begin(store) ||
-        (victims->count > 0 && !store->options.reorder_eagerly))
+        (victims->count > 0 && !store->options.reorder_eagerly)) {
+        count_early_victims(store, victims);
         return;
+    }
     victims->count = victims->waiting = 0;
     victims->live = victims->room = 0;
     for (unsigned i = 0; i < store->segments.count && victims->count < STORE_VICTIMS_MAX; i++) {

@@ -198,6 +198,33 @@ static void test_copies_do_not_join_the_last_puts_and_are_not_copied_again(void 
     assert_in_range(rig.store->compaction.copied, 1, rig_status(&rig).live_bytes * 101 / 100);
 }
 
+/* The last copies of each pause lie in the segment that takes the next burst. */
+static void test_pauses_between_bursts_do_not_copy_the_same_records_again(void **state)
+{
+    enum { LARGE = 40000, BURSTS = 24 };
+    static const unsigned burst_keys[] = {300, 700, 1500};
+
+    for (unsigned i = 0; i < ARRAY_SIZE(burst_keys); i++) {
+        uint64_t before, put, copied;
+
+        (void)teardown(state);
+        (void)setup(state);
+        rig_open(&rig);
+        run(SEGMENT / LARGE * 2 - 2, 1, LARGE); /* these exceed the memory, and stay as they are */
+        restart();
+        before = rig_status(&rig).live_bytes;
+        for (unsigned burst = 0; burst < BURSTS; burst++) {
+            run(burst_keys[i] / 100, 100, VALUE);
+            run(12000, 0, 0);
+        }
+        put = rig_status(&rig).live_bytes - before;
+        copied = rig.store->compaction.copied;
+        assert_in_range(copied, put / 2, put * 3 / 2);
+        assert_in_range(rig_status(&rig).reordered_bytes, copied * 98 / 100, copied);
+        assert_in_range(rig_status(&rig).scattered_bytes, 0, SEGMENT);
+    }
+}
+
 static void test_a_small_buffer_does_not_make_more_runs_than_the_cache_can_follow(void **state)
 {
     (void)state;
@@ -299,7 +326,8 @@ static void test_it_waits_for_free_space(void **state)
     load();
     store_set_space(rig.store, UINT64_C(135) * MIB, UINT64_C(200) * MIB);
     rest();
-    assert_int_equal(rig_status(&rig).reordered_bytes, 0);
+    /* There is room only for the last few puts, and not for a whole segment. */
+    assert_in_range(rig_status(&rig).reordered_bytes, 0, SEGMENT / 8);
     store_set_space(rig.store, UINT64_C(150) * MIB, UINT64_C(200) * MIB);
     rest();
     assert_int_equal(rig_status(&rig).scattered_bytes, 0);
@@ -382,6 +410,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_an_old_store_is_reordered_once),
         TEST(test_copies_do_not_join_the_last_puts_and_are_not_copied_again),
+        TEST(test_pauses_between_bursts_do_not_copy_the_same_records_again),
         TEST(test_a_small_buffer_does_not_make_more_runs_than_the_cache_can_follow),
         TEST(test_removed_keys_stay_removed),
         TEST(test_a_store_that_fits_is_not_rewritten),
