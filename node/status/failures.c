@@ -117,7 +117,8 @@ void failures_advise(const struct node *node, const struct loop_status *sum, str
                    topic.name, (int)methods.size, (const char *)methods.data,
                    codes & UINT64_C(1) << RPC_OVERLOADED
                        ? ". It gets more than it can serve; `shoal top` shows which keys and "
-                         "clients are busiest"
+                         "clients are busiest. It uses one core for each event loop, so if its "
+                         "machine has idle cores, raise `loops` before you add nodes"
                        : "");
     }
 }

@@ -114,6 +114,7 @@ static void test_each_method_is_judged_by_its_share_of_the_clusters_own_failures
         {RPC_SCAN, RPC_MEMORY_FULL, 5, 0, "Alarm", "scan: 5 of 5 with memory_full"},
         {RPC_REGISTER_ADD, RPC_UNAVAILABLE, 50, 950, "Alarm", "register_add: 50 of 1000"},
         {RPC_FOLLOW, RPC_OVERLOADED, 10, 990, "Needs attention", "follow: 10 of 1000"},
+        {RPC_PUT, RPC_OVERLOADED, 500, 500, "Alarm", "has idle cores, raise `loops`"},
         {RPC_PUT, RPC_TIMEOUT, 9, 991, "Healthy", ""},
         {RPC_LIST, RPC_TIMEOUT, 4, 0, "Healthy", ""},
         {RPC_RELOAD, RPC_OVERLOADED, 100, 0, "Healthy", ""},
