@@ -97,6 +97,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has not checked its whole store for a week: see whether its disk is overloaded"
+      - alert: ShoalSegmentNumbersLow
+        expr: shoal_store_newest_segment >= 0.75 * 2^32
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} needs a restart that copies its store: `shoal status` says why"
       - alert: ShoalCatchingUp
         expr: shoal_store_catching_up == 1
         for: 1h

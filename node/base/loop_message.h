@@ -26,8 +26,8 @@ enum note_kind {
     /* Reports what the loop found in its store: HAS_STATE, READABLE, incarnation, store_id. */
     NOTE_HELLO = 1,
     /* Reports the loop's state. The flags are BEGUN, OPEN, CATCHING_UP, UNCOMPARED, DRAINED, ENDED,
-     * CLEAN, DISK_FAILED and DISK_MENDED. The fields are tokens_digest, time_offset_ms, unfit and
-     * opened, and bytes = struct unreached. */
+     * CLEAN, DISK_FAILED, DISK_MENDED and SEGMENTS_SPENT. The fields are tokens_digest,
+     * time_offset_ms, unfit and opened, and bytes = struct unreached. */
     NOTE_FACTS,
     NOTE_LEARNED, /* bytes = a layout that a peer sent */
     /* address, bytes = why a link or datagram from there was refused. The control also sends this
@@ -106,6 +106,7 @@ enum note_flag {
     NOTE_READABLE = 1 << 18, /* the loop can serve reads without saving store/state */
     NOTE_DISK_FAILED = 1 << 21,
     NOTE_DISK_MENDED = 1 << 22, /* with NOTE_DISK_FAILED: the failed store has saved all writes */
+    NOTE_SEGMENTS_SPENT = 1 << 23, /* The store has reached STORE_SEGMENTS_SPENT. */
     /* The result of the search for the bucket whose groups are being declared. */
     NOTE_BUCKET_EMPTY = 1 << 28,
     NOTE_BUCKET_NOT_EMPTY = 1 << 29,

@@ -328,6 +328,7 @@ static void take_facts(struct control *control, struct loop_facts *loop, const s
     if (control->phase == OPENING)
         control_follow_opening(control);
     control_restart_if_mended(control);
+    control_restart_if_segments_spent(control);
     check_stop(control);
 }
 

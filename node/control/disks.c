@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Restarts the node when a disk that had failed, or had no room, works again.
+ * Restarts the node when a disk that had failed, or had no room, works again, and when a store
+ * has used up the ids of its segments.
  *
  * A failed loop has dropped every answer and message that waited for the disk, so it cannot simply
  * go on. A restart within the process brings all modules back to a known state, by the path that
@@ -32,6 +33,19 @@ void control_restart_if_mended(struct control *control)
     effects_log(control->effects, LOG_WARNING,
                 "disk-recovered hint=\"the disk works again and has all writes; this node restarts "
                 "to use it\"");
+    control_stop(control, SEQUEL_RESTART);
+}
+
+/* A read-only run needs no ids. With a failed disk, the node restarts when that is mended. */
+void control_restart_if_segments_spent(struct control *control)
+{
+    if (control->phase >= STOPPING || control->config.read_only ||
+        !control_some_loop_reports(control, NOTE_SEGMENTS_SPENT) ||
+        control_some_loop_reports(control, NOTE_DISK_FAILED))
+        return;
+    effects_log(control->effects, LOG_WARNING,
+                "segment-numbers-spent hint=\"this node restarts, and copies its store to number "
+                "the files anew\"");
     control_stop(control, SEQUEL_RESTART);
 }
 

@@ -238,6 +238,7 @@ void control_recheck_address(struct control *control, const struct address *addr
 
 /* disks.c */
 void control_restart_if_mended(struct control *control);
+void control_restart_if_segments_spent(struct control *control);
 /* Begins a read-only run. Returns false if the node cannot even serve reads, and only waits for
  * disk space. */
 bool control_begin_read_only(struct control *control);

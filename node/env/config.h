@@ -112,6 +112,8 @@ struct node_config {
     /* Whether seeds are configured. It stays true if a reload removes them, because a new node
      * would otherwise form a cluster of its own. */
     bool has_seeds;
+    /* How many segments the loops together may keep open, as of the start; 0: any number. */
+    unsigned open_segments_max;
     /* With --trust-store, the operator promises that the store was not restored from a copy. */
     bool trust_store;
     const uint8_t *cluster_key; /* CLUSTER_KEY_SIZE bytes, or NULL for insecure = true */

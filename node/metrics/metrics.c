@@ -40,6 +40,7 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
     sum->memory_left_ms = loop_status_sooner(sum->memory_left_ms, part->memory_left_ms);
     sum->disk_left_ms = loop_status_sooner(sum->disk_left_ms, part->disk_left_ms);
     sum->scrub_age_ms = MAX(sum->scrub_age_ms, part->scrub_age_ms);
+    sum->newest_segment = MAX(sum->newest_segment, part->newest_segment);
     sum->group_percent = MAX(sum->group_percent, part->group_percent);
     sum->threat_ms = loop_status_sooner(sum->threat_ms, part->threat_ms);
     for (size_t i = 0; i < ARRAY_SIZE(sum->region_lag_ms); i++) {
@@ -353,6 +354,8 @@ static void load_text(const struct loop_status *l, struct buffer *text)
           l->live_bytes + l->saved_bytes);
     gauge(text, "shoal_store_log_bytes", "Size of the log.", l->log_bytes);
     gauge(text, "shoal_store_segments", "Files of the log.", l->segments);
+    gauge(text, "shoal_store_newest_segment",
+          "The number of the log's newest file. These numbers end at 2^32.", l->newest_segment);
     gauge(text, "shoal_store_unreadable_keys", "Records known to be damaged.", l->unreadable_keys);
     gauge(text, "shoal_store_corrupt_bytes",
           "Damage of the log, found when it was opened and not yet mended.", l->corrupt_bytes);

@@ -67,6 +67,7 @@ struct loop_status {
     uint64_t memory_left_ms, disk_left_ms, threat_ms; /* as in struct forecast */
     /* The time since the scrub last finished a pass, as the maximum over the loops. */
     uint64_t scrub_age_ms;
+    uint64_t newest_segment;             /* the highest id of a segment in any loop */
     uint64_t region_lag_ms[REGIONS_MAX]; /* by the index of the region */
     uint64_t region_lag_unknown;         /* a bit for each region */
     struct region_link region_links[REGIONS_MAX];

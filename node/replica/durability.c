@@ -106,6 +106,10 @@ static void follow_store(struct replica *replica)
         replica->disk_mended = true;
         replica->env->facts_changed = true;
     }
+    if (status.log_end.segment >= STORE_SEGMENTS_SPENT && !replica->segments_spent) {
+        replica->segments_spent = true;
+        replica->env->facts_changed = true;
+    }
     note_writes_at_risk(replica);
     if (status.opened && !replica->open && replica->env->phase == NODE_OPENING)
         store_has_opened(replica);

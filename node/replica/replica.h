@@ -39,9 +39,10 @@ struct replica {
     struct store *store;                /* NULL until the control has sent the incarnation */
     bool open;                          /* the store has read its log */
     uint64_t appended, written, synced; /* the last log write to reach each stage */
-    bool disk_failed;  /* the store has failed, which lasts until the node restarts */
-    bool disk_mended;  /* the failed store has saved all its writes, so a restart loses nothing */
-    bool disk_stalled; /* a write found no space, so no answer may wait for the disk */
+    bool disk_failed;    /* the store has failed, which lasts until the node restarts */
+    bool disk_mended;    /* the failed store has saved all its writes, so a restart loses nothing */
+    bool segments_spent; /* the store needs a restart, which renumbers its segments */
+    bool disk_stalled;   /* a write found no space, so no answer may wait for the disk */
     uint64_t doubted_write;           /* a sync has failed for the writes up to this one */
     uint64_t free_bytes, total_bytes; /* the disk's space, or 0 if it is not known */
     enum store_space_limit logged_space_limit;

@@ -99,6 +99,28 @@ static void find_in_store(const struct node *node, const struct loop_status *sum
     }
 }
 
+/* Warns when three quarters are used of a count that grows with the store's size or age. */
+static void find_ending_counts(const struct node *node, const struct loop_status *sum,
+                               struct buffer *list)
+{
+    const struct node_config *config = &node->env.config;
+
+    if (config->open_segments_max > 0 && sum->segments > config->open_segments_max / 4 * 3) {
+        advice_add(list, own(node, VERDICT_ATTENTION, "open_files"),
+                   "the store of %s has %" PRIu64
+                   " files, and its reads are slower with more than %u. Raise its limit of open "
+                   "files (ulimit -n, LimitNOFILE) or its segment_bytes, and restart it",
+                   config->name, sum->segments, config->open_segments_max);
+    }
+    if (sum->newest_segment >= STORE_SEGMENTS_LOW) {
+        advice_add(list, own(node, VERDICT_ATTENTION, "segment_numbers"),
+                   "%s has used %" PRIu64
+                   " %% of the numbers for its store's files. Restart it at a quiet time: it then "
+                   "copies its store to number them anew, and needs room for a second copy",
+                   config->name, 100 * sum->newest_segment / STORE_CHECKPOINT);
+    }
+}
+
 /* Warns of a sorted index that was dropped for lack of memory. Each loop has its own index of the
  * bucket, and these are about equally large. */
 static void find_dropped_index(const struct node *node, const struct dropped_index *dropped,
@@ -241,6 +263,7 @@ void findings_add(const struct node *node, const struct loop_status *sum, struct
     }
     find_bad_files(node, list);
     find_in_store(node, sum, list);
+    find_ending_counts(node, sum, list);
     find_dropped_index(node, &sum->dropped_index, list);
     if (node->env.phase != NODE_SERVING)
         return;

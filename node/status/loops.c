@@ -100,6 +100,7 @@ static void observe_store(const struct node *node, struct loop_status *status)
     status->saved_bytes = store.saved_bytes;
     status->log_bytes = store.log_bytes;
     status->segments = store.segments;
+    status->newest_segment = store.log_end.segment;
     status->unreadable_keys = store.unreadable;
     damaged_keys_observe(node, status);
     status->corrupt_bytes = store.corrupt_bytes;

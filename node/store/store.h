@@ -94,6 +94,12 @@ struct store_result {
 #define STORE_CHECKPOINT (UINT64_C(1) << 32)
 #define STORE_DICTIONARY (UINT64_C(1) << 60)
 
+/* The ids of segments only grow, until a start copies the store into a fresh log
+ * (node/io/disk/reshard.h). From STORE_SEGMENTS_LOW on, the status asks for a restart. At
+ * STORE_SEGMENTS_SPENT the node restarts by itself, and the remaining ids are for its stop. */
+#define STORE_SEGMENTS_LOW   (STORE_CHECKPOINT / 4 * 3)
+#define STORE_SEGMENTS_SPENT (STORE_CHECKPOINT - (1 << 20))
+
 /* A file that exists when the store opens. The driver has synced it, and the directory, before it
  * lists it, so that a later power loss cannot take back what recovery has read. */
 struct store_segment {

@@ -50,9 +50,19 @@ static void on_background(struct ev_loop *loop, ev_timer *timer, int events)
 
 static void on_space(struct ev_loop *loop, ev_timer *timer, int events)
 {
+    struct disk *disk = CONTAINER_OF(timer, struct disk, space);
+
     (void)loop;
     (void)events;
-    disk_tell_space(CONTAINER_OF(timer, struct disk, space));
+    disk_tell_space(disk);
+    if (disk->segments.crowded && !disk->crowding_logged) {
+        disk->crowding_logged = true;
+        log_write(LOG_WARNING,
+                  "open-files-short allowed=%u reason=\"a loop's store has more files than it may "
+                  "keep open, so reads are slower\" hint=\"raise the limit of open files (ulimit "
+                  "-n, LimitNOFILE), or segment_bytes\"",
+                  disk->segments.open_max);
+    }
 }
 
 int disk_init(struct disk *disk, int store, uint64_t segment_size, struct ev_loop *loop,
@@ -191,7 +201,7 @@ static void done_sync(struct job *job)
         if (sync->items[i].error)
             segment->sync_failed = true;
         else if (sync->error)
-            segment->unsynced = true;
+            disk_note_unsynced(disk, segment);
         segment_release(segment);
     }
     if (sync->error) {
@@ -208,14 +218,16 @@ static void done_sync(struct job *job)
 
 static void start_sync(struct disk *disk)
 {
-    size_t items_size = disk->segments.count * sizeof(struct sync_item);
+    const unsigned first =
+        LOWER_BOUND(i, disk->segments.count, disk->segments.at[i]->id < disk->unsynced_from);
+    size_t items_size = (disk->segments.count - first) * sizeof(struct sync_item);
     struct sync_job *sync = mem_alloc(sizeof(*sync) + items_size);
 
     sync->job = (struct job){.run = run_sync, .done = done_sync};
     sync->disk = disk;
     sync->target = disk->written;
     sync->directory = disk->directory_unsynced;
-    for (unsigned i = 0; i < disk->segments.count; i++) {
+    for (unsigned i = first; i < disk->segments.count; i++) {
         struct segment *segment = disk->segments.at[i];
 
         if (!segment->unsynced || segment->sync_failed)
@@ -224,6 +236,7 @@ static void start_sync(struct disk *disk)
         segment->users++;
         sync->items[sync->count++] = (struct sync_item){.segment = segment};
     }
+    disk->unsynced_from = UINT64_MAX;
     disk->directory_unsynced = false;
     disk->syncing = true;
     disk->sync_overdue = false;

@@ -71,6 +71,9 @@ struct disk {
     bool syncing;
     bool sync_overdue;
     bool directory_unsynced;
+    /* No file with a lower id is `unsynced`. That spares a sync from looking at all files. */
+    uint64_t unsynced_from;
+    bool crowding_logged; /* the log has said that there are more segments than descriptors */
     bool write_failed; /* a write has failed, and the core has not yet repeated it successfully */
     bool in_doubt;     /* a sync has failed, and the core has not yet repeated its writes */
     bool reads_wait;   /* the file system lacks RWF_NOWAIT, so reads may block the loop */
@@ -130,6 +133,13 @@ void disk_note_log_end(struct disk *disk, uint64_t file, uint64_t end);
  * is kept as a spare, or -1 if it must be deleted. `sound` is false if a write or sync of the file
  * has failed. */
 int disk_give_up_file(struct disk *disk, uint64_t file, bool sound);
+
+/* Makes the next sync include this file. Only disk.c and write.c call it. */
+static inline void disk_note_unsynced(struct disk *disk, struct segment *segment)
+{
+    segment->unsynced = true;
+    disk->unsynced_from = MIN(disk->unsynced_from, segment->id);
+}
 
 /* Makes a sync due in 100 ms, unless one is scheduled already. Only write.c calls it. */
 void disk_sync_soon(struct disk *disk);

@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <sys/mman.h>
 
 enum {
@@ -16,6 +17,8 @@ enum {
 
 static _Thread_local sigjmp_buf unreadable;
 static _Thread_local volatile sig_atomic_t reading;
+static _Atomic uint64_t mapped_count;
+static uint64_t mapped_max = UINT64_MAX;
 
 /* The kernel sends SIGBUS when it cannot read a mapped page. */
 static void on_bus_error(int number)
@@ -40,13 +43,21 @@ static uint64_t word_count(uint64_t size)
     return (size >> PAGE_BITS) / WORD_BITS + 1;
 }
 
+void mapped_segment_limit(uint64_t count_max)
+{
+    mapped_max = count_max;
+}
+
 void mapped_segment_open(struct mapped_segment *mapped, int fd, uint64_t size)
 {
-    void *data = size ? mmap(NULL, size, PROT_READ, MAP_SHARED, fd, 0) : MAP_FAILED;
+    const bool allowed = mapped_count++ < mapped_max;
+    void *data = allowed && size ? mmap(NULL, size, PROT_READ, MAP_SHARED, fd, 0) : MAP_FAILED;
 
     *mapped = (struct mapped_segment){0};
-    if (data == MAP_FAILED)
+    if (data == MAP_FAILED) {
+        mapped_count--;
         return;
+    }
     *mapped = (struct mapped_segment){
         .data = data, .size = size, .known = mem_alloc(word_count(size) * sizeof(uint64_t))};
 }
@@ -64,6 +75,7 @@ void mapped_segment_mark_resident(struct mapped_segment *mapped, uint64_t offset
     size = MIN(size, mapped->size - offset);
     if (size == 0)
         return;
+    mapped->knows_some = true;
     for (uint64_t page = offset >> PAGE_BITS; page <= (offset + size - 1) >> PAGE_BITS; page++)
         mapped->known[page / WORD_BITS] |= UINT64_C(1) << page % WORD_BITS;
 }
@@ -103,14 +115,17 @@ bool mapped_segment_read(const struct mapped_segment *mapped, uint64_t offset, u
 
 void mapped_segment_forget(struct mapped_segment *mapped)
 {
-    if (mapped->known)
+    if (mapped->knows_some)
         memset(mapped->known, 0, word_count(mapped->size) * sizeof(uint64_t));
+    mapped->knows_some = false;
 }
 
 void mapped_segment_unmap(struct mapped_segment *mapped)
 {
-    if (mapped->data)
-        (void)munmap((void *)TAKE(mapped->data), mapped->size);
+    if (!mapped->data)
+        return;
+    (void)munmap((void *)TAKE(mapped->data), mapped->size);
+    mapped_count--;
 }
 
 void mapped_segment_close(struct mapped_segment *mapped)

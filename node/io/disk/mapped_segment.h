@@ -19,14 +19,18 @@ struct mapped_segment {
     const uint8_t *data;
     uint64_t size;
     uint64_t *known; /* a bitmap of the pages that count as resident */
+    bool knows_some; /* `known` may have bits that are set */
 };
 
 /* Installs the handler for SIGBUS, which an unreadable page causes. Call it before the first
  * mapped_segment_read of the process. */
 void mapped_segment_start(void);
 
-/* Maps the first `size` bytes of a file, which may be shorter. If that fails, every
- * mapped_segment_read returns false. */
+/* Limits the segments that the whole process has mapped at a time. Call it before threads start. */
+void mapped_segment_limit(uint64_t count_max);
+
+/* Maps the first `size` bytes of a file, which may be shorter. If that fails or would pass the
+ * limit, every mapped_segment_read returns false. */
 void mapped_segment_open(struct mapped_segment *mapped, int fd, uint64_t size);
 /* Notes that these bytes are in the page cache now. */
 void mapped_segment_mark_resident(struct mapped_segment *mapped, uint64_t offset, uint64_t size);

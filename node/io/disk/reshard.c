@@ -44,6 +44,20 @@ struct resharding {
     } copied;
 };
 
+struct way_out {
+    char text[80];
+};
+
+/* Says what the operator can do instead if the copy cannot be made. */
+static struct way_out way_out(const struct reshard_options *options)
+{
+    struct way_out way = {"move the store away, so that the node refills it from its peers"};
+
+    if (options->from != options->to)
+        (void)snprintf(way.text, sizeof(way.text), "set loops back to %u", options->from);
+    return way;
+}
+
 /* --- writing --------------------------------------------------------------------------------- */
 
 /* Each write is synced, so chunks that adjoin in a file are written together. */
@@ -178,10 +192,13 @@ static int merge_state(struct resharding *resharding, struct data_dir *part, uns
         data_dir_read(part, NODE_FILE_FORMAT, &resharding->format, &exists, ret_error) != 0)
         return RESHARD_E_FAILED;
     if (!exists || state_file_decode(buffer_bytes(&bytes), &file) != 0) {
-        (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                       "part %u of the store in %s lacks FORMAT or state, or they are damaged: set "
-                       "loops back to %u, and the next start says what helps",
-                       index, part->path, resharding->options->from);
+        (void)snprintf(
+            ret_error, NODE_ERROR_SIZE,
+            "part %u of the store in %s lacks FORMAT or state, or they are damaged: %s%s", index,
+            part->path, way_out(resharding->options).text,
+            resharding->options->from != resharding->options->to
+                ? ", and the next start says what helps"
+                : "");
         return RESHARD_E_FAILED;
     }
     format = buffer_bytes(&resharding->format);
@@ -256,9 +273,12 @@ static int check_dirs(const struct resharding *resharding, char *ret_error)
         if (!directory_is_link_or_mount(resharding->data->store, store_dir_name(i).text))
             continue;
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                       "loops cannot change while %s/store/loop%u is a mount point or a symbolic "
-                       "link: make it a plain directory, or set loops back to %u",
-                       resharding->data->path, i, resharding->options->from);
+                       "%s while %s/store/loop%u is a mount point or a symbolic "
+                       "link: make it a plain directory, or %s",
+                       resharding->options->from != resharding->options->to
+                           ? "loops cannot change"
+                           : "the store cannot be copied",
+                       resharding->data->path, i, way_out(resharding->options).text);
         return RESHARD_E_FAILED;
     }
     return 0;
@@ -381,6 +401,19 @@ static const char *reshard_advice(int error)
     }
 }
 
+struct purpose {
+    char text[48];
+};
+
+static struct purpose purpose_of(const struct reshard_options *options)
+{
+    struct purpose purpose = {"to number its segments anew"};
+
+    if (options->from != options->to)
+        (void)snprintf(purpose.text, sizeof(purpose.text), "for loops = %u", options->to);
+    return purpose;
+}
+
 static int make_copy(struct data_dir *data, const struct reshard_options *options,
                      uint64_t *ret_records, char *ret_error)
 {
@@ -399,8 +432,12 @@ static int make_copy(struct data_dir *data, const struct reshard_options *option
         r = open_targets(&resharding, ret_error);
     if (r != 0)
         return r;
-    log_write(LOG_INFO, "loops-change from=%u to=%u hint=\"the store is copied\"", options->from,
-              options->to);
+    if (options->from == options->to) {
+        log_write(LOG_INFO, "store-renumbering hint=\"the store is copied\"");
+    } else {
+        log_write(LOG_INFO, "loops-change from=%u to=%u hint=\"the store is copied\"",
+                  options->from, options->to);
+    }
     r = copy_all(&resharding);
     if (resharding.misplaced)
         return store_parts_refuse_missing(data, options->from, ret_error);
@@ -408,9 +445,9 @@ static int make_copy(struct data_dir *data, const struct reshard_options *option
         r = store_switch_commit(data->store);
     if (r < 0) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                       "the store in %s cannot be copied for loops = %u: %s; it is as it was: %s, "
-                       "or set loops back to %u",
-                       data->path, options->to, strerror(-r), reshard_advice(-r), options->from);
+                       "the store in %s cannot be copied %s: %s; it is as it was: %s, or %s",
+                       data->path, purpose_of(options).text, strerror(-r), reshard_advice(-r),
+                       way_out(options).text);
         return RESHARD_E_FAILED;
     }
     *ret_records = resharding.copied.records;
@@ -424,15 +461,18 @@ int reshard(struct data_dir *data, const struct reshard_options *options,
     const bool committed = make_copy(data, options, &records, ret_error) == 0;
     int r = store_switch_recover(data->store); /* a failed copy must not fill the disk */
 
-    if (!committed)
-        return RESHARD_E_FAILED;
+    if (!committed) {
+        return r == 0 && options->from == options->to && options->renumbering == RENUMBERING_WANTED
+                   ? RESHARD_E_POSTPONED
+                   : RESHARD_E_FAILED;
+    }
     if (r < 0) {
         (void)snprintf(ret_error, NODE_ERROR_SIZE,
-                       "the store in %s was copied for loops = %u, but the copy cannot replace it "
-                       "yet: %s: %s",
-                       data->path, options->to, strerror(-r), reshard_advice(-r));
+                       "the store in %s was copied %s, but the copy cannot replace it yet: %s: %s",
+                       data->path, purpose_of(options).text, strerror(-r), reshard_advice(-r));
         return RESHARD_E_FAILED;
     }
-    log_write(LOG_INFO, "loops-changed records=%" PRIu64, records);
+    log_write(LOG_INFO, "%s records=%" PRIu64,
+              options->from == options->to ? "store-renumbered" : "loops-changed", records);
     return 0;
 }

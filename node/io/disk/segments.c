@@ -222,7 +222,7 @@ int segments_open(struct segments *segments, uint64_t id, bool create, struct se
         return 0;
     }
     while (segments->open_max > 0 && segments->count >= segments->open_max && close_idle(segments))
-        ;
+        segments->crowded = true;
     segment_name(id, name);
     fd = openat(segments->directory, name, O_RDWR | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT && create) {

@@ -52,6 +52,7 @@ struct segments {
     /* When this many files are open, an idle one is closed before another is opened. 0 means no
      * limit. */
     unsigned open_max;
+    bool crowded;              /* a file had to be closed for that reason */
     enum segments_space space; /* the caller sets it */
     unsigned count, capacity;
     struct segment **at; /* the open files, sorted by id */

@@ -186,6 +186,28 @@ static int carry_out_fate(const struct dir_start *start, const struct store_fact
     return r != 0 ? r : make_asides_readable(start);
 }
 
+/* A copy keeps the node away for long. So while ids are left, it is made only after a clean stop:
+ * that is a restart which somebody has planned, and not a power loss of all nodes. */
+static enum renumbering renumbering_of(int store, unsigned dir_index)
+{
+    CLEANUP(directory_close) int directory = store_dir_open(store, dir_index);
+    CLEANUP(mem_freep) struct store_segment *files = NULL;
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+    struct state_file state;
+    uint64_t newest;
+    unsigned count;
+
+    if (directory < 0 || !store_reader_state(directory, &bytes, &state) ||
+        segments_list(directory, &files, &count) < 0)
+        return RENUMBERING_NONE;
+    newest = state.log_end.segment;
+    for (unsigned i = 0; i < count && files[i].id < STORE_CHECKPOINT; i++)
+        newest = MAX(newest, files[i].id);
+    if (newest >= STORE_SEGMENTS_SPENT)
+        return RENUMBERING_NEEDED;
+    return newest >= STORE_SEGMENTS_LOW && state.clean ? RENUMBERING_WANTED : RENUMBERING_NONE;
+}
+
 static int prepare_dir(struct dir_start *start, unsigned dir_index, char *ret_error)
 {
     CLEANUP(directory_close) int directory = store_dir_open(start->data->store, dir_index);
@@ -240,6 +262,11 @@ int stores_prepare(struct data_dir *data, const struct node_config *config,
         r = prepare_dir(&start, dir_index, ret_error);
     if (r == 0)
         r = store_parts_count(data, &options.from, ret_error);
+    for (unsigned dir_index = 0; dir_index < STORE_DIRS && !config->read_only; dir_index++) {
+        const enum renumbering its = renumbering_of(data->store, dir_index);
+
+        options.renumbering = MAX(options.renumbering, its);
+    }
     if (options.from == 0)
         options.from = options.to;
     *ret_copy = options;

@@ -122,7 +122,7 @@ static void note_in_segment(struct disk *disk, const struct write *write)
 
     if (!segment)
         return;
-    segment->unsynced = true;
+    disk_note_unsynced(disk, segment);
     segment->unsound |= write->result < 0 && !lacks_space(write->result);
     if (write->result < 0)
         return;

@@ -139,13 +139,22 @@ static int open_store(struct setup *setup, unsigned loop, char *ret_error)
 
 int setup_open_stores(struct setup *setup, char ret_error[static NODE_ERROR_SIZE])
 {
-    const bool copies = setup->copy.from != setup->copy.to;
+    bool copies = reshard_is_due(&setup->copy);
     uint64_t bytes = 0;
     int r = 0;
 
     setup->copy.meter = &setup->meter;
     if (copies)
         r = reshard(&setup->data, &setup->copy, ret_error);
+    if (r == RESHARD_E_POSTPONED) {
+        log_write(LOG_WARNING,
+                  "renumbering-postponed reason=\"%s\" hint=\"the node starts with its store as it "
+                  "is, and tries again after its next clean stop\"",
+                  effects_quote(ret_error).text);
+        setup->meter.read_bytes = 0;
+        copies = false;
+        r = 0;
+    }
     for (unsigned i = 0; i < setup->node.loops && r == 0; i++) {
         r = open_store(setup, i, ret_error);
         for (unsigned k = 0; r == 0 && k < setup->nodes[i].segment_count; k++)
@@ -251,6 +260,7 @@ static void set_options(struct setup *setup)
                      .sealing = &setup->sealing}};
     }
     setup_port_limits(setup);
+    setup_limit_mappings(config);
 }
 
 static void free_rings(struct setup *setup)

@@ -118,6 +118,9 @@ void setup_memory_start(const struct setup *setup);
 
 /* Sets the limits of connections and descriptors in `node` and in the options of each loop. */
 void setup_port_limits(struct setup *setup);
+/* Limits the segments that are mapped into memory. The others are read with system calls. Call it
+ * before threads start. */
+void setup_limit_mappings(const struct node_config *node);
 /* Divides the whole node's limits in `node` by the number of loops, which gives the limits of one
  * loop. */
 void setup_share_limits(struct node_config *node);

@@ -50,7 +50,7 @@ static void note_progress(struct early_run *run)
     const struct setup *setup = run->setup;
     const uint64_t read = setup->meter.read_bytes, total = setup->meter.total_bytes;
 
-    control_note_preparing(run->control, setup->copy.from != setup->copy.to,
+    control_note_preparing(run->control, reshard_is_due(&setup->copy),
                            total ? (unsigned)(1000 * MIN(read, total) / total) : 0);
 }
 

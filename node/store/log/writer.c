@@ -122,7 +122,7 @@ static void open_segment(struct store_writer *writer, struct write *write)
     struct log_record record = {.kind = LOG_SEGMENTS};
 
     assert(write->bytes.size == 0);
-    assert(writer->next_segment > writer->segment);
+    assert(writer->next_segment > writer->segment && writer->next_segment < STORE_CHECKPOINT);
     writer->segment = writer->next_segment++;
     writer->offset = 0;
     write->segment = writer->segment;

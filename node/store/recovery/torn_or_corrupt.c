@@ -391,7 +391,6 @@ void store_recovery_judge(struct store *store, struct effects *effects)
     store_mend_mark_unconfirmed(store);
     writer->next_chunk = recovery->chunk_max + 1;
     writer->next_segment = recovery->segment_max + 1;
-    assert(writer->next_segment < STORE_CHECKPOINT);
     /* The writer must add a chunk unless the log already states that all of it is synced, and where
      * it has holes. */
     writer->announced = is_synced(recovery, recovery->last_segment, recovery->last_offset) &&

@@ -73,7 +73,7 @@ static int prepare_with_deaths(const struct driver *driver, const struct machine
         r = store_switch_recover(data.store);
         if (r == 0)
             r = stores_prepare(&data, config, &copy, ret_error);
-        if (r == 0 && copy.from != copy.to)
+        if (r == 0 && reshard_is_due(&copy))
             r = reshard(&data, &copy, ret_error);
     } while (sim_directory_died());
     sim_directory_die_at(0);

@@ -113,6 +113,34 @@ static void test_what_cannot_be_mapped_is_not_known(void **state)
     mapped_segment_close(&mapped);
 }
 
+static bool is_mapped(struct mapped_segment *mapped)
+{
+    uint8_t byte;
+
+    mapped_segment_mark_resident(mapped, 0, 1);
+    return mapped_segment_read(mapped, 0, 1, &byte);
+}
+
+static void test_beyond_the_limit_nothing_is_mapped_until_there_is_room(void **state)
+{
+    struct fixture *fixture = *state;
+    struct mapped_segment second, third;
+
+    mapped_segment_limit(2);
+    mapped_segment_open(&second, -1, SIZE); /* a failure takes no room */
+    mapped_segment_open(&second, fixture->fd, SIZE);
+    mapped_segment_open(&third, fixture->fd, SIZE);
+    assert_true(is_mapped(&second) && !is_mapped(&third));
+    mapped_segment_close(&third);
+    mapped_segment_unmap(&second);
+    mapped_segment_close(&second);
+    mapped_segment_open(&third, fixture->fd, SIZE);
+    mapped_segment_open(&second, fixture->fd, SIZE);
+    assert_true(is_mapped(&third) && !is_mapped(&second));
+    mapped_segment_close(&second);
+    mapped_segment_close(&third);
+}
+
 int main(void)
 {
 #define TEST(function) cmocka_unit_test_setup_teardown(function, setup, teardown)
@@ -121,6 +149,7 @@ int main(void)
         TEST(test_nothing_is_known_beyond_its_end),
         TEST(test_a_file_that_was_cut_off_ends_nothing),
         TEST(test_what_cannot_be_mapped_is_not_known),
+        TEST(test_beyond_the_limit_nothing_is_mapped_until_there_is_room),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
