@@ -214,6 +214,87 @@ def test_a_rolling_upgrade_of_two_regions_under_load_loses_nothing(cluster, rele
         soak_faults.check_replicas(region[0], keys)
 
 
+class Poster:
+    """Uses what `User` leaves out: a bucket with groups, a key with a lifetime, a scan and a follower."""
+
+    def __init__(self, db):
+        self.db, self.posts, self.copy, self.cursor = db, 0, {}, None
+
+    def follow(self):
+        for batch in self.db.follow('feed', cursor=self.cursor, known=self.copy.keys, wait_ms=0):
+            self.copy.update({change.key: change.values for change in batch.changes})
+            self.cursor = batch.cursor
+
+    def step(self):
+        self.db.put('feed', f'ann/{self.posts:06}', 'post', consistency='quorum')
+        self.db.delete('feed', f'ann/{self.posts - 3:06}', consistency='quorum')
+        self.db.change_set('shared', 'brief', add=[str(self.posts)], key_ttl_ms=HOUR_MS)
+        self.posts += 1
+
+    def check(self, db):
+        last = [b'ann/%06d' % number for number in range(self.posts - 3, self.posts)]
+        assert [each.key for each in db.scan('feed', prefix='ann/')] == last
+        assert len(db.read('shared', 'brief', **EVERY_OWNER).value) == self.posts
+        self.follow()
+        assert sorted(key for key, values in self.copy.items() if values) == last
+
+
+def test_a_trial_upgrade_under_load_can_be_taken_back(cluster):
+    """All members but one are upgraded and go back: one after a stop, and one after a crash. Epochs pass
+    meanwhile, so that the new nodes purge and compact, too."""
+    def connect(client):
+        return stack.enter_context(client(','.join(node.address for node in nodes), timeout_ms=TIMEOUT_MS))
+
+    def work():
+        before, epoch = list(counts), nodes[2].epoch()['number']
+        wait_until('all users go on', lambda: all(now >= then + 2 for now, then in zip(counts, before)), 60)
+        wait_until('epochs pass', lambda: nodes[2].epoch()['number'] >= epoch + 4, 60)
+        poster.follow()  # only while all nodes are up, because a follower that does not wait repeats nothing
+
+    def switch(node, end, program):
+        end()
+        node.program = program
+        node.start()
+        soak_faults.wait_recovered(nodes)
+        work()
+
+    def on_disk():
+        return [(node.data / 'store/FORMAT').read_text() for node in nodes]
+
+    nodes, = start_regions(cluster, 'eu', epoch_ms=200, purge_delay='1 s', segment_bytes='1 MiB')
+    a, b, _ = nodes
+    old_shoald = a.program
+    wait_until('it has groups', lambda: all('groups' in node.call('hello')['features'] for node in nodes))
+    command(a, 'group feed /')
+    keys, registers, tokens = filled(a, 100), register_history.Registers(a), []
+    writers = [soak_faults.Writer(nodes, keys), register_history.Writer(nodes, registers.histories)]
+    with contextlib.ExitStack() as stack:
+        old, new = connect(old_python(LAST)), connect(shoal.Client)
+        users, poster = [User(0, old), User(1, new)], Poster(new)
+        steps = [each.step for each in (*users, poster)]
+        steps += [functools.partial(take_turn, db, tokens) for db in (old, new)]
+        steps += [lambda: new.put('plain', 'large', bytes(100000), lww=True)]  # makes work for compaction
+        with writing(writers), repeating(*steps, pace_s=0.05) as counts:
+            work()
+            formats = on_disk()
+            switch(a, a.stop, SHOALD)
+            switch(b, b.kill, SHOALD)
+            switch(a, a.stop, old_shoald)
+            switch(b, b.kill, old_shoald)
+        assert on_disk() == formats
+        soak_faults.wait_recovered(nodes)
+        for each, db in itertools.product((*users, poster), (old, new)):
+            each.check(db)
+        assert int(old.registers.get('shared', 'sum').value) == sum(user.rounds for user in users)
+        assert tokens[::2] == tokens[1::2] == sorted(set(tokens)), tokens
+    assert writers[0].acked and registers.end_round(a)
+    for node in a, b:  # A refill from the peers would hide a store that the old release cannot read.
+        assert not re.search(r' (catching-up|store-damaged|store-incomplete|store-set-aside) ', node.log())
+    a.call('hold', HOUR_MS)
+    command(a, 'repair --wait')
+    soak_faults.check_replicas(a, keys)
+
+
 def write_all_kinds(node, bucket):
     """Returns the reads that show these writes, each with a part of its answer."""
     keys = [f'k{number}' for number in range(40)]
