@@ -260,9 +260,9 @@ static uint64_t send_records(struct background *background, struct handover_port
     return bytes;
 }
 
-/* Returns a free number for a portion, or HANDOVER_PORTIONS if none may begin now. The next pass
+/* Returns an unused number for a portion, or HANDOVER_PORTIONS if none may begin now. The next pass
  * waits for all portions of this one. */
-static unsigned free_number(const struct background *background)
+static unsigned unused_portion_number(const struct background *background)
 {
     const struct cluster *cluster = background->cluster;
     const struct handover *handover = &background->handover;
@@ -296,7 +296,7 @@ static void begin_handover_portion(struct background *background, unsigned parti
     uint64_t bytes = 0;
 
     assert(cluster_settled(background->cluster)); /* else an older write could still arrive */
-    portion->number = free_number(background);
+    portion->number = unused_portion_number(background);
     assert(portion->number < HANDOVER_PORTIONS);
     handover->portions[portion->number] = portion;
     portion->background = background;
@@ -321,7 +321,7 @@ uint64_t handover_wake_ms(const struct background *background)
     const struct handover *handover = &background->handover;
 
     if (handover->done || !background_works(background) || !cluster_settled(background->cluster) ||
-        free_number(background) == HANDOVER_PORTIONS)
+        unused_portion_number(background) == HANDOVER_PORTIONS)
         return UINT64_MAX;
     return MAX(handover->wake_ms, background->env->now_ms);
 }

@@ -396,7 +396,7 @@ bool store_step(struct store *store, const struct event *event, struct effects *
     else if (event->kind == EVENT_DISK_READ && event->from == store->probe.tag)
         store_probe_read(store, event);
     else if (event->kind == EVENT_DISK_READ && event->from == store->dictionaries.tag)
-        store_dictionaries_feed(store, event, effects);
+        store_dictionaries_take_read(store, event, effects);
     else if (event->kind == EVENT_DISK_READ && event->from == store->full.tag)
         store_full_compaction_inspected(store, event);
     else if (event->kind == EVENT_DISK_READ && (event->from & STORE_TAG_OWN))

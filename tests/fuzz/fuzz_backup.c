@@ -76,7 +76,7 @@ static uint64_t write_file(const struct layer *layer, enum stream_kind kind, str
     dir_layer_path(dir, layer->id, kind, &path);
     assert(dir_create(dir, layer->id, kind, &stream));
     stream_write(&stream, content);
-    assert(dir_finish(dir, &stream, &path));
+    assert(dir_commit_file(dir, &stream, &path));
     return stream.file_size;
 }
 

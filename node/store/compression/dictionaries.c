@@ -219,8 +219,8 @@ static void count_copies(struct store_dictionaries *dictionaries)
     }
 }
 
-void store_dictionaries_feed(struct store *store, const struct event *event,
-                             struct effects *effects)
+void store_dictionaries_take_read(struct store *store, const struct event *event,
+                                  struct effects *effects)
 {
     struct store_dictionaries *dictionaries = &store->dictionaries;
     struct dictionary_file *file = &dictionaries->files[dictionaries->next_file++];

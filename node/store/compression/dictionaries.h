@@ -66,13 +66,13 @@ struct segment;
 void store_dictionaries_fini(struct store_dictionaries *dictionaries);
 
 /* Recovery loads the dictionaries before it reads anything else. It calls store_dictionaries_start,
- * and then store_dictionaries_next_read and store_dictionaries_feed in turns, until there is
+ * and then store_dictionaries_next_read and store_dictionaries_take_read in turns, until there is
  * nothing more to read. */
 void store_dictionaries_start(struct store *store, const struct store_segment *files,
                               unsigned count);
 bool store_dictionaries_next_read(const struct store *store, struct effect *ret_read);
-void store_dictionaries_feed(struct store *store, const struct event *event,
-                             struct effects *effects);
+void store_dictionaries_take_read(struct store *store, const struct event *event,
+                                  struct effects *effects);
 /* Returns a file that the disk refused to read and whose dictionary no other file has provided, or
  * NULL. Such a file may be intact, so the records that need its dictionary must not be declared
  * damaged. */

@@ -524,7 +524,7 @@ void store_recovery_step(struct store *store, const struct event *event, struct 
     if (event->from != recovery->tag)
         return;
     if (!recovery->has_dictionaries) {
-        store_dictionaries_feed(store, event, effects);
+        store_dictionaries_take_read(store, event, effects);
         load_dictionaries(store, effects);
         return;
     }

@@ -86,15 +86,21 @@ class Router:
         failed_last = request.node if request.failure else None
         for node in sorted(dict.fromkeys([*owners, *self._links]), key=order):
             if node not in request.refusals and (link := self._ready(node, dial=node in owners)):
-                return None if request.avoids(node) and self._expects_better(request) else link
+                if not request.avoids(node):
+                    return link
+                self._dial_untried(request)
+                return None if self._expects_better(request) else link
         return None
 
-    def _expects_better(self, request: Request) -> bool:
-        """Whether the request should wait for a node that may be fit and quick. Dials a few."""
+    def _dial_untried(self, request: Request) -> None:
+        """Dials a few nodes that may be fit and quick."""
         untried = [node for node in self._cluster.nodes()
                    if not (node.failures or request.avoids(node) or node in request.refusals)]
         for node in untried[:_DIALS_MAX]:
             self._dial(node)
+
+    def _expects_better(self, request: Request) -> bool:
+        """Whether the request should wait for a node that may be fit and quick."""
         return (any(self._is_coming(host, request) for host in self._cluster.hosts.values())
                 and request.is_patient(self.now))
 

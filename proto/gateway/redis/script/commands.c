@@ -35,7 +35,7 @@ void script_sha(struct bytes text, char ret_sha[static SCRIPT_SHA_SIZE + 1])
 
 /* --- the cache --- */
 
-static const uint8_t *owner_of(const struct redis_session *session)
+static const uint8_t *token_digest_of(const struct redis_session *session)
 {
     static const uint8_t no_token[AUTH_DIGEST_SIZE];
 
@@ -44,7 +44,7 @@ static const uint8_t *owner_of(const struct redis_session *session)
 
 static bool is_own(const struct redis_session *session, const struct cached_script *script)
 {
-    return memcmp(script->owner, owner_of(session), AUTH_DIGEST_SIZE) == 0;
+    return memcmp(script->owner, token_digest_of(session), AUTH_DIGEST_SIZE) == 0;
 }
 
 static struct cached_script *take_out(struct cached_script *script)
@@ -194,7 +194,7 @@ static const struct cached_script *load(struct redis_command *command, struct by
     script = mem_alloc(sizeof(*script) + source.size);
     *script = head;
     script->size = source.size;
-    memcpy(script->owner, owner_of(command->session), AUTH_DIGEST_SIZE);
+    memcpy(script->owner, token_digest_of(command->session), AUTH_DIGEST_SIZE);
     memcpy(script->source, source.data, source.size);
     return put_first(&scripts->caches[cache], script);
 }

@@ -193,7 +193,7 @@ bool dir_check_writing(struct backup_dir *dir, const struct stream *stream)
     return succeeded(dir, stream->outcome, "write in", dir->path);
 }
 
-bool dir_finish(struct backup_dir *dir, struct stream *stream, const struct path *to)
+bool dir_commit_file(struct backup_dir *dir, struct stream *stream, const struct path *to)
 {
     struct path path;
 
@@ -253,7 +253,7 @@ static bool save(struct backup_dir *dir, const struct manifest *manifest, const 
     manifest_encode(manifest, &bytes);
     assert(bytes.size < MANIFEST_SIZE_MAX);
     stream_write(&stream, buffer_bytes(&bytes));
-    return dir_finish(dir, &stream, to);
+    return dir_commit_file(dir, &stream, to);
 }
 
 bool dir_load_file(struct backup_dir *dir, struct backup_file file, struct manifest *ret_manifest)

@@ -75,12 +75,13 @@ void dir_admit_thinning(struct backup_dir *dir);
 uint64_t layer_key(const struct layer *layer);
 
 /* Creates a file in unfinished/, and opens a stream that writes to it. The caller must end the
- * stream with dir_finish or dir_discard, even if this call fails. */
+ * stream with dir_commit_file or dir_discard, even if this call fails. */
 MUST_CHECK bool dir_create(struct backup_dir *dir, const uint8_t id[static STREAM_ID_SIZE],
                            enum stream_kind kind, struct stream *ret_stream);
 MUST_CHECK bool dir_check_writing(struct backup_dir *dir, const struct stream *stream);
-MUST_CHECK bool dir_finish(struct backup_dir *dir, struct stream *stream, const struct path *to);
-/* Removes the stream's unfinished file. After dir_finish it does nothing. */
+MUST_CHECK bool dir_commit_file(struct backup_dir *dir, struct stream *stream,
+                                const struct path *to);
+/* Removes the stream's unfinished file. After dir_commit_file it does nothing. */
 void dir_discard(struct backup_dir *dir, struct stream *stream);
 MUST_CHECK bool dir_draw_id(struct backup_dir *dir, uint8_t ret_id[static STREAM_ID_SIZE]);
 

@@ -43,9 +43,9 @@ bool layer_finish(struct layer_writer *writer)
         return true;
     dir_layer_path(writer->dir, writer->layer.id, STREAM_INDEX, &index);
     dir_layer_path(writer->dir, writer->layer.id, STREAM_DATA, &data);
-    if (!dir_finish(writer->dir, &writer->data, &data))
+    if (!dir_commit_file(writer->dir, &writer->data, &data))
         return false;
-    if (!dir_finish(writer->dir, &writer->index, &index)) {
+    if (!dir_commit_file(writer->dir, &writer->index, &index)) {
         (void)file_remove(data.text);
         return false;
     }
