@@ -12,12 +12,13 @@ enum disk_health {
     DISK_SLOW, /* requests go around this node where they can */
     /* The disk reports I/O errors, or has finished no write or sync for DISK_HUNG_MS. */
     DISK_FAILED,
-    DISK_FULL, /* the node cannot save its small files, so it only serves reads */
+    DISK_READ_ONLY, /* the node cannot save its small files, so it only serves reads */
     DISK_HEALTH_COUNT
 };
 
 enum { DISK_HUNG_MS = 30000 };
 
+/* The status has always called a read-only node's disk "full", and scripts may rely on that. */
 static inline const char *disk_health_name(enum disk_health health)
 {
     static const char *const names[DISK_HEALTH_COUNT] = {"well", "slow", "failed", "full"};

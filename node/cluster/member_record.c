@@ -158,7 +158,7 @@ static void decode_fitness(struct reader *reader, struct member_meta *meta)
 {
     static const unsigned of_disk[DISK_HEALTH_COUNT] = {[DISK_SLOW] = UNFIT_DISK_SLOW,
                                                         [DISK_FAILED] = UNFIT_DISK_FAILED,
-                                                        [DISK_FULL] = UNFIT_READ_ONLY};
+                                                        [DISK_READ_ONLY] = UNFIT_READ_ONLY};
 
     meta->unfit = of_disk[meta->disk];
     if (reader->rest.size < sizeof(uint16_t) + sizeof(uint8_t))

@@ -73,7 +73,7 @@ static const char *ailment_of(const struct control *control, uint64_t id)
         return "does not answer";
     if (meta->disk == DISK_FAILED)
         return "has a failed disk";
-    if (meta->disk == DISK_FULL)
+    if (meta->disk == DISK_READ_ONLY)
         return "has a full disk";
     if (!epoch_has_member(control->epoch, id))
         return NULL;
@@ -105,7 +105,7 @@ static bool watch_start(const struct control *control, struct member_watch *watc
             watch->advanced_ms = control->now_ms;
     }
     watch->run = member.incarnation / INCARNATION_STEP;
-    if (!meta || !meta->opening.stage || meta->disk == DISK_FULL ||
+    if (!meta || !meta->opening.stage || meta->disk == DISK_READ_ONLY ||
         member.payload_version == watch->payload_version)
         return started;
     before = member_opening_rank(watch->opening);

@@ -44,7 +44,7 @@ static struct plan_node *list_running(const struct control *control, unsigned *r
                                .uncompared = meta->flags & MEMBER_UNCOMPARED ||
                                              !(meta->flags & (MEMBER_SERVING | MEMBER_STOPPING)),
                                .suspect = member.state != GOSSIP_ALIVE,
-                               .read_only = meta->disk == DISK_FULL,
+                               .read_only = meta->disk == DISK_READ_ONLY,
                                .capacity = control_capacity(control, member.id)};
     }
     return nodes;

@@ -158,7 +158,7 @@ static bool list_waiting(const struct control *control, const struct announcemen
         if (waiting.what == WAIT_NOTHING)
             continue;
         meta = control_running(control, member->id);
-        waiting.read_only = meta && meta->disk == DISK_FULL;
+        waiting.read_only = meta && meta->disk == DISK_READ_ONLY;
         waiting.full = waiting.what == WAIT_COPY && lacks_room(control, i);
         while (at < count && before[at].id < waiting.id)
             at++;

@@ -17,7 +17,7 @@ void control_judge_fitness(const struct control *control, struct member_meta *me
             unreached_add(&meta->unreached, loop->unreached.ids[k]);
     }
     meta->disk = meta->unfit & UNFIT_DISK_FAILED ? DISK_FAILED
-                 : meta->unfit & UNFIT_READ_ONLY ? DISK_FULL
+                 : meta->unfit & UNFIT_READ_ONLY ? DISK_READ_ONLY
                  : meta->unfit & UNFIT_DISK_SLOW ? DISK_SLOW
                                                  : DISK_WELL;
 }

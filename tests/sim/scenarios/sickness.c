@@ -242,7 +242,7 @@ const struct verb sickness_verbs[SICKNESS_VERBS] = {
     {"sees_well", await_health, DISK_WELL}, /* the disk of the object */
     {"sees_slow", await_health, DISK_SLOW},
     {"sees_failed", await_health, DISK_FAILED},
-    {"sees_full", await_health, DISK_FULL},
+    {"sees_full", await_health, DISK_READ_ONLY},
     {"no_room", set_room, false}, /* for small files */
     {"room", set_room, true},
     {"read_only", await_read_only, 0},

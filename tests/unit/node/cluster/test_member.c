@@ -166,7 +166,7 @@ static void test_a_node_before_0_8_is_unfit_by_its_disk(void **state)
     struct member_meta meta = known, decoded;
 
     (void)state;
-    meta.disk = DISK_FULL;
+    meta.disk = DISK_READ_ONLY;
     member_meta_encode(&meta, &buffer);
     assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
     assert_int_equal(decoded.unfit, UNFIT_READ_ONLY);
