@@ -107,8 +107,9 @@ static void complete(struct coverage *coverage, struct coverage_partition *parti
     set_flag(&partition->uncopied, &coverage->uncopied, false);
 }
 
-/* A partition can be uncopied after copying has ended only if this node reported it complete and
- * then restarted. Its store may then be an older copy, so the partition becomes untrusted. */
+/* A partition may still have the flag `uncopied` when the stage of copying has ended. That happens
+ * only if this node reported the partition complete, and then restarted. Its store may then be an
+ * older copy, so the partition becomes untrusted. */
 void coverage_inherit(struct coverage *coverage, const struct coverage *former, bool copying)
 {
     assert(coverage->layout->parameters.partitions == former->layout->parameters.partitions);

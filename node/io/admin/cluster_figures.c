@@ -267,7 +267,8 @@ static void pack_history(const struct cluster_figures *cluster, uint64_t now_ms,
     pack_raw(packed, buffer_bytes(&intervals));
 }
 
-/* A slot's length is the part of it in which any member ran. */
+/* Packs the cluster's history of the last day, as an array of intervals with the newest first. Each
+ * interval has the counts of one slot, and lasts for the part of it in which any member ran. */
 static void pack_day(const struct cluster_figures *cluster, uint64_t now_ms, struct buffer *packed)
 {
     CLEANUP(mem_freep) struct figures_slots *day = mem_copy(&cluster->day, sizeof(*day));

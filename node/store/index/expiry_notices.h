@@ -12,10 +12,12 @@
 struct entry;
 
 struct store_notices {
-    struct map by_key;          /* struct expiry_notice */
-    struct store_tags followed; /* the shared tags of `buckets` */
-    struct map buckets;         /* a set of what store_follow_bucket was given */
-    uint64_t key_bytes_max;     /* see store_limit_notices */
+    struct map by_key; /* struct expiry_notice */
+    /* A quick filter for the followed buckets. It has each one's shared tag, which is a short hash
+     * of its name (tags.h), so other buckets may pass too. */
+    struct store_tags followed;
+    struct map buckets;     /* the ids of the followed buckets, from store_follow_bucket */
+    uint64_t key_bytes_max; /* see store_limit_notices */
 };
 
 /* From now on, the keys of this bucket get notices, even those that have expired already. If

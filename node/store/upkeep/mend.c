@@ -181,9 +181,11 @@ void store_mend_tick(struct store *store, struct effects *effects)
         store->forgiven = false;
         return;
     }
-    /* Compaction takes only closed segments, so an open one with damage is closed. After
-     * store_forgive, a run that has not written yet begins a segment, because its list leaves out
-     * the missing ones. */
+    /* Compaction takes only closed segments, so an open one with damage is closed.
+     *
+     * Each segment begins with a list of the older ones, and the newest list may still name files
+     * that are lost. The next start would report that loss again. So after store_forgive, a run
+     * that has not written yet begins a segment, whose list no longer names those files. */
     open = store_segments_find(&store->segments, store->writer.segment);
     if (open ? open->has_bad_records : store->forgiven) {
         if (store_space_limit(store) != SPACE_LIMIT_RESERVE)

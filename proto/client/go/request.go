@@ -533,7 +533,8 @@ func (r *request) hasWrongTime(err *Error, now moment) bool {
 		return true
 	}
 	if err.Code == "bad_request" && r.caller != nil && r.caller.isAheadOf(t.unixMS(now)) && !r.timeDoubted {
-		// The floor may have come from a node whose clock is far ahead.
+		// noteStale has set an earliest time for new ids. That time may have come from a node whose
+		// clock is far ahead, so it is dropped.
 		t.hasFloor, r.caller, r.timeDoubted = false, nil, true
 		return true
 	}
