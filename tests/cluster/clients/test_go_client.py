@@ -12,6 +12,7 @@ import time
 
 import pytest
 
+from harness.calling import CALLERS
 from harness.certificates import Authority, replace, use_tls
 from harness.client_rules import LICENCE, execute
 from harness.cluster import SLOW_S, environment, wait_delivered, wait_whole
@@ -37,7 +38,7 @@ def test_its_own_tests_pass_without_a_race_or_a_leak(folder):
 
 
 def test_it_is_formatted_and_vetted():
-    assert execute(PACKAGE, 'gofmt', '-l', '.', DRIVER) == ''
+    assert execute(PACKAGE, 'gofmt', '-l', '.', DRIVER, CALLERS) == ''
     go(PACKAGE, 'vet', './...')
     assert (PACKAGE / 'LICENSE').read_text() == LICENCE
 

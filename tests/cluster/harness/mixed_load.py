@@ -2,30 +2,23 @@
 """The same steady mix of requests through each library and the gateway, all at once, each with one client
 and with thirty. Thirty matter, because each of them must find out by itself that a node ails.
 
-This file decides on the requests and judges them. A program in callers/ makes them, with the library's
-default settings. It reads lines `NUMBER CLIENT CALL LEVEL BUCKET KEY`, filled with spaces to 64 bytes. It
-answers each with `NUMBER OUTCOME`, in any order. A write stores the value `new`. The outcome is `ok`, the
-code of an error, or `stale` for a get that does not show that value."""
+This file decides on the requests and judges them. The programs of calling.py make them, with the
+library's default settings."""
 import collections
 import contextlib
 import dataclasses
 import itertools
 import math
-import os
-import pathlib
 import random
 import select
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from harness.cluster import SLOW_S, Cluster, Node, environment, free_port, wait_until
+from harness.calling import THIS_TREE, Caller, gateway_command, library_command
+from harness.cluster import SLOW_S, Cluster, Node, free_port, wait_until
 from harness.gateway import Gateway
-from harness.go_client import driver
 
-CALLERS = pathlib.Path(__file__).with_name('callers')
 WAYS = 'Python', 'Node.js', 'Go', 'libshoal', 'gateway'
 CROWDS = {1: range(1), 30: range(1, 31)}  # the numbers of their clients
 CLIENTS = sum(CROWDS)
@@ -36,7 +29,6 @@ PER_TURN = {1: 1, 30: 4}  # requests of each way, by crowd
 STALE_S = 2  # a get must show a write that was acknowledged so long before
 OLD_KEYS = 200  # for each stream. Every second put goes to such a key, and the others make new keys.
 BUSY_KEYS = 30  # counters and registers
-LINE_SIZE = 64
 
 
 @dataclasses.dataclass
@@ -80,30 +72,26 @@ class Stream:
 
 
 class Load:
-    def __init__(self, callers: dict[str, subprocess.Popen[bytes]]) -> None:
+    def __init__(self, callers: dict[str, Caller]) -> None:
         self.callers = callers
         self.streams = {(way, crowd): Stream(way, crowd) for way in WAYS for crowd in CROWDS}
         self.requests: list[Request] = []
         self.unanswered = 0
         self.uses_old_keys = False
         self.ends = math.inf
-        self._partial = dict.fromkeys(callers.values(), b'')
 
     def send(self, stream: Stream) -> None:
         request = stream.next_request(time.monotonic(), self.uses_old_keys)
-        line = f'{len(self.requests)} {next(stream.clients)} {request.kind} {stream.bucket} {request.key}'
+        self.callers[stream.way].send(len(self.requests), next(stream.clients), *request.kind.split(),
+                                      stream.bucket, request.key)
         self.requests.append(request)
         self.unanswered += 1
-        self.callers[stream.way].stdin.write(f'{line:{LINE_SIZE - 1}}\n'.encode())
 
     def receive(self, seconds: float) -> None:
-        callers = {caller.stdout: caller for caller in self.callers.values()}
-        for pipe in select.select(callers, [], [], max(seconds, 0))[0]:
-            caller, data, now = callers[pipe], pipe.read(1 << 16), time.monotonic()
-            assert data, f'{caller.args} has ended'
-            *lines, self._partial[caller] = (self._partial[caller] + data).split(b'\n')
-            for number, outcome in (line.decode().split() for line in lines):
-                request = self.requests[int(number)]
+        for caller in select.select(self.callers.values(), [], [], max(seconds, 0))[0]:
+            now = time.monotonic()
+            for number, outcome in caller.receive():
+                request = self.requests[number]
                 request.seconds, request.outcome = now - request.began, outcome
                 self.unanswered -= 1
                 if request.kind.startswith('put') and outcome == 'ok':
@@ -155,19 +143,11 @@ def start_gateways(cluster: Cluster, addresses: list[str]) -> list[str]:
 def running(cluster: Cluster, nodes: list[Node]) -> Iterator[Load]:
     """The load goes on until its time `ends`, which the block must set. Afterwards all is answered."""
     addresses = [node.settings['advertise_client'] for node in nodes]
-    python = sys.executable, '-B', CALLERS / 'caller.py'
-    commands = {'Python': [*python, 'python', CLIENTS, *addresses],
-                'Node.js': ['node', CALLERS / 'caller.mjs', CLIENTS, *addresses],
-                'Go': [driver(race=False), 'load', CLIENTS, *addresses],
-                'libshoal': [f'{os.environ["BUILD"]}/tests/cluster/caller', CLIENTS, *addresses],
-                'gateway': [*python, 'gateway', *start_gateways(cluster, addresses)]}
+    commands = {way: library_command(way, THIS_TREE, CLIENTS, addresses) for way in WAYS if way != 'gateway'}
+    commands['gateway'] = gateway_command(start_gateways(cluster, addresses))
     with contextlib.ExitStack() as stack:
-        callers = {}
-        for way, command in commands.items():
-            callers[way] = stack.enter_context(subprocess.Popen(
-                list(map(str, command)), stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
-                env=environment()))
-            stack.callback(callers[way].kill)
+        callers = {way: stack.enter_context(contextlib.closing(Caller(command)))
+                   for way, command in commands.items()}
         load = Load(callers)
         load.warm_up(nodes[0])
         sending = stack.enter_context(ThreadPoolExecutor(1)).submit(load.run)

@@ -5,13 +5,11 @@
 //
 //	driver choices                   ../test_client_choices.py and ../test_client_tables.py
 //	driver calls [NODE TIMEOUT_MS]   the class Go in harness/ways.py
-//	driver load CLIENTS NODE...      harness/mixed_load.py
 //	driver soak URL                  ../test_go_client.py; see soak.go
 package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -60,8 +58,6 @@ func main() {
 		choices(lines)
 	case "calls":
 		calls(lines)
-	case "load":
-		load(lines)
 	case "soak":
 		soak(lines)
 	}
@@ -251,39 +247,4 @@ func perform(db *shoal.Client, call, bucket, key string, opts, defaults []shoal.
 		},
 	}[call]()
 	return replies, err
-}
-
-func load(lines *bufio.Scanner) {
-	clients := make([]*shoal.Client, must(strconv.Atoi(os.Args[2])))
-	for i := range clients {
-		clients[i] = must(shoal.New(shoal.Config{Nodes: os.Args[3:]}))
-	}
-	for lines.Scan() {
-		go func(words []string) {
-			fmt.Println(words[0], outcomeOf(clients[must(strconv.Atoi(words[1]))], words[2], words[3], words[4], words[5]))
-		}(strings.Fields(lines.Text()))
-	}
-}
-
-func outcomeOf(db *shoal.Client, call, level, bucket, key string) string {
-	var option shoal.Option
-	if level != "default" {
-		option = shoal.Consistency(shoal.Level(level))
-	}
-	b, value := db.Bucket(bucket, option), []byte("new")
-	switch call {
-	case "get":
-		object, err := b.Get(ctx, key)
-		if err == nil && !bytes.Contains(bytes.Join(object.Values, []byte(" ")), value) {
-			return "stale"
-		}
-		return codeOf(err)
-	case "put":
-		return codeOf(failure(b.Put(ctx, key, value)))
-	case "add":
-		return codeOf(failure(b.Add(ctx, key, 1)))
-	case "register":
-		return codeOf(failure(db.Registers(bucket).Put(ctx, key, value)))
-	}
-	return codeOf(take(b.Scan(ctx, shoal.Limit(5)), 5))
 }

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Makes the requests of ../mixed_load.py through libshoal. That file describes the lines.
+ * Makes calls through libshoal. ../calling.py describes the lines.
  *
  *     caller CLIENTS NODE... */
 #include <assert.h>
 #include <poll.h>
 #include <shoal.h>
+#include <shoal_batch.h>
 #include <shoal_register.h>
 #include <shoal_scan.h>
 #include <shoal_types.h>
@@ -14,78 +15,155 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { CLIENTS_MAX = 64, LINE_SIZE = 64, SCAN_LIMIT = 5 };
+enum { CLIENTS_MAX = 64, LINE_SIZE = 64, SCAN_LIMIT = 5, BATCH_SIZE = 10, VALUE_SIZE = 1 << 16 };
 
 static struct shoal *clients[CLIENTS_MAX];
+static char value[VALUE_SIZE] = "new";
 
-static struct shoal_options options_of(const char *level)
+/* The calls under way, by the remainder of their number. Each key of a batch has its own reply. */
+static struct call {
+    unsigned replies_left;
+    char failure[SHOAL_CODE_SIZE];
+} calls[SHOAL_REQUESTS_MAX];
+
+static uint32_t take_number(char **line)
+{
+    return (uint32_t)strtoul(strsep(line, " "), NULL, 10);
+}
+
+static void set_level(struct shoal_options *options, const char *level)
 {
     if (strcmp(level, "default") == 0)
-        return (struct shoal_options){0};
-    return (struct shoal_options){.set = SHOAL_OPTION_CONSISTENCY,
-                                  .consistency = strcmp(level, "one") == 0
-                                                     ? SHOAL_CONSISTENCY_ONE
-                                                     : SHOAL_CONSISTENCY_QUORUM};
+        return;
+    options->set |= SHOAL_OPTION_CONSISTENCY;
+    options->consistency = strcmp(level, "one") == 0   ? SHOAL_CONSISTENCY_ONE
+                           : strcmp(level, "all") == 0 ? SHOAL_CONSISTENCY_ALL
+                                                       : SHOAL_CONSISTENCY_QUORUM;
+}
+
+/* Reads the rest of a line, from its level on, as a put. */
+static struct shoal_request parse(char *line)
+{
+    struct shoal_request request = {.method = SHOAL_PUT};
+    struct shoal_options *options = &request.options;
+
+    set_level(options, strsep(&line, " "));
+    request.bucket = shoal_text(strsep(&line, " "));
+    request.key = shoal_text(strsep(&line, " "));
+    options->timeout_ms = take_number(&line);
+    options->dw = (int32_t)take_number(&line);
+    options->set |= (options->timeout_ms ? SHOAL_OPTION_TIMEOUT_MS : 0);
+    options->set |= (options->dw ? SHOAL_OPTION_DW : 0);
+    request.value = shoal_view(value, take_number(&line));
+    assert(request.value.size <= VALUE_SIZE);
+    return request;
+}
+
+static int submit_batch(struct shoal *shoal, struct shoal_request request)
+{
+    const char *stem = request.key.data;
+    int outcome = 0;
+
+    calls[request.tag % SHOAL_REQUESTS_MAX].replies_left = BATCH_SIZE;
+    for (unsigned i = 0; i < BATCH_SIZE && outcome == 0; i++) {
+        char key[LINE_SIZE];
+
+        (void)snprintf(key, sizeof(key), "%s%u", stem, i);
+        request.key = shoal_text(key);
+        outcome = shoal_batch_submit(shoal, &request, NULL);
+    }
+    return outcome;
+}
+
+static int submit_register(struct shoal *shoal, const char *call, struct shoal_request plain)
+{
+    struct shoal_register_request request = {.method = SHOAL_REGISTER_GET,
+                                             .bucket = plain.bucket,
+                                             .key = plain.key,
+                                             .options.timeout_ms = plain.options.timeout_ms,
+                                             .tag = plain.tag};
+
+    if (strcmp(call, "register") == 0) {
+        request.method = SHOAL_REGISTER_PUT;
+        request.value = plain.value;
+    } else if (strcmp(call, "register_add") == 0) {
+        request.method = SHOAL_REGISTER_ADD;
+        request.amount = 1;
+    }
+    return shoal_register_submit(shoal, &request, NULL);
+}
+
+static int submit_plain(struct shoal *shoal, const char *call, struct shoal_request request)
+{
+    if (strstr(call, "get") || strcmp(call, "delete") == 0) {
+        request.method = strstr(call, "get") ? SHOAL_GET : SHOAL_DELETE;
+        request.value = shoal_view(NULL, 0);
+    } else if (strcmp(call, "overwrite") == 0) {
+        request.options.set |= SHOAL_OPTION_OVERWRITE;
+        request.options.overwrite = true;
+    } else if (strcmp(call, "put") != 0) {
+        request.options.set |= SHOAL_OPTION_LWW;
+        request.options.lww = true;
+    }
+    return strstr(call, "_many") ? submit_batch(shoal, request)
+                                 : shoal_submit(shoal, &request, NULL);
 }
 
 static int submit(char *line)
 {
-    const uint64_t tag = strtoull(strsep(&line, " "), NULL, 10);
-    struct shoal *shoal = clients[strtoul(strsep(&line, " "), NULL, 10)];
+    const uint64_t tag = take_number(&line);
+    struct shoal *shoal = clients[take_number(&line)];
     const char *call = strsep(&line, " ");
-    struct shoal_request request = {.method = SHOAL_GET, .tag = tag};
+    struct shoal_request request = parse(line);
 
-    request.options = options_of(strsep(&line, " "));
-    request.bucket = shoal_text(strsep(&line, " "));
-    request.key = shoal_text(strsep(&line, " "));
+    request.tag = tag;
+    calls[tag % SHOAL_REQUESTS_MAX] = (struct call){.replies_left = 1};
     if (strcmp(call, "add") == 0) {
         const struct shoal_change_request add = {.type = SHOAL_TYPE_COUNTER,
                                                  .bucket = request.bucket,
                                                  .key = request.key,
                                                  .amount = 1,
+                                                 .options = request.options,
                                                  .tag = tag};
 
         return shoal_change_submit(shoal, &add, NULL);
     }
-    if (strcmp(call, "register") == 0) {
-        const struct shoal_register_request put = {.method = SHOAL_REGISTER_PUT,
-                                                   .bucket = request.bucket,
-                                                   .key = request.key,
-                                                   .value = shoal_text("new"),
-                                                   .tag = tag};
-
-        return shoal_register_submit(shoal, &put, NULL);
-    }
     if (strcmp(call, "scan") == 0) {
         const struct shoal_scan_request scan = {
-            .bucket = request.bucket, .limit = SCAN_LIMIT, .tag = tag};
+            .bucket = request.bucket, .limit = SCAN_LIMIT, .options = request.options, .tag = tag};
 
         return shoal_scan_submit(shoal, &scan, NULL);
     }
-    if (strcmp(call, "put") == 0) {
-        request.method = SHOAL_PUT;
-        request.value = shoal_text("new");
-    }
-    return shoal_submit(shoal, &request, NULL);
+    return strstr(call, "register") ? submit_register(shoal, call, request)
+                                    : submit_plain(shoal, call, request);
 }
 
-static const char *outcome_of(const struct shoal_reply *reply)
+/* NULL if the reply is good. */
+static const char *failure_of(const struct shoal_reply *reply)
 {
     if (reply->failed)
         return reply->code;
     for (unsigned i = 0; i < reply->value_count; i++) {
-        if (reply->values[i].size == 3 && memcmp(reply->values[i].data, "new", 3) == 0)
-            return "ok";
+        if (reply->values[i].size >= 3 && memcmp(reply->values[i].data, "new", 3) == 0)
+            return NULL;
     }
-    return reply->method == SHOAL_GET ? "stale" : "ok";
+    return reply->method == SHOAL_GET ? "stale" : NULL;
 }
 
 static void step(struct shoal *shoal)
 {
     if (shoal_step(shoal, 0))
         abort();
-    for (struct shoal_reply reply; shoal_next(shoal, &reply); shoal_reply_fini(&reply))
-        printf("%llu %s\n", (unsigned long long)reply.tag, outcome_of(&reply));
+    for (struct shoal_reply reply; shoal_next(shoal, &reply); shoal_reply_fini(&reply)) {
+        struct call *call = &calls[reply.tag % SHOAL_REQUESTS_MAX];
+        const char *failure = failure_of(&reply);
+
+        if (failure && (reply.failed || !call->failure[0]))
+            (void)snprintf(call->failure, sizeof(call->failure), "%s", failure);
+        if (--call->replies_left == 0)
+            printf("%llu %s\n", (unsigned long long)reply.tag,
+                   call->failure[0] ? call->failure : "ok");
+    }
     (void)fflush(stdout);
 }
 
@@ -97,6 +175,7 @@ int main(int count, char **arguments)
     struct pollfd watched[CLIENTS_MAX + 1];
 
     assert(total <= CLIENTS_MAX);
+    memset(value + 3, '.', sizeof(value) - 3);
     for (unsigned i = 0; i < total; i++) {
         if (shoal_open(&config, &clients[i]))
             abort();
