@@ -151,6 +151,11 @@ suite_ailments()
     BUILD=build/quick pytest_marked ailments
 }
 
+suite_comparison()
+{
+    BUILD=build/quick tests/cluster/compare.py --seed "$new_seed" --seeds "${TESTS_CASES:-60}" --jobs "$jobs"
+}
+
 suite_long_use()
 {
     BUILD=build/quick pytest_marked long_use --numprocesses "$jobs"

@@ -134,7 +134,7 @@ class Gateway(Node):
     """It is ended with the cluster, like a node."""
 
     def __init__(self, cluster, nodes, *flags, host='127.0.0.1'):
-        self.port = free_port()
+        self.port, self.program = free_port(), SHOAL
         self.flags = ['--http', f'{host}:{self.port}', *map(str, flags)]
         address = f'{host}:{self.port}'
         super().__init__(cluster.directory / f'gateway{self.port}', 'gateway',
@@ -145,7 +145,7 @@ class Gateway(Node):
     def start(self, context=None, ready=True):
         with open(self.log_path, 'ab') as log:
             self.process = subprocess.Popen(
-                [SHOAL, 'gateway', *self.flags], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                [self.program, 'gateway', *self.flags], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                 env={**environment(), **self.variables}, preexec_fn=self._prepare)
         self.fate = None
         if ready:

@@ -1,0 +1,230 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs a case of drawn_cases.py on two trees at once, and counts the calls that each of them loses.
+
+Each tree has its own nodes, gateways and library. Both get each call at the same moment, and their packets
+pass the same relay. So a disturbance, or a pause of the whole machine, hits both alike."""
+import collections
+import contextlib
+import dataclasses
+import select
+import time
+from collections.abc import Callable, Iterator
+
+from harness import last_release
+from harness.calling import Caller, Tree, gateway_command, library_command
+from harness.client_rules import execute
+from harness.cluster import SLOW_S, Cluster, Node, free_port, temporary_cluster, wait_until
+from harness.drawn_cases import BEFORE_S, PLAIN_READS, SPANS, Call, Case
+from harness.faults import Faults
+from harness.gateway import Gateway
+from harness.regions import Wan, delaying, wait_voting
+
+SETTINGS = {'partitions': 64, 'segment_bytes': '1 MiB', 'client_open': True}
+ANSWERED = 'ok', 'stale'  # Whether answers are right is the question of other tests.
+LATE = 2  # An answer that has taken so many timeouts is lost too.
+WARM_UP_MS = 10000
+
+
+class Side:
+    """One tree's processes in a case, and what has become of their calls."""
+
+    def __init__(self, tree: Tree, case: Case, cluster: Cluster, wan: Wan) -> None:
+        self.tree, self.case, self.cluster = tree, case, cluster
+        execute(cluster.directory, tree.build / last_release.SHOALD, '--make-key', cluster.key_file)
+        self.nodes = [self._add(wan, f'region{region}', f'n{region}{number}')
+                      for region in range(case.world.regions) for number in range(case.world.nodes)]
+        self.disks = [Faults(node) for node in self.nodes]
+        self.caller: Caller
+        self.sent: dict[int, float] = {}  # when each call under way was made, by its number
+        self.outcomes: dict[int, str] = {}
+        for node in self.nodes:
+            node.program = tree.build / last_release.SHOALD
+            node.settings.update(expect=[each.name for each in self.nodes],
+                                 seed=[each.settings['listen_node'] for each in self.nodes])
+            node.start()
+
+    def _add(self, wan: Wan, region: str, name: str) -> Node:
+        site, port = region if self.case.world.regions > 1 else name, free_port()
+        address = f'{wan.host(site)}:{free_port()}'
+        host = wan.host(site) if self.case.world.client_round_trip_ms else '127.0.0.1'
+        return self.cluster.add(name, region=region, listen_node=address, advertise_node=address, **SETTINGS,
+                                listen_client=f'0.0.0.0:{port}', advertise_client=f'{host}:{port}',
+                                loops=self.case.world.loops)
+
+    def _start_gateway(self, addresses: list[str]) -> str:
+        """Returns its ports, as the caller takes them."""
+        redis_port = free_port()
+        gateway = Gateway(self.cluster, [], '--redis', f'127.0.0.1:{redis_port}')
+        gateway.program = self.tree.build / last_release.TOOL
+        gateway.variables = {'SHOAL_NODES': ','.join(addresses)}
+        gateway.start(ready=False)
+        wait_until('the gateway listens', lambda: gateway.dial().close() or True)
+        return f':{redis_port}' if self.case.way == 'Redis' else f'{gateway.port}:'
+
+    def start_caller(self) -> Caller:
+        case = self.case
+        addresses = [node.settings['advertise_client'] for node in self.nodes[:case.world.nodes]]
+        if case.way in ('HTTP', 'Redis'):
+            command = gateway_command([self._start_gateway(addresses) for _ in range(case.clients)])
+        else:
+            command = library_command(case.way, self.tree, case.clients, addresses)
+        self.caller = Caller(command)
+        return self.caller
+
+    def store_what_is_read(self) -> None:
+        with self.nodes[0].connect() as client:
+            client.pipeline([('put', f'b{index}', f'k{number}{digit}', 'new'.ljust(stream.size, '.'),
+                              {'consistency': 'all'})
+                             for index, stream in enumerate(self.case.streams) if stream.call in PLAIN_READS
+                             for number in range(stream.keys)
+                             for digit in ([''] if stream.call == 'get' else range(10))])
+
+    def send(self, number: int, call: Call, timeout_ms: int) -> None:
+        stream = self.case.streams[call.stream]
+        self.sent[number] = time.monotonic()
+        self.caller.send(number, call.client, stream.call, stream.level, f'b{call.stream}', call.key,
+                         timeout_ms, stream.dw, stream.size)
+
+    def offer(self, number: int, call: Call) -> None:
+        if 0 < self.case.workers <= len(self.sent):
+            self.outcomes[number] = 'no_worker'
+        else:
+            self.send(number, call, self.case.timeout_ms)
+
+    def receive(self) -> None:
+        for number, outcome in self.caller.receive():
+            is_late = time.monotonic() - self.sent.pop(number) > LATE * self.case.timeout_ms / 1000
+            self.outcomes[number] = 'late' if is_late and outcome in ANSWERED else outcome
+
+
+def listen(sides: list[Side], end: float, until_answered: bool = False) -> None:
+    """Takes answers until that time. It looks for them once even if the time has passed."""
+    by_caller = {side.caller: side for side in sides}
+    while not until_answered or any(side.sent for side in sides):
+        for caller in select.select(by_caller, [], [], max(end - time.monotonic(), 0))[0]:
+            by_caller[caller].receive()
+        if time.monotonic() >= end:
+            return
+
+
+def warm_up(case: Case, sides: list[Side]) -> None:
+    """Each client makes each kind of call until it succeeds. So it has its connections, and a scanned bucket
+    has its index. A call that never succeeds is a mistake in the case, or a serious fault."""
+    calls = [Call(0, stream, client, 'k0') for stream in range(len(case.streams))
+             for client in range(case.clients)]
+
+    def all_succeed() -> bool:
+        for side in sides:
+            for number, call in enumerate(calls):
+                side.send(number, call, WARM_UP_MS)
+        listen(sides, time.monotonic() + SLOW_S, until_answered=True)
+        assert not any(side.sent for side in sides), 'a first call has got no answer'
+        failures.update(outcome for side in sides for outcome in side.outcomes.values())
+        return all(outcome in ANSWERED for side in sides for outcome in side.outcomes.values())
+
+    failures: set[str] = set()
+    try:
+        wait_until('the first calls succeed', all_succeed)
+    except AssertionError as error:
+        raise AssertionError(f'{error}; their outcomes were {sorted(failures)}') from None
+    for side in sides:
+        side.outcomes.clear()
+
+
+def set_delays(case: Case, wan: Wan, extra_ms: int = 0) -> None:
+    wan.delay((case.world.round_trip_ms + extra_ms) / 2)
+    wan.delay_clients(case.world.client_round_trip_ms / 2)
+
+
+def disturbance_of(case: Case, sides: list[Side], wan: Wan) -> tuple[Callable[[], object], ...]:
+    """What begins it, and what ends it. A killed node stays away, and a longer round trip stays."""
+    def set_syncs(chosen: slice, sync_ms: float) -> Callable[[], object]:
+        return lambda: [setattr(disk, 'sync_ms', round(sync_ms))
+                        for side in sides for disk in side.disks[chosen]]
+
+    def each_node(chosen: slice, action: Callable[[Node], object]) -> Callable[[], object]:
+        return lambda: [action(node) for side in sides for node in side.nodes[chosen]]
+
+    def nothing() -> None:
+        pass
+
+    one, others, every = slice(1, 2), slice(1, None), slice(None)
+    stall_ms, usual_syncs = 1000 * case.disturbed_s, set_syncs(every, case.world.sync_ms)
+    return {
+        'nothing': (nothing, nothing),
+        'one disk stalls': (set_syncs(one, stall_ms), usual_syncs),
+        'all disks stall': (set_syncs(every, stall_ms), usual_syncs),
+        'one node pauses': (each_node(one, Node.pause), each_node(one, Node.resume)),
+        'the other nodes pause': (each_node(others, Node.pause), each_node(others, Node.resume)),
+        'one node is killed': (each_node(one, Node.kill), nothing),
+        'one site is cut off': (lambda: wan.cut(wan.sites[1]), wan.heal),
+        'packets are lost': (lambda: wan.lose(0.02), lambda: wan.lose(0)),
+        'the round trip grows': (lambda: set_delays(case, wan, case.timeout_ms // 10), nothing),
+        'the rate triples': (nothing, nothing),  # The case's calls have that already.
+    }[case.disturbance]
+
+
+@contextlib.contextmanager
+def prepared(case: Case, trees: list[Tree]) -> Iterator[tuple[list[Side], Wan]]:
+    with contextlib.ExitStack() as stack:
+        clusters = [stack.enter_context(temporary_cluster()) for _ in trees]
+        wan = stack.enter_context(delaying(clusters[0], 0))
+        wan.relay_clients()
+        sides = [Side(tree, case, cluster, wan) for tree, cluster in zip(trees, clusters)]
+        # Without their relay, and with slow syncs, the nodes would take long to stop in order.
+        stack.callback(lambda: [node.kill() for each in clusters for node in each.nodes if node.running()])
+        for side in sides:
+            wait_voting(side.nodes)
+            side.store_what_is_read()
+            stack.callback(side.start_caller().close)
+        set_delays(case, wan)
+        for side in sides:
+            for disk in side.disks:
+                disk.sync_ms = case.world.sync_ms
+        warm_up(case, sides)
+        yield sides, wan
+
+
+@dataclasses.dataclass
+class Tally:
+    """The calls of one tree in one span, or in all."""
+    calls: int = 0
+    losses: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
+
+    @property
+    def lost(self) -> int:
+        return self.losses.total()
+
+    def __add__(self, other: 'Tally') -> 'Tally':
+        return Tally(self.calls + other.calls, self.losses + other.losses)
+
+    def is_clearly_worse_than(self, old: 'Tally') -> bool:
+        """Two runs of the same tree differ most where they lose about half of their calls, and hardly at all
+        where they lose none. So the margin grows with the losses or the successes, whichever are
+        fewer."""
+        return self.lost - old.lost > 5 + 0.03 * old.calls + 0.5 * min(old.lost, old.calls - old.lost)
+
+
+def run(case: Case, trees: list[Tree]) -> list[dict[str, Tally]]:
+    """For each tree, the tallies by span."""
+    calls = case.calls()
+    with prepared(case, trees) as (sides, wan):
+        changes = list(zip((BEFORE_S, BEFORE_S + case.disturbed_s), disturbance_of(case, sides, wan)))
+        began = time.monotonic()
+        for number, call in enumerate(calls):
+            while changes and changes[0][0] <= call.due_s:
+                at_s, change = changes.pop(0)
+                listen(sides, began + at_s)
+                change()
+            listen(sides, began + call.due_s)
+            for side in sides if number % 2 else reversed(sides):
+                side.offer(number, call)
+        listen(sides, time.monotonic() + LATE * case.timeout_ms / 1000, until_answered=True)
+    tallies = [{span: Tally() for span in SPANS} for _ in sides]
+    for side, by_span in zip(sides, tallies):
+        for number, call in enumerate(calls):
+            tally, outcome = by_span[case.span_of(call)], side.outcomes.get(number, 'late')
+            tally.calls += 1
+            if outcome not in ANSWERED:
+                tally.losses[outcome] += 1
+    return tallies
