@@ -10,7 +10,8 @@ BUILD names this tree's build, by default build/quick. It must have the target c
 `tests/run comparison`. A build of another tree needs shoald, shoal and libshoal.so.
 
 Real processes never run twice in the same way. So a case fails only if the newer version is clearly worse
-in three runs out of three. The output ends with `N passed, N failed`."""
+in the same span of three runs out of three. A case is skipped if the machine is too busy to judge it, but
+most cases must be judged. The output ends with `N passed, N failed, N skipped`."""
 import argparse
 import collections
 import functools
@@ -28,33 +29,42 @@ os.environ.setdefault('FAULTS', f'{os.environ["BUILD"]}/tests/cluster/faults.so'
 from harness import drawn_cases, last_release, regions, side_by_side  # noqa: E402  They read the variables.
 from harness.calling import THIS_TREE, Tree  # noqa: E402
 from harness.cluster import Skipped  # noqa: E402
-from harness.side_by_side import Tally  # noqa: E402
+from harness.side_by_side import Result, Tally  # noqa: E402
 
 RUNS = 3
+STARVED_MAX = 0.5  # Beyond this, the scheduler decides which calls are lost.
 Verdict = collections.namedtuple('Verdict', 'word text new old')  # with the totals of the first run
 
 
-def describe(new: dict[str, Tally], old: dict[str, Tally]) -> str:
-    spans = ', '.join(f'{span} {new[span].lost}:{old[span].lost} of {new[span].calls}' for span in new)
-    causes = ' against '.join(str(dict(sum(each.values(), Tally()).losses)) for each in (new, old))
-    return f'  lost, new:old: {spans}; {causes}'
+def describe(new: Result, old: Result) -> str:
+    spans = ', '.join(f'{span} {tally.lost}:{old.spans[span].lost} of {tally.calls}'
+                      for span, tally in new.spans.items())
+    return (f'  lost, new:old: {spans}; starved {new.starved:.0%}:{old.starved:.0%}; '
+            f'{dict(new.total.losses)} against {dict(old.total.losses)}')
 
 
 def judge(new_tree: Tree, old_tree: Tree, seed: int) -> Verdict:
-    """The word is `passed`, `FAILED`, or `unconfirmed` if the newer tree was worse in only some runs."""
+    """The word is `passed` or `FAILED`; `unconfirmed` if the newer tree was worse in only some runs; or
+    `void` if the machine was too busy. Only the older tree can make a run void, so that the newer one gains
+    nothing by wasting the processor."""
     case = drawn_cases.draw(seed)
-    lines, totals, word = [f'{case}\n  old tree: {old_tree.build}'], [], 'FAILED'
+    lines, totals, word = [f'{case}\n  old tree: {old_tree.build}'], (Tally(), Tally()), 'FAILED'
+    worse = set(drawn_cases.SPANS)
     try:
         for number in range(RUNS):
             new, old = side_by_side.run(case, [new_tree, old_tree])
             lines.append(describe(new, old))
-            totals = totals or [sum(each.values(), Tally()) for each in (new, old)]
-            if not any(new[span].is_clearly_worse_than(old[span]) for span in new):
+            if old.starved > STARVED_MAX:
+                word = 'void'
+                break
+            totals = totals if number else (new.total, old.total)
+            worse = {span for span in worse if new.spans[span].is_clearly_worse_than(old.spans[span])}
+            if not worse:
                 word = 'unconfirmed' if number else 'passed'
                 break
     except (AssertionError, OSError):  # for example, a node has ended by itself
         lines.append(traceback.format_exc())
-    return Verdict(word, '\n'.join(lines), *totals or (Tally(), Tally()))
+    return Verdict(word, '\n'.join(lines), *totals)
 
 
 def judge_in_time(new_tree: Tree, end: float, task: tuple[int, Tree]) -> Verdict | None:
@@ -106,7 +116,7 @@ def main() -> bool:
             pass
         old_trees = options.old or [released_tree()]
     except Skipped as reason:
-        print(f'SKIPPED: {reason}\n0 passed, 0 failed, 1 skipped')
+        print(f'SKIPPED {reason}\n0 passed, 0 failed, 1 skipped')
         return False
     words: collections.Counter[str] = collections.Counter()
     new, old = Tally(), Tally()
@@ -116,8 +126,12 @@ def main() -> bool:
         new, old = new + verdict.new, old + verdict.old
     print(f'Of {new.calls} calls, the new tree has lost {new.lost}, and the old one {old.lost}. '
           f'Cases that were worse in only some runs: {words["unconfirmed"]}.')
-    print(f'{words["passed"] + words["unconfirmed"]} passed, {words["FAILED"]} failed')
-    return words['FAILED'] > 0
+    failed = words['FAILED']
+    if 2 * words['void'] > words.total():
+        print('FAILED: the machine was too busy to judge most cases; try fewer jobs')
+        failed += 1
+    print(f'{words["passed"] + words["unconfirmed"]} passed, {failed} failed, {words["void"]} skipped')
+    return failed > 0
 
 
 if __name__ == '__main__':

@@ -6,6 +6,7 @@ pass the same relay. So a disturbance, or a pause of the whole machine, hits bot
 import collections
 import contextlib
 import dataclasses
+import pathlib
 import select
 import time
 from collections.abc import Callable, Iterator
@@ -78,6 +79,15 @@ class Side:
                              for index, stream in enumerate(self.case.streams) if stream.call in PLAIN_READS
                              for number in range(stream.keys)
                              for digit in ([''] if stream.call == 'get' else range(10))])
+
+    def processor_waits_s(self) -> dict[pathlib.Path, float]:
+        """For each thread of its processes, how long it has been ready to run, but got no processor."""
+        waits = {}
+        for process in self.caller.process, *(node.process for node in self.cluster.nodes):
+            for path in pathlib.Path(f'/proc/{process.pid}').glob('task/*/schedstat'):
+                with contextlib.suppress(OSError):  # The thread has just ended.
+                    waits[path] = int(path.read_text().split()[1]) / 1e9
+        return waits
 
     def send(self, number: int, call: Call, timeout_ms: int) -> None:
         stream = self.case.streams[call.stream]
@@ -205,12 +215,32 @@ class Tally:
         return self.lost - old.lost > 5 + 0.03 * old.calls + 0.5 * min(old.lost, old.calls - old.lost)
 
 
-def run(case: Case, trees: list[Tree]) -> list[dict[str, Tally]]:
-    """For each tree, the tallies by span."""
+@dataclasses.dataclass
+class Result:
+    """Of one tree."""
+    spans: dict[str, Tally]
+    starved: float  # the largest share of the run for which one of its threads has waited for a processor
+
+    @property
+    def total(self) -> Tally:
+        return sum(self.spans.values(), Tally())
+
+
+def tallies_of(side: Side, calls: list[Call]) -> dict[str, Tally]:
+    tallies = {span: Tally() for span in SPANS}
+    for number, call in enumerate(calls):
+        tally, outcome = tallies[side.case.span_of(call)], side.outcomes.get(number, 'late')
+        tally.calls += 1
+        if outcome not in ANSWERED:
+            tally.losses[outcome] += 1
+    return tallies
+
+
+def run(case: Case, trees: list[Tree]) -> list[Result]:
     calls = case.calls()
     with prepared(case, trees) as (sides, wan):
         changes = list(zip((BEFORE_S, BEFORE_S + case.disturbed_s), disturbance_of(case, sides, wan)))
-        began = time.monotonic()
+        began, waits_before = time.monotonic(), [side.processor_waits_s() for side in sides]
         for number, call in enumerate(calls):
             while changes and changes[0][0] <= call.due_s:
                 at_s, change = changes.pop(0)
@@ -219,12 +249,7 @@ def run(case: Case, trees: list[Tree]) -> list[dict[str, Tally]]:
             listen(sides, began + call.due_s)
             for side in sides if number % 2 else reversed(sides):
                 side.offer(number, call)
+        starved = [max((wait_s - before.get(path, 0) for path, wait_s in side.processor_waits_s().items()),
+                       default=0) / (time.monotonic() - began) for side, before in zip(sides, waits_before)]
         listen(sides, time.monotonic() + LATE * case.timeout_ms / 1000, until_answered=True)
-    tallies = [{span: Tally() for span in SPANS} for _ in sides]
-    for side, by_span in zip(sides, tallies):
-        for number, call in enumerate(calls):
-            tally, outcome = by_span[case.span_of(call)], side.outcomes.get(number, 'late')
-            tally.calls += 1
-            if outcome not in ANSWERED:
-                tally.losses[outcome] += 1
-    return tallies
+    return [Result(tallies_of(side, calls), share) for side, share in zip(sides, starved)]
