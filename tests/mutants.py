@@ -2,8 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Plants known faults, one at a time, in a copy of the tree: a named test must find each.
 
-    tests/mutants.py BUILD [NAME...] [--resume]
-    tests/mutants.py BUILD [NAME...] [--resume] --reseed [--search-seconds S]
+    tests/mutants.py BUILD [NAME...] [--resume] [--search-seconds S]
     tests/mutants.py BUILD --check
 
 BUILD is a directory for the copy and its build, kept for the next run. A NAME selects one mutant, or
@@ -26,14 +25,12 @@ because all that includes it is compiled twice.
 
 A mutant is caught if a case fails with it and passes without it. A timeout does not count.
 
-For a test of sim_cluster, `seed` names the one seed to try first, with the test's flags. Any change to
-what the simulator draws can make such a mutant escape, also in a scenario. --reseed mends that. It builds
-only the simulator, and plants only these mutants. If one is not caught by its `case` and `seed`, it tries
-further seeds, for 60 seconds of processor time or for --search-seconds, and writes the first that catches
-the mutant into the mutant's file. A seed that also fails without the mutant is reported as a failure.
+Almost any change to a node changes what a seed of the simulator draws, even in a scenario. So if a test of
+sim_cluster does not catch its mutant, further seeds are tried with the test's flags, for three minutes of
+processor time or for --search-seconds. A seed that also fails without the mutant is reported as a failure.
 
-BUILD/found gets a line for each mutant that was caught, and --resume leaves those out. With --reseed,
-that file is BUILD/reseeded. The output ends with `N passed, N failed`.
+BUILD/found gets a line for each mutant that was caught, and --resume leaves those out. The output ends with
+`N passed, N failed`.
 
 Trying all mutants takes half an hour. --check takes a second, because it plants nothing: it only checks that
 each mutant still applies, and that its test exists. BUILD is then any configured build directory.
@@ -54,8 +51,9 @@ from collections.abc import Iterator
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 GIT = ['git', '-c', 'safe.directory=*']  # root may test what another user checked out
 REQUIRED = {'mutant', 'file', 'from', 'to', 'fails'}
-KEYS = REQUIRED | {'case', 'seed'}
+KEYS = REQUIRED | {'case'}
 SIMULATOR = 'tests/sim/sim_cluster'
+SEARCH_S = 180.
 # A busy machine stretches the seconds of a test, but not its processor time.
 LIMITS = ['timeout', '--kill-after=10', '600', 'prlimit', '--cpu=120:130', '--core=0']
 TIMED_OUT = {124, -signal.SIGKILL, -signal.SIGXCPU, 128 + signal.SIGKILL, 128 + signal.SIGXCPU}
@@ -100,17 +98,6 @@ def parse(path, block):
     if missing:
         sys.exit(f'{path}:{block[0][0]}: no {", ".join(sorted(missing))}')
     return mutant
-
-
-def record(mutant: Mutant, case: str, seed: str) -> None:
-    """Replaces the `case` and the `seed` in the mutant's file."""
-    path = ROOT / 'tests/mutants' / mutant['listed in']
-    blocks = re.split(r'(\n\s*\n)', path.read_text())
-    index, = (i for i, block in enumerate(blocks) if f'mutant: {mutant["mutant"]}' in block.splitlines())
-    lines = ''.join(f'\n{key}: {value}' for key, value in (('case', case), ('seed', seed)) if value)
-    rest = re.sub(r'\n(case|seed):.*', '', blocks[index])
-    blocks[index] = re.sub(r'(?m)^fails:.*', lambda fails: fails[0] + lines, rest)
-    path.write_text(''.join(blocks))
 
 
 def copy_tree(to):
@@ -242,60 +229,47 @@ def last_case(output: str) -> str:
     return ''.join(names[-1]) if names else ''
 
 
-def catch(copy: Copy, mutant: Mutant) -> str:
-    """Returns advice if the mutant's `case` and `seed` are not what catches it."""
-    name, named = mutant['fails'], (mutant.get('case', ''), mutant.get('seed', ''))
-    for first, seed in dict.fromkeys([named, ('', '')]):
-        with copy.planted(mutant):
-            result = copy.run_test(name, first, seed, planted=True)
-        case = first or last_case(result.stdout)
-        if result.returncode != 0 and copy.passes(name, case, seed):
-            if (case, seed) == named:
-                return ''
-            return 'is caught sooner ' + ('after --reseed' if is_simulated(name) else f'with case: {case}')
-    if result.returncode == 0:
-        hint = ' (--reseed may find a seed that does)' if is_simulated(name) else ''
-        raise Broken(f'test {name} does not notice{hint}:\n{last_lines(result)}')
-    raise Broken(f'test {name} fails without it, too, in {case or "some case"}')
-
-
-def candidates(mutant: Mutant, arguments: list[str]) -> Iterator[tuple[str, str]]:
-    """The cases and seeds that may catch a mutant, the likeliest first. They never end."""
-    case, seed = mutant.get('case', ''), mutant.get('seed', '')
-    first = int(arguments[arguments.index('--seed') + 1]) if '--seed' in arguments else 1
-    if seed or '--scenario' in arguments:
-        yield case, seed
-    for number in itertools.count(first):
-        yield case, str(number)
-        if case and number == first + 20:  # The scenario may have changed, and another one may do.
-            yield '', ''
-
-
 def processor_seconds() -> float:
     return os.times().children_user + os.times().children_system
 
 
-def reseed(copy: Copy, mutant: Mutant, search_s: float) -> str:
-    """Finds a run of the simulator that catches the mutant, and records it. Returns what has changed."""
-    name = mutant['fails']
+def search_seeds(copy: Copy, mutant: Mutant, search_s: float) -> str:
+    """Runs the simulator with one seed after another, until one catches the mutant. Says which."""
+    name, case = mutant['fails'], mutant.get('case', '')
+    arguments = copy.test_called(name)['cmd']
+    first = int(arguments[arguments.index('--seed') + 1]) if '--seed' in arguments else 1
     with copy.planted(mutant):
         copy.compile([SIMULATOR])
         end_s = processor_seconds() + search_s
-        for tries, (first, seed) in enumerate(candidates(mutant, copy.test_called(name)['cmd']), 1):
-            result = copy.simulate(copy.build / SIMULATOR, name, first, seed)
+        for seed in itertools.count(first):
+            result = copy.simulate(copy.build / SIMULATOR, name, case, str(seed))
             # A run that has checked too little fails too, but only a broken promise or a crash counts.
             if result.returncode not in {0, *TIMED_OUT} and 'FAILED: ' not in result.stdout:
                 break
             if processor_seconds() > end_s:
-                raise Broken(f'none of {tries} runs of {name} notices; search longer, or write a scenario')
-    case = first or last_case(result.stdout)
-    if not copy.passes(name, case, seed):
-        healthy = copy.simulate(copy.healthy_simulator, name, case, seed)
-        raise Broken(f'this run fails without it, too:\n{last_lines(healthy)}')
-    if (case, seed) == (mutant.get('case', ''), mutant.get('seed', '')):
-        return ''
-    record(mutant, case, seed)
-    return f'is now caught by {case or name}, seed {seed or 1} (run {tries})'
+                raise Broken(f'test {name} does not notice, with any seed from {first} to {seed}; '
+                             'search longer, or write a scenario')
+    case = case or last_case(result.stdout)
+    if not copy.passes(name, case, str(seed)):
+        healthy = copy.simulate(copy.healthy_simulator, name, case, str(seed))
+        raise Broken(f'seed {seed} fails without it, too:\n{last_lines(healthy)}')
+    return f'is caught by {case or name} with seed {seed}'
+
+
+def catch(copy: Copy, mutant: Mutant, search_s: float = SEARCH_S) -> str:
+    """Says what has caught it, unless that was its `case` with the usual seeds."""
+    name, named = mutant['fails'], mutant.get('case', '')
+    for first in dict.fromkeys([named, '']):
+        with copy.planted(mutant):
+            result = copy.run_test(name, first, '', planted=True)
+        case = first or last_case(result.stdout)
+        if result.returncode != 0 and copy.passes(name, case, ''):
+            return '' if case == named else f'is caught sooner with case: {case}'
+    if result.returncode != 0:
+        raise Broken(f'test {name} fails without it, too, in {case or "some case"}')
+    if is_simulated(name):
+        return search_seeds(copy, mutant, search_s)
+    raise Broken(f'test {name} does not notice:\n{last_lines(result)}')
 
 
 def choose(options: argparse.Namespace, found: list[str]) -> list[Mutant]:
@@ -305,8 +279,6 @@ def choose(options: argparse.Namespace, found: list[str]) -> list[Mutant]:
         sys.exit(f'no mutant is called "{min(unknown)}"')
     if options.names:
         mutants = [mutant for mutant in mutants if {mutant['mutant'], mutant['listed in']} & {*options.names}]
-    if options.reseed:
-        mutants = [mutant for mutant in mutants if is_simulated(mutant['fails'])]
     if options.resume:
         mutants = [mutant for mutant in mutants if mutant['mutant'] not in found]
     # Mutants of one file and test share work.
@@ -322,8 +294,6 @@ def check(build: pathlib.Path, mutants: list[Mutant]) -> bool:
             findings.append(f'mutant "{mutant["mutant"]}": `from` occurs {count} times in {mutant["file"]}')
         if mutant['fails'] not in tests and not (ROOT / 'tests/cluster' / mutant['fails']).is_file():
             findings.append(f'mutant "{mutant["mutant"]}": no test is called {mutant["fails"]}')
-        if 'seed' in mutant and not (is_simulated(mutant['fails']) and mutant['seed'].isdecimal()):
-            findings.append(f'mutant "{mutant["mutant"]}": `seed` takes a number, and a test of sim_cluster')
     print('\n'.join(findings) or f'all {len(mutants)} mutants apply')
     return bool(findings)
 
@@ -333,19 +303,19 @@ def main() -> bool:
     parser.add_argument('build', type=pathlib.Path)
     parser.add_argument('--check', action='store_true')
     parser.add_argument('--resume', action='store_true')
-    parser.add_argument('--reseed', action='store_true')
-    parser.add_argument('--search-seconds', type=float, default=60)
+    parser.add_argument('--search-seconds', type=float, default=SEARCH_S)
     parser.add_argument('names', nargs='*')
     options = parser.parse_intermixed_args()
-    found = options.build / ('reseeded' if options.reseed else 'found')
+    found = options.build / 'found'
     mutants = choose(options, found.read_text().splitlines() if found.exists() else [])
     if options.check:
         return check(options.build, mutants)
-    copy = Copy(options.build.resolve(), only_simulator=options.reseed)
+    copy = Copy(options.build.resolve(),
+                only_simulator=all(is_simulated(mutant['fails']) for mutant in mutants))
     failed = 0
     for mutant in mutants:
         try:
-            news = reseed(copy, mutant, options.search_seconds) if options.reseed else catch(copy, mutant)
+            news = catch(copy, mutant, options.search_seconds)
         except Broken as broken:
             failed += 1
             print(f'mutant "{mutant["mutant"]}": {broken}', flush=True)
