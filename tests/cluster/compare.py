@@ -52,9 +52,10 @@ def judge(new_tree: Tree, old_tree: Tree, seed: int) -> Verdict:
     worse = set(drawn_cases.SPANS)
     try:
         for number in range(RUNS):
-            new, old = side_by_side.run(case, [new_tree, old_tree])
+            order = -1 if number % 2 else 1  # in case it is an advantage to start first
+            new, old = side_by_side.run(case, [new_tree, old_tree][::order])[::order]
             lines.append(describe(new, old))
-            if old.starved > STARVED_MAX:
+            if old.starved > STARVED_MAX and new.total.lost:
                 word = 'void'
                 break
             totals = totals if number else (new.total, old.total)
