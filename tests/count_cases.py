@@ -5,10 +5,12 @@
     tests/count_cases.py BUILD/meson-logs/testlog.json
 
 A case is a function of a unit test, or a scenario of the simulator. A program that has neither, such as
-a series of seeds, is one case. Prints `N passed, N failed, N skipped`.
+a series of seeds, is one case. Prints `N passed, N failed, N skipped`. If TESTS_LEDGER names a file,
+the processor time of each program that tests/yielding has run is added to it.
 """
 import collections
 import json
+import os
 import re
 import sys
 
@@ -18,6 +20,8 @@ CASES = {
     'failed': re.compile(r'^\[ +FAILED +\] ([a-z]\w*)$', re.MULTILINE),
     'skipped': re.compile(r'^\[ +SKIPPED \] ([a-z]\w*)$', re.MULTILINE),
 }
+# The last line of the shell's `times`, with the user and the system time of the test.
+TIMES = re.compile(r'(\d+)m([\d.]+)s (\d+)m([\d.]+)s\s*\Z')
 
 
 def count(result: str, output: str) -> dict[str, int]:
@@ -29,11 +33,20 @@ def count(result: str, output: str) -> dict[str, int]:
     return counts
 
 
+def note_time(name: str, output: str) -> None:
+    if (ledger := os.environ.get('TESTS_LEDGER')) and (times := TIMES.search(output[-100:])):
+        seconds = 60 * (int(times[1]) + int(times[3])) + float(times[2]) + float(times[4])
+        entry = {'suite': os.environ.get('TESTS_SUITE'), 'file': name.split()[-1], 'processor_s': seconds}
+        with open(ledger, 'a', encoding='utf-8') as file:
+            print(json.dumps(entry), file=file)
+
+
 def main() -> int:
     total: collections.Counter[str] = collections.Counter()
     with open(sys.argv[1], encoding='utf-8') as log:
         for test in map(json.loads, log):
             total.update(count(test['result'], test.get('stdout', '') + test.get('stderr', '')))
+            note_time(test['name'], test.get('stdout', ''))
     print(', '.join(f'{total[outcome]} {outcome}' for outcome in CASES))
     return int(total['failed'] > 0 or total.total() == 0)
 

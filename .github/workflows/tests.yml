@@ -36,6 +36,7 @@ jobs:
     env:
       SUITES: ${{ matrix.suites }}
       TESTS_ENGINE: install
+      TESTS_MISSING: fail
       # The static analyser sees all commits since this one. A first or forced push has no usable base.
       TESTS_BASE: >-
         ${{ github.event.pull_request.base.sha

@@ -5,7 +5,8 @@
 
 BUILD is a build directory, by default build/quick. SHOALD and SHOAL can name other executables.
 CLUSTER_KEEP=1 keeps the directory of each test, with the nodes' logs and stores.
-TESTS_SEED replaces the fixed seed of the tests' random choices."""
+TESTS_SEED replaces the fixed seed of the tests' random choices.
+TESTS_LEDGER names a file that gets a line for each test, which tests/runner/ledger.py sums up."""
 import itertools
 import json
 import os
@@ -16,6 +17,7 @@ import shutil
 import signal
 import tempfile
 import threading
+import time
 
 import pytest
 
@@ -52,7 +54,7 @@ describe_build()
 os.environ.setdefault('PYTHONHASHSEED', '0')  # the order of sets in workers, and in programs that tests start
 pytest.register_assert_rewrite('harness')
 from harness import call_filter, package_lists  # noqa: E402
-from harness.cluster import SEED, Cluster  # noqa: E402  It reads the variables that were just set.
+from harness.cluster import SEED, Cluster, hidden  # noqa: E402  It reads the variables that were just set.
 
 
 def pytest_sessionstart():
@@ -69,6 +71,20 @@ def pytest_collection_modifyitems(config, items):
 
     if hasattr(config, 'workerinput'):
         items.sort(key=rank)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol(item):
+    """The times include the test's fixtures, and the processes that have ended meanwhile."""
+    hidden.clear()
+    began, processor_s = time.monotonic(), sum(os.times()[:4])
+    yield
+    if ledger := os.environ.get('TESTS_LEDGER'):
+        entry = {'suite': os.environ.get('TESTS_SUITE'), 'file': f'{item.path.parent.name}/{item.path.name}',
+                 'test': item.name[:200], 'seconds': round(time.monotonic() - began, 2),
+                 'processor_s': round(sum(os.times()[:4]) - processor_s, 2), **dict(hidden)}
+        with open(ledger, 'a') as file:  # One write, so the lines of several workers do not mix.
+            file.write(json.dumps(entry) + '\n')
 
 
 def socket_paths(test_name):

@@ -56,7 +56,8 @@ unpack()
         timeout 60 apt-get download "$2" && dpkg-deb --extract ./*.deb .)
 }
 
-# A test whose program from npm or whose server could not be fetched is reported as skipped.
+# A test whose program from npm or whose server could not be fetched is reported as skipped, or as
+# failed with TESTS_MISSING=fail.
 fetch_for_cluster_tests()
 {
     # Debian has no MessagePack for Node.js, and no generator of clients for OpenAPI 3.

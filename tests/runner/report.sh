@@ -52,15 +52,30 @@ end_beside()
     return "$status"
 }
 
+# The ticks for which the machine's processors have been busy, and all their ticks.
+processor_ticks()
+{
+    awk '{ busy = $2 + $3 + $4 + $7 + $8; printf "%.0f %.0f\n", busy, busy + $5 + $6 + $9; exit }' /proc/stat
+}
+
+# busy_since BUSY ALL: in per cent. Where it is low, a suite waits, and less computing would not shorten it.
+busy_since()
+{
+    local busy all
+    read -r busy all < <(processor_ticks)
+    echo $((100 * (busy - $1) / (all > $2 ? all - $2 : 1)))
+}
+
 # suite NAME: runs the function suite_NAME, counts its tests, and says how long it took. The function's
 # lines `N passed, N failed` are added up. If its last line is anything else, the suite itself has failed.
 suite()
 {
-    local name=$1 begin=$SECONDS log=build/suite-$1.log status line ok=0 bad=0 rest=0
+    local name=$1 begin=$SECONDS log=build/suite-$1.log status line ok=0 bad=0 rest=0 ticks result
     local count='^([0-9]+) passed, ([0-9]+) failed(, ([0-9]+) skipped)?$'
     is_wanted "$name" || return
+    read -ra ticks < <(processor_ticks)
     # No pipe: a process that a suite left behind would keep it open.
-    "suite_${name//-/_}" >"$log" 2>&1
+    TESTS_SUITE=$name "suite_${name//-/_}" >"$log" 2>&1
     status=$?
     grep -vE "$count" "$log"
     while read -r line && [[ $line =~ $count ]]; do
@@ -69,25 +84,31 @@ suite()
     [[ $(tail -n 1 "$log") =~ $count ]] || status=1
     ((status == 0 || bad > 0)) || bad=1
     passed=$((passed + ok)) failed=$((failed + bad)) skipped=$((skipped + rest))
-    printf '%-12s %4d passed %3d failed %3d skipped %5d s\n' "$name" "$ok" "$bad" "$rest" \
-        $((SECONDS - begin))
+    printf '%-12s %4d passed %3d failed %3d skipped %5d s, processors %3d %% busy\n' "$name" "$ok" "$bad" \
+        "$rest" $((SECONDS - begin)) "$(busy_since "${ticks[@]}")"
+    result=passed
+    ((ok > 0)) || result=skipped
+    ((bad == 0)) || result=failed
+    note_result "$name" "$result" $((SECONDS - begin))
 }
 
 # linter NAME COMMAND...: a linter is no test, so it adds nothing to the tests that have passed. If it
 # has findings, it counts as one failure. The exit code 77 means that it could not run.
 linter()
 {
-    local name=$1 begin=$SECONDS verdict="no findings"
+    local name=$1 begin=$SECONDS verdict="no findings" result=passed
     shift
     is_wanted "$name" || return
     linted=1
     "$@"
-    case $? in
-    0) ;;
-    77) verdict="skipped" skipped=$((skipped + 1)) ;;
-    *) verdict="HAS FINDINGS" failed=$((failed + 1)) ;;
+    case "$? ${TESTS_MISSING-}" in
+    "0 "*) ;;
+    "77 fail") verdict="LACKS A PROGRAM" result=failed failed=$((failed + 1)) ;;
+    "77 "*) verdict="skipped" result=skipped skipped=$((skipped + 1)) ;;
+    *) verdict="HAS FINDINGS" result=failed failed=$((failed + 1)) ;;
     esac
     printf '%-12s %-34s %5d s\n' "$name" "$verdict" $((SECONDS - begin))
+    note_result "$name" "$result" $((SECONDS - begin))
 }
 
 # The line that everything is judged by.

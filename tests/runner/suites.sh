@@ -17,10 +17,13 @@ fast_part=(-C "$out" --no-suite slow)
 [[ -z $coverage || -n $quick ]] || fast_part=(-C "$out")
 
 # For the same reason, the suite `sim` runs only the first seeds of each series, as --quick does. The
-# suite `slow` runs all of them.
+# suite `slow` runs all of them, or only the others if both suites are wanted.
 slow_part=(--suite slow --suite series)
 # shellcheck disable=SC2034  # tests/run uses it.
 first_seeds=(env "TESTS_QUICK=$([[ -n $coverage && -z $quick ]] || echo 1)")
+other_seeds=(env)
+# shellcheck disable=SC2034  # tests/run uses it.
+[[ $main != test ]] || ! is_wanted sim || other_seeds=(env TESTS_OTHER_SEEDS=1)
 
 # A test in the background may wait long for a processor, so tests/yielding limits its processor time
 # instead. Meson splits the wrapper at spaces that are not quoted.
@@ -210,9 +213,15 @@ suite_new_fuzzing()
     tests/fuzz/run "${TESTS_FUZZ_SECONDS:-600}"
 }
 
+# This suite is long enough to be resumed in its middle. What the harness hides from a mutant does not count.
 suite_all_mutants()
 {
-    tests/mutants.py build/mutants
+    local stamp=build/mutants/commit
+    mkdir -p build/mutants
+    [[ -n $resume && $commit =~ ^[0-9a-f]+$ && $(cat "$stamp" 2>/dev/null) == "$commit" ]] ||
+        rm -f build/mutants/found
+    echo "$commit" >"$stamp"
+    TESTS_LEDGER="" tests/mutants.py build/mutants --resume
 }
 
 suite_debian()

@@ -9,7 +9,7 @@ import msgpack
 import pytest
 
 from harness.client_rules import CACHE
-from harness.cluster import SLOW_S, Skipped, environment, refused, shoald, wait_until
+from harness.cluster import SLOW_S, environment, not_installed, refused, shoald, wait_until
 
 ROOT = pathlib.Path(__file__).parents[3]
 
@@ -47,7 +47,7 @@ def test_the_go_client_keeps_its_connection_after_an_error(cluster):
 def test_the_node_js_client_sets_a_ttl_of_90_days(cluster):
     modules = ROOT / 'build/npm/node_modules'
     if not (modules / 'msgpackr').exists():
-        raise Skipped('msgpackr is missing; tests/run installs it from the npm registry')
+        raise not_installed('msgpackr is missing; tests/run installs it from the npm registry')
     cluster.start('a')
     (cluster.directory / 'node_modules').symlink_to(modules)
     said = follow(cluster, 'client.mjs')

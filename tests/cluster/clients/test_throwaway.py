@@ -12,7 +12,7 @@ import sys
 import pytest
 
 from harness.client_rules import CLIENTS, execute
-from harness.cluster import SLOW_S, environment, free_port, shoal as tool, shoald
+from harness.cluster import SLOW_S, environment, free_port, not_installed, shoal as tool, shoald
 from harness.gateway import Http
 from harness.manual import ROOT, snippet
 
@@ -152,8 +152,9 @@ def test_pytest_finds_the_fixtures_of_the_installed_package(tmp_path):
     assert '5 passed in' in said
 
 
-@pytest.mark.skipif(not JEST.exists(), reason='npm has not installed Jest')
 def test_jest_loads_the_package_with_its_default_settings(tmp_path):
+    if not JEST.exists():
+        raise not_installed('npm has not installed Jest')
     shutil.copytree(CLIENTS / 'node', tmp_path / 'node_modules/shoal-client',
                     ignore=shutil.ignore_patterns('node_modules'))
     (tmp_path / 'package.json').write_text('{}')

@@ -10,7 +10,7 @@ import tempfile
 import pytest
 
 from harness.changes import command
-from harness.cluster import SHOALD, Cluster, Skipped, mounted, shoald, wait_until
+from harness.cluster import SHOALD, Cluster, Skipped, mounted, not_installed, shoald, wait_until
 
 NOBODY = 65534
 KEYS = [f'key{number}' for number in range(20)]
@@ -19,7 +19,7 @@ KEYS = [f'key{number}' for number in range(20)]
 def run(*words):
     program = shutil.which(words[0], path=os.environ['PATH'] + ':/usr/sbin:/sbin')
     if not program:
-        raise Skipped(f'{words[0]} is not installed')
+        raise not_installed(f'{words[0]} is not installed')
     done = subprocess.run([program, *map(str, words[1:])], capture_output=True, text=True)
     if done.returncode != 0:
         raise Skipped(f'{words[0]}: {done.stderr.strip()}')

@@ -5,7 +5,7 @@ import re
 import shutil
 import subprocess
 
-from harness.cluster import SLOW_S, Skipped, wait_until
+from harness.cluster import SLOW_S, not_installed, wait_until
 from harness.gateway import SPECIFICATION, Gateway
 
 PROGRAM = pathlib.Path(__file__).with_name('generated_client.ts')
@@ -14,7 +14,7 @@ MODULES = pathlib.Path(__file__).resolve().parents[3] / 'build/openapi/node_modu
 
 def test_a_generated_client_does_every_operation(cluster):
     if not (MODULES / 'oazapfts').exists():
-        raise Skipped('oazapfts is missing; tests/run installs it from the npm registry')
+        raise not_installed('oazapfts is missing; tests/run installs it from the npm registry')
     for operation in re.findall(r'operationId: (\w+)', SPECIFICATION.read_text()):
         assert f'api.{operation}' in PROGRAM.read_text(), operation
     node, = cluster.start('a')

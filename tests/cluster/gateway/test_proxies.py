@@ -10,7 +10,7 @@ import shutil
 import socket
 import subprocess
 
-from harness.cluster import Skipped, free_port, wait_until, wait_voting
+from harness.cluster import free_port, not_installed, wait_until, wait_voting
 from harness.gateway import Gateway, Http, uuid7
 from harness.redis_port import Connection
 
@@ -40,7 +40,7 @@ def proxy(cluster, name, configuration, *flags):
     """Yields the gateways, and the proxy's ports for HTTP and Redis."""
     program = shutil.which(name, path=os.environ['PATH'] + ':/usr/sbin')
     if not program:
-        raise Skipped(f'needs {name}')
+        raise not_installed(f'needs {name}')
     nodes, gateways, ports = cluster.start('a'), [], {}
     wait_voting(nodes)
     for host in '10.0.0.11', '10.0.0.12':

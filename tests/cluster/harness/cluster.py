@@ -7,7 +7,8 @@ wait_until() polls a condition and gives up.
 
 A slow machine must not fail a test. So each request gets a long timeout unless it names one, and
 Node.call() sends it again if the node is overloaded or still starting. Any other refusal fails the test,
-unless the test waits for its end with patiently(). Client.call() sends each request only once."""
+unless the test waits for its end with patiently(). Client.call() sends each request only once.
+What is hidden from the tests in this way is counted, and tests/runner/ledger.py sets a limit to it."""
 import collections
 import contextlib
 import ctypes
@@ -66,6 +67,9 @@ PARAMETER_COUNTS = {
 # The code `not_ready` has other causes too, and only its message tells them apart.
 STARTING = re.compile('is still reading its store|does not serve yet|has just started|is building the')
 
+# The answers that the current test has got, and how many of them were `overloaded` or `slow` unseen.
+hidden = collections.Counter()
+
 _prctl = ctypes.CDLL(None).prctl
 _thread = threading.local()
 # Ports have no seed, so that a run avoids those that the run before it has left in use. They decide no
@@ -113,6 +117,11 @@ def is_busy_or_starting(error):
     return error.code == 'not_ready' and bool(STARTING.search(error.message))
 
 
+def count_repeat(error):
+    if isinstance(error, Refused) and error.code == 'overloaded' and is_busy_or_starting(error):
+        hidden['overloaded'] += 1
+
+
 @without_repeats()
 def patiently(call, *arguments, despite='', wanted=None, seconds=SLOW_S):
     """Repeats a call while the node is busy or starting, or refuses it with one of the codes in `despite`,
@@ -127,6 +136,7 @@ def patiently(call, *arguments, despite='', wanted=None, seconds=SLOW_S):
             tolerated = is_busy_or_starting(error) or error.code in despite.split()
             if later_ms is None or not tolerated or error.code == wanted or time.monotonic() > end:
                 raise
+            count_repeat(error)
         time.sleep(later_ms / 1000)
 
 
@@ -144,6 +154,7 @@ def wait_until(what, condition, seconds=SLOW_S, steady=False):
                 return last
         except (OSError, Refused) as error:
             last = error
+            count_repeat(error)
         waited = time.monotonic() - begun
         if waited > seconds:
             raise AssertionError(f'after {seconds} s still not: {what} (last: {last!r})')
@@ -154,9 +165,11 @@ def hide_slowness(error, result):
     """A busy machine can make any node or its disk slow for some seconds, and all answers of the node say so
     in the key `unfit`. This removes the key for these two reasons, so that a test can compare whole
     answers, and a library behind a proxy keeps choosing the same node."""
+    hidden['answers'] += 1
     told = error[2] if isinstance(error, list) else result
     if isinstance(told, dict) and told.get('unfit') in ('slow', 'disk_slow'):
         del told['unfit']
+        hidden['slow'] += 1
 
 
 class Client:
@@ -622,6 +635,11 @@ def refused(code, words, call, *arguments):
 
 class Skipped(unittest.SkipTest):
     """This machine lacks what a test or a benchmark needs. pytest reports the test as skipped."""
+
+
+def not_installed(reason):
+    """What to raise for lack of a program that tests/run should have installed. In CI that is a failure."""
+    return AssertionError(reason) if os.environ.get('TESTS_MISSING') == 'fail' else Skipped(reason)
 
 
 @contextlib.contextmanager

@@ -4,7 +4,7 @@ import shutil
 import socket
 import subprocess
 
-from harness.cluster import SHOAL, SLOW_S, Node, Skipped, environment, free_port, wait_until
+from harness.cluster import SHOAL, SLOW_S, Node, environment, free_port, not_installed, wait_until
 
 # Debian's redis-server is a link to this program, in a package that would start a service.
 DEBIAN_REDIS = '/usr/bin/redis-check-rdb'
@@ -122,7 +122,7 @@ def start_original(cluster, *flags):
     server.program = shutil.which('valkey-server') or shutil.which(DEBIAN_REDIS)
     if not server.program:
         cluster.nodes.remove(server)
-        raise Skipped('there is no valkey-server, and redis-tools is not installed')
+        raise not_installed('there is no valkey-server, and redis-tools is not installed')
     server.is_valkey = server.program != DEBIAN_REDIS
     server.words = ['redis-server', '--bind', '127.0.0.1', '--port', server.port, '--save', '', *flags]
     return server.start()

@@ -12,7 +12,7 @@ import subprocess
 
 import yaml
 
-from harness.cluster import Skipped
+from harness.cluster import not_installed
 
 HERE = pathlib.Path(__file__).resolve().parent
 RULES = HERE.parents[2] / 'deploy/alerts.yml'
@@ -280,7 +280,7 @@ def write_alone(path, test):
 
 def test_the_rules_fire_as_their_cases_say_whatever_labels_the_targets_have(cluster):
     if not shutil.which('promtool'):
-        raise Skipped('needs promtool')
+        raise not_installed('needs promtool')
     assert 'ALERTS' not in RULES.read_text()
     subprocess.run(['promtool', 'check', 'rules', RULES], check=True)
     tests = CASES + [with_target_labels(each) for each in CASES

@@ -10,7 +10,7 @@ import pytest
 
 from harness.backup_files import overwrite
 from harness.backups import Backups
-from harness.cluster import SHOAL, SLOW_S, Skipped, environment, wait_until
+from harness.cluster import SHOAL, SLOW_S, environment, not_installed, wait_until
 from harness.restoring import started
 
 PROGRAMS = 'rsync', 'rclone'
@@ -21,7 +21,7 @@ class Site:
 
     def __init__(self, cluster):
         if not all(map(shutil.which, PROGRAMS)):
-            raise Skipped('rsync or rclone is not installed')
+            raise not_installed('rsync or rclone is not installed')
         self.directory = cluster.directory
         self.node, = started(cluster, 'a')
         self.backups, self.copy = Backups(cluster, self.node), Backups(cluster, self.node, name='copy')

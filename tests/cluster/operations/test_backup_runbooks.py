@@ -14,7 +14,7 @@ import time
 
 from harness.backup_files import overwrite
 from harness.backups import Backups
-from harness.cluster import SHOAL, SLOW_S, Skipped, environment, free_port, wait_until
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, not_installed, wait_until
 from harness.restoring import content, each_kind, send, started, tool, versions
 
 MANUAL = pathlib.Path(__file__).resolve().parents[3] / 'deploy/manual/operate'
@@ -141,7 +141,7 @@ def test_the_whole_cluster_is_lost(cluster):
 
 def need(program):
     if not shutil.which(program):
-        raise Skipped(f'{program} is not installed')
+        raise not_installed(f'{program} is not installed')
 
 
 @contextlib.contextmanager

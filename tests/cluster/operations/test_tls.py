@@ -17,8 +17,8 @@ import pytest
 
 from harness.certificates import DAY_S, Authority, connect, openssl, replace, use_tls
 from harness.client_rules import CACHE
-from harness.cluster import (SLOW_S, Client, Refused, Skipped, environment, free_block, free_port, refused,
-                             shoal, shoald, wait_until)
+from harness.cluster import (SLOW_S, Client, Refused, environment, free_block, free_port, not_installed,
+                             refused, shoal, shoald, wait_until)
 
 HERE = pathlib.Path(__file__).resolve().parent
 PING = b'\x94\x00\x07\xa4ping\x90'
@@ -75,7 +75,7 @@ def test_go_and_prometheus_need_no_help(cluster):
                           env={**environment(), 'GOCACHE': str(CACHE / 'go')})
     assert said.stdout == '304 940107c0\n303 940107c0\n', said
     if not shutil.which('prometheus'):
-        raise Skipped('needs prometheus')
+        raise not_installed('needs prometheus')
     web, config = f'127.0.0.1:{free_port()}', cluster.directory / 'prometheus.yml'
     config.write_text(json.dumps({'scrape_configs': [{
         'job_name': 'shoal', 'scrape_interval': '1s', 'scheme': 'https',
@@ -94,7 +94,7 @@ def test_go_and_prometheus_need_no_help(cluster):
 
 def test_promtool_accepts_the_metrics_but_for_names_that_were_released(cluster):
     if not shutil.which('promtool'):
-        raise Skipped('needs promtool')
+        raise not_installed('needs promtool')
     authority = Authority(cluster.directory)
     text = fetch(start(cluster, authority), '/metrics', authority.context())[1]
     said = subprocess.run(['promtool', 'check', 'metrics'], input=text, text=True, capture_output=True,

@@ -6,7 +6,7 @@ import pytest
 
 from harness.admin import ask, with_admin
 from harness.changes import LEAST_MEMORY, overfill
-from harness.cluster import Skipped, free_block, free_port, shoal, wait_until, wait_whole
+from harness.cluster import free_block, free_port, not_installed, shoal, wait_until, wait_whole
 from harness.regions import delaying, found
 from harness.verdict import answer_of, evaluated, verdict_on_page
 
@@ -56,7 +56,7 @@ def wait_for_events(node, name, *kinds):
 @pytest.mark.slow
 def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stuck(cluster):
     if not shutil.which('node'):
-        raise Skipped('needs Node.js')
+        raise not_installed('needs Node.js')
     first, *_ = nodes = with_admin(cluster, 'abc')
     first.client_port, first.node_port = free_block(2), free_block(2)
     first.settings.update(loops=2, listen_client=first.address, listen_node=f'127.0.0.1:{first.node_port}')
@@ -97,7 +97,7 @@ def links_of(node):
 
 def test_the_dashboard_shows_a_cut_between_two_other_regions(cluster):
     if not shutil.which('node'):
-        raise Skipped('needs Node.js')
+        raise not_installed('needs Node.js')
     with delaying(cluster, 20) as wan:
         ports = {name: free_port() for name in ('eu', 'us', 'ap')}
         eu, us, _ = nodes = [wan.add(name, name, n_max=1, listen_admin=f'127.0.0.1:{port}')
@@ -128,7 +128,7 @@ def test_the_colours_of_links_and_members_follow_the_advice_and_not_the_figures(
         })()''')
 
     if not shutil.which('node'):
-        raise Skipped('needs Node.js')
+        raise not_installed('needs Node.js')
     assert states(('wan', 'eu'), ('memory', 'c')) == ['up', 'up', 'warn']
     assert states(('wan', 'us'), ('lag', 'us'), ('memory', 'b')) == ['full', 'lags', 'bad']
 
