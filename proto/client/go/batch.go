@@ -193,7 +193,7 @@ func (r *request) joinOverwrites(m *method, members []*member) {
 	defer c.lines.mu.Unlock()
 	for _, each := range members {
 		if each.Option.id != optContext {
-			each.turn = c.joinLocked(lineName{toOverwrite, r.bucket, each.Key}, r.lateAt())
+			each.turn = c.joinLocked(lineName{toOverwrite, r.bucket, each.Key}, r.term)
 		}
 	}
 }

@@ -145,11 +145,11 @@ func (first *request) update(merge func([][]byte) ([]byte, error)) (Written, err
 	c, ctx := first.client, first.ctx
 	var written Written
 	var err *Error
-	lateAt := never // Each round has a timeout of its own, so only the context can end the wait.
+	wait := untimed // Each round has a timeout of its own, so only the context can end the wait.
 	if deadline, ok := ctx.Deadline(); ok {
-		lateAt = now() + time.Until(deadline)/2
+		wait = term{now(), now() + time.Until(deadline)}
 	}
-	turn := c.join(lineName{toUpdate, first.bucket, first.key}, lateAt)
+	turn := c.join(lineName{toUpdate, first.bucket, first.key}, wait)
 	defer func() { turn.leave(err == nil) }()
 	if err = turn.await(ctx, never, turnStall); err != nil {
 		return Written{}, first.outcome(err)

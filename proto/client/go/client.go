@@ -33,7 +33,7 @@ type Client struct {
 	end       context.CancelFunc
 	running   sync.WaitGroup
 	chance    atomic.Uint64
-	window    window
+	underWay  line // limits the calls of all connections together
 	lines     lines
 	messages  chan string // nil without Config.Logf
 
@@ -86,7 +86,7 @@ func New(config Config) (*Client, error) {
 	c := &Client{token: func() string { return token }, noToken: config.tokenProblem,
 		onRequest: config.OnRequest, errands: map[*errand]bool{},
 		zone: config.Zone, clusterID: config.ClusterID,
-		window: window{line: line{width: windowMax}}, wakeMonitor: make(chan struct{}, 1),
+		underWay: line{width: windowMax}, wakeMonitor: make(chan struct{}, 1),
 		failure: newError("unreachable", "none has answered"), roundTrip: roundTripMax,
 		refreshAt: never, pingAt: never,
 		regions: regions{home: config.Region, active: config.Region,

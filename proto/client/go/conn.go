@@ -129,6 +129,7 @@ type conn struct {
 	readUntil  moment // the deadline of the socket, or 0
 	wakeReader chan struct{}
 
+	window       window
 	room         line
 	outputMu     sync.Mutex
 	output       []byte
@@ -146,7 +147,8 @@ func (c *Client) dial(n *node, now moment) {
 		return
 	}
 	k := &conn{client: c, node: n, calls: map[uint32]*call{}, roundTrip: roundTripMax, heardAt: now,
-		room: line{width: roomBytes}, wakeReader: make(chan struct{}, 1), wakeWriter: make(chan struct{}, 1)}
+		window: window{line: line{width: windowMax}}, room: line{width: roomBytes},
+		wakeReader: make(chan struct{}, 1), wakeWriter: make(chan struct{}, 1)}
 	k.life, k.end = context.WithCancel(c.life)
 	n.conn, c.conns = k, append(c.conns, k)
 	c.alert()
@@ -234,6 +236,7 @@ func (k *conn) close(err *Error) {
 	at := indexOf(c.conns, k)
 	c.conns = append(c.conns[:at:at], c.conns[at+1:]...) // a copy, because callers may loop over the list
 	k.end()
+	k.window.open()
 	k.room.open()
 	for _, each := range calls {
 		if each != nil {

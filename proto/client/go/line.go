@@ -2,24 +2,23 @@
 
 package shoal
 
-// This file has the one kind of queue in which calls wait inside the client: for the window, for room
-// in a connection, and for their turn at a key. It follows the rule of operate/overload.md.
+// This file has the one kind of queue in which calls wait inside the client: for a place among the calls
+// under way, for a connection's window and its room, and for their turn at a key.
 
 import (
 	"container/list"
 	"context"
 	"math"
 	"sync"
-	"time"
 )
 
 // A line lets calls through while the weight of those that have passed is below its width. The others
-// wait, and go oldest first. Once the oldest is late, the newest go first, because under overload
-// every call would otherwise begin too late to succeed.
+// wait, and go in the order that newestFirst gives.
 type line struct {
 	mu          sync.Mutex
 	width, used int
 	waiting     list.List // of *place
+	served      int       // how many have passed after waiting
 	ordered     bool      // no call overtakes another; see nextOverwrite
 }
 
@@ -28,26 +27,27 @@ type place struct {
 	line    *line
 	element *list.Element
 	weight  int
-	lateAt  moment
-	passed  chan struct{} // closed when the call may go on
-	counted bool          // its weight is part of line.used
+	term
+	servedBefore int           // line.served when it joined
+	passed       chan struct{} // closed when the call may go on
+	counted      bool          // its weight is part of line.used
 	overwrite
 }
 
 // join returns nil if the call may go on at once. Whoever has passed must leave with the same weight.
-func (l *line) join(weight int, lateAt moment) *place {
+func (l *line) join(weight int, t term) *place {
 	l.mu.Lock()
-	p := l.joinLocked(weight, lateAt)
+	p := l.joinLocked(weight, t)
 	l.mu.Unlock()
 	return p
 }
 
-func (l *line) joinLocked(weight int, lateAt moment) *place {
+func (l *line) joinLocked(weight int, t term) *place {
 	if l.used < l.width { // Then nobody waits.
 		l.used += weight
 		return nil
 	}
-	p := &place{line: l, weight: weight, lateAt: lateAt, passed: make(chan struct{})}
+	p := &place{line: l, weight: weight, term: t, servedBefore: l.served, passed: make(chan struct{})}
 	p.element = l.waiting.PushBack(p)
 	return p
 }
@@ -62,17 +62,23 @@ func (l *line) leave(weight int) {
 // advance lets as many calls through as there is room for. l.mu is held.
 func (l *line) advance() {
 	for l.waiting.Len() > 0 && l.used < l.width {
-		next := l.waiting.Front()
-		if l.ordered {
-			next = nextOverwrite(next)
-		} else if now() > next.Value.(*place).lateAt {
-			next = l.waiting.Back()
-		}
-		p := l.waiting.Remove(next).(*place)
+		p := l.take(now())
 		l.used += p.weight
 		p.counted = true
 		close(p.passed)
 	}
+}
+
+// take removes the call whose turn it is. The line is locked, and not empty.
+func (l *line) take(now moment) *place {
+	next := l.waiting.Front()
+	if oldest := next.Value.(*place); l.ordered {
+		next = nextOverwrite(next)
+	} else if newestFirst(oldest.term, l.waiting.Len(), l.served-oldest.servedBefore, now) {
+		next = l.waiting.Back()
+	}
+	l.served++
+	return l.waiting.Remove(next).(*place)
 }
 
 // giveUp takes the call out of the line, whether it still waits or has passed meanwhile. It may
@@ -129,8 +135,3 @@ func (l *line) open() {
 	l.width = math.MaxInt
 	l.advance()
 }
-
-// lateAt is when the request has used half of its time.
-func (r *request) lateAt() moment { return r.submitted + r.span()/2 }
-
-func (r *request) span() time.Duration { return r.deadline - r.submitted }

@@ -12,31 +12,6 @@ import (
 
 var background = context.Background()
 
-func TestALineGoesNewestFirstOnceItsOldestIsLate(t *testing.T) {
-	for late, want := range [][]int{{0, 1, 2, 3}, {3, 2, 1, 0}} { // So many of the four calls are late.
-		l := &line{width: 1, used: 1}
-		var places []*place
-		for i := 0; i < 4; i++ {
-			lateAt := never
-			if i < late {
-				lateAt = 0
-			}
-			places = append(places, l.join(1, lateAt))
-		}
-		var order []int
-		for l.leave(1); l.used > 0; {
-			for i, p := range places {
-				if p.counted {
-					order = append(order, i)
-					p.giveUp()
-					break
-				}
-			}
-		}
-		equal(t, order, want)
-	}
-}
-
 func overwritesWaiting(c *Client) int {
 	c.lines.mu.Lock()
 	defer c.lines.mu.Unlock()
@@ -97,7 +72,7 @@ func TestLateOverwritesSucceedWithTheNextEqualOne(t *testing.T) {
 				call.answer(anyResult)
 			}
 		})
-		holder := c.join(lineName{toOverwrite, "b", "k"}, never)
+		holder := c.join(lineName{toOverwrite, "b", "k"}, untimed)
 		outcomes := make([]chan []bool, 4)
 		for i, option := range []Option{TTL(time.Hour), {}, {}, {}} {
 			outcomes[i] = make(chan []bool, 1)
@@ -112,7 +87,7 @@ func TestLateOverwritesSucceedWithTheNextEqualOne(t *testing.T) {
 					return false
 				}
 				newest := holder.line.waiting.Back().Value.(*place)
-				newest.lateAt = 0
+				newest.term = term{}
 				return newest.terms != nil
 			})
 		}

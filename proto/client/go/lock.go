@@ -108,7 +108,7 @@ func (l *Lock) takeUnlessClosed(callers context.Context, waits bool) *Error {
 
 func (l *Lock) takeInTurn(ctx context.Context, waits bool) *Error {
 	if waits { // Only the first of a client's waiters asks the nodes.
-		turn := l.registers.client.join(lineName{toLock, l.registers.bucket, l.key}, never)
+		turn := l.registers.client.join(lineName{toLock, l.registers.bucket, l.key}, untimed)
 		defer turn.leave(true)
 		if err := turn.await(ctx, never, never/2); err != nil {
 			return l.explain(err, "was still awaited by an earlier call of this client")

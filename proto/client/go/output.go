@@ -27,19 +27,12 @@ func (r *request) takeRoom(k *conn) (weight int, waited bool, err *Error) {
 	if r.urgent || len(k.calls) == 0 && weight <= directBytes {
 		return 0, false, nil
 	}
-	p := k.room.join(weight, r.lateAt())
+	p := k.room.join(weight, r.term)
 	if p == nil {
 		return weight, false, nil
 	}
-	r.fixAfterUS() // as in enterWindow
-	r.client.mu.Unlock()
-	err = r.awaitPlace(p)
-	r.client.mu.Lock()
-	if err != nil {
+	if err = r.awaitPlaceAt(k, p); err != nil {
 		return 0, true, err
-	}
-	if k.lost {
-		return 0, true, errMoved
 	}
 	return weight, true, nil
 }

@@ -36,7 +36,7 @@ func nextOverwrite(next *list.Element) *list.Element {
 	var skipped []*place
 	for now := now(); next.Next() != nil; next = next.Next() {
 		p, later := next.Value.(*place), next.Next().Value.(*place)
-		if now <= p.lateAt || p.terms == nil || later.terms == nil || *p.terms != *later.terms {
+		if now <= p.lateAt() || p.terms == nil || later.terms == nil || *p.terms != *later.terms {
 			break
 		}
 		skipped = append(skipped, p)
@@ -71,7 +71,7 @@ func (p *place) shareResult(written Written) {
 func (r *request) put() (Written, *Error) {
 	var turn turn
 	if r.options.on(optOverwrite) && !r.isKnownLWW() { // It joins before anything can make it wait.
-		turn = r.client.join(lineName{toOverwrite, r.bucket, r.key}, r.lateAt())
+		turn = r.client.join(lineName{toOverwrite, r.bucket, r.key}, r.term)
 	}
 	return r.putInTurn(&turn)
 }

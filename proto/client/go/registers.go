@@ -130,7 +130,7 @@ func (whole *request) modify(change func(Register) ([]byte, error)) (Register, e
 	// No round begins in the last tenth of the time, because a put that times out leaves its outcome open.
 	span := whole.span()
 	lastRound := whole.deadline - span/10
-	turn := c.join(lineName{toModify, whole.bucket, key}, whole.lateAt())
+	turn := c.join(lineName{toModify, whole.bucket, key}, whole.term)
 	var err *Error
 	defer func() { turn.leave(err == nil) }()
 	err = turn.await(ctx, lastRound, least(turnStall, span/4))
@@ -215,7 +215,7 @@ func (r *request) writeRegister(m *method) (uint64, *Error) {
 
 func (r *request) doRegisterWrite(m *method) (value, *Error) {
 	if !r.urgent {
-		turn := r.client.join(lineName{toWriteRegister, r.bucket, r.key}, r.lateAt())
+		turn := r.client.join(lineName{toWriteRegister, r.bucket, r.key}, r.term)
 		defer turn.leave(true)
 		if err := r.awaitTurn(&turn); err != nil {
 			return nil, err

@@ -68,9 +68,9 @@ type request struct {
 	trace       *trace    // nil without a hook
 	preferred   []string  // the owners, for a batch
 
-	submitted, deadline moment
-	byContext           bool   // the deadline is that of ctx
-	waitUntil           moment // for a get that waits for a change
+	term
+	byContext bool   // the deadline is that of ctx
+	waitUntil moment // for a get that waits for a change
 	// It belongs to a watch that has returned its first state, and retries by itself.
 	following  bool
 	urgent     bool // it keeps or frees a lock, so it does not queue
@@ -99,7 +99,6 @@ type tries struct {
 	refusers               []*node
 	passing                bool // a node has said that a repeat will soon help
 	resumeAt, patientUntil moment
-	passage                passage
 }
 
 // start lets the timeout begin.
@@ -167,11 +166,11 @@ func (r *request) explainTimeout(err *Error) {
 // do makes one call, with as many attempts as the rules allow.
 func (r *request) do(m *method) (value, *Error) {
 	r.tries = tries{method: m}
-	if !r.urgent && r.waitUntil == 0 {
-		if err := r.enterWindow(); err != nil {
+	if r.queues() {
+		if err := r.enterClient(); err != nil {
 			return nil, err
 		}
-		defer r.leaveWindow()
+		defer r.client.underWay.leave(1)
 	}
 	for {
 		k, now, err := r.connect()
@@ -276,9 +275,15 @@ func (r *request) attempt(k *conn, at moment) (value, *Error) {
 	if at >= c.refreshAt {
 		c.refresh(k, at)
 	}
+	load, at, err := r.enterWindow(k, at)
+	if err != nil {
+		c.mu.Unlock()
+		return nil, err
+	}
 	weight, at, err := r.awaitSending(k, at)
 	if err != nil {
 		c.mu.Unlock()
+		r.leaveWindow(k, passage{}, reply{})
 		return nil, err
 	}
 	a := callPool.Get().(*call)
@@ -301,7 +306,7 @@ func (r *request) attempt(k *conn, at moment) (value, *Error) {
 		k.readFor(a)
 	}
 	answer := r.await(k, id, a)
-	r.passage.sentAt, r.passage.took, r.passage.failure = at, answer.at-at, answer.err
+	r.leaveWindow(k, passage{r.term, at, load}, answer)
 	if r.unfit = answer.unfit; answer.err != nil && m.writes {
 		r.noteRefusal(answer.err)
 	}

@@ -53,13 +53,13 @@ type turn struct {
 	place  *place   // nil if it has had its turn at once
 }
 
-func (c *Client) join(name lineName, lateAt moment) turn {
+func (c *Client) join(name lineName, t term) turn {
 	c.lines.mu.Lock()
 	defer c.lines.mu.Unlock()
-	return c.joinLocked(name, lateAt)
+	return c.joinLocked(name, t)
 }
 
-func (c *Client) joinLocked(name lineName, lateAt moment) turn {
+func (c *Client) joinLocked(name lineName, t term) turn {
 	all := &c.lines
 	l := all.byName[name]
 	if l == nil {
@@ -73,7 +73,7 @@ func (c *Client) joinLocked(name lineName, lateAt moment) turn {
 		all.byName[name] = l
 	}
 	l.members++
-	return turn{client: c, name: name, line: l, place: l.join(1, lateAt)}
+	return turn{client: c, name: name, line: l, place: l.join(1, t)}
 }
 
 // await waits for the turn. It returns without the turn at the moment until, or if no turn has

@@ -14,30 +14,6 @@ import (
 	"time"
 )
 
-func TestHowAnswersChangeTheWindow(t *testing.T) {
-	const ms = time.Millisecond
-	limited := &Error{Code: "overloaded", Details: map[string]any{"reason": "rate_limit"}}
-	for name, each := range map[string]struct {
-		took    time.Duration
-		failure *Error
-		quickAt moment
-		want    int
-	}{
-		"quick":                      {took: 100 * ms, want: 132},
-		"slow":                       {took: 700 * ms, want: 102},
-		"refused":                    {took: ms, failure: &Error{Code: "overloaded"}, want: 48},
-		"over its rate limit":        {took: ms, failure: limited, want: 132},
-		"timed out":                  {took: 1000 * ms, want: 64},
-		"timed out, others were not": {took: 1000 * ms, quickAt: 500 * ms, want: 100},
-	} {
-		w := &window{line: line{width: 100, used: 80}, quickAt: each.quickAt}
-		for i := 0; i < 32; i++ {
-			w.adapt(&passage{sentAt: 1, took: each.took, failure: each.failure}, time.Second, time.Second)
-		}
-		equal(t, []any{name, w.width}, []any{name, each.want})
-	}
-}
-
 func waitingIn(l *line) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,11 +31,42 @@ func TestACallThatEndsBehindAFullWindowIsNeverSent(t *testing.T) {
 	_, err := b.Put(background, "ended", nil, Timeout(time.Millisecond))
 	equal(t, []bool{errors.Is(err, ErrTimeout), errors.Is(err, ErrMayApply)}, []bool{true, false})
 	go b.Get(background, "next")
-	eventually(t, func() bool { return waitingIn(&c.window.line) == 1 })
+	eventually(t, func() bool { return waitingIn(&c.underWay) == 1 })
 	for i := 0; i < windowMax; i++ {
 		(<-calls).answer(anyResult)
 	}
 	equal(t, (<-calls).key(), "next")
+}
+
+func TestRefusalsNarrowTheWindowUntilTheConnectionIsIdle(t *testing.T) {
+	calls, ended := make(chan heard, 100), make(chan error, 100)
+	c := startMock(t, nil, func(call heard) { calls <- call })
+	begin := func(count int) {
+		for i := 0; i < count; i++ {
+			go func() {
+				_, err := c.Bucket("b").Get(background, "k")
+				ended <- err
+			}()
+		}
+	}
+	refuse := func(count int) {
+		for i := 0; i < count; i++ {
+			(<-calls).refuse("overloaded")
+			<-ended
+		}
+	}
+	begin(10)
+	eventually(t, func() bool { return len(calls) == 10 })
+	refuse(9)
+	begin(10)
+	c.mu.Lock()
+	w := &c.conns[0].window
+	c.mu.Unlock()
+	eventually(t, func() bool { return len(calls) == windowMin && waitingIn(&w.line) == 9 })
+	refuse(11)
+	begin(10)
+	eventually(t, func() bool { return len(calls) == 10 })
+	refuse(10)
 }
 
 // slowLink carries about a megabyte a second while slow is true.

@@ -423,7 +423,7 @@ static void begin(struct client_turn *turn, struct pending *pending)
     client->layout_wanted |= turn->now_us >= client->refresh_us;
     if (client_under_way(client) == 1) /* no health checks have run while the handle was idle */
         client->look_us = UINT64_MAX;
-    pending->answers_before = client->answers;
+    pending->served_before = client->served;
     dispatch_wake(client, pending->deadline_us);
     if (client->regions.active != 0)
         regions_probe(turn);

@@ -144,8 +144,8 @@ struct client {
     uint64_t look_us, ping_us;
     /* So many nodes are unfit, or slow, that requests do not avoid them (health.h). */
     bool ignores_unfit, ignores_slow;
-    bool has_room;    /* a link's output is no longer full (queue.h) */
-    uint32_t answers; /* the number of answers so far; wraps around */
+    bool has_room;   /* a link's output is no longer full (queue.h) */
+    uint32_t served; /* the number of attempts so far; wraps around */
     /* All windows stay open, and the oldest request always goes first. Tests set this to see what
      * the rules of pacing.h cost. */
     bool unpaced;

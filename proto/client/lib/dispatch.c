@@ -167,12 +167,14 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     if (link->under_way == (pending->waits ? 0 : link->waits)) {
         link->heard_us = turn->now_us;
         dispatch_wake(turn->client, turn->now_us + CLIENT_SILENCE_US);
-        if (link->window.size < PACING_FULL)
+        if (link->window.size < PACING_CALLS_MAX)
             queue_note_idle(turn, link);
     }
     health_look_soon(turn);
     link->under_way++;
     link->waits += pending->waits;
+    pending->load = link->under_way - link->waits;
+    turn->client->served++;
     link->under_way_bytes += pending->waits ? 0 : pending->size;
     dispatch_wake(turn->client, pending->deadline_us + CLIENT_GRACE_US);
     if (pending->overwrite.in_line)
@@ -624,12 +626,11 @@ void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned
         return;
     }
     notes = reply_fill(&pending->reply, response, head, client->endpoints.at[index].address);
-    if (response->failed || link->window.size < PACING_FULL || client->patience_us ||
+    if (response->failed || link->window.size < PACING_CALLS_MAX || client->patience_us ||
         turn->now_us >= pending->deadline_us)
         queue_adjust_window(turn, pending, link, end_of(pending, response));
     if (!pending->waits && !response->failed) {
         health_note_answer(turn, index, link, pending->submitted_us);
-        client->answers++;
         if (response->result.size > QUEUE_SMALL_ANSWER_SIZE || link->answers.size)
             queue_note_answer(turn, pending, link, response->result.size);
     }

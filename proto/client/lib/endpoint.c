@@ -162,7 +162,7 @@ struct link *endpoint_urgent_link(const struct endpoints *endpoints, unsigned in
 bool link_is_ready(const struct link *link)
 {
     return link_is_responsive(link) &&
-           link->under_way - link->waits < MIN(link->under_way_max, pacing_calls(&link->window)) &&
+           link->under_way - link->waits < MIN(link->under_way_max, link->window.size) &&
            link->under_way_bytes < ENDPOINT_PIPELINE_BYTES_MAX;
 }
 
@@ -290,7 +290,7 @@ void link_dial(struct endpoints *endpoints, unsigned index, struct link *link, u
                           .state = LINK_DIALLING,
                           .since_us = now_us,
                           .under_way_max = ENDPOINT_PIPELINE_MAX,
-                          .window.size = PACING_FULL,
+                          .window.size = PACING_CALLS_MAX,
                           .out_size_max = ENDPOINT_OUTPUT_SIZE};
 }
 

@@ -3,38 +3,30 @@
 
 #include "proto/base/base.h"
 
-enum { FORGET_US = 1000 * 1000 }; /* an older cut says nothing about the next burst */
+enum { CUT = 2 };
 
-/* The cut starts from what is under way, because the window may be far larger than that. */
-static void cut(struct pacing_window *window, unsigned under_way, uint64_t now_us)
+/* Whether the call would still have been in time, with an eighth to spare, if the window had been
+ * full and the time grew with the load. */
+static bool has_time_to_spare(const struct pacing_window *window, struct pacing_call call,
+                              uint64_t now_us)
 {
-    const unsigned used = MIN(window->size, under_way * PACING_UNIT);
-
-    window->size = MAX(used, (PACING_CALLS_MIN + 1U) * PACING_UNIT) - PACING_UNIT;
-    window->cut_us = now_us;
+    return 8 * (now_us - call.sent_us) * window->size <=
+           7 * (call.deadline_us - call.sent_us) * call.load;
 }
 
 void pacing_note_end(struct pacing_window *window, struct pacing_call call, enum pacing_end end,
                      unsigned under_way, uint64_t now_us)
 {
-    if (end == PACING_REFUSED) {
-        cut(window, under_way, now_us);
-    } else if (end == PACING_TIMED_OUT || now_us >= call.deadline_us) {
-        /* If a later call was in time, the connection is not what held this one up. */
-        if (window->answered_us <= call.made_us)
-            cut(window, under_way, now_us);
-    } else if (window->size < PACING_FULL) {
-        const bool is_quick = 4 * (now_us - call.sent_us) <= call.deadline_us - call.made_us;
-
-        window->size = MIN(window->size + (is_quick ? PACING_UNIT : 1), (unsigned)PACING_FULL);
+    if (end == PACING_ANSWERED && now_us < call.deadline_us) {
+        if (window->size == PACING_CALLS_MAX)
+            return;
+        window->size += has_time_to_spare(window, call, now_us);
         window->answered_us = MAX(window->answered_us, call.made_us);
+    } else if (end == PACING_REFUSED || window->answered_us <= call.made_us) {
+        /* The cut starts from what is under way, because the window may be far larger than that.
+         * If a later call was in time, the connection is not what has held this one up. */
+        window->size = MAX(MIN(window->size, under_way), (unsigned)PACING_CALLS_MIN + CUT) - CUT;
     }
-}
-
-void pacing_note_idle(struct pacing_window *window, uint64_t now_us)
-{
-    if (now_us > window->cut_us + FORGET_US)
-        window->size = PACING_FULL;
 }
 
 /* A program that keeps a fixed number of calls under way replaces each one that ends, so serving

@@ -48,14 +48,15 @@ struct pending {
     uint64_t submitted_us;
     uint64_t deadline_us; /* its answer is awaited for CLIENT_GRACE_US beyond this time */
     uint64_t resume_us, sent_us;
-    uint32_t answers_before; /* the client's count of answers at its submission */
-    uint64_t link;           /* the id of the link that it was last given to; 0: none yet */
-    uint64_t size;           /* what it adds to its link's bytes under way */
-    int avoid;               /* the endpoint at which its last attempt has failed; -1: none */
-    bool maybe_applied;      /* an attempt of this write may have taken effect */
-    bool asked_again;        /* it is repeated because the answering node was cut off */
-    uint64_t patient_us;     /* when it began to wait for a better node; 0: it has not waited */
-    bool once;               /* never to be repeated */
+    unsigned load;          /* the requests on its link when it was sent, including itself */
+    uint32_t served_before; /* the client's `served` at its submission */
+    uint64_t link;          /* the id of the link that it was last given to; 0: none yet */
+    uint64_t size;          /* what it adds to its link's bytes under way */
+    int avoid;              /* the endpoint at which its last attempt has failed; -1: none */
+    bool maybe_applied;     /* an attempt of this write may have taken effect */
+    bool asked_again;       /* it is repeated because the answering node was cut off */
+    uint64_t patient_us;    /* when it began to wait for a better node; 0: it has not waited */
+    bool once;              /* never to be repeated */
     bool hidden;  /* its reply goes to the list `hidden` instead of `done`, as for a lock */
     bool urgent;  /* it acquires, renews or releases a lock, and must not wait behind others */
     bool batched; /* its attempts may share a batch with others */

@@ -39,7 +39,8 @@ void queue_note_answer(struct client_turn *turn, const struct pending *pending, 
  * link has stopped counting the request. */
 void queue_adjust_window(struct client_turn *turn, const struct pending *pending, struct link *link,
                          enum pacing_end end);
-/* Call it when a link with nothing under way gets a request. The window may then open fully. */
+/* Call it when a link with nothing under way gets a request. Unless others wait, the window opens
+ * fully. */
 void queue_note_idle(struct client_turn *turn, struct link *link);
 /* Reports that callers give up after `patience_us`. That holds until `until_us`, unless a later
  * call extends it. */

@@ -13,7 +13,6 @@ import gc
 import os
 import pathlib
 import signal
-import statistics
 import subprocess
 import sys
 import time
@@ -129,9 +128,6 @@ class Case:
             assert sorted(numbers) == list(range(len(self.outcomes)))
         elif claim == 'rising':
             assert numbers == sorted(set(numbers)) and numbers[-1] == len(self.outcomes) - 1, numbers
-        elif claim == 'newest_first':
-            held, later = self.nodes.written_while_held, numbers[self.nodes.written_while_held:]
-            assert statistics.mean(later[:len(later) // 3 + 1]) > (held + len(self.outcomes)) / 2, later
         else:
             assert claim == 'some_unsent'
             assert len(unsent) >= len(self.outcomes) / 4 and not unsent & set(numbers), self.outcomes

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Python client, against real nodes."""
 import asyncio
-import collections
 import json
 import logging
 import multiprocessing
@@ -9,7 +8,6 @@ import shlex
 import sys
 import threading
 import time
-import types
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
@@ -106,14 +104,6 @@ def test_a_closed_or_dropped_client_leaves_no_thread_waiting(cluster):
         wait_until('the request is sent', node.unread)
     assert waiting.exception().code == 'closed'
     wait_until('the threads end', lambda: all(t.name != 'shoal' for t in threading.enumerate()))
-
-
-def test_under_overload_the_newest_request_goes_first():
-    def request(submitted, done=False):
-        return types.SimpleNamespace(submitted=submitted, deadline=submitted + 10, done=done)
-
-    queue = collections.deque([request(0, done=True), request(1), request(2), request(3), request(4)])
-    assert [shoal._engine.next_in_line(queue, now).submitted for now in (5, 8, 8, 8)] == [1, 4, 3, 2]
 
 
 def test_the_hash_is_that_of_the_protocol():

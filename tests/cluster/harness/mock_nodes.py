@@ -43,7 +43,6 @@ class MockNodes:
         self.requests = []  # the names of the nodes that got them, with ! for a retry
         self.written = []  # the key and the first bytes of the value of each put
         self.hold_s = 0  # answers are held until no request has come for so long
-        self.written_while_held = 0
         self._held, self._held_until = [], 0
         self.options = {}  # of the last request
         self.token = None  # that they ask for
@@ -77,7 +76,7 @@ class MockNodes:
         now = time.monotonic()
         if self._held and now >= self._held_until:
             self._answers = sorted(self._answers + self._held)
-            self._held, self.hold_s, self.written_while_held = [], 0, len(self.written)
+            self._held, self.hold_s = [], 0
         while self._answers and self._answers[0][0] <= now:
             _, _, connection, packed = heapq.heappop(self._answers)
             with contextlib.suppress(OSError):

@@ -8,9 +8,8 @@ import { Framer } from './framer.js';
 import { Gatherer } from './batches/gatherer.js';
 import { splitAddress } from './layout.js';
 import { Output, decode } from './msgpack.js';
-import { Queue } from './schedule.js';
+import { Queue, Window } from './pacing.js';
 import { Slots } from './slots.js';
-import { Window } from './window.js';
 
 /** @import { Cluster } from './cluster.js' */
 /** @import { ShoalError } from './errors.js' */
@@ -18,7 +17,7 @@ import { Window } from './window.js';
 /** @typedef {Record<string, any>} Answer */
 /** @typedef {{resolve(answer: Answer): void, reject(error: ShoalError): void}} Caller */
 /** @typedef {{done: boolean, submitted: number, deadline: number, expire(): void}} Waiting */
-/** @typedef {{submitted: number, deadline: number, request: Waiting, go(): void}} Unsent */
+/** @typedef {{submitted: number, deadline: number, servedBefore: number, request: Waiting, go(): void}} Unsent */
 
 // Silence is counted in ticks, not in time, so that a blocked event loop is not blamed on the node.
 const TICK_MS = 250;
@@ -116,14 +115,14 @@ export class Connection {
     return this.#calls.size === 0 && this.heardAt < time;
   }
 
-  get #underWay() {
+  get underWay() {
     return this.#calls.size - this.watches;
   }
 
   /** Whether a new call has to use `inTurn`. */
   mustWait() {
     if (this.#unsent.size > 0) return true;
-    if (this.window.narrow && this.#underWay === 0) this.window.noteIdle(now());
+    if (this.window.narrow && this.underWay === 0) this.window.open();
     return !this.#hasRoom();
   }
 
@@ -142,14 +141,8 @@ export class Connection {
         }
       };
       if (this.#lost) go();
-      else this.#unsent.insert({ submitted: request.submitted, deadline: request.deadline, request, go });
+      else this.#unsent.insert({ submitted: request.submitted, deadline: request.deadline, servedBefore: 0, request, go });
     });
-  }
-
-  /** Also tells the window how long the connection takes. */
-  ping() {
-    this.window.notePing(now());
-    return this.call('ping', []).finally(() => this.window.notePong(this.heardAt));
   }
 
   /** @param {string} method @param {unknown[]} params @returns {Promise<Answer>} */
@@ -229,17 +222,14 @@ export class Connection {
   }
 
   #hasRoom() {
-    return this.#output.size + this.#writingBytes < UNSENT_BYTES_MAX && (!this.window.narrow || this.#underWay < this.window.size);
+    return this.#output.size + this.#writingBytes < UNSENT_BYTES_MAX && (!this.window.narrow || this.underWay < this.window.size);
   }
 
   /** Sends the calls for which there is room now, and ends those whose time is over. */
   #fill() {
     const [unsent, time] = [this.#unsent, now()];
     while (unsent.oldest && (unsent.oldest.request.done || time >= unsent.oldest.deadline)) unsent.takeOldest().request.expire();
-    while (unsent.oldest && this.#hasRoom()) {
-      if ([unsent.oldest, unsent.newest].every((call) => this.window.isHopeless(call, this.#underWay, time))) break;
-      (this.window.isLate(unsent.oldest, time) ? unsent.takeNewest() : unsent.takeOldest()).go();
-    }
+    while (unsent.oldest && this.#hasRoom()) unsent.next(time).go();
   }
 
   #askClock() {
@@ -315,7 +305,7 @@ export class Connection {
   #receive(chunk) {
     this.#silentTicks = 0;
     this.heardAt = now();
-    this.owed = this.#underWay;
+    this.owed = this.underWay;
     this.#moved(chunk.length);
     try {
       for (const message of this.#framer.feed(chunk)) {

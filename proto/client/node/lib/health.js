@@ -205,7 +205,7 @@ export class Monitor {
         if (++health.checkLooks >= LATE_LOOKS + Math.floor(farMs / LOOK_MS) && this.#allowsOneMoreSlow()) this.avoid(node);
       } else if ((silent || health.late) && time >= health.checkAt) {
         [health.late, health.checkLooks, health.checkAt] = [false, 0, time + PING_MS];
-        connection.ping().catch(() => {}).then(() => { health.checkLooks = undefined; });
+        connection.call('ping', []).catch(() => {}).then(() => { health.checkLooks = undefined; });
       }
       if (silent || health.late || health.checkLooks !== undefined || (owes && time < this.#alertUntil)) this.lookSoon();
     }
@@ -234,7 +234,7 @@ export class Monitor {
   async #askRecovery(connection, asked) {
     const { health, label, zone } = connection.node;
     health.recoveryAsked = true;
-    const answer = await connection.ping().catch(() => undefined);
+    const answer = await connection.call('ping', []).catch(() => undefined);
     const quick = connection.heardAt - asked <= LOOK_MS + ROUND_TRIPS * zone.roundTripMs;
     health.recoveryAsked = false;
     if (answer && health.noteAnswer(Boolean(answer.unfit), quick, now())) this.#log('info', `${label} has recovered`);

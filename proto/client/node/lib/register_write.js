@@ -69,7 +69,7 @@ export class RegisterWrite {
   begin(request, place, schedule) {
     const { submitted, deadline } = request;
     this.#leave = this.#callers.lanes.enter(/** @type {Buffer[]} */ (place)[1],
-      { submitted, deadline, slot: -1, start: () => schedule.add(request), expire: () => request.expire() });
+      { submitted, deadline, servedBefore: 0, slot: -1, start: () => schedule.add(request), expire: () => request.expire() });
   }
 
   /** Completes the options of an attempt. @param {Options} sent @param {boolean} retry @param {number} unixMs */

@@ -83,7 +83,9 @@ export class Request {
   /** The node of its last failed attempt. @type {Node | undefined} */
   failedAt;
   #patientUntil = 0;
-  #sentAt = 0; // when its last attempt was sent
+  sentAt = 0; // when its last attempt was sent
+  load = 0; // the calls that were under way on that connection then, including this one
+  servedBefore = 0; // belongs to the Queue in which it waits
   #repeated = 0; // how often one of its calls was sent again
   #askedAgain = false; // the call was repeated because its answer came from a node that is cut off
   #cluster;
@@ -305,7 +307,8 @@ export class Request {
       return this.#await(this.#call('get', this.#options, []).then(readOf));
     }
     this.#node = this.#connection.node;
-    this.#sentAt = time;
+    this.sentAt = time;
+    this.load = this.#connection.underWay + 1;
     this.#options.timeout_ms = this.#wholeMs(this.deadline - time);
     this.#connection.addReadDeadline(this.#options, this.deadline, time);
     if (this.#options.consistency) spellOutLevel('get', this.#options, this.#cluster.replicas);
@@ -342,10 +345,9 @@ export class Request {
   #answered(connection, error) {
     const { window, heardAt, owed } = connection;
     if (!error) this.#cluster.monitor.took(connection, this.submitted);
-    const timedOut = heardAt >= this.deadline || error?.code === 'timeout';
-    if (error?.code === 'overloaded' && error.details.reason !== 'rate_limit') window.noteRefusal(owed, heardAt);
-    else window.noteAnswer(this.#sentAt, this.#timeoutMs, connection.roundTripMs, timedOut, owed, heardAt);
-    if (window.cutAt === heardAt && !connection.node.health.ailing) this.#cluster.monitor.noteBusy(heardAt);
+    const refused = error?.code === 'overloaded' && error.details.reason !== 'rate_limit';
+    const end = refused ? 'refused' : error?.code === 'timeout' ? 'timed_out' : 'answered';
+    if (window.noteEnd(this, end, owed, heardAt) && !connection.node.health.ailing) this.#cluster.monitor.noteBusy(heardAt);
   }
 
   /** Whether it may still wait for a better node than those that are connected. @param {number} time */
@@ -511,7 +513,7 @@ export class Request {
       const retry = this.#mayApply;
       if (sent.consistency) spellOutLevel(method, sent, this.#cluster.replicas);
       if (method === 'drop') this.#dropMayRepeat = repeatProvesQuorum(sent, this.#settingsAt(connection));
-      this.#sentAt = 0;
+      this.sentAt = 0;
       try {
         if (writes) {
           const times = await connection.timeOptions(this.submitted, this.deadline, this.#afterUs);
@@ -529,7 +531,7 @@ export class Request {
         return answer;
       } catch (cause) {
         const error = asShoalError(cause);
-        if (this.#sentAt && !this.#wait) this.#answered(connection, error);
+        if (this.sentAt && !this.#wait) this.#answered(connection, error);
         // The request must last until the failover.
         if (error.code === 'not_ready' && this.#cluster.regions.givesHope) attempt = Math.min(attempt, 4);
         if (passesSoon(error)) attempt = Math.min(attempt, 4);
@@ -573,7 +575,8 @@ export class Request {
     this.#registerWrite?.identify(sent, this.#mayApply, this.#cluster.time.unixMs());
     this.#mayApply ||= writes;
     this.#node = connection.node;
-    this.#sentAt = time;
+    this.sentAt = time;
+    this.load = connection.underWay + 1;
     if (again) this.#repeated++;
     const answer = connection.call(method,
       this.#key ? [this.#key[0], this.#key[1], ...params, sent] : [...params, sent], this.batched);

@@ -2,10 +2,10 @@
 // Limits the requests that are under way, and ends those whose time is over. Its timer keeps the
 // process alive only while there are requests.
 import { now } from './clock.js';
+import { CALLS_MAX, Queue } from './pacing.js';
 import { Slots } from './slots.js';
-import { CALLS_MAX } from './window.js';
 
-/** @typedef {{submitted: number, deadline: number, slot: number, start(): void, expire(): void}} Request */
+/** @typedef {{submitted: number, deadline: number, servedBefore: number, slot: number, start(): void, expire(): void}} Request */
 
 const GRACE_MS = 500; // how long the client waits past the deadline for the node's own answer
 const SLEEP_MS_MAX = 250; // timers stop while the machine is suspended
@@ -16,67 +16,6 @@ export const PAUSE_MS_MAX = 250;
 /** A random pause that grows with each round, so that writers fall out of step. @param {number} round */
 export function backoffMs(round) {
   return Math.random() * Math.min(2 ** round, PAUSE_MS_MAX);
-}
-
-/**
- * Gives out the oldest request, but the newest once the oldest has used half of its time. Under overload,
- * requests would otherwise begin too late to succeed.
- * @template {{submitted: number, deadline: number}} T
- */
-export class Queue {
-  /** The queued items begin at the index #first. @type {T[]} */
-  #items = [];
-  #first = 0;
-
-  get size() {
-    return this.#items.length - this.#first;
-  }
-
-  /** @returns {T | undefined} */
-  get oldest() {
-    return this.#items[this.#first];
-  }
-
-  get newest() {
-    return this.#items[this.#items.length - 1];
-  }
-
-  /** @param {T} item */
-  push(item) {
-    this.#items.push(item);
-  }
-
-  /** For an item that may be older than others. @param {T} item */
-  insert(item) {
-    let at = this.#items.length;
-    while (at > this.#first && this.#items[at - 1].submitted > item.submitted) at--;
-    this.#items.splice(at, 0, item);
-  }
-
-  /** Takes the next item. The queue must not be empty. @param {number} time */
-  next(time) {
-    const { submitted, deadline } = this.#items[this.#first];
-    return time > (submitted + deadline) / 2 ? this.takeNewest() : this.takeOldest();
-  }
-
-  takeNewest() {
-    return /** @type {T} */ (this.#items.pop());
-  }
-
-  takeOldest() {
-    const item = this.#items[this.#first++];
-    if (2 * this.#first >= this.#items.length) {
-      this.#items.splice(0, this.#first);
-      this.#first = 0;
-    }
-    return item;
-  }
-
-  takeAll() {
-    const items = this.#items.slice(this.#first);
-    [this.#items, this.#first] = [[], 0];
-    return items;
-  }
 }
 
 export class Schedule {
@@ -160,7 +99,7 @@ export class Schedule {
   /** @param {number} time */
   #sweepQueue(time) {
     this.#queueSweptAt = time;
-    for (const request of this.#queue.takeAll()) (time < request.deadline ? this.#queue : this.#overdue).push(request);
+    for (const request of this.#queue.takeExpired(time)) this.#overdue.push(request);
   }
 }
 

@@ -4,22 +4,19 @@ where, what is repeated, and when a request ends. It does no I/O, and one thread
 
 After each event a driver carries out `router.changed` and `router.lookups`, hands over `finished`,
 and arranges for `wake` to be called at `wake_at`."""
-import bisect
 import heapq
 import itertools
 import math
-from collections import deque
 from functools import partial
-from operator import attrgetter
 
 from ._cluster import Cluster, log
 from ._errors import MALFORMED, ShoalError, error_of
 from ._health import LOOK_S
 from ._link import BATCH_KEY_BYTES, UNSENT_BYTES_MAX, Link
+from ._pacing import CALLS_MAX, End, Line
 from ._request import Name, Request
 from ._router import TICK_S, Router
 from ._types import Answer
-from ._window import CALLS_MAX
 
 # The most writes that may be under way for one register. A register remembers the outcomes of 128 callers,
 # and other clients need some of those too.
@@ -35,27 +32,12 @@ def closed_error() -> ShoalError:
     return error_of('closed', 'the client is closed')
 
 
-def next_in_line(queue: deque[Request], now: float) -> Request | None:
-    """Takes the oldest request, but the newest once the oldest has used half of its time. Under
-    overload, requests would otherwise begin too late to succeed. Threads may share the queue."""
-    try:
-        while True:
-            request = queue.popleft()
-            if not request.done and queue and now > (request.submitted + request.deadline) / 2:
-                queue.appendleft(request)
-                request = queue.pop()
-            if not request.done:
-                return request
-    except IndexError:
-        return None
-
-
 class _Turns:
     """The writes of one register."""
 
     def __init__(self) -> None:
         self.admitted: set[Request] = set()
-        self.held: deque[Request] = deque()
+        self.held: Line[Request] = Line()
 
 
 class Engine:
@@ -66,8 +48,8 @@ class Engine:
         self._active: set[Request] = set()
         self._active_max = CALLS_MAX  # and one more for each get that waits for a change
         self._waiting: list[Request] = []  # active requests that wait for a link or for the end of a pause
-        self._queue: deque[Request] = deque()  # not active yet
-        self._unsent: dict[Link, deque[Request]] = {}  # active, but waiting for room in that link
+        self._queue: Line[Request] = Line()  # not active yet
+        self._unsent: dict[Link, Line[Request]] = {}  # active, but waiting for room in that link
         self._expiries: list[tuple[float, int, Request]] = []  # a heap of the queued and held ones
         self._turns: dict[Name, _Turns] = {}
         self._small_answers = 0  # how many of the latest shortcuts in a row have had a small answer
@@ -174,11 +156,11 @@ class Engine:
         for request in *self._active, *self._queue, *held:
             if not request.whole:  # a part is ended by the request that it belongs to
                 self._finish(request, closed_error())
-        self._queue, self._expiries, self._waiting, self._unsent = deque(), [], [], {}
+        self._queue, self._expiries, self._waiting, self._unsent = Line(), [], [], {}
         self.router.close()
 
-    def _postpone(self, request: Request, queue: deque[Request]) -> None:
-        queue.append(request)
+    def _postpone(self, request: Request, queue: Line[Request]) -> None:
+        queue.join(request)
         heapq.heappush(self._expiries, (request.ends_at, next(self._serials), request))
         self._due_at = min(self._due_at, request.ends_at)
 
@@ -195,9 +177,9 @@ class Engine:
         if not turns or request not in turns.admitted:
             return
         turns.admitted.remove(request)
-        if following := next_in_line(turns.held, self.router.now):
+        if following := turns.held.take(self.router.now):
             turns.admitted.add(following)
-            self._queue.append(following)
+            self._queue.join(following)
         elif not turns.admitted:
             del self._turns[register]
 
@@ -226,7 +208,7 @@ class Engine:
 
     def _begin_queued(self) -> None:
         while self._queue and len(self._active) < self._active_max:
-            if request := next_in_line(self._queue, self.router.now):
+            if request := self._queue.take(self.router.now):
                 self._activate(request)
             if not self._queue and not self._turns:
                 self._expiries.clear()
@@ -238,14 +220,7 @@ class Engine:
             while queue and (queue[0].done or now >= queue[0].deadline):
                 late = queue.popleft()
                 self._finish(late, None if late.done else late.failure or late.timeout())
-            while queue and (link.lost or link.has_room()):
-                under_way = len(link.calls) - link.watches
-                if not link.lost and all(link.window.is_hopeless(queue[end].deadline, under_way, now)
-                                         for end in (0, -1)):
-                    break
-                is_late = link.window.is_late(queue[0].submitted, queue[0].deadline, now)
-                if (request := queue.pop() if is_late else queue.popleft()).done:
-                    continue
+            while (link.lost or link.has_room()) and (request := queue.take(now)):
                 if link.lost:
                     self._dispatch(request)
                 else:
@@ -372,7 +347,7 @@ class Engine:
 
     def _has_to_wait(self, request: Request, link: Link) -> bool:
         if not link.crowded and len(link.calls) == link.watches:
-            link.window.note_idle(self.router.now)
+            link.window.open()
         return (link.crowded or not link.has_room()) and request.wait_until is None and (
             request.method != 'ping')
 
@@ -380,13 +355,14 @@ class Engine:
         if (link.crowded or link.window.narrow or len(link.output) >= UNSENT_BYTES_MAX) and (
                 not has_turn and self._has_to_wait(request, link)):
             link.crowded = True
-            bisect.insort(self._unsent.setdefault(link, deque()), request, key=attrgetter('submitted'))
+            self._unsent.setdefault(link, Line()).join_by_age(request)
             return
         now = request.sent_at = self.router.now
         if now >= request.deadline:
             self._advance(request, request.failure or request.timeout())
             return
         method, params = request.attempt(link, now)
+        request.load = len(link.calls) - link.watches + 1
         if request.failure:
             request.repeated += 1
         if request.keys:
@@ -396,22 +372,19 @@ class Engine:
         self.router.call(link, method, params, partial(self._answered, request, link))
 
     def _adjust_window(self, request: Request, link: Link, answer: Answer | ShoalError) -> None:
-        now = self.router.now
-        error = answer if isinstance(answer, ShoalError) else None
-        timed_out = now >= request.deadline or bool(error and error.code == 'timeout')
-        if error and error.code == 'overloaded' and error.details.get('reason') != 'rate_limit':
-            link.window.note_refusal(link.owed, now)
-        else:
-            link.window.note_answer(request.sent_at, request.deadline - request.submitted,
-                                    link.node.zone.round_trip, timed_out, link.owed, now)
-        if link.window.cut_at == now and not link.node.health.ailing:
-            self._cluster.note_busy(now)
+        end: End = 'answered'
+        if isinstance(answer, ShoalError):
+            if answer.code == 'timeout':
+                end = 'timed_out'
+            elif answer.code == 'overloaded' and answer.details.get('reason') != 'rate_limit':
+                end = 'refused'
+        if link.window.note_end(request, end, link.owed, self.router.now) and not link.node.health.ailing:
+            self._cluster.note_busy(self.router.now)
 
     def _answered(self, request: Request, link: Link, answer: Answer | ShoalError) -> None:
         if request.wait_until is not None:
             link.watches -= 1
-        elif (link.window.narrow or link.crowded or self.router.now - request.sent_at > LOOK_S
-              or type(answer) is not dict):
+        elif link.window.narrow or self.router.now >= request.deadline or type(answer) is not dict:
             self._adjust_window(request, link, answer)
         if request.done:
             return

@@ -9,8 +9,8 @@ import msgpack
 from ._cluster import Node
 from ._errors import MALFORMED, ShoalError, error_of
 from ._tls import Tls, in_words
+from ._pacing import Window
 from ._types import Answer
-from ._window import Window
 
 Callback = Callable[[Answer | ShoalError], None]
 

@@ -5,11 +5,11 @@ client in the middle of another call."""
 import _thread
 import os
 import weakref
-from collections import deque
 
 from ._cluster import Cluster
-from ._engine import Engine, closed_error, next_in_line
+from ._engine import Engine, closed_error
 from ._health import LOOK_S
+from ._pacing import Line
 from ._request import Request
 from ._router import TICK_S
 from ._system import Sockets, new_poller, now
@@ -82,7 +82,7 @@ class Pool:
         self._idle: list[_Worker] = []
         # Weak, so that a worker which an exception has dropped makes room for another.
         self._workers: weakref.WeakSet[_Worker] = weakref.WeakSet()
-        self._queue: deque[Request] = deque()
+        self._queue: Line[Request] = Line()
         self._waits: weakref.WeakSet[Request] = weakref.WeakSet()
 
     def __reduce__(self) -> tuple[object, ...]:
@@ -146,7 +146,7 @@ class Pool:
         waiter = request.waiter = _Waiter()
         try:
             if not self.closed:
-                self._queue.append(request)
+                self._queue.join(request)
                 self._hand_over()
                 waiter.lock.acquire(True, max(request.deadline - now(), 0))
         finally:
@@ -161,7 +161,7 @@ class Pool:
 
     def _hand_over(self) -> None:
         while self._queue and (worker := self._take()):
-            request = next_in_line(self._queue, now())
+            request = self._queue.take(now())
             if request and request.waiter.got.setdefault('worker', worker) is worker:
                 request.waiter.lock.release()
             else:

@@ -57,6 +57,8 @@ class Request:
     waiter: Any = None  # belongs to the driver
     node: Node | None = None  # the node that was asked last
     sent_at = 0.0  # when its last attempt was sent
+    load = 1  # the calls that were under way on that link then, including this one
+    served_before = 0  # belongs to the Line in which it waits
     repeated = 0  # how often one of its calls was sent again
     changes: Name | None = None  # the register, if this is a write of one
     urgent = False  # it keeps or frees a lock, so it shares no queue or connection with other requests

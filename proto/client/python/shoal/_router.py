@@ -147,14 +147,12 @@ class Router:
                     self._cluster.avoid(link.node, '', now)
             elif (silent or link.late) and now >= link.check_at:
                 link.late, link.check_looks, link.check_at = False, 0, now + PING_S
-                link.window.note_ping(now)
                 self.call(link, 'ping', (), partial(self._checked, link))
             again |= silent or link.late or link.check_looks is not None or owes and now < self._alert_until
         self.look_at = now + LOOK_S if again else math.inf
 
     def _checked(self, link: Link, answer: Answer | ShoalError) -> None:
         link.check_looks = None
-        link.window.note_pong(self.now)
         self.heard(link, answer)
 
     def _ping_ailing(self) -> None:
@@ -171,13 +169,11 @@ class Router:
                 node.health.note_ping(now)
                 if (link := self._ready(node, dial=True)) and not link.recovery_asked:
                     link.recovery_asked = True
-                    link.window.note_ping(now)
                     self.call(link, 'ping', (), partial(self._recovery_told, link, now))
             cluster.ping_at = min(cluster.ping_at, node.health.ping_at)
 
     def _recovery_told(self, link: Link, asked: float, answer: Answer | ShoalError) -> None:
         link.recovery_asked = False
-        link.window.note_pong(self.now)
         quick = self.now - asked <= LOOK_S + ROUND_TRIPS * link.node.zone.round_trip
         if not isinstance(answer, ShoalError) and link.node.health.note_answer(
                 bool(answer.get('unfit')), quick, self.now):

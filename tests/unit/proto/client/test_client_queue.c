@@ -99,21 +99,28 @@ static void test_goodput_holds_at_any_load(void **state)
     }
 }
 
-/* The link delivers 100 answers a second, so a window of 512 would take five timeouts. */
-static void test_goodput_holds_with_large_answers(void **state)
+/* The link delivers 100 answers a second, so a window of 512 would take five timeouts. The node
+ * cannot see that queue, and refuses nothing. */
+static void test_goodput_holds_behind_a_narrow_link(void **state)
 {
+    static const size_t sizes[] = {1, 10 << 10};
     struct busy_node node;
 
     (void)state;
-    start_busy(&node, 10 << 10);
-    for (unsigned ms = 0; ms < 8000; ms += 10) {
-        for (unsigned j = 0; j < 5; j++)
-            (void)submit_within(&node.f, get, 1000);
-        node.in_time = ms == 3000 ? 0 : node.in_time;
-        work_ms(&node, 10, 1000);
+    for (unsigned i = 0; i < ARRAY_SIZE(sizes); i++) {
+        /* Small answers do not announce themselves, so the first full window is lost. */
+        const unsigned from_ms = sizes[i] == 1 ? 7000 : 3000;
+
+        start_busy(&node, sizes[i]);
+        for (unsigned ms = 0; ms < from_ms + 5000; ms += 10) {
+            for (unsigned j = 0; j < 5; j++)
+                (void)submit_within(&node.f, get, 1000);
+            node.in_time = ms == from_ms ? 0 : node.in_time;
+            work_ms(&node, 10, 1000);
+        }
+        assert_in_range(node.in_time, 480, 500);
+        finish(&node.f);
     }
-    assert_in_range(node.in_time, 480, 500);
-    finish(&node.f);
 }
 
 /* The timeout is 5 s, but only answers within a second count. The node gives 100 in that time. */
@@ -166,9 +173,9 @@ static void test_refusals_narrow_the_window_until_answers_are_quick(void **state
 
     (void)state;
     start_busy(&node, 1);
-    assert_int_equal(offer(&node, 100), 100);
+    assert_int_equal(offer(&node, WINDOW + 100), WINDOW);
     fail_all(&node, RPC_OVERLOADED);
-    assert_int_equal(offer(&node, 100), 2);
+    assert_int_equal(offer(&node, 0), 2);
     for (unsigned i = 0; i < 10; i++)
         work_ms(&node, 1, 1000);
     assert_int_equal(offer(&node, 0), 12);
@@ -181,15 +188,48 @@ static void test_timeouts_narrow_the_window_until_the_link_has_been_idle(void **
 
     (void)state;
     start_busy(&node, 1);
-    assert_int_equal(offer(&node, 100), 100);
+    assert_int_equal(offer(&node, WINDOW + 3), WINDOW);
     wait_without_answers(&node, 950);
     fail_all(&node, RPC_TIMEOUT);
-    assert_int_equal(offer(&node, 3), 2);
+    assert_int_equal(offer(&node, 0), 2);
     while (client_under_way(&node.f.client) > 0)
         work_ms(&node, 1, 1000);
-    wait_without_answers(&node, 1050);
     assert_int_equal(offer(&node, 100), 100);
     finish(&node.f);
+}
+
+/* An idle node needs `took_ms` for each of 200 requests a second, as with slow syncs or far peers.
+ * From second 2 to 4 it finishes none. Returns how many requests fail from second 8 on. */
+static unsigned failures_after_a_stall(unsigned took_ms)
+{
+    unsigned due_ms[OWED_MAX], failed;
+    struct busy_node node;
+
+    start_busy(&node, 1);
+    for (unsigned ms = 0, known = 0; ms < 11000; ms += 5) {
+        const bool stalls = ms >= 2000 && ms < 4000;
+        struct shoal_reply reply;
+
+        node.failed = ms == 8000 ? 0 : node.failed;
+        (void)offer(&node, 1);
+        for (; known < node.heard; known++)
+            due_ms[known % OWED_MAX] = ms + took_ms;
+        wait_us(&node.f, 5 * MS);
+        while (!stalls && node.answered < known && due_ms[node.answered % OWED_MAX] <= ms)
+            answer_oldest(&node);
+        for (; client_take(&node.f.client, 0, &reply); shoal_reply_fini(&reply))
+            node.failed += reply.failed || reply.latency_us > SECOND;
+    }
+    failed = node.failed;
+    finish(&node.f);
+    return failed;
+}
+
+static void test_the_window_recovers_although_answers_are_slow(void **state)
+{
+    (void)state;
+    for (unsigned took_ms = 100; took_ms <= 400; took_ms += 100)
+        assert_int_equal(failures_after_a_stall(took_ms), 0);
 }
 
 /* Each request takes 3.5 s of its 5 s, and spends more than half of those 5 s in the queue. */
@@ -403,10 +443,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_goodput_holds_at_any_load),
-        cmocka_unit_test(test_goodput_holds_with_large_answers),
+        cmocka_unit_test(test_goodput_holds_behind_a_narrow_link),
         cmocka_unit_test(test_goodput_holds_for_callers_that_leave_early),
         cmocka_unit_test(test_refusals_narrow_the_window_until_answers_are_quick),
         cmocka_unit_test(test_timeouts_narrow_the_window_until_the_link_has_been_idle),
+        cmocka_unit_test(test_the_window_recovers_although_answers_are_slow),
         cmocka_unit_test(test_a_deep_pipeline_that_fits_its_timeout_loses_nothing),
         cmocka_unit_test(test_a_burst_that_fits_its_timeout_loses_nothing),
         cmocka_unit_test(test_newest_first_does_not_reverse_the_writes_of_a_key),

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package shoal
+
+// This file decides how many calls a connection may have under way, and which waiting call goes next.
+// ../LOAD.md gives the reasons for both rules. All libraries share them, and are tested with
+// proto/vectors/pacing.txt.
+
+import "time"
+
+const (
+	// A node stops reading from a connection that has 1,024 unanswered requests. Staying below that
+	// leaves room for pings, and for the renewals of locks.
+	windowMax, windowMin = 512, 2
+	windowCut            = 2
+)
+
+// A term is the time that a call has.
+type term struct{ submitted, deadline moment }
+
+var untimed = term{deadline: never}
+
+func (t term) span() time.Duration { return t.deadline - t.submitted }
+
+// lateAt is when the call has used half of its time.
+func (t term) lateAt() moment { return t.submitted + t.span()/2 }
+
+// A passage is one attempt of a call.
+type passage struct {
+	term
+	sentAt moment
+	load   int // the calls that were under way then, including this one
+}
+
+type ending int
+
+const (
+	endAnswered ending = iota
+	endRefused
+	endTimedOut
+)
+
+// A window is a line whose width follows the answers. line.mu guards it.
+type window struct {
+	line
+	answered moment // when the newest call was made that has been answered in time
+}
+
+// noteEnd takes the end of an attempt, which w.used still includes. It reports whether the window was cut.
+func (w *window) noteEnd(p passage, end ending, now moment) (wasCut bool) {
+	if end == endAnswered && now < p.deadline {
+		if w.width < windowMax {
+			// Would it have had an eighth of its time to spare in a full window?
+			w.width += oneIf(8*(now-p.sentAt)*moment(w.width) <= 7*(p.deadline-p.sentAt)*moment(p.load))
+			w.answered = most(w.answered, p.submitted)
+		}
+		return false
+	}
+	if end != endRefused && w.answered > p.submitted {
+		return false // A later call was in time, so the connection is not what has held this one up.
+	}
+	w.width = most(least(w.width, w.used)-windowCut, windowMin)
+	return true
+}
+
+// newestFirst reports whether the newest of the waiting calls goes next, instead of the oldest. served
+// counts the calls that have had their turn while the oldest has waited.
+func newestFirst(oldest term, waiting, served int, now moment) bool {
+	timeout, waited := float64(oldest.span()), float64(now-oldest.submitted) // An untimed call would overflow.
+	return 2*waited > timeout && (8*waited > 7*timeout || 4*waited*float64(waiting) > 3*timeout*float64(served))
+}

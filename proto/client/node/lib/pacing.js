@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+// How many calls a connection may have under way, and which waiting call goes next. LOAD.md gives the reasons for
+// both rules. All libraries share them, and are tested with proto/vectors/pacing.txt.
+
+export const CALLS_MAX = 512; // a node stops reading from a connection at 1,024
+const CALLS_MIN = 2;
+const CUT = 2;
+
+export class Window {
+  size = CALLS_MAX;
+  #answered = -Infinity; // when the newest call was made that has been answered in time
+
+  /** For a connection that is idle, and for which no call waits. */
+  open() {
+    this.size = CALLS_MAX;
+  }
+
+  get narrow() {
+    return this.size < CALLS_MAX;
+  }
+
+  /**
+   * Takes the end of an attempt, which `underWay` includes. Returns whether the window was cut.
+   * @param {{submitted: number, sentAt: number, deadline: number, load: number}} call
+   * @param {'answered' | 'refused' | 'timed_out'} end @param {number} underWay @param {number} time
+   */
+  noteEnd({ submitted, sentAt, deadline, load }, end, underWay, time) {
+    if (end === 'answered' && time < deadline) {
+      if (!this.narrow) return false;
+      // Would it have had an eighth of its time to spare in a full window?
+      if (8 * (time - sentAt) * this.size <= 7 * (deadline - sentAt) * load) this.size++;
+      this.#answered = Math.max(this.#answered, submitted);
+      return false;
+    }
+    // If a later call was in time, the connection is not what has held this one up.
+    if (end !== 'refused' && this.#answered > submitted) return false;
+    this.size = Math.max(Math.min(this.size, underWay) - CUT, CALLS_MIN);
+    return true;
+  }
+}
+
+/**
+ * Calls that wait for their turn.
+ * @template {{submitted: number, deadline: number, servedBefore: number}} T
+ */
+export class Queue {
+  /** The queued items begin at the index #first. @type {T[]} */
+  #items = [];
+  #first = 0;
+  #served = 0;
+
+  get size() {
+    return this.#items.length - this.#first;
+  }
+
+  /** @returns {T | undefined} */
+  get oldest() {
+    return this.#items[this.#first];
+  }
+
+  /** @param {T} item */
+  push(item) {
+    item.servedBefore = this.#served;
+    this.#items.push(item);
+  }
+
+  /** For an item that may be older than others. @param {T} item */
+  insert(item) {
+    let at = this.#items.length;
+    while (at > this.#first && this.#items[at - 1].submitted > item.submitted) at--;
+    item.servedBefore = this.#served;
+    this.#items.splice(at, 0, item);
+  }
+
+  /** Takes the item whose turn it is. The queue must not be empty. @param {number} time */
+  next(time) {
+    const { submitted, deadline, servedBefore } = this.#items[this.#first];
+    const [timeout, waited, served] = [deadline - submitted, time - submitted, this.#served++ - servedBefore];
+    const newestFirst = 2 * waited > timeout && (8 * waited > 7 * timeout || 4 * waited * this.size > 3 * timeout * served);
+    return newestFirst ? /** @type {T} */ (this.#items.pop()) : this.takeOldest();
+  }
+
+  takeOldest() {
+    const item = this.#items[this.#first++];
+    if (2 * this.#first >= this.#items.length) {
+      this.#items.splice(0, this.#first);
+      this.#first = 0;
+    }
+    return item;
+  }
+
+  /** @param {number} time */
+  takeExpired(time) {
+    const items = this.takeAll();
+    this.#items = items.filter(({ deadline }) => time < deadline);
+    return items.filter(({ deadline }) => time >= deadline);
+  }
+
+  takeAll() {
+    const items = this.#items.slice(this.#first);
+    [this.#items, this.#first] = [[], 0];
+    return items;
+  }
+}

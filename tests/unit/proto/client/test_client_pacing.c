@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The rules of the window and of the order, and the vectors by which the other libraries are tested
+ * against them. After a change of the rules, `TESTS_WRITE=1 tests/run --quick client_pacing` writes
+ * the vectors anew. */
+#include "proto/base/prng.h"
+#include "proto/client/lib/pacing.h"
+#include "tests/unit/proto/vector_file.h"
+
+#include <stdlib.h>
+
+enum { TIMEOUT = 64, WINDOWS = 12, ENDS = 30, QUEUES = 6, QUEUE_STEPS = 96 };
+
+/* Returns the size of a window of 100 after an attempt that has had half of it in use. */
+static unsigned size_after(enum pacing_end end, uint64_t took, uint64_t answered)
+{
+    struct pacing_window window = {.size = 100, .answered_us = answered};
+
+    pacing_note_end(&window, (struct pacing_call){10, 10, 10 + TIMEOUT, 50}, end, 50, 10 + took);
+    return window.size;
+}
+
+static void test_an_answer_widens_the_window_if_a_full_one_would_be_in_time(void **state)
+{
+    (void)state;
+    assert_int_equal(size_after(PACING_ANSWERED, 28, 0), 101);
+    assert_int_equal(size_after(PACING_ANSWERED, 29, 0), 100);
+}
+
+static void test_a_refusal_or_timeout_cuts_from_what_is_under_way(void **state)
+{
+    (void)state;
+    assert_int_equal(size_after(PACING_REFUSED, 1, 0), 48);
+    assert_int_equal(size_after(PACING_TIMED_OUT, 1, 0), 48);
+    assert_int_equal(size_after(PACING_ANSWERED, TIMEOUT, 0), 48);
+}
+
+static void test_a_timeout_does_not_count_if_a_later_call_was_in_time(void **state)
+{
+    (void)state;
+    assert_int_equal(size_after(PACING_TIMED_OUT, TIMEOUT, 11), 100);
+    assert_int_equal(size_after(PACING_TIMED_OUT, TIMEOUT, 10), 48);
+    assert_int_equal(size_after(PACING_REFUSED, 1, 11), 48);
+}
+
+static void test_the_newest_goes_first_when_the_queue_cannot_be_cleared_in_time(void **state)
+{
+    const struct pacing_call oldest = {.deadline_us = TIMEOUT};
+
+    (void)state;
+    assert_false(pacing_newest_first(oldest, 100, 0, 32));
+    assert_true(pacing_newest_first(oldest, 100, 0, 33));
+    assert_false(pacing_newest_first(oldest, 100, 100, 48));
+    assert_true(pacing_newest_first(oldest, 101, 100, 48));
+    assert_false(pacing_newest_first(oldest, 2, 100, 56));
+    assert_true(pacing_newest_first(oldest, 2, 100, 57));
+}
+
+/* --- the vectors --- */
+
+static const char legend[] =
+    "# SPDX-License-Identifier: Apache-2.0\n"
+    "# The window and the order of waiting calls (proto/client/LOAD.md), as libshoal has them.\n"
+    "# tests/unit/proto/client/test_client_pacing.c writes this file. The times have no unit.\n"
+    "#\n"
+    "# window    A new connection begins.\n"
+    "# answered|refused|timed_out MADE SENT DEADLINE LOAD UNDER_WAY NOW SIZE\n"
+    "#           An attempt ends, and the window then has this size. LOAD and UNDER_WAY count\n"
+    "#           the calls under way when it was sent and now, both including itself.\n"
+    "# queue     A new queue begins.\n"
+    "# join CALL MADE DEADLINE\n"
+    "#           The call with this number begins to wait.\n"
+    "# next NOW CALL\n"
+    "#           There is room for one call, and this one goes.\n";
+
+static unsigned draw(struct prng *prng, unsigned bound)
+{
+    return (unsigned)prng_below(prng, bound);
+}
+
+/* The numbers are coarse, so that they often lie exactly on a limit. */
+static void write_window(FILE *out, struct prng *prng, unsigned loss_percent)
+{
+    static const char *const names[] = {"answered", "refused", "timed_out"};
+    struct pacing_window window = {.size = PACING_CALLS_MAX};
+
+    (void)fputs("window\n", out);
+    for (unsigned step = 0, now = 4 * TIMEOUT; step < ENDS; step++) {
+        const bool is_lost = draw(prng, 100) < loss_percent;
+        const enum pacing_end end = is_lost ? 1 + draw(prng, 2) : PACING_ANSWERED;
+        const unsigned sent = now - 8 * draw(prng, 9), made = sent - 16 * (draw(prng, 4) == 0);
+        const unsigned load = MAX(window.size >> (draw(prng, 4) == 0), 1U);
+        const unsigned under_way =
+            draw(prng, 6) ? window.size + draw(prng, 2) : 1 + draw(prng, window.size / 2);
+        const struct pacing_call call = {made, sent, made + (TIMEOUT << (draw(prng, 4) == 0)),
+                                         load};
+
+        pacing_note_end(&window, call, end, under_way, now);
+        (void)fprintf(out, "%s %u %u %u %u %u %u %u\n", names[end], made, sent,
+                      (unsigned)call.deadline_us, load, under_way, now, window.size);
+        now += 8 * draw(prng, 2);
+    }
+}
+
+/* The queue begins with `depth` calls, and then slowly shrinks. */
+static void write_queue(FILE *out, struct prng *prng, unsigned depth)
+{
+    struct {
+        struct pacing_call call;
+        unsigned number, served_before;
+    } waiting[QUEUE_STEPS];
+    unsigned first = 0, end = 0, served = 0, now = 0;
+
+    (void)fputs("queue\n", out);
+    for (unsigned step = 0; step < QUEUE_STEPS; step++) {
+        if (step < depth || first == end || draw(prng, 5) < 2) {
+            waiting[end].call = (struct pacing_call){.made_us = now, .deadline_us = now + TIMEOUT};
+            waiting[end].number = step;
+            waiting[end++].served_before = served;
+            (void)fprintf(out, "join %u %u %u\n", step, now, now + TIMEOUT);
+        } else {
+            bool newest;
+
+            now += 4 * draw(prng, 3);
+            newest = pacing_newest_first(waiting[first].call, end - first,
+                                         served++ - waiting[first].served_before, now);
+            (void)fprintf(out, "next %u %u\n", now, waiting[newest ? --end : first++].number);
+        }
+    }
+}
+
+static void test_the_vectors_follow_the_rules(void **state)
+{
+    struct prng prng = {.state = 3}; /* this seed reaches each limit of the rules */
+    char *wanted = NULL, *found = NULL;
+    size_t size = 0, capacity = 0;
+    FILE *file = open_memstream(&wanted, &size);
+
+    (void)state;
+    (void)fputs(legend, file);
+    for (unsigned i = 0; i < WINDOWS; i++)
+        write_window(file, &prng, i % 2 ? 50 : 10);
+    for (unsigned i = 0; i < QUEUES; i++)
+        write_queue(file, &prng, 10 + 2 * i);
+    assert_int_equal(fclose(file), 0);
+    if (getenv("TESTS_WRITE")) {
+        assert_non_null(file = fopen(VECTORS "/pacing.txt", "w"));
+        assert_int_equal(fwrite(wanted, 1, size, file), size);
+        assert_int_equal(fclose(file), 0);
+    }
+    assert_non_null(file = fopen(VECTORS "/pacing.txt", "r"));
+    assert_int_equal(getdelim(&found, &capacity, '\0', file), size);
+    assert_int_equal(fclose(file), 0);
+    assert_true(strcmp(found, wanted) == 0);
+    free(found);
+    free(wanted);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_an_answer_widens_the_window_if_a_full_one_would_be_in_time),
+        cmocka_unit_test(test_a_refusal_or_timeout_cuts_from_what_is_under_way),
+        cmocka_unit_test(test_a_timeout_does_not_count_if_a_later_call_was_in_time),
+        cmocka_unit_test(test_the_newest_goes_first_when_the_queue_cannot_be_cleared_in_time),
+        cmocka_unit_test(test_the_vectors_follow_the_rules),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
