@@ -443,8 +443,8 @@ components:
         400: the request is wrong. 401: the token is missing or unknown. 403: the token does not allow it, or a web
         page has sent it. 404, 405, 415, 421, 431, 505: HTTP's own faults. 409: the key's state does not allow it.
         413: too large. 422: the time in the Idempotency-Key is too far from the present.
-        501: a node is too old. 502: a node's answer is not understood. 503: not available now.
-        504: no answer in time. 507: the cluster is full.
+        501: a node is too old. 502: a node's answer is not understood. 503: not available now, and nothing was written.
+        504: no answer in time, or a write has failed but may have taken effect. 507: the cluster is full.
       headers:
         Retry-After: {description: "Seconds; with 503, 504 and 507.", schema: {type: integer}}
         Shoal-Explain: *explainHeader

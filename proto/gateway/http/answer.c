@@ -265,8 +265,11 @@ static unsigned status_of(const struct http_request *request, const struct shoal
         return known ? 403 : 401;
     }
     for (unsigned i = 0; i < ARRAY_SIZE(rows); i++) {
-        if (http_words_contain(rows[i].codes, bytes_of_string(reply->code)))
-            return rows[i].status;
+        if (!http_words_contain(rows[i].codes, bytes_of_string(reply->code)))
+            continue;
+        /* HTTP libraries repeat any request after a 503, so it must mean that nothing was written.
+         */
+        return rows[i].status == 503 && http_may_apply(request, reply) ? 504 : rows[i].status;
     }
     return 502;
 }

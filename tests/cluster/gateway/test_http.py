@@ -10,6 +10,7 @@ import time
 
 from harness.cluster import SLOW_S, TOOL, wait_until
 from harness.gateway import METHODS, SPECIFICATION, Gateway, quote, specification, uuid7
+from harness.proxy import Proxy
 
 ALL_BYTES = bytes(range(256))
 BIG = str(2**63 - 1)
@@ -261,6 +262,23 @@ def test_a_named_write_takes_effect_once_at_any_gateway(cluster):
     failed = one(None, 'PUT', '/v1/keys/b/k?pw=3&overwrite=false&timeout_ms=500', 'v')
     assert failed.status in (503, 504), failed
     assert ('idempotency_key' in failed.json) == failed.json['may_apply'], failed
+
+
+def test_503_means_that_nothing_was_written(cluster):
+    proxy = Proxy(cluster.start('a')[0])
+    http = Gateway(cluster, [proxy], '--no-route').start().http()
+    writes = [('put', 'PUT', '/v1/keys/b/k?overwrite=false', 'v'), ('delete', 'DELETE', '/v1/keys/b/k', None),
+              ('change', 'POST', '/v1/counters/b/n', {'add': 1}),
+              ('register_add', 'POST', '/v1/registers/b/n', {'add': 1}),
+              ('register_put', 'POST', '/v1/locks/b/job', None)]
+    http(204, 'PUT', '/v1/keys/b/k', 'v')
+    for code, statuses in {'unavailable': (503, 504), 'overloaded': (503, 504), 'disk_failed': (503, 504),
+                           'timeout': (504, 504), 'disk_full': (507, 507)}.items():
+        for (method, *request), may_apply in itertools.product(writes, (False, True)):
+            proxy.faults = {method: [code, 'planted', {'may_apply': may_apply}]}
+            assert http(statuses[may_apply], *request).json['may_apply'] == may_apply, (code, request)
+    proxy.faults = {'get': ['unavailable', 'planted', {}]}
+    http(503, 'GET', '/v1/keys/b/k')
 
 
 def test_another_write_with_the_same_name_is_no_repeat(cluster):

@@ -67,6 +67,7 @@ def check_answer(method, target, sent, answer):
     assert kind in described.get('content', ['']), answer
     if kind == 'application/json' and method != 'HEAD':
         jsonschema.Draft4Validator(described['content'][kind]['schema']).validate(answer.json)
+        assert not (answer.status == 503 and answer.json.get('may_apply')), answer
 
 
 def with_timeout(target):

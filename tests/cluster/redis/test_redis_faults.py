@@ -67,6 +67,26 @@ def test_a_write_in_doubt_is_repeated_under_its_id_or_called_unknown(cluster):
     assert write.code == 'UNKNOWN' and 'planted' in write and other == b'2', write
 
 
+def test_only_unknown_is_said_of_a_write_that_may_have_counted(cluster):
+    (node,), _ = start(cluster, names='a')
+    proxy = Proxy(node)
+    gateway = add_gateway(cluster, [proxy], '--no-route', '--timeout-ms', '1000').start()
+    script = "return redis.call('set', KEYS[1], 'v')"
+    commands = [['set', 'a', 'v'], ['incr', 'b'], ['del', 'c'], ['append', 'd', 'x'], ['expire', 'e', 99],
+                ['mset', 'f', 1, 'g', 2], ['eval', script, 1, 'h'], ['flushdb']]
+    methods = 'register_put', 'register_add', 'register_delete', 'register_touch', 'drop'
+    clients = [gateway.connect() for _ in commands]
+    assert clients[0]('set', 'c', 1) == clients[0]('set', 'e', 1) == 'OK'
+    for code, may_apply, word in (('unavailable', True, 'UNKNOWN'), ('overloaded', True, 'UNKNOWN'),
+                                  ('disk_full', True, 'UNKNOWN'), ('unavailable', False, 'UNAVAILABLE'),
+                                  ('disk_full', False, 'OOM')):
+        proxy.faults = dict.fromkeys(methods, [code, 'planted', {'may_apply': may_apply}])
+        for client, command in zip(clients, commands):
+            client.send(command)
+        for client, command in zip(clients, commands):
+            assert client.receive().code == word, (code, command)
+
+
 def test_a_client_that_vanishes_harms_no_other_client_of_its_key(cluster):
     (node,), gateway = start(cluster, names='a')
     stays = gateway.connect()
