@@ -481,6 +481,24 @@ static bool retry_is_forgotten(struct requests *requests, const struct request *
                          requests->env->now_ms, requests->env->wall_ms);
 }
 
+static enum request_next fail_forgotten(struct requests *requests, struct request *request)
+{
+    static const char advice[] =
+        "read the key, and put under a new 'request_id' what is still wanted";
+
+    if (replica_retry_is_late(requests->replica, &request->writing.name)) {
+        return request_fail(requests, request, RPC_UNKNOWN, &RPC_NOT_APPLIED,
+                            "this was first sent too long ago to say whether it was done "
+                            "(purge_delay is %" PRIu64 " ms); %s",
+                            (uint64_t)requests->env->config.purge_delay_ms, advice);
+    }
+    return request_fail(
+        requests, request, RPC_UNKNOWN, &RPC_NOT_APPLIED,
+        "the key's owners cannot say whether this was done, because since the time in "
+        "its id they have restarted, lost a record or run short of room for ids; %s",
+        advice);
+}
+
 enum request_next writing_after_read(struct requests *requests, struct request *request)
 {
     const struct read_quorum *read = &request->read_quorum;
@@ -488,13 +506,8 @@ enum request_next writing_after_read(struct requests *requests, struct request *
     assert(read->answered);
     request->writing.was_applied = read->applied || change_was_applied(request, &read->merged);
     if (request->options.retry && request->operation->mints(request) &&
-        retry_is_forgotten(requests, request) && !request->writing.was_applied) {
-        return request_fail(requests, request, RPC_UNKNOWN, &RPC_NOT_APPLIED,
-                            "this was first sent too long ago to say whether it was done "
-                            "(purge_delay is %" PRIu64 " ms); read "
-                            "the key, and put under a new 'request_id' what is still wanted",
-                            (uint64_t)requests->env->config.purge_delay_ms);
-    }
+        retry_is_forgotten(requests, request) && !request->writing.was_applied)
+        return fail_forgotten(requests, request);
     if (!request->operation->after_read(requests, request))
         return REQUEST_ENDS;
     return request->writing.reads_for_owner ? REQUEST_FORWARDS : writing_lock(requests, request);
