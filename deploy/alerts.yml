@@ -164,9 +164,9 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ or $labels.exported_peer $labels.peer }}"
-      # Each method counts by itself, and only with the codes that are the cluster's fault, as in `shoal status`.
+      # Each method counts by itself, and only with the failures that are the cluster's fault, as in `shoal status`.
       - alert: ShoalRequestsFail
-        expr: sum by (method, exported_method) (rate(shoal_requests_total{code=~"incomplete|stale|unavailable|timeout|unknown|overloaded|disk_full|memory_full|disk_failed|not_ready"}[5m]) or rate(shoal_requests_total{exported_code=~"incomplete|stale|unavailable|timeout|unknown|overloaded|disk_full|memory_full|disk_failed|not_ready"}[5m])) > 0.01 * sum by (method, exported_method) (rate(shoal_requests_total[5m])) > 0.01
+        expr: sum by (method, exported_method) (rate(shoal_request_failures_total[5m])) > 0.01 * sum by (method, exported_method) (rate(shoal_requests_total[5m])) > 0.01
         for: 5m
         labels: {severity: page}
         annotations:

@@ -94,8 +94,9 @@ void receive_answer(struct node *node, const struct note *note, struct bytes byt
 
     assert(node->asks_control);
     node->asks_control = false;
-    clients_count_answer(&node->clients, note->method, rpc_answer_code(bytes),
-                         node->asked_control_us, bytes_of(NULL, 0));
+    clients_count_answer(&node->clients,
+                         (struct outcome){.method = note->method, .code = rpc_answer_code(bytes)},
+                         node->asked_control_us);
     buffer_append(&answer, bytes.data, bytes.size);
     clients_send(&node->clients, note->id, &answer, (struct after){0});
     if (client)
@@ -187,6 +188,7 @@ static void answer_ping(struct node *node, struct client_call *call)
         node->env.backup_done_ms = node->env.now_ms;
     if (call->request->options.backup_failed && (!token || auth_is_for_cluster(token)))
         node->env.backup_failed_ms = node->env.now_ms;
+    blame_note_expired(&node->clients, call->request->options.expired_calls);
     map = pack_map_begin(result_of(call));
     if (call->request->options.clock)
         status_pack_clocks(node, &call->answer);
@@ -237,8 +239,12 @@ static void dispatch(struct node *node, struct client_call *call)
         handlers[method](node, call);
     if (call->answer.size == 0)
         return;
-    clients_count_answer(&node->clients, method, rpc_answer_code(buffer_bytes(&call->answer)),
-                         node->env.now_us, call->request->bucket);
+    clients_count_answer(&node->clients,
+                         (struct outcome){.client = call->client->id,
+                                          .bucket = call->request->bucket,
+                                          .method = method,
+                                          .code = rpc_answer_code(buffer_bytes(&call->answer))},
+                         node->env.now_us);
     clients_send(&node->clients, call->client->id, &call->answer, (struct after){0});
     buffer_fini(&call->answer);
 }

@@ -91,8 +91,10 @@ static void answer_reload(struct node *node, const struct event *event)
         status_pack_settings("overridden", node->env.reload.overridden, &buffer);
         status_pack_keys(node->env.key_ids, node->env.key_count, &buffer);
     }
-    clients_count_answer(&node->clients, RPC_RELOAD, event->bytes.size > 0 ? RPC_REFUSED : RPC_OK,
-                         node->reload.begun_us, bytes_of(NULL, 0));
+    clients_count_answer(&node->clients,
+                         (struct outcome){.method = RPC_RELOAD,
+                                          .code = event->bytes.size > 0 ? RPC_REFUSED : RPC_OK},
+                         node->reload.begun_us);
     clients_send(&node->clients, event->from, &buffer, (struct after){0});
     if (client)
         client_answered(&node->clients, client);

@@ -29,23 +29,22 @@ bool clients_note_slow(struct clients *clients, uint64_t *ret_unlogged)
     return true;
 }
 
-void clients_count_answer(struct clients *clients, enum rpc_method method, enum rpc_error code,
-                          uint64_t begun_us, struct bytes bucket)
+void clients_count_answer(struct clients *clients, struct outcome outcome, uint64_t begun_us)
 {
     struct env *env = clients->env;
     const uint64_t took_us = env->now_us - begun_us;
     CLEANUP(buffer_fini) struct buffer escaped = {0};
     uint64_t unlogged;
 
-    env->counters.requests[method][code]++;
-    histogram_add(&env->counters.request_us[method], &histogram_time, took_us);
+    clients_count_outcome(clients, outcome);
+    histogram_add(&env->counters.request_us[outcome.method], &histogram_time, took_us);
     if (!clients_is_slow(clients, took_us) || !clients_note_slow(clients, &unlogged))
         return;
-    effects_escape(&escaped, bucket);
+    effects_escape(&escaped, outcome.bucket);
     buffer_append_u8(&escaped, 0);
     effects_log(env->effects, LOG_WARNING,
                 "request-slow method=%s bucket=\"%s\" ms=%" PRIu64
                 " outcome=%s for=client unlogged=%" PRIu64,
-                rpc_method_text(method), (const char *)escaped.data, took_us / 1000,
-                rpc_error_text(code), unlogged);
+                rpc_method_text(outcome.method), (const char *)escaped.data, took_us / 1000,
+                rpc_error_text(outcome.code), unlogged);
 }

@@ -65,6 +65,7 @@ struct clients {
         uint64_t unlogged; /* The slow requests that were not logged since the last line. */
     } slow;
     struct top top;
+    struct blame blame;
 };
 
 /* Keeps the options of a request that apply to its whole connection. */
@@ -138,10 +139,17 @@ void clients_pack_top(const struct clients *clients, const struct client *client
                       struct buffer *packed);
 void clients_sample(struct clients *clients, uint64_t client, struct top_request request);
 
+/* Every answer to a client's request is counted here, once. */
+static inline void clients_count_outcome(struct clients *clients, struct outcome outcome)
+{
+    clients->env->counters.requests[outcome.method][outcome.code]++;
+    if (outcome.code != RPC_OK || clients->blame.suspect_count > 0)
+        blame_note(clients, outcome);
+}
+
 /* Counts an answer with its latency, and logs it if it was slow (answers.c). Each handler calls
  * this when it answers, unless its method is for one key. */
-void clients_count_answer(struct clients *clients, enum rpc_method method, enum rpc_error code,
-                          uint64_t begun_us, struct bytes bucket);
+void clients_count_answer(struct clients *clients, struct outcome outcome, uint64_t begun_us);
 /* Counts a slow request, and returns whether the caller should log it. If so, `ret_unlogged` gets
  * the number of slow requests that were not logged since the last line. */
 MUST_CHECK bool clients_note_slow(struct clients *clients, uint64_t *ret_unlogged);

@@ -2,6 +2,7 @@
 clients_lib = static_library('clients',
   'answers.c',
   'audit.c',
+  'blame.c',
   'clients.c',
   'rates.c',
   'tenants.c',

@@ -5,13 +5,24 @@
 
 #include <stdio.h>
 
-bool client_has_share(const struct clients *clients, const struct client *client, enum shared share,
-                      uint64_t used, uint64_t max)
+static uint64_t held_by(const struct clients *clients, const struct client *client,
+                        enum shared share)
 {
     const bool has_rivals = clients->auth.count > 1;
 
-    return share_has_room(has_rivals ? client->tenant->held[share] : client->held[share], used,
-                          max);
+    return has_rivals ? client->tenant->held[share] : client->held[share];
+}
+
+bool client_has_share(const struct clients *clients, const struct client *client, enum shared share,
+                      uint64_t used, uint64_t max)
+{
+    return share_has_room(held_by(clients, client, share), used, max);
+}
+
+bool client_is_greedy(const struct clients *clients, const struct client *client, enum shared share,
+                      uint64_t max)
+{
+    return held_by(clients, client, share) > max / 2;
 }
 
 void client_hold(struct client *client, enum shared share, int64_t change)

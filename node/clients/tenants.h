@@ -5,6 +5,7 @@
  * requests_per_s and bytes_per_s. */
 #pragma once
 
+#include "node/clients/blame.h"
 #include "node/metrics/token_counts.h"
 #include "proto/wire/rpc.h"
 
@@ -21,6 +22,7 @@ struct tenant {
     unsigned connections, requests;
     uint64_t bytes, held[SHARES];
     struct token_counts counts;
+    uint64_t failures[BLAME_STEPS]; /* the recent ones that the cluster is blamed for */
 
     bool has_rates;
     /* For each rate limit, the time until which the token has used up its allowance. The last entry
@@ -46,6 +48,9 @@ static inline bool share_has_room(uint64_t held, uint64_t used, uint64_t max)
  * connection. */
 bool client_has_share(const struct clients *clients, const struct client *client, enum shared share,
                       uint64_t used, uint64_t max);
+/* Whether the client, or its token, holds most of the resource. A refusal is then its own fault. */
+bool client_is_greedy(const struct clients *clients, const struct client *client, enum shared share,
+                      uint64_t max);
 void client_hold(struct client *client, enum shared share, int64_t change);
 /* Whether the token that the client has just shown is still within its share of the connections. */
 bool client_may_stay(const struct clients *clients, const struct client *client);

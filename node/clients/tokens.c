@@ -140,7 +140,8 @@ static void deny(struct clients *clients, const struct client *client,
         return; /* nothing to report: every careful client first asks which cluster this is */
     log_denial(clients, client, request, needs);
     client_note_error(clients, RPC_UNAUTHORIZED, message, client->id);
-    clients->env->counters.requests[request->method][RPC_UNAUTHORIZED]++;
+    clients_count_outcome(clients,
+                          (struct outcome){.method = request->method, .code = RPC_UNAUTHORIZED});
 }
 
 static void close_surplus(struct clients *clients, struct client *client,

@@ -222,6 +222,12 @@ static void pack_ranking(const struct ranking *ranking, struct row *samples, siz
     }
 }
 
+bool top_shows_clients(struct top_viewer viewer)
+{
+    return !viewer.token ||
+           (auth_has_role(viewer.token, AUTH_OPERATE) && auth_is_for_cluster(viewer.token));
+}
+
 void top_pack(struct bytes samples, struct top_viewer viewer, struct buffer *packed)
 {
     static const struct ranking keys = {by_key, key_score, pack_key_names};
@@ -242,8 +248,7 @@ void top_pack(struct bytes samples, struct top_viewer viewer, struct buffer *pac
     pack_ranking(&keys, visible, viewer.token && viewer.token->role == AUTH_OPERATE ? 0 : count,
                  viewer.names, packed);
     pack_str(packed, "clients");
-    if (!viewer.token ||
-        (auth_has_role(viewer.token, AUTH_OPERATE) && auth_is_for_cluster(viewer.token)))
+    if (top_shows_clients(viewer))
         pack_ranking(&clients, visible, count, viewer.names, packed);
     else
         pack_nil(packed);

@@ -77,4 +77,7 @@ struct top_viewer {
     const struct auth_token *token; /* Only this token's buckets are shown. With NULL, all are. */
     bool names;                     /* false: the rows have only numbers */
 };
+
+/* Only the operators of the whole cluster may learn about other clients. */
+bool top_shows_clients(struct top_viewer viewer);
 void top_pack(struct bytes samples, struct top_viewer viewer, struct buffer *packed);

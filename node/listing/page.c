@@ -167,8 +167,13 @@ void page_finish(struct listing *listing, struct page *page)
         pack_result(listing, page, &answer);
     else
         pack_failure(listing, page, &answer);
-    clients_count_answer(listing->clients, page->request.method, error, page->begun_us,
-                         page->query.bucket);
+    clients_count_answer(listing->clients,
+                         (struct outcome){.client = page->client,
+                                          .bucket = page->query.bucket,
+                                          .method = page->request.method,
+                                          .code = error,
+                                          .excused = page->excused},
+                         page->begun_us);
     if (page->scan)
         sample_scan(listing, page);
     clients_send(listing->clients, page->client, &answer, (struct after){0});
@@ -623,7 +628,11 @@ void listing_begin(struct listing *listing, struct client *client,
         page->deadline_ms = MIN(page->deadline_ms, options->deadline_ms);
     else if (request->method == RPC_DROP)
         page->deadline_ms -= MIN(waited_ms, (uint64_t)options->timeout_ms);
+    page->excused = blame_options_are_hasty(options, listing->env->now_ms -
+                                                         MIN(listing->env->now_ms, waited_ms));
     if (admit(listing, client, page, options) != 0) {
+        page->excused |= client_is_greedy(listing->clients, client, share_of(page),
+                                          pages_max(listing->env, page));
         page_finish(listing, page);
         return;
     }

@@ -243,8 +243,9 @@ static void answer_asker(struct listing *listing, const struct asker *asker, enu
             rpc_error_encode(&answer, asker->id, error, why, &RPC_NO_DETAILS);
             client_note_error(listing->clients, error, why, client->id);
         }
-        clients_count_answer(listing->clients, RPC_BUCKETS, error, asker->begun_us,
-                             bytes_of(NULL, 0));
+        clients_count_answer(listing->clients,
+                             (struct outcome){.method = RPC_BUCKETS, .code = error},
+                             asker->begun_us);
         clients_send(listing->clients, client->id, &answer, (struct after){0});
     }
     client_answered(listing->clients, client);

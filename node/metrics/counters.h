@@ -67,6 +67,8 @@ struct counters {
     uint64_t garbage; /* clients cut off because they spoke another protocol */
     /* Clients' requests, by method and by the code of their answer. */
     uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT];
+    uint64_t failures[METRICS_METHODS]; /* those that the cluster is blamed for (blame.h) */
+    uint64_t expired_calls;             /* as clients have reported them */
     /* Peers' requests, by kind and outcome. */
     uint64_t operations[METRICS_OPERATIONS][MESSAGE_OUTCOME_END];
     /* Latencies by method. They leave out requests that wait for a change, and those that were

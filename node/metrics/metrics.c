@@ -54,6 +54,9 @@ void loop_status_add(struct loop_status *sum, const struct loop_status *part)
         sum->routed_around[i] |= part->routed_around[i];
     for (size_t i = 0; i < ARRAY_SIZE(sum->failure_codes); i++)
         sum->failure_codes[i] |= part->failure_codes[i];
+    failure_source_add(&sum->failure_sources.bucket, &part->failure_sources.bucket);
+    failure_source_add(&sum->failure_sources.token, &part->failure_sources.token);
+    failure_source_add(&sum->failure_sources.failing, &part->failure_sources.failing);
     sum->backup_done_ms = MAX(sum->backup_done_ms, part->backup_done_ms);
     sum->backup_failed_ms = MAX(sum->backup_failed_ms, part->backup_failed_ms);
     if (part->dropped_index.count > sum->dropped_index.count)
@@ -130,6 +133,23 @@ static void requests_text(const struct counters *counters, struct buffer *text)
                 exposition_sample(text, name, labels, 2, count, EXPOSITION_NUMBER);
         }
     }
+}
+
+static void failures_text(const struct counters *counters, struct buffer *text)
+{
+    static const char name[] = "shoal_request_failures_total";
+
+    exposition_family(text, name, EXPOSITION_COUNTER,
+                      "Clients' requests that failed by the cluster's fault.");
+    for (enum rpc_method method = RPC_HELLO; method < RPC_METHOD_END; method++) {
+        const struct exposition_label label = {"method", rpc_method_text(method)};
+
+        if (metrics_is_data(method))
+            exposition_sample(text, name, &label, 1, counters->failures[method], EXPOSITION_NUMBER);
+    }
+    exposition_one(text, "shoal_expired_calls_total", EXPOSITION_COUNTER,
+                   "Calls that expired while they waited for a node, as clients have reported.",
+                   counters->expired_calls);
 }
 
 static void durations_text(const struct counters *counters, struct buffer *text)
@@ -618,6 +638,7 @@ void metrics_text(const struct metrics *metrics, struct buffer *text)
     whole_text(metrics, text);
     epoch_text(metrics, text);
     requests_text(&metrics->counters, text);
+    failures_text(&metrics->counters, text);
     durations_text(&metrics->counters, text);
     histograms_text(&metrics->counters, text);
     operations_text(&metrics->counters, text);

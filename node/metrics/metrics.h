@@ -7,6 +7,7 @@
 
 #include "node/metrics/compact_report.h"
 #include "node/metrics/counters.h"
+#include "node/metrics/failure_sources.h"
 #include "node/metrics/repair_report.h"
 #include "node/metrics/token_counts.h"
 #include "proto/metrics/exposition.h"
@@ -58,8 +59,9 @@ struct loop_status {
     uint64_t disk_slow, disk_failed, machine_crashed;
     uint64_t untrusted; /* partitions that do not vote on registers */
     struct report_copies copies;
-    /* The answers and failures of the last seconds, by method (node/status/failures.c). */
+    /* The answers and failures of the last seconds, by method (node/clients/blame.h). */
     uint64_t recent_answers[METRICS_METHODS], recent_failures[METRICS_METHODS];
+    uint64_t recent_expired_calls;
     /* The fields from here on are not summed. loop_status_add combines them. */
     uint64_t space_limit;                             /* enum store_space_limit */
     uint64_t distrust;                                /* enum distrust */
@@ -78,6 +80,7 @@ struct loop_status {
     uint64_t
         failure_codes[METRICS_METHODS]; /* a bit for each enum rpc_error in `recent_failures` */
     uint64_t backup_done_ms, backup_failed_ms; /* as in struct env */
+    struct failure_sources failure_sources;
     struct dropped_index dropped_index;
     struct loop_report reporting;
     struct compact_order compact_order;

@@ -274,7 +274,10 @@ void request_refuse_client(struct requests *requests, struct request_answer to,
     client_note_error(requests->clients, error, why, to.client);
     if (error == RPC_OVERLOADED)
         requests->refused_us = requests->env->now_us;
-    requests->env->counters.requests[request->method][error]++;
+    clients_count_outcome(requests->clients, (struct outcome){.client = to.client,
+                                                              .bucket = request->bucket,
+                                                              .method = request->method,
+                                                              .code = error});
     if (to.batch)
         key_batch_answer(requests, to.batch, request->id, buffer_bytes(answer), (struct after){0});
     else
@@ -311,6 +314,7 @@ void requests_begin(struct requests *requests, struct client *client,
     request = request_new(requests, decoded, event->bytes, charge);
     request->answer.client = client->id;
     request->answer.batch = batch;
+    request->answer.unread_ms = event->waited_ms + (batch ? key_batch_age_ms(requests, batch) : 0);
     request->forwarding.hop = hop;
     request->admission.first = !client->measured && client->requests == 0;
     request->admission.blind = is_blind(request, &decoded->options);

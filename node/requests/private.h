@@ -183,7 +183,11 @@ void explain_text(const struct requests *requests, const struct request *request
 
 /* slow_log.c: counts an answered request, and logs it if it was slow */
 void slow_log_request_end(struct requests *requests, const struct request *request,
-                          enum rpc_error code);
+                          enum rpc_error code, bool excused);
+
+/* excuses.c: whether the client has itself caused the error in `answer` */
+bool request_is_excused(const struct requests *requests, const struct request *request,
+                        enum rpc_error code, struct bytes answer);
 
 /* grouped.c */
 /* Whether the key's owners are uncertain, because its bucket is just being divided into groups. */

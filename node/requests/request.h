@@ -52,6 +52,8 @@ struct request_forwarding {
 struct request_answer {
     uint64_t client;
     struct key_batch *batch; /* the client's batch that collects the answer; NULL: none */
+    uint64_t
+        unread_ms; /* how long the client's message lay at this node before the request began */
     uint64_t link, link_call;
     uint32_t id;
     enum message_kind link_reply;

@@ -125,14 +125,18 @@ static void log_slow(struct requests *requests, const struct request *request, e
 }
 
 void slow_log_request_end(struct requests *requests, const struct request *request,
-                          enum rpc_error code)
+                          enum rpc_error code, bool excused)
 {
     uint64_t took_us = requests->env->now_us - request->begun_us;
     uint64_t unlogged;
 
     assert(!request->answered);
     if (request->answer.client) {
-        requests->env->counters.requests[request->method][code]++;
+        clients_count_outcome(requests->clients, (struct outcome){.client = request->answer.client,
+                                                                  .bucket = request->bucket,
+                                                                  .method = request->method,
+                                                                  .code = code,
+                                                                  .excused = excused});
         histogram_add(&requests->env->counters.request_us[request->method], &histogram_time,
                       took_us);
         if (top_wants(&requests->clients->top, requests->env->now_ms, took_us)) {

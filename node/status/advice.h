@@ -11,7 +11,10 @@
  * members. A list has the same form in memory and on the wire. Each piece consists of:
  *
  *     level u8                             enum verdict
- *     about, name, bucket, command, text   each a size u16 and so many bytes */
+ *     about, name, bucket, command, text   each a size u16 and so many bytes
+ *
+ * The name of a token follows the command in its field, after a zero byte. A node before 0.10 shows
+ * the field only up to that byte. */
 #pragma once
 
 #include "node/machine.h"
@@ -36,6 +39,7 @@ struct advice_topic {
     const char *about, *name; /* as in the advice of `status` (status.h); the name may be empty */
     const char *command;      /* the command that the text recommends, without "shoal", or NULL */
     struct bytes bucket;      /* Only the clients that may see this bucket are told its name. */
+    struct bytes token;       /* a token's name, which only operators are told */
 };
 
 /* advice_list.c */
@@ -47,9 +51,9 @@ void advice_merge(struct buffer *list, struct bytes findings);
 enum verdict advice_gravest(struct bytes list);
 /* Whether the list has an alarm whose field `about` is this word. */
 bool advice_has_alarm(struct bytes list, const char *about);
-/* Appends the map entry `advice`. It names only the buckets that `token` may see, or all if `token`
- * is NULL. */
-void advice_pack(struct bytes list, const struct auth_token *token, struct buffer *buffer);
+/* Appends the map entry `advice`. It names only the buckets and tokens that `top` would show to
+ * this viewer. */
+void advice_pack(struct bytes list, struct top_viewer viewer, struct buffer *buffer);
 
 struct rough_time {
     char text[32];

@@ -53,6 +53,7 @@ static bool read_piece(struct reader *reader, struct piece *ret_piece)
 
 void advice_add(struct buffer *list, struct advice_topic topic, const char *format, ...)
 {
+    CLEANUP(buffer_fini) struct buffer command = {0};
     char text[ADVICE_TEXT_SIZE];
     va_list arguments;
 
@@ -60,13 +61,18 @@ void advice_add(struct buffer *list, struct advice_topic topic, const char *form
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    append_piece(list,
-                 &(struct piece){.level = topic.level,
-                                 .about = bytes_of_string(topic.about),
-                                 .name = bytes_of_string(topic.name),
-                                 .bucket = topic.bucket,
-                                 .command = bytes_of_string(topic.command ? topic.command : ""),
-                                 .text = bytes_of_string(text)});
+    if (topic.command)
+        buffer_append(&command, topic.command, strlen(topic.command));
+    if (topic.token.size > 0) {
+        buffer_append_u8(&command, 0);
+        buffer_append(&command, topic.token.data, topic.token.size);
+    }
+    append_piece(list, &(struct piece){.level = topic.level,
+                                       .about = bytes_of_string(topic.about),
+                                       .name = bytes_of_string(topic.name),
+                                       .bucket = topic.bucket,
+                                       .command = buffer_bytes(&command),
+                                       .text = bytes_of_string(text)});
 }
 
 static bool has_topic(struct bytes list, const struct piece *wanted)
@@ -123,18 +129,33 @@ static void pack_field(struct buffer *buffer, const char *name, struct bytes tex
     pack_text(buffer, (const char *)terminated.data);
 }
 
-static void pack_piece(const struct piece *piece, const struct auth_token *token,
-                       struct buffer *buffer)
+static struct bytes token_of(const struct piece *piece)
 {
-    static const char bucket_is[] = ". The bucket is \"";
+    struct reader reader = {.rest = piece->command};
+
+    while (reader.rest.size > 0 && reader_u8(&reader) != 0)
+        continue;
+    return reader.rest;
+}
+
+static void append_name(struct buffer *text, const char *lead, struct bytes name)
+{
+    if (name.size == 0)
+        return;
+    buffer_append(text, lead, strlen(lead));
+    effects_escape(text, name);
+    buffer_append_u8(text, '"');
+}
+
+static void pack_piece(const struct piece *piece, struct top_viewer viewer, struct buffer *buffer)
+{
     CLEANUP(buffer_fini) struct buffer text = {0};
 
     buffer_append(&text, piece->text.data, piece->text.size);
-    if (piece->bucket.size > 0 && auth_sees(token, piece->bucket)) {
-        buffer_append(&text, bucket_is, strlen(bucket_is));
-        effects_escape(&text, piece->bucket);
-        buffer_append_u8(&text, '"');
-    }
+    if (viewer.names && auth_sees(viewer.token, piece->bucket))
+        append_name(&text, ". The bucket is \"", piece->bucket);
+    if (viewer.names && top_shows_clients(viewer))
+        append_name(&text, ". The token is \"", token_of(piece));
     pack_map(buffer, 5);
     pack_field(buffer, "about", piece->about);
     pack_field(buffer, "name", piece->name);
@@ -143,14 +164,14 @@ static void pack_piece(const struct piece *piece, const struct auth_token *token
     pack_field(buffer, "command", piece->command);
 }
 
-void advice_pack(struct bytes list, const struct auth_token *token, struct buffer *buffer)
+void advice_pack(struct bytes list, struct top_viewer viewer, struct buffer *buffer)
 {
     CLEANUP(buffer_fini) struct buffer pieces = {0};
     struct reader reader = {.rest = list};
     unsigned count = 0;
 
     for (struct piece piece; read_piece(&reader, &piece); count++)
-        pack_piece(&piece, token, &pieces);
+        pack_piece(&piece, viewer, &pieces);
     pack_entry_array(buffer, "advice", count);
     pack_raw(buffer, buffer_bytes(&pieces));
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a loop keeps in order to judge itself (findings.c, failures.c). */
+ * What a loop keeps in order to judge itself (findings.c). */
 #pragma once
 
 #include "node/metrics/counters.h"
@@ -13,18 +13,8 @@ struct driver_findings {
     char refusal[128]; /* why new clients are refused; "": they are not */
 };
 
-/* The counts of answers as they were at a few recent moments, the oldest first. */
-struct past_answers {
-    struct answers_then {
-        uint64_t at_ms;
-        uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT];
-    } at[3];
-    bool counting; /* The loop took requests at its last tick. */
-};
-
 struct findings {
     struct driver_findings driver;
-    struct past_answers answers;
     uint64_t below_quorum_ms; /* since when some partition lacks a quorum; 0: none does */
     uint64_t renew_ms;        /* when to recompute the findings that the pongs carry */
 };

@@ -160,7 +160,7 @@ void loops_own_status(const struct node *node, struct loop_status *status)
     memcpy(status->catching_up, node->replica.votes.catching_up_why, sizeof(status->catching_up));
     status->backup_done_ms = node->env.backup_done_ms;
     status->backup_failed_ms = node->env.backup_failed_ms;
-    failures_observe(node, status);
+    blame_observe(&node->clients, status);
     mark_routed_around(node, status->routed_around);
     observe_regions(node, status);
     observe_store(node, status);

@@ -183,6 +183,7 @@ void status_pack_hello(const struct node *node, const struct client *client, str
         pack_str(buffer, rpc_method_text((enum rpc_method)method));
     pack_features(node, buffer);
     pack_entry_bool(buffer, "read_deadlines", true);
+    pack_entry_bool(buffer, "expired_calls", true);
     pack_token(client_token(&node->clients, client), buffer);
     pack_limits(node, buffer);
     pack_defaults(node, client_token(&node->clients, client), buffer);
@@ -462,7 +463,10 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_entry_uint(buffer, "register_partitions_waiting", sum.untrusted);
     pack_entry_text(buffer, "registers_wait", trust_explain((enum distrust)sum.distrust));
     pack_entry_uint(buffer, "register_partitions_stopped", sum.copies.registers_stopped);
-    verdict_pack(node, &sum, token, buffer);
+    verdict_pack(
+        node, &sum,
+        (struct top_viewer){.token = token, .names = client || node->env.config.admin_shows_names},
+        buffer);
     pack_entry_uint(buffer, "partitions_degraded", sum.copies.partitions_degraded);
     pack_entry_uint(buffer, "partitions_below_quorum", sum.copies.partitions_below_quorum);
     pack_entry_bool(buffer, "disk_failed", sum.disk_failed);

@@ -222,16 +222,15 @@ struct forecast {
 void forecast_tick(struct node *node, bool purging_waits);
 struct forecast forecast_of(const struct node *node);
 
-/* summary.c. Appends the map entries `advice` and `verdict`. `token` may be NULL. */
-void verdict_pack(const struct node *node, const struct loop_status *sum,
-                  const struct auth_token *token, struct buffer *buffer);
+/* summary.c. Appends the map entries `advice` and `verdict`. */
+void verdict_pack(const struct node *node, const struct loop_status *sum, struct top_viewer viewer,
+                  struct buffer *buffer);
 
 /* findings.c and failures.c */
 void findings_tick(struct node *node);
 /* `told` is the payload of NOTE_FIGURES. */
 void findings_take_figures(struct node *node, struct bytes told);
 void failures_tick(struct node *node);
-void failures_observe(const struct node *node, struct loop_status *status);
 
 /* readiness.c. Whether /readyz should fail, because this node is unfit and the others can take its
  * clients. */

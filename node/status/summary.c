@@ -46,8 +46,8 @@ static void merge_members_findings(const struct node *node, struct buffer *list)
     }
 }
 
-void verdict_pack(const struct node *node, const struct loop_status *sum,
-                  const struct auth_token *token, struct buffer *buffer)
+void verdict_pack(const struct node *node, const struct loop_status *sum, struct top_viewer viewer,
+                  struct buffer *buffer)
 {
     const bool serves = node->env.phase == NODE_SERVING;
     CLEANUP(buffer_fini) struct buffer list = {0}, own = {0};
@@ -60,7 +60,7 @@ void verdict_pack(const struct node *node, const struct loop_status *sum,
     advice_merge(&list, buffer_bytes(&own));
     if (serves)
         merge_members_findings(node, &list);
-    advice_pack(buffer_bytes(&list), token, buffer);
+    advice_pack(buffer_bytes(&list), viewer, buffer);
     wording = wording_of(node, buffer_bytes(&list), member_away);
     pack_entry_map(buffer, "verdict", 3);
     pack_entry_str(buffer, "title", wording.title);

@@ -55,13 +55,17 @@ static struct rpc_request request_of(const struct waiter *waiter)
 }
 
 static void send_error(struct waiting *waiting, uint64_t client, const struct rpc_request *request,
-                       enum rpc_error error, const char *why)
+                       enum rpc_error error, bool excused, const char *why)
 {
     CLEANUP(buffer_fini) struct buffer answer = {0};
 
     rpc_error_encode(&answer, request->id, error, why, &RPC_RETRY_AFTER(RETRY_MS, RPC_UNSAID));
     client_note_error(waiting->clients, error, why, client);
-    waiting->env->counters.requests[request->method][error]++;
+    clients_count_outcome(waiting->clients, (struct outcome){.client = client,
+                                                             .bucket = request->bucket,
+                                                             .method = request->method,
+                                                             .code = error,
+                                                             .excused = excused});
     clients_send(waiting->clients, client, &answer, (struct after){0});
 }
 
@@ -71,7 +75,8 @@ static void fail_waiter(struct waiting *waiting, struct waiter *waiter, enum rpc
     const struct rpc_request request = request_of(waiter);
     struct watch *watch = waiter->watch;
 
-    send_error(waiting, waiter->client->id, &request, error, why);
+    send_error(waiting, waiter->client->id, &request, error, blame_is_hasty(watch->timeout_ms),
+               why);
     remove_waiter(waiting, waiter);
     watch_free_if_empty(waiting, watch);
 }
@@ -85,7 +90,12 @@ static void count_answer(struct waiting *waiting, const struct waiter *waiter,
     const uint64_t took_us = waiting->env->now_us - watch->read_us;
     char message[RPC_MESSAGE_SIZE_MAX];
 
-    waiting->env->counters.requests[watch->method][finding->error]++;
+    clients_count_outcome(waiting->clients,
+                          (struct outcome){.client = waiter->client->id,
+                                           .bucket = watch->bucket,
+                                           .method = watch->method,
+                                           .code = finding->error,
+                                           .excused = blame_is_hasty(watch->timeout_ms)});
     if (finding->error != RPC_OK) {
         (void)snprintf(message, sizeof(message), "%.*s", (int)finding->message.size,
                        (const char *)finding->message.data);
@@ -229,7 +239,7 @@ static bool refuse_if_cannot_wait(struct waiting *waiting, const struct client *
     char why[RPC_MESSAGE_SIZE_MAX];
 
     if (env->phase != NODE_SERVING || !cluster->layout) {
-        send_error(waiting, client->id, request, RPC_NOT_READY,
+        send_error(waiting, client->id, request, RPC_NOT_READY, false,
                    env->phase >= NODE_STOPPING ? "this node is stopping; use another"
                                                : "this node does not serve yet; use another");
         return true;
@@ -245,7 +255,11 @@ static bool refuse_if_cannot_wait(struct waiting *waiting, const struct client *
         " for each loop, and they may take %" PRIu64
         " bytes of memory; one connection or token gets 7/8); try again later or use another node",
         waiting->count, env->config.waiting_requests_max, env->limits.waiting);
-    send_error(waiting, client->id, request, RPC_OVERLOADED, why);
+    send_error(
+        waiting, client->id, request, RPC_OVERLOADED,
+        client_is_greedy(waiting->clients, client, SHARE_WAITS, env->config.waiting_requests_max) ||
+            client_is_greedy(waiting->clients, client, SHARE_WAIT_BYTES, env->limits.waiting),
+        why);
     return true;
 }
 

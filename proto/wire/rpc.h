@@ -12,6 +12,7 @@ enum {
     RPC_PROTOCOL_VERSION = 1,
     TIMEOUT_MS_DEFAULT = 5000,
     TIMEOUT_MS_MAX = 60000,
+    RPC_FAIR_TIMEOUT_MS = 20, /* The cluster is not blamed for a call that allows less time. */
     RPC_PAGE_KEYS_MAX = 1000,
     RPC_FOLLOW_CURSOR_SIZE_MAX = 4 << 20, /* Other cursors are no longer than a key. */
     /* The highest value that the protocol accepts for n, r, w and the like. A layout allows

@@ -122,7 +122,9 @@ static_assert(RPC_FOR(METHOD_LAST) != 0, "the mask has a bit for each trait and 
     X(KEEP_TTL, keep_ttl, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(REGISTER_PUT))                   \
     X(BACKUP_FAILED, backup_failed, BOOL, false, 0, 1, PER_REQUEST, RPC_FOR(PING))                 \
     X(CONSISTENCY, consistency, LEVEL, CONSISTENCY_NONE, CONSISTENCY_ANY, CONSISTENCY_END - 1,     \
-      PER_BUCKET, RPC_FOR_QUORUMS | RPC_PAGED)
+      PER_BUCKET, RPC_FOR_QUORUMS | RPC_PAGED)                                                     \
+    /* How many of the client's calls have expired unsent since its last report. */                \
+    X(EXPIRED_CALLS, expired_calls, COUNT, 0, 0, UINT32_MAX, PER_REQUEST, RPC_FOR(PING))
 /* clang-format on */
 
 enum {

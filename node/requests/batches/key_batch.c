@@ -72,8 +72,10 @@ static void send_results(struct requests *requests, const struct key_batch *batc
     buffer_reserve(answer, batch->results.size);
     for (unsigned i = 0; i < batch->keys.count; i++)
         pack_raw(answer, bytes_of(batch->results.data + batch->spans[i].at, batch->spans[i].size));
-    clients_count_answer(requests->clients, rpc_batch_method(batch->keys.method), RPC_OK,
-                         batch->arrived_us, bytes_of(batch->bucket, batch->bucket_size));
+    clients_count_answer(requests->clients,
+                         (struct outcome){.bucket = bytes_of(batch->bucket, batch->bucket_size),
+                                          .method = rpc_batch_method(batch->keys.method)},
+                         batch->arrived_us);
     clients_send(
         requests->clients, batch->client, answer,
         (struct after){.write = unwritten ? batch->shown_write : 0, .due_ms = batch->due_ms});

@@ -13,7 +13,8 @@ from harness.python_client import shoal
 NAMES = set(re.findall(r'^ +X\(\w+, (\w+),', (CLIENTS / '../wire/rpc_option_table.h').read_text(), re.M))
 # The packages set these themselves, or leave them to the tool.
 NOT_OFFERED = {'deadline_ms', 'sent_ms', 'after_us', 'cursor', 'clock', 'typed', 'wait_ms', 'version',
-               'registers', 'deleted', 'force', 'whole', 'plan', 'backup_done', 'backup_failed'}
+               'registers', 'deleted', 'force', 'whole', 'plan', 'backup_done', 'backup_failed',
+               'expired_calls'}
 KEY = 'b', 'k'
 # A method, its parameters, and the calls of the two packages that send it.
 METHODS = [

@@ -44,6 +44,7 @@ BESIDE = {'overwrite': {'lww': True}, 'retry': {'request_id': ID}}  # without lw
 # No call of a program has these. The tests of the feature that needs each one cover it.
 WITHOUT_A_CASE = {
     'token', 'string_errors', 'clock', 'regions', 'cursor',  # They serve connections and pages.
+    'expired_calls',  # The libraries send it by themselves.
     'plan', 'lost', 'whole', 'deleted', 'backup_done', 'backup_failed'}  # They serve operators' commands.
 LEFT_OUT = {
     'Python': {'force'},

@@ -295,6 +295,13 @@ static void restart(struct fixture *f, unsigned machine)
     node_rig_run(&f->rig, 5000);
 }
 
+static bool last_answer_says(const struct fixture *f, const char *words)
+{
+    const struct buffer *answer = &f->rig.answers[f->rig.requests].bytes;
+
+    return memmem(answer->data, answer->size, words, strlen(words)) != NULL;
+}
+
 static void test_restarted_owners_do_not_repeat_a_put_whose_id_the_key_has_dropped(void **state)
 {
     enum { NEVER_SENT = 1000 };
@@ -311,6 +318,12 @@ static void test_restarted_owners_do_not_repeat_a_put_whose_id_the_key_has_dropp
     assert_string_equal(overwrite(f, "ids", ids_ms, NEVER_SENT, true), "");
     restart(f, 1);
     assert_string_equal(overwrite(f, "ids", ids_ms, NEVER_SENT + 1, true), "unknown");
+    assert_true(last_answer_says(f, "have restarted") && last_answer_says(f, "still wanted"));
+    assert_false(last_answer_says(f, "purge_delay"));
+    assert_int_equal(f->rig.machines[0].node->env.counters.failures[RPC_PUT], 1);
+    assert_string_equal(overwrite(f, "ids", ids_ms - 3600000, NEVER_SENT + 3, true), "unknown");
+    assert_int_equal(f->rig.machines[0].node->env.counters.failures[RPC_PUT],
+                     1); /* a late repeat */
     restart(f, 2);
     assert_string_equal(overwrite(f, "ids", ids_ms, 0, true), "unknown");
     assert_string_equal(overwrite(f, "traces", traces_ms, 0, true), "unknown");

@@ -69,10 +69,32 @@ static void assert_healthy(struct fixture *f)
         assert_verdict(f, machine, "Healthy", "");
 }
 
+/* Counts answers at B, for a client that is connected. */
+static void count_in(struct fixture *f, const char *bucket, enum rpc_method method,
+                     enum rpc_error code, uint64_t count)
+{
+    struct clients *clients = &node_of(f, B)->clients;
+    struct outcome outcome = {.bucket = text(bucket), .method = method, .code = code};
+
+    MAP_FOR_EACH (struct client, client, &clients->connections)
+        outcome.client = client->id;
+    for (uint64_t i = 0; i < count; i++)
+        clients_count_outcome(clients, outcome);
+}
+
 static void count_answers(struct fixture *f, enum rpc_method method, enum rpc_error code,
                           uint64_t count)
 {
-    node_of(f, B)->env.counters.requests[method][code] += count;
+    count_in(f, "b", method, code, count);
+}
+
+static uint64_t blamed(struct fixture *f, enum rpc_method method)
+{
+    uint64_t count = 0;
+
+    for (unsigned machine = 0; machine < f->rig.count; machine++)
+        count += node_of(f, machine)->env.counters.failures[method];
+    return count;
 }
 
 static bool swallow_acks(void *context, unsigned from, unsigned to, const struct message *message)
@@ -136,6 +158,137 @@ static void test_each_method_is_judged_by_its_share_of_the_clusters_own_failures
     }
 }
 
+/* Sends a put to each node, so that some are forwarded. The client's message has lain unread for
+ * `waited_ms`. */
+static void fail_puts(struct fixture *f, const struct rpc_options *options, uint64_t waited_ms)
+{
+    CLEANUP(buffer_fini) struct buffer message = {0};
+
+    rpc_request_encode(&(struct rpc_request){.id = 1,
+                                             .method = RPC_PUT,
+                                             .bucket = text("b"),
+                                             .key = text("k"),
+                                             .value = text("v"),
+                                             .options = *options},
+                       &message);
+    for (unsigned machine = 0; machine < f->rig.count; machine++) {
+        struct event event = {
+            .kind = EVENT_CLIENT_BYTES, .bytes = buffer_bytes(&message), .waited_ms = waited_ms};
+
+        MAP_FOR_EACH (struct client, client, &node_of(f, machine)->clients.connections)
+            event.from = client->id;
+        node_rig_feed(&f->rig, machine, &event);
+    }
+}
+
+static void test_a_request_that_allows_too_little_time_is_not_the_clusters_failure(void **state)
+{
+    static const struct {
+        uint32_t timeout_ms;
+        int deadline_in_ms; /* 0: it has none */
+        unsigned waited_ms;
+        bool is_blamed;
+    } rows[] = {
+        {1, 0, 0, false},    {19, 0, 0, false},         {20, 0, 0, true},
+        {100, 0, 200, true}, {100, -1000, 0, false},    {100, 5, 0, false},
+        {100, 90, 0, true},  {100, -1000, 1010, false}, {100, -1000, 1100, true},
+    };
+    struct fixture *f = formed(state, 4, set_key);
+
+    assert_healthy(f);
+    f->rig.filter = swallow_acks;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        const uint64_t before = blamed(f, RPC_PUT), errors = node_of(f, A)->env.counters.errors;
+        struct rpc_options options = {.set = RPC_OPTION_TIMEOUT_MS,
+                                      .timeout_ms = rows[i].timeout_ms};
+
+        if (rows[i].deadline_in_ms) {
+            options.set |= RPC_OPTION_DEADLINE_MS;
+            options.deadline_ms = node_of(f, A)->env.now_ms + (uint64_t)rows[i].deadline_in_ms;
+        }
+        fail_puts(f, &options, rows[i].waited_ms);
+        node_rig_run(&f->rig, 500);
+        assert_int_equal(node_of(f, A)->env.counters.errors, errors + 1);
+        assert_int_equal(blamed(f, RPC_PUT) - before, rows[i].is_blamed ? f->rig.count : 0);
+    }
+}
+
+static void test_the_requests_of_a_client_that_has_left_do_not_count(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+
+    assert_healthy(f);
+    f->rig.filter = swallow_acks;
+    fail_puts(f, &(struct rpc_options){.set = RPC_OPTION_TIMEOUT_MS, .timeout_ms = 100}, 0);
+    for (unsigned machine = A; machine <= B; machine++) {
+        struct event event = {.kind = EVENT_CLIENT_CLOSED};
+
+        MAP_FOR_EACH (struct client, client, &node_of(f, machine)->clients.connections)
+            event.from = client->id;
+        node_rig_feed(&f->rig, machine, &event);
+    }
+    node_rig_run(&f->rig, 500);
+    assert_int_equal(node_of(f, A)->env.counters.requests[RPC_PUT][RPC_TIMEOUT], 1);
+    assert_int_equal(blamed(f, RPC_PUT), 1);
+}
+
+static void test_the_bucket_with_nearly_all_failures_is_named(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+    char name[16];
+
+    assert_healthy(f);
+    count_in(f, "orders", RPC_PUT, RPC_TIMEOUT, 100);
+    count_in(f, "orders", RPC_GET, RPC_TIMEOUT, 80);
+    for (unsigned i = 0; i < 20; i++) { /* more than the node keeps track of */
+        (void)snprintf(name, sizeof(name), "other-%u", i);
+        count_in(f, name, RPC_PUT, RPC_TIMEOUT, 1);
+    }
+    assert_verdict(f, B, "Alarm", "request-refused. The bucket is \"orders\"");
+    count_in(f, "carts", RPC_PUT, RPC_TIMEOUT, 1);
+    assert_false(says(f, node_rig_status(&f->rig, B), "The bucket is"));
+}
+
+static void test_a_failing_bucket_is_not_hidden_by_a_busy_one(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+
+    assert_healthy(f);
+    count_in(f, "busy", RPC_PUT, RPC_OK, 100000);
+    count_in(f, "busy", RPC_PUT, RPC_TIMEOUT, 10);
+    assert_healthy(f); /* the bucket's successes are counted only from now on */
+    count_in(f, "busy", RPC_PUT, RPC_OK, 1000);
+    node_rig_run(&f->rig, 6000);
+    assert_healthy(f);
+    for (unsigned second = 0; second < 20; second++) {
+        count_in(f, "busy", RPC_PUT, RPC_OK, 1000);
+        count_in(f, "orders", RPC_GET, RPC_OK, 1000);
+        count_in(f, "orders", RPC_PUT, RPC_TIMEOUT, 5);
+        node_rig_run(&f->rig, 1000);
+    }
+    for (unsigned machine = A; machine <= C; machine++)
+        assert_verdict(f, machine, "Needs attention", "The bucket is \"orders\"");
+    node_rig_run(&f->rig, FORGOTTEN_MS);
+    assert_healthy(f);
+    assert_int_equal(node_of(f, B)->clients.blame.suspect_count, 0);
+}
+
+static void test_calls_that_expire_in_clients_need_attention_but_are_no_alarm(void **state)
+{
+    struct fixture *f = formed(state, 3, set_key);
+    struct rpc_options report = {.set = RPC_OPTION_EXPIRED_CALLS, .expired_calls = 9};
+
+    count_answers(f, RPC_GET, RPC_OK, 1000);
+    assert_string_equal(code(f, node_rig_ask(&f->rig, B, RPC_PING, &report)), "");
+    assert_healthy(f);
+    report.expired_calls = UINT32_MAX;
+    assert_string_equal(code(f, node_rig_ask(&f->rig, B, RPC_PING, &report)), "");
+    assert_verdict(f, B, "Needs attention", "told beta that 4294967304 calls expired");
+    assert_int_equal(blamed(f, RPC_GET) + blamed(f, RPC_PING), 0);
+    node_rig_run(&f->rig, FORGOTTEN_MS);
+    assert_healthy(f);
+}
+
 static void test_the_refusals_for_a_tokens_rate_do_not_count(void **state)
 {
     struct fixture *f = *state;
@@ -168,7 +321,9 @@ static void test_the_refusals_of_a_starting_node_do_not_count(void **state)
     node_rig_kill(&f->rig, B);
     f->rig.machines[B].reads_stall = true;
     node_rig_start(&f->rig, B);
+    assert_string_equal(code(f, node_rig_get(&f->rig, B, "k", NULL)), "not_ready");
     count_answers(f, RPC_GET, RPC_NOT_READY, 100);
+    assert_int_equal(blamed(f, RPC_GET), 0);
     f->rig.machines[B].reads_stall = false;
     node_rig_release(&f->rig);
     node_rig_run(&f->rig, 8000);
@@ -454,7 +609,8 @@ static void test_a_bucket_is_named_only_to_those_who_may_see_it(void **state)
                 .level = VERDICT_ALARM, .about = "a", .name = "", .bucket = text(buckets[i])},
             "trouble");
     }
-    advice_pack(buffer_bytes(&list), &node_of(f, A)->clients.auth.at[0], &packed);
+    advice_pack(buffer_bytes(&list), (struct top_viewer){&node_of(f, A)->clients.auth.at[0], true},
+                &packed);
     assert_non_null(memmem(packed.data, packed.size, "\"mine\\x0a\"", 10));
     assert_null(memmem(packed.data, packed.size, "theirs", 6));
 }
@@ -480,6 +636,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_failing_requests_show_at_each_node_until_they_have_passed),
         TEST(test_each_method_is_judged_by_its_share_of_the_clusters_own_failures),
+        TEST(test_a_request_that_allows_too_little_time_is_not_the_clusters_failure),
+        TEST(test_the_requests_of_a_client_that_has_left_do_not_count),
+        TEST(test_the_bucket_with_nearly_all_failures_is_named),
+        TEST(test_a_failing_bucket_is_not_hidden_by_a_busy_one),
+        TEST(test_calls_that_expire_in_clients_need_attention_but_are_no_alarm),
         TEST(test_the_refusals_for_a_tokens_rate_do_not_count),
         TEST(test_the_refusals_of_a_starting_node_do_not_count),
         TEST(test_a_short_stall_of_most_nodes_is_no_alarm),
