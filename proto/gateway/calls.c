@@ -62,6 +62,16 @@ void calls_note_close(struct gateway_connection *connection)
     }
 }
 
+void gateway_note_expired(struct gateway_connection *connection)
+{
+    const struct gateway *gateway = connection->gateway;
+
+    if (gateway->driver->note_expired && gateway_handle(connection)) {
+        gateway->driver->note_expired(connection->tenant, gateway_timeout_us(gateway) / 1000,
+                                      gateway->now_us);
+    }
+}
+
 /* Whether the request timed out in libshoal's queue. That is reported as a refusal, which callers
  * handle better than a timeout. */
 static bool was_never_sent(const struct shoal_reply *reply)

@@ -43,6 +43,9 @@ struct gateway_driver {
     /* Tells the tenant's handle that callers give up after `patience_us` (libshoal's queue_hurry).
      * It may be NULL. */
     void (*hurry)(struct gateway_tenant *tenant, uint64_t patience_us, uint64_t until_us);
+    /* Tells it of a command that has expired in the gateway (libshoal's expired_note). It may be
+     * NULL. */
+    void (*note_expired)(struct gateway_tenant *tenant, uint64_t timeout_ms, uint64_t now_us);
     void (*measure)(struct gateway *gateway); /* sets `handle_memory`; it may be NULL */
     void (*log)(const char *line);
     /* Calls `work`, but abandons it after `limit_us` of processor time. Returns the time that it

@@ -206,6 +206,8 @@ static inline uint64_t gateway_timeout_us(const struct gateway *gateway)
 /* Begins a call that sends nothing and ends after a short pause, so that a request can be repeated
  * then. */
 void gateway_pause(struct gateway_call *call);
+/* Lets the cluster know of a request that has expired in the gateway before it became a call. */
+void gateway_note_expired(struct gateway_connection *connection);
 
 /* Use these when another connection's call does this connection's work. From gateway_hold until
  * gateway_release, the connection counts as having a call of its own, and so is not freed. `served`

@@ -37,7 +37,8 @@ type Client struct {
 	lines     lines
 	messages  chan string // nil without Config.Logf
 
-	wakeMonitor chan struct{}
+	wakeMonitor  chan struct{}
+	expiredCalls atomic.Int64 // that are not reported yet
 
 	mu        sync.Mutex // guards the rest, and all nodes, hosts and connections
 	closing   bool       // Close is waiting for locks to be taken or freed
@@ -62,6 +63,7 @@ type Client struct {
 
 	ignoresUnfit, ignoresSlow bool // more than half of the addresses would be avoided otherwise
 	roomToAvoid               bool // one more node may be avoided
+	toldOfExpired             int  // the index in conns that got the last report of expired calls
 
 	refreshAt, refreshedAt moment // when the next refresh of the layout is due, and when the last one was
 	pingAt                 moment // the earliest time at which an avoided node is due for a ping

@@ -100,29 +100,30 @@ type conn struct {
 	// c.mu guards these.
 	calls map[uint32]*call // nil: nobody waits for that answer any more
 	// The reader goroutine or a call is using the inbox; if false, no answer is outstanding.
-	reading       bool
-	lastID        uint32
-	verified      bool // the node belongs to the cluster, and has accepted the token
-	secures       bool // the node has accepted the connection, and TLS has begun
-	lost          bool
-	foreign       bool // it was not verified because of the node's region
-	mayBeFar      bool // the cluster has several regions
-	methods       []string
-	readDeadlines bool
-	clock         nodeClock
-	clockQuestion *clockQuestion
-	roundTrip     time.Duration // the shortest so far
-	heardAt       moment
-	owingSince    moment
-	waitsUntil    moment // when the last get that waits for a change ends
-	busyUntil     moment // until then large messages are in transit, and may delay a ping
-	silentTicks   int
-	late          bool // an answer was late, so the next check pings the node
-	checking      bool // the ping that checks a late node is unanswered
-	checkLooks    int
-	checkAt       moment
-	recoveryAsked bool     // a ping to an avoided node is unanswered
-	socket        net.Conn // it is set before the first message, and then never changes
+	reading           bool
+	lastID            uint32
+	verified          bool // the node belongs to the cluster, and has accepted the token
+	secures           bool // the node has accepted the connection, and TLS has begun
+	lost              bool
+	foreign           bool // it was not verified because of the node's region
+	mayBeFar          bool // the cluster has several regions
+	methods           []string
+	takesExpiredCalls bool
+	readDeadlines     bool
+	clock             nodeClock
+	clockQuestion     *clockQuestion
+	roundTrip         time.Duration // the shortest so far
+	heardAt           moment
+	owingSince        moment
+	waitsUntil        moment // when the last get that waits for a change ends
+	busyUntil         moment // until then large messages are in transit, and may delay a ping
+	silentTicks       int
+	late              bool // an answer was late, so the next check pings the node
+	checking          bool // the ping that checks a late node is unanswered
+	checkLooks        int
+	checkAt           moment
+	recoveryAsked     bool     // a ping to an avoided node is unanswered
+	socket            net.Conn // it is set before the first message, and then never changes
 
 	inbox      inbox
 	replies    []reply

@@ -58,6 +58,7 @@ func (k *conn) greet() *Error {
 		c.avoid(n, unfit, answered)
 	}
 	k.methods, k.mayBeFar = hello.get("methods").texts(), hello.get("regions").len() > 1
+	k.takesExpiredCalls = hello.get("expired_calls").bool()
 	k.readDeadlines = hello.get("read_deadlines").bool()
 	if err := k.checkRegion(hello); err != nil {
 		return err

@@ -124,6 +124,7 @@ func (r *request) awaitPlace(p *place) *Error {
 	}
 	if p.giveUp(); err.Code == "timeout" {
 		err.Message += "; the call was still waiting behind others of this client"
+		r.noteExpired()
 	}
 	return err
 }

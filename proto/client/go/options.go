@@ -187,6 +187,7 @@ const (
 	optAfterUS
 	optWait
 	optVersion
+	optExpiredCalls
 	optMin
 	optMax
 	optConsistency
@@ -218,7 +219,7 @@ var optionNames = [optionCount]struct{ wire, function string }{
 	optRegisters: {wire: "registers"}, optTyped: {wire: "typed"}, optClock: {wire: "clock"},
 	optRegions: {wire: "regions"}, optDeadline: {wire: "deadline_ms"}, optSent: {wire: "sent_ms"},
 	optAfterUS: {wire: "after_us"}, optWait: {wire: "wait_ms"}, optVersion: {wire: "version"},
-	optCursor: {wire: "cursor"}, optToken: {wire: "token"},
+	optCursor: {wire: "cursor"}, optToken: {wire: "token"}, optExpiredCalls: {wire: "expired_calls"},
 }
 
 // An optionSet has one bit for each option.

@@ -4,6 +4,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/lib/batches/gather.h"
 #include "proto/client/lib/dispatch.h"
+#include "proto/client/lib/expired.h"
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/health.h"
 #include "proto/client/lib/overwrites.h"
@@ -393,6 +394,7 @@ static void tick(struct client_turn *turn)
         due_us = check_pending(turn, &client->pending.at[i]);
         dispatch_wake(client, due_us);
     }
+    expired_report(turn);
     /* Under overload, requests expire all the time, and each tick visits the whole table. So the
      * ticks are spaced out. */
     if (client->pending.used > CROWDED_REQUESTS)

@@ -142,6 +142,11 @@ struct client {
     uint64_t round_trip_us;      /* the shortest time in which the region has answered */
     /* When health_look and health_ping_avoided are due next; UINT64_MAX: never. */
     uint64_t look_us, ping_us;
+    struct {
+        uint32_t calls; /* that have expired unsent, and are not reported yet (expired.h) */
+        unsigned told;  /* the index of the endpoint that got the last report */
+        uint64_t report_us;
+    } expired;
     /* So many nodes are unfit, or slow, that requests do not avoid them (health.h). */
     bool ignores_unfit, ignores_slow;
     bool has_room;   /* a link's output is no longer full (queue.h) */

@@ -4,6 +4,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/lib/answers/drops.h"
 #include "proto/client/lib/batches/gather.h"
+#include "proto/client/lib/expired.h"
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/health.h"
 #include "proto/client/lib/overwrites.h"
@@ -699,6 +700,7 @@ static void fail_unsent(struct client_turn *turn, struct pending *pending, unsig
         is_busy |= endpoint->links && endpoint->links[0].state == LINK_UP;
     }
     if (is_busy) {
+        expired_note(turn->client, timeout_ms, turn->now_us);
         fail(turn, pending, -1, "timeout",
              "the request was not sent, because it waited behind others for %u ms", timeout_ms);
         pending->reply.retry_after_ms = QUEUE_RETRY_AFTER_MS;

@@ -84,7 +84,7 @@ struct link {
     unsigned waits;
     /* When the link was probed, all of its requests were waiting for a change. */
     bool routine_probe;
-    bool knows_waits, takes_read_deadlines;
+    bool knows_waits, takes_read_deadlines, takes_expired_calls;
     bool layout_asked;
     struct remote_clock clock;
     uint64_t clock_asked_us; /* when the node was asked for its clock; 0: no answer is awaited */

@@ -207,6 +207,7 @@ static void note_hello(const struct client_turn *turn, struct link *link,
         lists_method(unpack_find(hello, "methods"), RPC_REGISTER_GET_MANY);
     link->knows_waits = unpack_find(unpack_find(hello, "limits"), "wait_ms") != NULL;
     link->takes_read_deadlines = unpack_find(hello, "read_deadlines") != NULL;
+    link->takes_expired_calls = unpack_find(hello, "expired_calls") != NULL;
     link->read_only = unpack_bytes(allow, &role) && bytes_equal(role, bytes_of_string("read"));
     timing_note_clocks(turn, link, hello, link->since_us);
 }

@@ -4,6 +4,7 @@
  * one without a token, whose pings show whether the node answers and whether it requires tokens. */
 #include "proto/base/memory.h"
 #include "proto/client/io/handle.h"
+#include "proto/client/lib/expired.h"
 #include "proto/client/lib/footprint.h"
 #include "proto/client/lib/queue.h"
 #include "proto/client/lib/watch/waits.h"
@@ -71,6 +72,11 @@ int handles_submit_urgent(struct shoal *shoal, const struct shoal_register_reque
 void handles_hurry(struct gateway_tenant *tenant, uint64_t patience_us, uint64_t until_us)
 {
     queue_hurry(&tenant->shoal->client, patience_us, until_us);
+}
+
+void handles_note_expired(struct gateway_tenant *tenant, uint64_t timeout_ms, uint64_t now_us)
+{
+    expired_note(&tenant->shoal->client, timeout_ms, now_us);
 }
 
 void handles_measure(struct gateway *gateway)

@@ -76,6 +76,7 @@ bool handles_abandon(struct gateway_tenant *tenant, uint64_t id);
 int handles_submit_urgent(struct shoal *shoal, const struct shoal_register_request *request,
                           uint64_t *ret_id);
 void handles_hurry(struct gateway_tenant *tenant, uint64_t patience_us, uint64_t until_us);
+void handles_note_expired(struct gateway_tenant *tenant, uint64_t timeout_ms, uint64_t now_us);
 void handles_measure(struct gateway *gateway);
 void handles_trim(struct server *server); /* frees the handles' large empty buffers */
 /* Calls shoal_step for the handles that have work, and takes their replies. Returns the

@@ -166,9 +166,12 @@ static void drop_hopeless(struct redis_key *key)
         const uint64_t queued_us = MAX(step->root->began_us, step->root->resumed_us);
 
         next = TAILQ_NEXT(step, link);
-        if (key->keys->gateway->now_us >=
-            MAX(queued_us, answered_us) + gateway_timeout_us(key->keys->gateway))
+        if (step->root->answer.size == 0 &&
+            key->keys->gateway->now_us >=
+                MAX(queued_us, answered_us) + gateway_timeout_us(key->keys->gateway)) {
             redis_fail(step->root, "timeout", "the cluster has not answered earlier commands");
+            gateway_note_expired(step->root->session->connection);
+        }
         if (step->root->answer.size == 0)
             return;
         redis_keys_end_step(step);

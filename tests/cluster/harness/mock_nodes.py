@@ -83,6 +83,10 @@ class MockNodes:
                 connection.sendall(packed)
         return any(key.fileobj is pipe for key, _ in ready)
 
+    def release(self):
+        """Ends a hold."""
+        self._held_until, self.hold_s = 0, 0
+
     def owe_answers(self):
         return bool(self._answers)
 

@@ -4,6 +4,7 @@ import { debuglog } from 'node:util';
 import { ClusterTime, now } from './clock.js';
 import { Connection } from './connection.js';
 import { ShoalError, Unauthorized, errorOf } from './errors.js';
+import { ExpiredCalls } from './expired.js';
 import { Monitor } from './health.js';
 import { Host, Node } from './hosts.js';
 import { Layout } from './layout.js';
@@ -64,6 +65,7 @@ export class Cluster {
   monitor = new Monitor(() => [...this.#nodes.values()].filter(({ region }) => region === this.regions.active),
     (node) => this.#dial(node), (level, message) => this.log(level, message),
     () => [...this.#layout?.addresses ?? []].map((address) => this.#hosts.get(address)?.nodes ?? []));
+  expiredCalls = new ExpiredCalls(() => this.#nodes.values());
   /** The level of the calls that have no other. @type {string | undefined} */
   level;
   #zone;

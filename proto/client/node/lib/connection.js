@@ -64,6 +64,7 @@ export class Connection {
   /** The calls that wait for room. @type {Queue<Unsent>} */
   #unsent = new Queue();
   #takesReadDeadlines = false;
+  takesExpiredCalls = false;
   #flushing = false;
   #batchedKeys = 0; // since the last flush
   /** Set if the node takes batches. @type {Gatherer | undefined} */
@@ -168,6 +169,7 @@ export class Connection {
     this.buckets = new Map(Object.entries(buckets));
     if (hello.methods?.includes('get_many')) this.#gatherer ??= new Gatherer(hello.methods, (...call) => this.send(...call));
     this.#takesReadDeadlines = Boolean(hello.read_deadlines);
+    this.takesExpiredCalls = Boolean(hello.expired_calls);
     this.waits = Boolean(hello.limits?.wait_ms);
     return hello;
   }

@@ -11,6 +11,7 @@ from functools import partial
 
 from ._cluster import Cluster, log
 from ._errors import MALFORMED, ShoalError, error_of
+from ._expired import ExpiredCalls
 from ._health import LOOK_S
 from ._link import BATCH_KEY_BYTES, UNSENT_BYTES_MAX, Link
 from ._pacing import CALLS_MAX, End, Line
@@ -54,6 +55,7 @@ class Engine:
         self._turns: dict[Name, _Turns] = {}
         self._small_answers = 0  # how many of the latest shortcuts in a row have had a small answer
         self._serials = itertools.count()
+        self._expired = ExpiredCalls()
         self._due_at = math.inf
 
     @property
@@ -149,6 +151,8 @@ class Engine:
             else:
                 self._due_at = min(self._due_at, request.ends_at)
         self._settle()
+        self._expired.report_if_due(self.router)
+        self._due_at = min(self._due_at, self._expired.report_at)
 
     def close(self) -> None:
         """Fails all requests, and closes all links. The engine may be used again."""
@@ -242,6 +246,9 @@ class Engine:
     def _finish(self, request: Request, outcome: object) -> None:
         if not request.done:
             request.finish(outcome)
+            if not request.node and isinstance(outcome, ShoalError) and outcome.code == 'timeout':
+                self._expired.note(request.deadline - request.submitted, self.router.now)
+                self._due_at = min(self._due_at, self._expired.report_at)
             self._active.discard(request)
             if request.whole:
                 self._end_part(request, request.whole)

@@ -85,7 +85,7 @@ class Link:
         # The node's clock showed _clock_ms at some moment between _asked and _answered.
         self._clock_ms: int | None = None
         self._asked = self._answered = 0.0
-        self.takes_read_deadlines = False
+        self.takes_read_deadlines = self.takes_expired_calls = False
         self.clock_error = 0.0  # A write's deadline may pass at the node so much earlier than here.
         self.lead_ms = 0  # of the node's clock over ours, at most
         self.lead_until = math.inf  # then a read asks for the clock again

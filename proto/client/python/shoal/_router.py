@@ -209,6 +209,10 @@ class Router:
         if self.now < self._alert_until and self.look_at == math.inf:
             self.look_at = self.now + LOOK_S
 
+    def links_for_reports(self) -> list[Link]:
+        """The links whose nodes take reports of expired calls."""
+        return [link for link in self._links.values() if link.verified and link.takes_expired_calls]
+
     def refresh(self, link: Link) -> None:
         def answered(answer: Answer | ShoalError) -> None:
             self.heard(link, answer)
@@ -376,6 +380,7 @@ class Router:
         if cluster.token:
             asked = self.now
             hello = yield 'hello', {'token': cluster.token}
+        link.takes_expired_calls = bool(hello.get('expired_calls'))
         link.takes_read_deadlines = bool(hello.get('read_deadlines')) and 'clock_ms' in hello
         self._note_clocks(link, hello, asked)
         self.heard(link, hello)
