@@ -409,7 +409,7 @@ export class Request {
   #end(result, error) {
     if (this.done) return;
     this.done = true;
-    if (error?.code === 'timeout' && !this.#sentAt) this.#cluster.expiredCalls.note(this.#timeoutMs);
+    if (error?.code === 'timeout' && !this.#node) this.#cluster.expiredCalls.note(this.#timeoutMs);
     this.#task?.resolve(error ? failInCaller(error, this.#mayApply, this.#key) : result);
     this.#task = undefined;
     this.#schedule.remove(this);
