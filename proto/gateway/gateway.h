@@ -17,6 +17,7 @@
 #include "proto/base/prng.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_watch.h"
+#include "proto/gateway/redis/refusals.h"
 #include "proto/gateway/settings.h"
 #include "proto/gateway/text.h"
 #include "proto/metrics/histogram.h"
@@ -88,7 +89,7 @@ struct gateway {
     /* The state of Lua and the cached scripts, which outlive the Redis connections. It is NULL
      * until the first script. */
     struct redis_scripts *scripts;
-    bool has_named_non_atomic; /* the log has suggested --redis-non-atomic */
+    struct redis_refusals redis_refusals;
 
     const struct gateway_driver *driver;
     /* The gateway listens on more than the loopback address, so it serves clients only while the

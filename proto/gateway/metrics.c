@@ -70,6 +70,7 @@ static void add_gauge(struct buffer *text, const char *name, const char *help, u
 void gateway_metrics(const struct gateway *gateway, struct buffer *text)
 {
     add_protocols(gateway, text);
+    redis_refusals_metrics(&gateway->redis_refusals, text);
     add_gauge(text, NAME("nodes_answer"), "1: a node has answered lately.", gateway->nodes_answer);
     add_gauge(text, NAME("callers"), "Tokens in use.", gateway->tenant_count);
     add_gauge(text, NAME("buffer_bytes"), "Requests and answers in memory.", gateway->memory);

@@ -257,6 +257,10 @@ static void answer_ready(struct redis_session *session)
         enum gateway_result result = GATEWAY_DONE;
 
         redis_write_answer(command, &connection->output);
+        if (connection->output.data[start] == '-' || !TAILQ_EMPTY(&command->queued)) {
+            redis_refusals_note(command, bytes_of(connection->output.data + start,
+                                                  connection->output.size - start));
+        }
         if (connection->output.data[start] == '-') {
             result = command->cluster_failed ? GATEWAY_SERVER_ERROR : GATEWAY_CLIENT_ERROR;
             repeat_error_per_command(command, &connection->output, start);

@@ -11,6 +11,7 @@
  *     turn.c             carries out the queued steps with requests to the key's register
  *     session_memory.c   lets requests and answers wait for the memory budget
  *     transaction.c      WATCH, MULTI and EXEC
+ *     refusals.c         logs and counts what the gateway cannot do
  *     connect.c          what clients send to connect
  *     listing.c          SCAN, KEYS, DBSIZE, FLUSHDB and FLUSHALL
  *     script/            EVAL and the other commands for Lua scripts */

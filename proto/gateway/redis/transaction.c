@@ -8,7 +8,6 @@
  * is where all clients look for one. So a command is parsed as soon as it is queued. The one
  * exception is described at redis_transaction_refuse. */
 #include "proto/base/memory.h"
-#include "proto/gateway/driver.h"
 #include "proto/gateway/redis/session.h"
 
 enum { TRANSACTION_SIZE_MAX = 32 << 20, REFUSED_MAX = 1 << 16 };
@@ -75,20 +74,6 @@ void redis_multi(struct redis_command *command)
     resp_status(&command->answer, "OK");
 }
 
-/* Many libraries hide this refusal, so the log must tell the operator what to do. */
-static const char *refuse_several_keys(struct gateway *gateway)
-{
-    if (!gateway->has_named_non_atomic) {
-        gateway->driver->log(
-            "warning: a Redis client's transaction over several keys was refused, because it would "
-            "not be atomic. Libraries often send MULTI around independent writes; if yours does, "
-            "start the gateway with --redis-non-atomic. Later refusals are not logged");
-    }
-    gateway->has_named_non_atomic = true;
-    return "UNSUPPORTED a transaction over several keys would not be atomic; `shoal gateway "
-           "--redis-non-atomic` accepts it";
-}
-
 /* Why the command cannot join the transaction, or NULL. */
 static const char *check_keys(const struct redis_command *command)
 {
@@ -105,7 +90,9 @@ static const char *check_keys(const struct redis_command *command)
         if (session->watch.key.size > 0 && !is_watched(session, key))
             return "UNSUPPORTED after WATCH, a transaction may use only the watched key";
         if (!bytes_equal(key, session->queued_key) && !gateway->settings->redis_non_atomic)
-            return refuse_several_keys(gateway);
+            return "UNSUPPORTED a transaction over several keys would not be atomic; `shoal "
+                   "gateway "
+                   "--redis-non-atomic` accepts it";
     }
     return NULL;
 }

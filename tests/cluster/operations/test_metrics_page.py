@@ -6,9 +6,10 @@ import re
 
 from harness.admin import ask, with_admin
 from harness.certificates import Authority
-from harness.cluster import wait_until, wait_voting
+from harness.cluster import free_port, wait_until, wait_voting
 from harness.gateway import Gateway
 from harness.manual import ROOT
+from harness.redis_port import Connection
 from harness.tokens import Tokens
 
 PAGE = ROOT / 'deploy/manual/reference/metrics.md'
@@ -52,8 +53,11 @@ def make_page(cluster):
     for report in 'backup_done', 'backup_failed':
         node.call('ping', {report: True})
     wait_until('the metrics show all that', lambda: 'shoal_backup_failure_age' in ask(node, '/metrics')[1])
-    gateway = Gateway(cluster, nodes, '--serve-certificate-file', own.file, '--serve-key-file', own.key)
-    of_gateway = gateway.start(authority.context()).http(None, authority.context())(200, 'GET', '/metrics')
+    port = free_port()
+    gateway = Gateway(cluster, nodes, '--serve-certificate-file', own.file, '--serve-key-file', own.key,
+                      '--redis', f'127.0.0.1:{port}').start(authority.context())
+    assert Connection(port, authority.context())('hget').code == 'UNSUPPORTED'
+    of_gateway = gateway.http(None, authority.context())(200, 'GET', '/metrics')
     return (f'{INTRODUCTION}\n## A node\n\n{table(ask(node, "/metrics")[1])}\n'
             f'## The gateway\n\n{table(of_gateway.body.decode())}')
 
