@@ -9,7 +9,7 @@ info:
     sent as HEAD. A parameter, condition or JSON member that an operation does not name is refused.
 servers:
   - url: http://127.0.0.1:7480
-security: [{}, {token: []}]
+security: [{}, {token: []}, {password: []}]
 
 paths:
   /v1/keys/{bucket}/{key}:
@@ -369,6 +369,7 @@ paths:
 components:
   securitySchemes:
     token: {type: http, scheme: bearer, description: "A token of the nodes, if they ask for one."}
+    password: {type: http, scheme: basic, description: "The same token as the password, with any user name."}
 
   parameters:
     bucket: {name: bucket, in: path, required: true, description: 1 to 255 bytes., schema: {type: string}}

@@ -120,13 +120,32 @@ static bool keep_out_web_pages(struct http_request *request, struct bytes host)
                        "with --hosts");
 }
 
+/* Takes the token from the password of Basic authentication, which is all that many tools can send.
+ * No challenge may offer this scheme, because a browser would then ask for the token and keep it.
+ */
+static enum gateway_login log_in_basic(struct gateway_connection *connection, struct bytes encoded)
+{
+    CLEANUP(buffer_fini) struct buffer decoded = {0};
+    struct bytes password;
+
+    if (!http_decode_base64(encoded, &decoded) || decoded.size == 0 ||
+        !memchr(decoded.data, ':', decoded.size))
+        return GATEWAY_LOGIN_MALFORMED;
+    password = buffer_bytes(&decoded);
+    (void)http_split(&password, ':'); /* the user name is ignored */
+    return gateway_login(connection, http_trim(password));
+}
+
 static bool log_in(struct http_request *request)
 {
     struct bytes token = request->fields[FIELD_AUTHORIZATION];
+    const struct bytes scheme = token.data ? http_split(&token, ' ') : bytes_of_string("Bearer");
     enum gateway_login login = GATEWAY_LOGIN_MALFORMED;
 
-    if (!token.data || text_is(http_split(&token, ' '), "Bearer"))
+    if (text_is(scheme, "Bearer"))
         login = gateway_login(request->call.connection, http_trim(token));
+    else if (text_is(scheme, "Basic"))
+        login = log_in_basic(request->call.connection, http_trim(token));
     if (login == GATEWAY_LOGIN_FULL)
         return http_refuse(request, 503, "overloaded", "too many different tokens are in use");
     return login == GATEWAY_LOGIN_OK ||
