@@ -22,7 +22,7 @@ io_lib = static_library('io', admin_page,
   'net/transfer_queue.c', 'net/client_port.c', 'net/connection.c', 'net/datagram.c', 'net/grants.c', 'net/large_messages.c',
   'net/links.c', 'net/listener.c', 'net/net.c', 'net/partial_messages.c', 'net/resolver.c',
   'net/sealing.c', 'net/stream.c', 'net/transfer.c', 'net/unread_answers.c',
-  'start/allocator.c', 'start/core_dump.c', 'start/reload.c',
+  'start/allocator.c', 'start/reload.c',
   'tls/certificates.c', 'tls/client_tls.c',
   include_directories: root,
   dependencies: [env_dep, tls_dep, dep_ev, dep_uring, dep_inih, dep_threads])
@@ -42,7 +42,7 @@ shoald = executable('shoald', commit_c,
   'start/check.c', 'start/main.c', 'start/setup.c', 'start/setup_addresses.c',
   'start/setup_config.c', 'start/setup_dry_run.c', 'start/setup_limits.c',
   'start/setup_memory.c', 'start/setup_opening.c', 'start/setup_reload.c', 'start/throwaway.c',
-  include_directories: root, dependencies: [store_tools_dep, packed_json_dep], install: true)
+  include_directories: root, dependencies: [store_tools_dep, core_dump_dep, packed_json_dep], install: true)
 test('sample_configuration', shoald, suite: 'unit', args: ['--print-config', '--config',
   meson.project_source_root() / 'deploy' / 'shoald.conf',
   '--insecure', '--cluster-key-file=', '--data-dir', meson.current_build_dir() / 'data'])

@@ -27,5 +27,5 @@ gateway_dep = declare_dependency(link_whole: gateway_lib,
   dependencies: [client_io_dep, packed_json_dep, dep_llhttp, dep_lua, dep_sodium])
 unit_tests += {'proto/gateway_limits': gateway_dep}
 watchdog_dep = declare_dependency(sources: files('io/watchdog.c'))
-gateway_io_dep = declare_dependency(dependencies: [gateway_dep, watchdog_dep, dep_ev],
+gateway_io_dep = declare_dependency(dependencies: [gateway_dep, core_dump_dep, watchdog_dep, dep_ev],
   sources: files('io/certificate.c', 'io/handles.c', 'io/server.c', 'io/sockets.c'))

@@ -5,11 +5,11 @@
 #include "node/io/config/config.h"
 #include "node/io/log.h"
 #include "node/io/start/check.h"
-#include "node/io/start/core_dump.h"
 #include "node/io/start/setup.h"
 #include "node/io/start/throwaway.h"
 #include "proto/base/memory.h"
 #include "proto/commit.h"
+#include "proto/io/core_dump.h"
 #include "proto/version.h"
 
 #include <errno.h>

@@ -2,6 +2,7 @@
  *
  * shoal gateway: checks the command line, and runs the server of proto/gateway. */
 #include "proto/gateway/serve.h"
+#include "proto/io/core_dump.h"
 #include "proto/tool/cli/tool.h"
 
 #include <string.h>
@@ -52,5 +53,6 @@ enum exit_code tool_gateway(struct tool *tool)
     settings.timeout_ms = tool->arguments.options.timeout_ms;
     if (!settings.redis_bucket)
         settings.redis_bucket = "redis";
+    core_dump_forbid(); /* a dump would hold the clients' tokens */
     return gateway_serve(&settings, &program) ? TOOL_OK : TOOL_ERROR;
 }

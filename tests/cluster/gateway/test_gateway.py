@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The gateway's guards: tokens, TLS, web pages, limits and the stop."""
+import base64
 import os
+import pathlib
 import random
 import re
 import select
@@ -42,6 +44,15 @@ def test_each_request_has_only_the_rights_of_its_own_token(cluster):
     http(204, 'PUT', KEY, 'secret', **bearer('app'))
     assert http(401, 'GET', KEY).headers['WWW-Authenticate'] == 'Bearer'
     assert http(200, 'GET', KEY, **bearer('reader')).body == b'secret'
+
+    def basic(text):
+        return {'Authorization': 'basic ' + base64.b64encode(text.format(**tokens.tokens).encode()).decode()}
+    for user in '', 'ann':
+        assert http(200, 'GET', KEY, **basic(user + ':{reader}')).body == b'secret'
+    http(403, 'PUT', KEY, 'x', **basic('{app}:{reader}'))
+    for wrong in [*map(basic, ['', ':', '{app}', '{app}:', 'app:wrong', ':{app}\0']),
+                  {'Authorization': 'Basic'}, {'Authorization': 'Basic !'}]:
+        assert http(401, 'GET', KEY, **wrong).headers.get_all('WWW-Authenticate') == ['Bearer'], wrong
     http(403, 'PUT', KEY, 'x', **bearer('reader'))
     http(403, 'GET', '/v1/keys/other/k', **bearer('app'))
     http(403, 'POST', '/v1/batch/other', {'get': [{'key': 'k'}]}, **bearer('app'))
@@ -209,3 +220,8 @@ def test_a_stop_finishes_the_requests_in_progress(cluster):
     half.close()
     assert gateway.wait_ended() == 0, gateway.log()
     assert node.call('get', 'b', 'k')['values'] == [b'xy']
+
+
+def test_no_core_dump_holds_the_tokens_of_its_clients(cluster):
+    gateway = Gateway(cluster, cluster.start('a', partitions=16)).start()
+    assert int(pathlib.Path(f'/proc/{gateway.pid}/coredump_filter').read_text(), 16) == 0

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/io/start/core_dump.h"
+#include "proto/io/core_dump.h"
 
 #include <fcntl.h>
 #include <sys/resource.h>
