@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Logs who has changed the cluster, and who has copied or dropped a bucket. Only the handlers of
- * those methods call this file, so other requests pay nothing for it. */
+ * Logs who has changed the cluster or its tokens, and who has copied, filled or dropped a bucket.
+ * Only the handlers of those methods call this file, so other requests pay nothing for it. */
 #include "node/clients/clients.h"
 #include "proto/base/hash.h"
 #include "proto/msgpack/read.h"
@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { WALK_LOGGED_MS = 60000, ARGUMENTS_SIZE_MAX = 512 };
+enum { WALK_LOGGED_MS = 60000, ARGUMENTS_SIZE_MAX = 512, JOB_SIZE_MAX = 64 };
 
 /* Appends the words and numbers of a command's parameter, with spaces between them. */
 static void append_arguments(struct buffer *text, struct bytes packed)
@@ -86,6 +86,69 @@ void audit_page(struct clients *clients, struct client *client, const struct rpc
     client->audited.ms = clients->env->now_ms;
     clients_append_key(clients, &prefix, request->options.prefix);
     log_request(clients, client, request, "prefix", &prefix);
+}
+
+bool audit_job(struct clients *clients, const struct client *client,
+               const struct rpc_request *request)
+{
+    CLEANUP(buffer_fini) struct buffer job = {0};
+
+    buffer_append(&job, request->key.data, request->key.size);
+    for (size_t i = 0; i < job.size; i++) {
+        if (i == JOB_SIZE_MAX || (job.data[i] != ' ' && (job.data[i] < 'a' || job.data[i] > 'z')))
+            return false;
+    }
+    log_request(clients, client, request, "job", &job);
+    return true;
+}
+
+static const struct auth_token *token_named(const struct auth *auth, const char *name)
+{
+    for (unsigned i = 0; i < auth->count; i++) {
+        if (strcmp(auth->at[i].name, name) == 0)
+            return &auth->at[i];
+    }
+    return NULL;
+}
+
+static bool is_same_token(const struct auth_token *a, const struct auth_token *b)
+{
+    CLEANUP(buffer_fini) struct buffer first = {0}, second = {0};
+
+    return auth_line(a, &first) && auth_line(b, &second) &&
+           bytes_equal(buffer_bytes(&first), buffer_bytes(&second));
+}
+
+static void log_token(struct clients *clients, const char *change, const struct auth_token *token)
+{
+    CLEANUP(buffer_fini) struct buffer buckets = {0};
+
+    for (unsigned i = 0; i < token->prefix_count; i++) {
+        if (i > 0)
+            buffer_append_u8(&buckets, ' ');
+        effects_escape(&buckets, bytes_of_string(token->prefixes[i]));
+        if (!(token->exact >> i & 1))
+            buffer_append_u8(&buckets, '*');
+    }
+    buffer_append_u8(&buckets, 0);
+    effects_log(clients->env->effects, LOG_INFO, "audit %s=%s allow=%s bucket=\"%s\"", change,
+                token->name, auth_role_text(token->role), (const char *)buckets.data);
+}
+
+void audit_tokens(struct clients *clients, const struct auth *fresh)
+{
+    if (clients->env->config.loop != 0) /* all loops get the same tokens */
+        return;
+    for (const struct auth_token *at = fresh->at; at < fresh->at + fresh->count; at++) {
+        const struct auth_token *former = token_named(&clients->auth, at->name);
+
+        if (!former || !is_same_token(former, at))
+            log_token(clients, former ? "changed_token" : "added_token", at);
+    }
+    for (unsigned i = 0; i < clients->auth.count; i++) {
+        if (!token_named(fresh, clients->auth.at[i].name))
+            log_token(clients, "removed_token", &clients->auth.at[i]);
+    }
 }
 
 void clients_append_key(const struct clients *clients, struct buffer *text, struct bytes key)

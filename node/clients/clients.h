@@ -85,6 +85,12 @@ void audit_command(struct clients *clients, const struct client *client,
 /* Logs which client asks for this page of a listing, if it belongs to an export, a backup or a
  * drop. */
 void audit_page(struct clients *clients, struct client *client, const struct rpc_request *request);
+/* Logs which client announces a restore, an import or a load. Returns false, and logs nothing, if
+ * the description of the job is malformed. */
+MUST_CHECK bool audit_job(struct clients *clients, const struct client *client,
+                          const struct rpc_request *request);
+/* Logs each token that `fresh` adds, changes or removes. */
+void audit_tokens(struct clients *clients, const struct auth *fresh);
 /* Escapes a key for the log. Keys may be secrets, so it is hidden without admin_shows_names. */
 void clients_append_key(const struct clients *clients, struct buffer *text, struct bytes key);
 /* Counts a request for the client's token. Returns false, after sending the error, if the token has

@@ -21,6 +21,8 @@ bool tokens_load(struct clients *clients, struct bytes text)
 
     if (auth_decode(text, &auth, &line) != 0)
         return false;
+    if (clients->auth.count > 0) /* not at the start */
+        audit_tokens(clients, &auth);
     tenants_replace(clients, auth);
     clients->tokens_changed = digest64(text) != clients->tokens_digest;
     clients->tokens_digest = digest64(text);

@@ -218,7 +218,8 @@ enum shoal_method {
     SHOAL_BUCKETS, /* the sizes and requests of the buckets of one loop */
     SHOAL_COMPACT, /* erases deleted values; `value` is packed: true begins, false only reports */
     SHOAL_GROUP,   /* declares the groups of `bucket`; `key` is their separator */
-    SHOAL_FOLLOW   /* only in replies: see shoal_follow.h */
+    SHOAL_FOLLOW,  /* only in replies: see shoal_follow.h */
+    SHOAL_ANNOUNCE /* logs that a bulk job will write to `bucket`; `key` describes the job */
 };
 
 /* A view of bytes that belong to somebody else. */

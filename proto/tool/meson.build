@@ -71,6 +71,7 @@ tool_program_sources = files(
   'backup/routine.c',
   'backup/upkeep.c',
   'backup/verify.c',
+  'cli/audit.c',
   'cli/each_loop.c',
   'cli/main.c',
   'cli/retry.c',

@@ -83,7 +83,8 @@ enum rpc_trait {
     X(CHANGES, "changes", READ,  PACKED,        RPC_PAGED,                       begin_changes)    \
     X(COMPACT, "compact", OPERATE, PACKED,      RPC_OPERATES | RPC_NEEDS_LAYOUT, answer_compact)   \
     X(GROUP,   "group",   OPERATE, KEY,         RPC_OPERATES,                    declare_groups)   \
-    X(FOLLOW,  "follow",  READ,  BUCKET,        RPC_PAGED,                       begin_follow)
+    X(FOLLOW,  "follow",  READ,  BUCKET,        RPC_PAGED,                       begin_follow)     \
+    X(ANNOUNCE, "announce", WRITE, KEY,         0,                               answer_announce)
 /* clang-format on */
 
 enum rpc_method {

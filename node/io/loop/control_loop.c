@@ -269,12 +269,39 @@ static void on_interrupt(struct ev_loop *ev, ev_signal *watcher, int events)
     on_signal(CONTAINER_OF(watcher, struct control_loop, interrupt), SIGINT);
 }
 
+/* Who has sent the last SIGHUP: the user id in the upper half, and the process id in the lower. */
+static _Atomic uint64_t hangup_sender;
+
+/* Takes the place of libev's handler, which does not tell the sender. */
+static void note_hangup(int number, siginfo_t *info, void *context)
+{
+    (void)context;
+    hangup_sender = (uint64_t)info->si_uid << 32 | (uint32_t)info->si_pid;
+    ev_feed_signal(number);
+}
+
+static void start_hangup(struct control_loop *loop)
+{
+    struct sigaction action = {.sa_sigaction = note_hangup, .sa_flags = SA_SIGINFO | SA_RESTART};
+
+    ev_signal_start(loop->ev, &loop->hangup);
+    (void)sigfillset(&action.sa_mask);
+    (void)sigaction(SIGHUP, &action, NULL);
+    control_loop_hold_hangup(false);
+}
+
 static void on_hangup(struct ev_loop *ev, ev_signal *watcher, int events)
 {
+    const uint64_t sender = hangup_sender;
     char error[NODE_ERROR_SIZE];
 
     (void)ev;
     (void)events;
+    /* The node signals itself to repeat a reload that it had to postpone, and has logged then. */
+    if ((pid_t)(uint32_t)sender != getpid()) {
+        log_write(LOG_INFO, "audit signal=SIGHUP uid=%u pid=%u method=reload",
+                  (unsigned)(sender >> 32), (unsigned)(uint32_t)sender);
+    }
     reload_files(CONTAINER_OF(watcher, struct control_loop, hangup), error);
 }
 
@@ -344,8 +371,7 @@ int control_loop_run(struct control_loop *loop, struct control *control)
     ev_prepare_start(loop->ev, &loop->prepare);
     ev_signal_start(loop->ev, &loop->terminate);
     ev_signal_start(loop->ev, &loop->interrupt);
-    ev_signal_start(loop->ev, &loop->hangup);
-    control_loop_hold_hangup(false);
+    start_hangup(loop);
     (void)ev_run(loop->ev, 0);
     /* A restart gets no timeout, even if the disk hangs. The node may have no supervisor that would
      * start a killed process again. */

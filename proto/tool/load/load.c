@@ -7,6 +7,7 @@
  * Puts that may succeed later are repeated at the end of their batch. */
 #include "proto/base/memory.h"
 #include "proto/base/value_limit.h"
+#include "proto/tool/cli/audit.h"
 #include "proto/tool/cli/progress.h"
 #include "proto/tool/cli/request_stats.h"
 #include "proto/tool/cli/retry.h"
@@ -48,6 +49,7 @@ struct warning {
 
 struct load {
     struct tool *tool;
+    struct audit audit;
     struct rows rows;
     struct entry **batch;
     size_t batch_count;
@@ -312,6 +314,8 @@ static int write_batch(struct load *load)
 
     if (!load->tool->arguments.sibling)
         keep_last_rows(load);
+    load->stopped = !audit_announce(&load->audit, &load->patience, load->tool,
+                                    shoal_text(load->tool->arguments.positional[0]));
     while ((r = write_round(load)) == 0 && load->repeats && !load->stopped)
         wait_readable(-1, RETRY_PAUSE_US);
     for (size_t i = 0; i < load->batch_count; i++) {
@@ -399,9 +403,11 @@ static void report(const struct load *load, bool complete)
 
 static enum exit_code load_file(struct tool *tool, FILE *file)
 {
-    struct load load = {.tool = tool,
-                        .batch = mem_resize(NULL, BATCH_ROWS_MAX, sizeof(struct entry *)),
-                        .keys = {.bytes_max = KEY_SET_BYTES_MAX}};
+    struct load load = {
+        .tool = tool,
+        .audit = {.job = tool->arguments.sibling ? "load sibling" : "load overwrite"},
+        .batch = mem_resize(NULL, BATCH_ROWS_MAX, sizeof(struct entry *)),
+        .keys = {.bytes_max = KEY_SET_BYTES_MAX}};
     bool complete;
     int r = 0;
 
@@ -426,6 +432,7 @@ static enum exit_code load_file(struct tool *tool, FILE *file)
     clear_batch(&load);
     mem_free(load.batch);
     key_set_fini(&load.keys);
+    audit_fini(&load.audit);
     rows_fini(&load.rows);
     return complete && load.failed + load.skipped == 0 ? TOOL_OK : TOOL_ERROR;
 }

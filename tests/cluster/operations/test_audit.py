@@ -1,10 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The log says whose token has changed the cluster, or has copied or dropped a bucket."""
+"""The log says whose token has changed the cluster, or has copied, filled or dropped a bucket."""
+import json
+import os
 import re
+import signal
 
 import pytest
 
-from harness.cluster import shoal, wait_until
+from harness.cluster import refused, shoal, wait_until
+from harness.proxy import Proxy
 from harness.tokens import start_with_tokens
 
 pytestmark = pytest.mark.quick
@@ -45,6 +49,69 @@ def test_commands_copies_and_drops_name_the_token(cluster):
         new_lines('reader', 'backup', cluster.directory / 'backups')
     assert new_lines('app', 'drop', 'carts.a', '--prefix', 'secret') == \
         {'token=app method=drop bucket="carts.a" prefix="(hidden)"'}
+
+
+def export_of(path, buckets):
+    lines = [{'shoal_export': 1}, *({'bucket': bucket, 'key': f'k{number}', 'values': [{'value': 'v'}]}
+                                    for number in range(2) for bucket in buckets)]
+    lines.append({'end': True, 'keys': len(lines) - 1})
+    path.write_text(''.join(json.dumps(line) + '\n' for line in lines))
+    return path
+
+
+def test_a_restore_an_import_and_a_load_name_their_buckets_and_mode(cluster):
+    def jobs(*words, token='app', code=0):
+        before = len(audited(node))
+        done = shoal(*words, '--node', node.address, '--token-file', tokens.file(token))
+        assert done.returncode == code, done
+        return sorted(re.fullmatch(f'token={token} method=announce bucket="(.*)" job="(.*)"', line).groups()
+                      for line in audited(node)[before:] if 'method=announce' in line)
+
+    (node,), tokens = start_with_tokens(cluster, 'a', partitions=16)
+    buckets, backups, rows = ['carts.a', 'carts.b'], cluster.directory / 'backups', cluster.directory / 'rows'
+    export = export_of(cluster.directory / 'export', buckets)
+    assert jobs('import', export) == [(bucket, 'import merge') for bucket in buckets]
+    assert jobs('import', export, '--overwrite') == [(bucket, 'import overwrite') for bucket in buckets]
+    assert not jobs('backup', backups, token='reader')
+    rows.write_text('one;1\ntwo;2\n')
+    assert jobs('load', 'carts.a', rows) == [('carts.a', 'load overwrite')]
+    assert jobs('load', 'carts.a', rows, '--sibling') == [('carts.a', 'load sibling')]
+    assert not jobs('load', 'theirs', rows, code=2) and not jobs('restore', backups, '--exact', '--plan')
+    assert jobs('restore', backups) == [(bucket, 'restore absent') for bucket in buckets]
+    for flags, bucket, job in [('--exact', 'carts.a', 'restore exact'),
+                               ('--overwrite --as carts.c', 'carts.c', 'restore overwrite'),
+                               ('--exact --prefix k', 'carts.a', 'restore exact prefix')]:
+        assert jobs('restore', backups, '--bucket', 'carts.a', *flags.split()) == [(bucket, job)]
+    many = jobs('import', export_of(export, [f'carts.{number:03}' for number in range(120)]))
+    assert len(many) == 101 and many[-1] == ('carts.100', 'import merge and further buckets')
+    for job in 'x" token=ann', 'x' * 65:
+        refused('bad_request', '', node.call, 'announce', 'carts.a', job)
+
+
+def test_a_job_goes_on_with_a_warning_if_the_node_is_too_old_to_log_it(cluster):
+    node, = cluster.start('a', partitions=16)
+    proxy = Proxy(node)
+    proxy.faults['announce'] = ['unknown_method', 'no such method', {}]
+    export = export_of(cluster.directory / 'export', 'bc')
+    done = shoal('import', export, '--no-route', '--node', proxy.address)
+    assert done.returncode == 0 and done.stderr.count('the audit log will not show this job') == 1, done
+    assert node.call('get', 'c', 'k1')['values'] == [b'v']
+
+
+def test_a_signal_names_its_sender_and_each_token_that_it_changes(cluster):
+    def lines():
+        return re.findall(r' info audit (?!client=)(.*)', node.log())
+
+    (node,), tokens = start_with_tokens(cluster, 'a', partitions=16, loops=2)
+    tokens.make('guest', 'admin')
+    tokens.make('app', 'write', 'carts.')
+    del tokens.lines['reader']
+    tokens.write()
+    os.kill(node.pid, signal.SIGHUP)
+    wait_until('both loops have the tokens', lambda: node.log().count('tokens-changed') == 2)
+    assert lines() == [f'signal=SIGHUP uid={os.getuid()} pid={os.getpid()} method=reload',
+                       'changed_token=app allow=write bucket="carts.*"',
+                       'added_token=guest allow=admin bucket=""', 'removed_token=reader allow=read bucket=""']
 
 
 def test_no_line_is_lost_to_the_rate_limit_and_a_walk_is_logged_once(cluster):

@@ -68,9 +68,10 @@ static bool read_file(struct import *import, FILE *file, uint64_t size, bool sto
 enum exit_code tool_import(struct tool *tool)
 {
     FILE *file = tool_open_input(tool->arguments.positional[0]);
+    const bool overwrites = tool->arguments.options.overwrite;
     struct import import = {.tool = tool,
-                            .mode =
-                                tool->arguments.options.overwrite ? IMPORT_OVERWRITE : IMPORT_MERGE,
+                            .mode = overwrites ? IMPORT_OVERWRITE : IMPORT_MERGE,
+                            .audit = {.job = overwrites ? "import overwrite" : "import merge"},
                             .stored = {.bytes_max = PIPE_KEY_SET_BYTES}};
     bool complete;
     uint64_t size;

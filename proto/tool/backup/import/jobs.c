@@ -395,6 +395,9 @@ void import_key(struct import *import, struct export_key *key)
 
     if (!import->jobs)
         start(import);
+    if (!import->stopped && !import->plans)
+        import->stopped =
+            !audit_announce(&import->audit, &import->patience, import->tool, key->bucket);
     make_room(import, key, slot);
     if (import->stopped) {
         mem_free(key);
@@ -427,6 +430,7 @@ void import_fini(struct import *import)
 {
     assert(import->job_count == 0);
     key_set_fini(&import->stored);
+    audit_fini(&import->audit);
     mem_free(import->jobs);
 }
 

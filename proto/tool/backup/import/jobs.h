@@ -11,6 +11,7 @@
 
 #include "proto/tool/backup/export/export_file.h"
 #include "proto/tool/backup/import/report.h"
+#include "proto/tool/cli/audit.h"
 #include "proto/tool/cli/retry.h"
 #include "proto/tool/commands/key_set.h"
 
@@ -31,6 +32,7 @@ enum { JOBS_MAX = 768, JOB_SLOTS = 1 << 16 };
 struct import {
     struct tool *tool;
     enum import_mode mode;
+    struct audit audit;
     /* If set, the import only counts what it would do. IMPORT_MERGE and IMPORT_OVERWRITE do not
      * support that. */
     bool plans;

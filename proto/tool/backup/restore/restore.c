@@ -59,6 +59,16 @@ static enum import_mode mode_of(const struct arguments *arguments)
     return arguments->exact || arguments->diff ? IMPORT_EXACT : IMPORT_ABSENT;
 }
 
+static const char *job_of(const struct arguments *arguments)
+{
+    static const char *const jobs[][2] = {
+        [IMPORT_ABSENT] = {"restore absent", "restore absent prefix"},
+        [IMPORT_CHANGED] = {"restore overwrite", "restore overwrite prefix"},
+        [IMPORT_EXACT] = {"restore exact", "restore exact prefix"}};
+
+    return jobs[mode_of(arguments)][arguments->prefix != NULL];
+}
+
 static void print_intention(const struct restore *restore)
 {
     static const char *const effects[] = {
@@ -390,6 +400,7 @@ enum exit_code tool_restore(struct tool *tool)
         return code;
     restore->tool = restore->import.tool = tool;
     restore->import.mode = mode_of(arguments);
+    restore->import.audit.job = job_of(arguments);
     restore->import.plans = arguments->plan || arguments->diff;
     restore->import.on_change = arguments->diff ? print_difference : NULL;
     restore->selection =
