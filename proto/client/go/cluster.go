@@ -32,6 +32,7 @@ type node struct {
 	roundTrip *time.Duration // shared by the nodes of a zone; nil if the layout does not list the node
 
 	failures          int    // since it last answered
+	failure           string // the message of the last one
 	otherCluster      string // the id of the node's cluster, if the last failure was due to a wrong cluster
 	failedAt, retryAt moment
 	// Until then, reads and writes prefer nodes that have had no error.
@@ -182,7 +183,7 @@ func (c *Client) verify(n *node, id string) *Error {
 // failed notes that a connection has failed. A foreign node works, but is in another region.
 func (c *Client) failed(n *node, err *Error, foreign bool, now moment) {
 	n.failedAt, n.retryAt = now, now+redialAfter<<least(n.failures, 4)
-	n.otherCluster, c.failure = err.detail("other_cluster"), err
+	n.otherCluster, n.failure, c.failure = err.detail("other_cluster"), err.Message, err
 	if n.failures++; n.failures == 1 {
 		c.limitAvoided()
 	}
@@ -215,6 +216,23 @@ func (c *Client) failingSince() moment {
 	return since
 }
 
+// lastFailure begins with an address that the user gave. Behind a forwarded port, the advertised ones have
+// never worked, and would mislead.
+func (c *Client) lastFailure() string {
+	var given []string
+	for _, h := range c.seeds {
+		for _, n := range h.nodes {
+			if n.failures > 0 {
+				given = append(given, n.failure)
+			}
+		}
+	}
+	if len(given) == 0 || contains(given, c.failure.Message) {
+		return c.failure.Message
+	}
+	return given[0] + "; also, " + c.failure.Message
+}
+
 // noNode returns the error of a request that has found no node.
 func (c *Client) noNode() *Error {
 	var strangers []*node
@@ -231,7 +249,7 @@ func (c *Client) noNode() *Error {
 			"so restart the program if the cluster was formed anew"
 		return err
 	}
-	err := &Error{Code: "unreachable", Message: c.failure.Message, cause: c.failure.cause}
+	err := &Error{Code: "unreachable", Message: c.lastFailure(), cause: c.failure.cause}
 	if c.failure.Code == "unauthorized" {
 		err.Code = c.failure.Code
 	}

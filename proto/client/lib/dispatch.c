@@ -291,6 +291,31 @@ __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,
     finish(turn, pending);
 }
 
+struct last_tried {
+    char text[2 * (SHOAL_NODE_SIZE + ENDPOINT_REASON_SIZE) + 32];
+};
+
+/* Describes the last failure, but begins with an address that the user gave. Behind a forwarded
+ * port, the advertised ones have never worked, and would mislead. */
+static struct last_tried describe_last(const struct endpoints *endpoints,
+                                       const struct endpoint *last)
+{
+    struct last_tried tried = {""};
+    size_t size;
+
+    for (unsigned i = 0; i < endpoints->count && !last->seed && !tried.text[0]; i++) {
+        const struct endpoint *given = &endpoints->at[i];
+
+        if (given->seed && given->failures > 0)
+            (void)snprintf(tried.text, sizeof(tried.text), "%s %s; ", given->address,
+                           given->reason);
+    }
+    size = strlen(tried.text);
+    (void)snprintf(tried.text + size, sizeof(tried.text) - size, "the last tried, %s, %s",
+                   last->address, last->reason);
+    return tried;
+}
+
 static void fail_hopeless(struct client_turn *turn)
 {
     struct pending_table *table = &turn->client->pending;
@@ -308,17 +333,16 @@ static void fail_hopeless(struct client_turn *turn)
         if (pending->submitted_us > since_us)
             continue;
         if (pending->maybe_applied) {
-            fail(turn, pending, -1, "unknown",
-                 "the node broke off and none can be reached now; the last tried, %s, %s",
-                 last->address, last->reason);
+            fail(turn, pending, -1, "unknown", "the node broke off and none can be reached now; %s",
+                 describe_last(&turn->client->endpoints, last).text);
         } else if (last->unauthorized || last->cause == REASON_TLS ||
                    last->cause == REASON_CERTIFICATE) {
             /* The node was reached, so the network is not the cause. */
             fail(turn, pending, -1, last->unauthorized ? "unauthorized" : "unreachable", "%s %s",
                  last->address, last->reason);
         } else {
-            fail(turn, pending, -1, "unreachable", "no node can be reached; the last tried, %s, %s",
-                 last->address, last->reason);
+            fail(turn, pending, -1, "unreachable", "no node can be reached; %s",
+                 describe_last(&turn->client->endpoints, last).text);
         }
     }
 }
@@ -705,9 +729,8 @@ static void fail_unsent(struct client_turn *turn, struct pending *pending, unsig
              "the request was not sent, because it waited behind others for %u ms", timeout_ms);
         pending->reply.retry_after_ms = QUEUE_RETRY_AFTER_MS;
     } else if (last) {
-        fail(turn, pending, -1, "timeout",
-             "no node could be asked within %u ms; the last tried, %s, %s", timeout_ms,
-             last->address, last->reason);
+        fail(turn, pending, -1, "timeout", "no node could be asked within %u ms; %s", timeout_ms,
+             describe_last(endpoints, last).text);
     } else {
         fail(turn, pending, -1, "timeout", "no node could be asked within %u ms", timeout_ms);
     }

@@ -296,6 +296,16 @@ export class Cluster {
     return this.schedule.idle && this.waits.idle && now() - this.#pickedAt > ms;
   }
 
+  /**
+   * Begins with an address that the user gave. Behind a forwarded port, the advertised ones have never worked, and
+   * would mislead.
+   */
+  #lastFailure() {
+    const given = this.#seedHosts().flatMap(({ nodes }) => nodes.flatMap((node) => node.failures ? node.failure : []));
+    const { message } = this.#failure;
+    return given.length === 0 || given.includes(message) ? message : `${given[0]}; also, ${message}`;
+  }
+
   #noNode() {
     // One node of another cluster may have taken over the address of a member. If most nodes are such, the cluster
     // was formed anew.
@@ -305,7 +315,7 @@ export class Cluster {
         'cluster, so restart the program if the cluster was formed anew', { ...strangers[0].details });
     }
     const slow = [...this.#hosts.values()].find((host) => host.lookingUp && host.nodes.length === 0);
-    const reason = slow ? `the lookup of ${slow.name} has not ended` : this.#failure.message;
+    const reason = slow ? `the lookup of ${slow.name} has not ended` : this.#lastFailure();
     const code = this.#failure instanceof Unauthorized ? 'unauthorized' : 'unreachable';
     // An `overloaded` node also gives the reason `tls`, but its failure is temporary.
     const cause = !slow && this.#failure.code !== 'overloaded' && this.#failure.details.reason;
@@ -496,6 +506,7 @@ export class Cluster {
     node.failedAt = now();
     node.retryAt = node.failedAt + BACKOFF_MS[Math.min(node.failures++, BACKOFF_MS.length - 1)];
     this.#failure = error;
+    node.failure = error.message;
     this.monitor.reassess();
     node.stranger = error.details.other_cluster ? error : undefined;
     if (foreign) return;

@@ -17,6 +17,7 @@ export class Node {
   dialling;
   region = ''; // the region that the node last reported
   failures = 0; // since it last answered
+  failure = ''; // the message of the last one
   failedAt = 0;
   retryAt = 0;
   shunnedUntil = { read: 0, write: 0 };

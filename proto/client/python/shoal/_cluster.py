@@ -45,6 +45,7 @@ class Node:
         self.label = label  # for messages; it includes the host name
         self.region = ''  # the region that the node last reported
         self.failures = 0  # since it last answered
+        self.failure = ''  # the message of the last one
         # The id of the node's cluster, if the last failure was due to a wrong cluster.
         self.other_cluster = ''
         self.failed_at = self.retry_at = -math.inf
@@ -260,7 +261,7 @@ class Cluster:
         node.retry_at = now + _BACKOFF_S[min(node.failures, len(_BACKOFF_S) - 1)]
         node.failures += 1
         node.other_cluster = error.details.get('other_cluster', '')
-        self.failure = error
+        self.failure, node.failure = error, error.message
         self.reassess()
         if not foreign:
             self.doubt_layout()  # the node may have a new address
@@ -274,6 +275,14 @@ class Cluster:
         return min([*(node.failed_at if node.failures > 1 else -math.inf for node in self.nodes()),
                     *(host.looked_up_at if host.lookup_begun is None else -math.inf
                       for host in self.hosts.values())])
+
+    def _last_failure(self) -> str:
+        """Begins with an address that the user gave. Behind a forwarded port, the advertised ones have never
+        worked, and would mislead."""
+        given = [node.failure for host in self._seed_hosts() for node in host.nodes if node.failures]
+        if not given or self.failure.message in given:
+            return self.failure.message
+        return f'{given[0]}; also, {self.failure.message}'
 
     def no_node(self) -> ShoalError:
         """The error of a request that found no node."""
@@ -289,7 +298,7 @@ class Cluster:
         code = 'unauthorized' if self.failure.code == 'unauthorized' else 'unreachable'
         slow = [host.name for host in self.hosts.values()
                 if host.lookup_begun is not None and not host.nodes]
-        reason = f'the lookup of {slow[0]} has not ended' if slow else self.failure.message
+        reason = f'the lookup of {slow[0]} has not ended' if slow else self._last_failure()
         # An `overloaded` node also gives the reason `tls`, but its failure is temporary.
         cause = not slow and self.failure.code != 'overloaded' and self.failure.details.get('reason')
         details = {'reason': cause} if cause else {}
