@@ -133,6 +133,29 @@ static json_t *reload_named(struct tool *tool)
     return results;
 }
 
+/* A reload may be meant to revoke a token, which stays valid at every member that was not asked. */
+static void warn_of_others(struct tool *tool)
+{
+    char names[SHOAL_NODES_MAX][NODE_NAME_SIZE];
+    json_auto_t *status = tool_ask(tool, SHOAL_STATUS);
+    json_auto_t *members = json_sorted(json_object_get(status, "members"), "name");
+    unsigned others = 0;
+
+    for (unsigned n = 0; n < tool->arguments.node_count; n++)
+        ask_name(tool, tool->arguments.nodes[n], names[n]);
+    JSON_EACH (member, members) {
+        const char *name = json_get_string(member, "name");
+
+        if (tool_owns_data(member) && !named_address(tool, names, name))
+            (void)fprintf(stderr, "%s%s", others++ ? ", " : "shoal: not reloaded: ", name);
+    }
+    if (others > 0)
+        (void)fputs(
+            "; with --no-route, only the nodes that you name read their files, so a revoked "
+            "token stays valid at the others\n",
+            stderr);
+}
+
 void tool_print_settings(const char *before, const json_t *names, const char *after)
 {
     JSON_EACH (name, names)
@@ -185,5 +208,7 @@ enum exit_code tool_reload(struct tool *tool)
         json_print(json_pack("{sO}", "nodes", results));
     if (failed)
         return TOOL_ERROR;
+    if (tool->arguments.no_route)
+        warn_of_others(tool);
     return incomplete ? TOOL_INCOMPLETE : TOOL_OK;
 }

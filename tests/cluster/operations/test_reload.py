@@ -192,7 +192,8 @@ def test_the_tool_names_what_was_not_applied(cluster):
     write(a, siblings_max=3)
     write(b, weight='heavy')
     write(c, loops=None, segment_bytes='16 MiB')
-    assert shoal('reload', '--no-route', '--node', c.address).returncode == 0
+    done = shoal('reload', '--no-route', '--node', c.address)
+    assert done.returncode == 0 and 'not reloaded: a, b; ' in done.stderr, done
     assert a.status()['limits']['siblings'] == 4 and c.status()['needs_restart'] == []
     done = shoal('reload', '--json', '--node', a.address)
     first, second, _ = json.loads(done.stdout)['nodes']
