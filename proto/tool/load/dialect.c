@@ -174,12 +174,16 @@ static bool begins_with(struct bytes text, const char *prefix)
 }
 
 /* Returns why the file cannot be loaded as text, or NULL. An append-only file of Redis may have no
- * binary bytes, so it is recognised by its first command, SELECT. */
+ * binary bytes, so it is recognised by its first command, SELECT, or by the
+ * timestamp that aof-timestamp-enabled puts before that. */
 static const char *check_text(struct bytes sample)
 {
     const bool binary = contains(sample, '\0');
+    const uint8_t *end =
+        begins_with(sample, "#TS:") ? memchr(sample.data, '\n', sample.size) : NULL;
+    const size_t start = end ? (size_t)(end + 1 - sample.data) : 0;
 
-    if (begins_with(sample, "*2\r\n$6\r\nSELECT") ||
+    if (begins_with(end ? bytes_of(end + 1, sample.size - start) : sample, "*2\r\n$6\r\nSELECT") ||
         (binary && (begins_with(sample, "REDIS") || begins_with(sample, "VALKEY"))))
         return "this file is from Redis; the manual's use/moving-in.md says how to bring its keys";
     return binary ? "the file has NUL bytes, so it is not text; if its rows really contain them, "

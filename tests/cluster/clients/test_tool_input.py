@@ -197,6 +197,7 @@ def test_load_refuses_what_it_would_store_wrongly(cluster):
     dump = b'REDIS0011\xfe\x00\x00\x01k\x03a;b\xff' + bytes(8)
     for content, cause in [(dump, 'from Redis'), (b'VALKEY080' + dump[9:], 'from Redis'),
                            (b'*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n', 'from Redis'),
+                           (b'#TS:1790000000\r\n*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n', 'from Redis'),
                            (b'SQLite format 3\x00a;b\n', 'NUL'), ('a;b\0\n'.encode('utf-16'), 'NUL')]:
         assert cause in load('a', content, code=2).stderr
     assert not load.node.call('list', None)['entries']
