@@ -5,15 +5,20 @@ import csv
 import gzip
 import json
 import re
+import subprocess
 import time
+
+import pytest
 
 from harness import redis_port
 from harness.client_rules import CLIENTS, execute
-from harness.cluster import shoal, wait_until
+from harness.cluster import SLOW_S, environment, shoal, wait_until
 from harness.manual import read, snippet
 
 PAGE = 'deploy/manual/use/moving-in.md'
 LATER_S = int(time.time()) + 86400
+EXPIRED = {'N': str(LATER_S - 2 * 86400)}
+NEVER = ['0', '-1', '1000000000', '9999999999', '1e30']  # for DynamoDB, or beyond Shoal's limit
 
 # The old store is a file with the whole table, which each write replaces.
 OLD_STORE = """
@@ -61,6 +66,10 @@ class Project:
     def python(self, *words, **variables):
         return execute(self.directory, '/usr/bin/python3', *words, **self.variables, **variables)
 
+    def attempt(self, *words):
+        return subprocess.run(['/usr/bin/python3', *words], cwd=self.directory, capture_output=True,
+                              text=True, env={**environment(), **self.variables}, timeout=SLOW_S)
+
     def export(self, items):
         lines = ''.join(json.dumps({'Item': each}) + '\n' for each in items)
         (self.directory / 'part.json.gz').write_bytes(gzip.compress(lines.encode()))
@@ -84,20 +93,29 @@ def test_exports_keep_their_keys_bytes_and_expiry(cluster):
     project = Project(cluster, cluster.start('a', partitions=16))
     binary = {'customer': {'B': base64.b64encode(b'\0\xff').decode()}, 'number': {'S': 'b/c'}}
     items = [item('a/b', 1), item('a', 'b/1'), binary, item('ann', 1, expires={'N': str(LATER_S)}),
-             item('expired', 1, expires={'N': '0'})]
-    project.export(items)
+             item('expired', 1, expires=EXPIRED)]
+    lasting = [item('never', number, expires={'N': at}) for number, at in enumerate(NEVER)]
+    lasting.append(item('never', len(NEVER), 'я' * 195000))  # With escapes, it would exceed 1 MiB.
+    project.export(items + lasting)
     project.backfill()
     with open(cluster.directory / 'orders.csv', 'w', newline='') as file:
         expires = time.strftime('%Y-%m-%d %H:%M:%S.000+0000', time.gmtime(LATER_S))
         csv.writer(file, escapechar='\\', doublequote=False).writerows([
-            ['customer', 'number', 'data', 'expires'], [r'"Zoë", 北; a\\b\nc', '1', '0x00ff', expires],
+            ['customer', 'number', 'data', 'expires'], [r'"Zoë" 北; a\\b\nc', '1', '0x00ff', expires],
+            ['"x", y', '1', '0x01', '9999-12-31 23:59:59.000+0000'],
             ['bob', '2', '0x', ''], ['expired', '3', '0x01', '2001-01-01 00:00:00.000+0000']])
     project.backfill('orders.csv')
-    values = [json.dumps(each, sort_keys=True).encode() for each in items]
+    row = {'customer': 'CORP\\tom, \xa0\n', 'number': 1, 'data': '0x02',
+           'expires': expires.replace('+0000', 'Z')}
+    (cluster.directory / 'orders.json').write_text(f'\ufeff{json.dumps(row)}\r\n\r\n')
+    project.backfill('orders.json')
+    values = [json.dumps(each, sort_keys=True, ensure_ascii=False).encode() for each in items + lasting]
     assert project.contents() == {
+        **{b'never/%d' % number: [(value, None)] for number, value in enumerate(values[len(items):])},
+        'CORP\\tom, \xa0\n/1'.encode(): [(b'\2', 1000 * LATER_S)], b'"x", y/1': [(b'\1', None)],
         b'a%2Fb/1': [(values[0], None)], b'a/b/1': [(values[1], None)], b'\0\xff/b/c': [(values[2], None)],
         b'ann/1': [(values[3], 1000 * LATER_S)], b'bob/2': [(b'', None)],
-        '"Zoë", 北; a\\b\nc/1'.encode(): [(b'\0\xff', 1000 * LATER_S)]}
+        '"Zoë" 北; a\\b\nc/1'.encode(): [(b'\0\xff', 1000 * LATER_S)]}
     assert "b'bob/2' [b'']" in project.python('leave.py')
 
 
@@ -114,15 +132,37 @@ def test_a_backfill_replaces_no_newer_value_and_undoes_no_delete(cluster):
     project, items = Project(cluster, nodes), [item('ann', number) for number in range(6)]
     application(items, mirrors=False)
     project.export(items)
-    application([item('ann', 0, 'newer'), item('ann', 1, expires={'N': '1'})], [b'ann/2'], BACKFILLING='yes')
+    application([item('ann', 0, 'newer'), item('ann', 1, expires=EXPIRED)], [b'ann/2'], BACKFILLING='yes')
     application([item('ann', 3, 'lost'), item('bob', 1, 'lost')], [b'ann/4'], mirrors=False)  # It crashes.
     nodes[2].kill()
     project.backfill()
     assert notes() == {'ann/0': 'newer', 'ann/1': b'', 'ann/2': b'', 'ann/3': 'old', 'ann/4': 'old',
                        'ann/5': 'old'}
-    assert project.python('mirror.py').startswith('5 keys differed')
-    assert project.python('mirror.py').startswith('0 keys differed')
+    before, report = notes(), project.attempt('mirror.py')
+    assert report.returncode == 1 and report.stdout.startswith('2 keys to copy, 3 to delete, 0 failed')
+    assert notes() == before
+    assert project.python('mirror.py', '--mend').startswith('2 keys copied, 3 deleted, 0 failed')
+    assert project.python('mirror.py').startswith('0 keys to copy, 0 to delete, 0 failed')
     assert notes() == {'ann/0': 'newer', 'ann/3': 'lost', 'ann/5': 'old', 'bob/1': 'lost'}
+
+    project.python('-c', 'from old_store import change\n'
+                         f'change([{item("k" * 2000, 1)}, {item("big", 1)} | {{"note": "v" * 2 ** 20}}, '
+                         f'{item("last", 1)}])')
+    mended = project.attempt('mirror.py', '--mend')
+    assert mended.returncode == 1 and mended.stdout.startswith('1 keys copied, 0 deleted, 2 failed'), mended
+    assert 'big/1' in mended.stderr and notes()['last/1'] == 'old'
+
+
+@pytest.mark.parametrize('line, cause', [
+    (r'"CORP\\tom",1,0x01,', 'two meanings'), (r'"two\nlines",1,0x01,', 'two meanings'),
+    (r'a\"b,"1,\\\\2",0x01,', 'two meanings'), ('ann,2,,', 'NULL'), ('ann,2,0x01', 'one field for each'),
+    ('ann,2,0x01,tomorrow', 'tomorrow')])
+def test_a_row_without_one_clear_meaning_stops_the_conversion(cluster, line, cause):
+    project = Project(cluster, [cluster.add('a')])
+    (cluster.directory / 'orders.csv').write_text(f'customer,number,data,expires\nann,1,0x01,\n{line}\n')
+    done = project.attempt('convert.py', 'orders.csv')
+    assert done.returncode == 1 and done.stderr.startswith('orders.csv, row 2: ') and cause in done.stderr
+    assert '"end"' not in done.stdout
 
 
 def test_the_strings_of_redis_arrive_with_their_expiry(cluster):
