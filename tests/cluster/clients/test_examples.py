@@ -183,6 +183,27 @@ for action in die, lambda: load('other'):
 read = []
 interrupted(1, lambda: [load('next'), load('last')], lambda: read.append(price('tea')))
 assert read == [b'last'], read
+
+import table
+def overtaken():
+    load('second')
+    yield 'tea', 'first'
+def lists():
+    return sum(any(True for _ in table.db.list(name, consistency='quorum')) for name in names)
+names, put_many = set(), table.db.put_many
+for dies in False, True:
+    def put_and_end(name, rows, **options):
+        names.add(name)
+        put_many(name, rows, **options)
+        if dies and not isinstance(rows, dict):
+            raise RuntimeError('killed')
+    table.db.put_many = put_and_end
+    try:
+        replace(overtaken())
+    except RuntimeError:
+        assert price('tea') == b'second' and (dies or lists() == 1)
+    load('third'), load('fourth')
+    assert lists() == 2, dies
 """
 
 
