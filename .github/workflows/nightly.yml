@@ -31,12 +31,14 @@ jobs:
       TESTS_SEEDS: 2000
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # The suite `old-releases` builds them from the history.
+      # The checkout belongs to the runner's user, and this job runs as root. A clone asks for `.git` itself.
+      - run: for path in "$PWD" "$PWD/.git"; do git config --global --add safe.directory "$path"; done
       # Debian 12 has neither Valkey nor a Kubernetes control plane.
       - if: contains(fromJSON('["kubernetes", "manifests", "redis"]'), matrix.suite)
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none

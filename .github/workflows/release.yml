@@ -26,7 +26,7 @@ jobs:
       DEBEMAIL: ${{ github.repository_owner }}@users.noreply.github.com
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates docker.io git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       # The checkout belongs to the runner's user, and this job runs as root.
@@ -37,7 +37,7 @@ jobs:
           dockerd --host "$DOCKER_HOST" --data-root /tmp/docker >/tmp/dockerd.log 2>&1 &
           timeout 60 sh -c 'until docker version >/dev/null 2>&1; do sleep 1; done' || cat /tmp/dockerd.log
           deploy/release --tag "$GITHUB_REF_NAME" build/downloads
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: downloads
           path: build/downloads
@@ -54,7 +54,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       GH_REPO: ${{ github.repository }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: downloads
       - run: sha256sum --check --strict SHA256SUMS

@@ -44,11 +44,13 @@ jobs:
       CCACHE_MAXSIZE: 500M
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl git zstd
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # The suite `upgrade` builds the last release from the history.
+      # The checkout belongs to the runner's user, and this job runs as root. A clone asks for `.git` itself.
+      - run: for path in "$PWD" "$PWD/.git"; do git config --global --add safe.directory "$path"; done
       # A saved cache never changes, so each commit saves its own, and begins with the newest one.
-      - uses: actions/cache@v4
+      - uses: actions/cache@v6
         with:
           path: |
             ~/.cache/ccache
