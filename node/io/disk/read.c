@@ -213,7 +213,10 @@ static void queue_for_helper(struct disk *disk, const struct coming_read *coming
 }
 
 /* Recovery and compaction read a segment sequentially. So the disk reads ahead while the store
- * works on the last result. A single large value does not trigger that. */
+ * works on the last result. A single large value does not trigger that. The size is an upper bound:
+ * the kernel reads at most the larger of the device's read_ahead_kb and max_sectors_kb. Asking for
+ * the rest in further calls would gain little, and each call holds up the loop while it is
+ * submitted. */
 static void read_ahead(const struct coming_read *read)
 {
     struct segment *segment = read->segment;
