@@ -5,7 +5,6 @@
 
 The tests need what those of test_compose.py need, and take the same ports. Some share one cluster, but
 none depends on another."""
-import contextlib
 import os
 import re
 import subprocess
@@ -15,9 +14,9 @@ import pytest
 
 from harness.cluster import environment, shoal, wait_until
 from harness.compose import (IMAGE, LABEL, NAMES, PROJECT, SECOND_PAGE, SHARED_IMAGE, ComposeReader,
-                             compose_project)
+                             compose_project, own_project)
 from harness.engine import BASE, ROOT, compose_command, last_line, run
-from harness.last_release import GIT, V0_8
+from harness.last_release import GIT, V0_8, V0_9
 from harness.manual import read, snippet
 from harness.reader import ALIAS
 
@@ -57,20 +56,6 @@ def cluster(composed):
     composed.wait_healthy()
     yield
     composed.start_over()
-
-
-@contextlib.contextmanager
-def own_project(folder, name):
-    """Gives a reader in the folder of a new project, and afterwards removes that project and its image."""
-    reader = ComposeReader(folder)
-    reader.cwd = folder / name
-    reader.cwd.mkdir()
-    reader.environment['COMPOSE_PROJECT_NAME'] = f'{PROJECT}-{name}'
-    try:
-        yield reader
-    finally:
-        reader.type("docker compose --profile '*' down -v -t 0")
-        run('docker', 'rmi', '--no-prune', f'{IMAGE}-{name}', check=False)
 
 
 def runbook(title):
@@ -163,23 +148,9 @@ def test_an_application_starts_if_the_nodes_refuse_the_service_that_waits(compos
     assert 'the nodes run, but this service cannot ask them' in said, said
 
 
-def test_the_file_with_three_nodes_works_as_printed(composed, tmp_path):
-    assert run('docker', 'image', 'inspect', 'shoal', check=False).returncode, 'this would replace your image'
-    run('docker', 'tag', IMAGE, 'shoal')
-    try:
-        with own_project(tmp_path, 'three') as reader:
-            (reader.cwd / 'compose.yaml').write_text(snippet(SMALL_PAGE, 'yaml'))
-            said = [reader.must(line) for line in snippet(SMALL_PAGE, 'sh').splitlines()]
-            assert said[-1] == 'red', said
-            assert '<title>' in reader.must('curl http://127.0.0.1:7601/')
-            reader.must('docker compose stop node1')
-            assert reader.must('curl http://127.0.0.1:7480/v1/keys/fruit/apple?consistency=quorum') == 'red'
-    finally:
-        run('docker', 'rmi', 'shoal')
-
-
-def test_a_project_of_0_8_runs_on_with_its_overrides_and_its_data(composed, tmp_path):
-    if run(*GIT, 'cat-file', '-e', V0_8, check=False).returncode:
+@pytest.mark.parametrize('release, version', [(V0_8, '0.8.0'), (V0_9, '0.9.0')])
+def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_path, release, version):
+    if run(*GIT, 'cat-file', '-e', release, check=False).returncode:
         pytest.skip("this needs git's history")
     names = [name for name in NAMES if name != 'node4']
     with own_project(tmp_path, 'shop') as reader:
@@ -187,7 +158,7 @@ def test_a_project_of_0_8_runs_on_with_its_overrides_and_its_data(composed, tmp_
             return reader.must(f'docker compose {words}')
         shop, clone = reader.cwd, reader.cwd / '.vendor/shoal'
         (tmp_path / 'old').mkdir()
-        run(*GIT, 'archive', '--output', tmp_path / 'old.tar', V0_8)
+        run(*GIT, 'archive', '--output', tmp_path / 'old.tar', release)
         run('tar', '-xf', tmp_path / 'old.tar', '-C', tmp_path / 'old')
         clone.parent.mkdir()
         clone.symlink_to(tmp_path / 'old')
@@ -198,9 +169,9 @@ def test_a_project_of_0_8_runs_on_with_its_overrides_and_its_data(composed, tmp_
         if compose_command() == ['docker-compose']:  # It lacks `include`.
             reader.environment.update(line.split('=') for line in (shop / '.env').read_text().split())
             reader.environment['COMPOSE_FILE'] = '.vendor/shoal/deploy/compose.yaml'
-        reader.seconds = 3000  # 0.8 is compiled.
+        reader.seconds = 3000  # That release is compiled.
         compose('up -d')
-        assert '0.8.0' in compose('exec node1 shoald --version')
+        assert version in compose('exec node1 shoald --version')
         compose('exec cluster shoal put orders first nails --consistency all')
         compose('exec cluster shoal remove node4 --wait')
         (shop / 'compose.override.yaml').write_text(OVERRIDES)
@@ -220,7 +191,7 @@ def test_a_project_of_0_8_runs_on_with_its_overrides_and_its_data(composed, tmp_
             for line in steps.replace('node1', name).splitlines():
                 reader.must(line)
         compose('up -d')
-        assert '0.8.0' not in compose('exec cluster shoal status')
+        assert version not in compose('exec cluster shoal status')
         assert 'orders' in compose('exec cluster shoal buckets')
         assert 'debug' in compose("exec node2 sh -c 'echo $SHOAL_LOG_LEVEL'")
         running = run('docker', 'ps', '--filter', f'{LABEL}-shop', '--format', '{{.Names}}').stdout
@@ -266,7 +237,7 @@ def test_one_container_survives_being_recreated_and_explains_a_folder_of_root(co
                    f'shoal health --seconds 120 && shoal {command} --consistency quorum').stdout
     (tmp_path / '.vendor').mkdir()
     (tmp_path / '.vendor/shoal').symlink_to(ROOT)
-    service = snippet(SMALL_PAGE, 'yaml', '## One container, for small uses')
+    service = snippet(SMALL_PAGE, 'yaml')
     service = service.replace('    build:', f'    image: {IMAGE}\n    build:')  # spares a second build
     (tmp_path / 'compose.yaml').write_text(service)
     try:

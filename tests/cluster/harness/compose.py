@@ -102,7 +102,7 @@ class Composed:
         return run('docker', 'logs', *self.ids_of([name])).stdout
 
     def start_over(self):
-        command = re.search(r'^ +docker compose (.* down)$', read(PAGE), re.M)[1]
+        command = re.search(r'^ +docker compose (.* down)$', read(SECOND_PAGE), re.M)[1]
         self.compose(*shlex.split(command), '-v')
 
     def ids_of(self, names):
@@ -198,3 +198,17 @@ def compose_project():
             writer.over = True
         composed.compose('--profile', '*', 'down', '-v', '--remove-orphans', check=False)
         TOOL.unlink(missing_ok=True)
+
+
+@contextlib.contextmanager
+def own_project(folder, name):
+    """Gives a reader in the folder of a new project, and afterwards removes that project and its image."""
+    reader = ComposeReader(folder)
+    reader.cwd = folder / name
+    reader.cwd.mkdir()
+    reader.environment['COMPOSE_PROJECT_NAME'] = f'{PROJECT}-{name}'
+    try:
+        yield reader
+    finally:
+        reader.type("docker compose --profile '*' down -v -t 0")
+        run('docker', 'rmi', '--no-prune', f'{IMAGE}-{name}', check=False)

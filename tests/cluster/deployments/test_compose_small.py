@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A new project that includes deploy/compose-small.yaml, as the manual makes it.
+
+    tests/run compose-projects
+
+The tests need what those of test_compose.py need, and take its ports with a 1 before them."""
+import re
+
+import pytest
+import yaml
+
+from harness.cluster import Client, shoal
+from harness.compose import IMAGE, LABEL, PAGE, compose_project, own_project
+from harness.engine import ROOT, compose_command, run
+from harness.manual import read, snippet
+
+pytestmark = [pytest.mark.compose_projects, pytest.mark.timeout(3600)]
+
+TESTING_PAGE = 'deploy/manual/use/testing.md'
+# The first requests need every node, and the gateway.
+PASSING = """shoal put fruit apple red --consistency all
+printf 'GET /v1/keys/fruit/apple HTTP/1.0\\r\\nHost: gateway\\r\\n\\r\\n' | nc gateway 7480"""
+
+
+@pytest.fixture(scope='module')
+def engine():
+    with compose_project():
+        yield
+
+
+@pytest.fixture
+def reader(engine, tmp_path):
+    with own_project(tmp_path, 'small') as reader:
+        (reader.cwd / '.vendor').mkdir()
+        (reader.cwd / '.vendor/shoal').symlink_to(ROOT)
+        reader.environment['SHOAL_PORT_PREFIX'] = '1'
+        reader.seconds = 3000  # Shoal may be compiled.
+        write_project(reader, PASSING)
+        yield reader
+
+
+def write_project(reader, script):
+    """Shoal's own image stands for that of the application."""
+    project = yaml.safe_load(snippet(TESTING_PAGE, 'yaml'))
+    assert project['include'] == yaml.safe_load(snippet(PAGE, 'yaml'))['include']
+    del project['services']['tests']['build']
+    project['services']['tests'].update(image=f'{IMAGE}-small', pull_policy='never',
+                                        command=['sh', '-ec', script])
+    if compose_command() == ['docker-compose']:  # It lacks `include`.
+        reader.environment['COMPOSE_FILE'] = f'{project.pop("include")[0]}:compose.yaml'
+    (reader.cwd / 'compose.yaml').write_text(yaml.safe_dump(project))
+
+
+def test_one_command_runs_the_tests_from_nothing_and_ends_with_their_code(reader):
+    command = re.search(r'^ +(docker compose up --exit-code-from .*)', read(TESTING_PAGE), re.M)[1]
+    for _ in range(3):
+        assert run('docker', 'inspect', f'{IMAGE}-small', check=False).returncode
+        assert '200 OK' in reader.must(command)
+        reader.must('docker compose down -v')
+        run('docker', 'rmi', '--no-prune', f'{IMAGE}-small')
+    write_project(reader, f'{PASSING}\nexit 7')
+    assert reader.type(command)[0] == 7
+
+
+def test_the_host_reaches_everything_and_a_node_starts_after_a_prune(reader):
+    (reader.cwd / 'shoal-settings').mkdir()
+    (reader.cwd / 'shoal-settings/shoald.conf').write_text('siblings_max = 50\n')
+    reader.environment['SHOAL_SETTINGS_DIR'] = str(reader.cwd / 'shoal-settings')
+    reader.must('docker compose up -d cluster')
+    reader.must('docker compose cp cluster:/host/shoal . && ./shoal put fruit apple red --consistency all')
+    assert Client(17403).call('status')['limits']['siblings'] == 50
+    assert '<title>' in reader.must('curl http://127.0.0.1:17601/')
+    run('docker', 'container', 'prune', '--force', '--filter', f'{LABEL}-small')
+    reader.must('docker compose stop node2')
+    assert reader.must('curl http://127.0.0.1:17480/v1/keys/fruit/apple?consistency=quorum') == 'red'
+    reader.must('docker compose start node2')
+    assert shoal('health', '--seconds', '60', '--node', '127.0.0.1:17402').returncode == 0
+    reader.must('docker compose down && docker compose up -d cluster')
+    assert shoal('get', 'fruit', 'apple', '--consistency', 'all', '--node', '127.0.0.1:17402').stdout == 'red'
+
+
+@pytest.mark.parametrize('variable, value', [('SHOAL_TLS', 'required'),
+                                             ('SHOAL_CLIENT_AUTH_FILE', '/etc/shoal/clients')])
+def test_no_node_serves_without_the_protection_that_was_asked_for(reader, variable, value):
+    reader.environment[variable] = value
+    status, said = reader.type('docker compose run --rm node1')
+    assert status != 0 and variable[len('SHOAL_'):].lower() in said, said
