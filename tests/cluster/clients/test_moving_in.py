@@ -165,6 +165,13 @@ def test_a_row_without_one_clear_meaning_stops_the_conversion(cluster, line, cau
     assert '"end"' not in done.stdout
 
 
+@pytest.mark.parametrize('text, cause', [('', 'no rows'), ('customer;number\nann;1\n', 'with commas')])
+def test_a_file_that_is_no_export_is_refused(cluster, text, cause):
+    (cluster.directory / 'orders.csv').write_text(text)
+    done = Project(cluster, [cluster.add('a')]).attempt('convert.py', 'orders.csv')
+    assert done.returncode == 1 and cause in done.stderr, done
+
+
 def test_the_strings_of_redis_arrive_with_their_expiry(cluster):
     def is_rewritten():
         return len(re.findall(b'aof_rewrite_(?:in_progress|scheduled):0', old('info', 'persistence'))) == 2
