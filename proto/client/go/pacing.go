@@ -13,6 +13,7 @@ const (
 	// leaves room for pings, and for the renewals of locks.
 	windowMax, windowMin = 512, 2
 	windowCut            = 2
+	slowAnswersPerCall   = 32 // so many widen a window by one call
 )
 
 // A term is the time that a call has.
@@ -43,24 +44,38 @@ const (
 // A window is a line whose width follows the answers. line.mu guards it.
 type window struct {
 	line
-	answered moment // when the newest call was made that has been answered in time
+	answered    moment        // when the newest call was made that has been answered in time
+	usual       time.Duration // what the last call took that had hardly any others before it
+	slowAnswers int
 }
 
 // noteEnd takes the end of an attempt, which w.used still includes. It reports whether the window was cut.
 func (w *window) noteEnd(p passage, end ending, now moment) (wasCut bool) {
 	if end == endAnswered && now < p.deadline {
 		if w.width < windowMax {
-			// Would it have had an eighth of its time to spare in a full window?
-			w.width += oneIf(8*(now-p.sentAt)*moment(w.width) <= 7*(p.deadline-p.sentAt)*moment(p.load))
-			w.answered = most(w.answered, p.submitted)
+			w.widen(p, now-p.sentAt)
 		}
 		return false
 	}
 	if end != endRefused && w.answered > p.submitted {
 		return false // A later call was in time, so the connection is not what has held this one up.
 	}
+	if w.width == windowMax {
+		w.usual = never // A full window learns nothing.
+	}
 	w.width = most(least(w.width, w.used)-windowCut, windowMin)
 	return true
+}
+
+func (w *window) widen(p passage, took time.Duration) {
+	if p.load <= windowMin {
+		w.usual = took
+	}
+	isSlow := took-w.usual > p.span()/8
+	if w.slowAnswers += oneIf(isSlow); !isSlow || w.slowAnswers%slowAnswersPerCall == 0 {
+		w.width++
+	}
+	w.answered = most(w.answered, p.submitted)
 }
 
 // newestFirst reports whether the newest of the waiting calls goes next, instead of the oldest. served

@@ -27,6 +27,8 @@ func TestTheWindowAndTheOrderAreThoseOfLibshoal(t *testing.T) {
 		case "#":
 		case "window":
 			w = &window{line: line{width: windowMax}}
+		case "idle":
+			w.width = windowMax
 		case "queue":
 			l = &line{}
 		case "join":

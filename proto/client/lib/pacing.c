@@ -3,29 +3,35 @@
 
 #include "proto/base/base.h"
 
-enum { CUT = 2 };
+enum { CUT = 2, SLOW_ANSWERS = 32 /* so many widen a window by one call */ };
 
-/* Whether the call would still have been in time, with an eighth to spare, if the window had been
- * full and the time grew with the load. */
-static bool has_time_to_spare(const struct pacing_window *window, struct pacing_call call,
-                              uint64_t now_us)
+static void widen(struct pacing_window *window, struct pacing_call call, uint64_t took_us)
 {
-    return 8 * (now_us - call.sent_us) * window->size <=
-           7 * (call.deadline_us - call.sent_us) * call.load;
+    if (call.load <= PACING_CALLS_MIN)
+        window->usual_us = took_us;
+    if (took_us - MIN(took_us, window->usual_us) <= (call.deadline_us - call.made_us) / 8 ||
+        ++window->slow_answers % SLOW_ANSWERS == 0)
+        window->size++;
+    window->answered_us = MAX(window->answered_us, call.made_us);
+}
+
+/* The cut starts from what is under way, because the window may be far larger than that. */
+static void cut(struct pacing_window *window, unsigned under_way)
+{
+    if (window->size == PACING_CALLS_MAX)
+        window->usual_us = UINT64_MAX;
+    window->size = MAX(MIN(window->size, under_way), (unsigned)PACING_CALLS_MIN + CUT) - CUT;
 }
 
 void pacing_note_end(struct pacing_window *window, struct pacing_call call, enum pacing_end end,
                      unsigned under_way, uint64_t now_us)
 {
     if (end == PACING_ANSWERED && now_us < call.deadline_us) {
-        if (window->size == PACING_CALLS_MAX)
-            return;
-        window->size += has_time_to_spare(window, call, now_us);
-        window->answered_us = MAX(window->answered_us, call.made_us);
+        if (window->size < PACING_CALLS_MAX)
+            widen(window, call, now_us - call.sent_us);
     } else if (end == PACING_REFUSED || window->answered_us <= call.made_us) {
-        /* The cut starts from what is under way, because the window may be far larger than that.
-         * If a later call was in time, the connection is not what has held this one up. */
-        window->size = MAX(MIN(window->size, under_way), (unsigned)PACING_CALLS_MIN + CUT) - CUT;
+        /* If a later call was in time, the connection is not what has held this one up. */
+        cut(window, under_way);
     }
 }
 

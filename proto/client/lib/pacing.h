@@ -17,6 +17,10 @@ struct pacing_window {
     /* So many calls may be under way. A connection begins with PACING_CALLS_MAX, and returns to it
      * whenever it is idle and no call waits. */
     unsigned size;
+    unsigned slow_answers;
+    /* What the last call took that had hardly any others before it. A full window learns nothing,
+     * so this is UINT64_MAX after the first cut, and no answer counts as slow. */
+    uint64_t usual_us;
     uint64_t answered_us; /* when the newest call was made that has been answered in time */
 };
 

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.quick
 
 VECTORS = CLIENTS.parent / 'vectors/pacing.txt'
 EVENTS = [line for line in VECTORS.read_text().splitlines() if line[0] != '#']
-RESULTS = [int(line.split()[-1]) for line in EVENTS if line.split()[0] not in ('window', 'queue', 'join')]
+RESULTS = [int(line.split()[-1]) for line in EVENTS if ' ' in line and not line.startswith('join')]
 
 REPLAY = """
 import { Queue, Window } from './lib/pacing.js';
@@ -23,6 +23,8 @@ for (const line of process.argv.slice(1)) {
   const numbers = words.map(Number);
   if (event === 'window') {
     window = new Window();
+  } else if (event === 'idle') {
+    window.open();
   } else if (event === 'queue') {
     queue = new Queue();
   } else if (event === 'join') {
@@ -47,6 +49,8 @@ def replay():
         numbers = [int(word) for word in words]
         if event == 'window':
             window = shoal._pacing.Window()
+        elif event == 'idle':
+            window.open()
         elif event == 'queue':
             line = shoal._pacing.Line()
         elif event == 'join':

@@ -5,10 +5,13 @@
 export const CALLS_MAX = 512; // a node stops reading from a connection at 1,024
 const CALLS_MIN = 2;
 const CUT = 2;
+const SLOW_ANSWERS = 32; // so many widen a window by one call
 
 export class Window {
   size = CALLS_MAX;
   #answered = -Infinity; // when the newest call was made that has been answered in time
+  #usualMs = Infinity; // what the last call took that had hardly any others before it
+  #slowAnswers = 0;
 
   /** For a connection that is idle, and for which no call waits. */
   open() {
@@ -27,13 +30,15 @@ export class Window {
   noteEnd({ submitted, sentAt, deadline, load }, end, underWay, time) {
     if (end === 'answered' && time < deadline) {
       if (!this.narrow) return false;
-      // Would it have had an eighth of its time to spare in a full window?
-      if (8 * (time - sentAt) * this.size <= 7 * (deadline - sentAt) * load) this.size++;
+      const tookMs = time - sentAt;
+      if (load <= CALLS_MIN) this.#usualMs = tookMs;
+      if (tookMs - this.#usualMs <= (deadline - submitted) / 8 || ++this.#slowAnswers % SLOW_ANSWERS === 0) this.size++;
       this.#answered = Math.max(this.#answered, submitted);
       return false;
     }
     // If a later call was in time, the connection is not what has held this one up.
     if (end !== 'refused' && this.#answered > submitted) return false;
+    if (!this.narrow) this.#usualMs = Infinity; // a full window learns nothing
     this.size = Math.max(Math.min(this.size, underWay) - CUT, CALLS_MIN);
     return true;
   }

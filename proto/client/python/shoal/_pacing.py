@@ -10,6 +10,7 @@ from typing import Literal, Protocol, TypeVar
 CALLS_MAX = 512  # a node stops reading from a connection at 1,024
 _CALLS_MIN = 2
 _CUT = 2
+_SLOW_ANSWERS = 32  # so many widen a window by one call
 
 End = Literal['answered', 'refused', 'timed_out']
 
@@ -29,6 +30,8 @@ _Call = TypeVar('_Call', bound=Paced)
 class Window:
     def __init__(self) -> None:
         self._answered = -math.inf  # when the newest call was made that has been answered in time
+        self._usual = math.inf  # what the last call took that had hardly any others before it
+        self._slow_answers = 0
         self.open()
 
     def open(self) -> None:
@@ -39,16 +42,24 @@ class Window:
         """Takes the end of an attempt, which `under_way` includes. Returns whether the window was cut."""
         if end == 'answered' and now < call.deadline:
             if self.narrow:
-                # Would it have had an eighth of its time to spare in a full window?
-                took, had = now - call.sent_at, call.deadline - call.sent_at
-                self.size += 8 * took * self.size <= 7 * had * call.load
-                self.narrow = self.size < CALLS_MAX
-                self._answered = max(self._answered, call.submitted)
+                self._widen(call, now - call.sent_at)
             return False
         if end != 'refused' and self._answered > call.submitted:
             return False  # a later call was in time, so the connection is not what has held this one up
+        if not self.narrow:
+            self._usual = math.inf  # a full window learns nothing
         self.size, self.narrow = max(min(self.size, under_way) - _CUT, _CALLS_MIN), True
         return True
+
+    def _widen(self, call: Paced, took: float) -> None:
+        if call.load <= _CALLS_MIN:
+            self._usual = took
+        is_slow = took - self._usual > (call.deadline - call.submitted) / 8
+        self._slow_answers += is_slow
+        if not is_slow or self._slow_answers % _SLOW_ANSWERS == 0:
+            self.size += 1
+            self.narrow = self.size < CALLS_MAX
+        self._answered = max(self._answered, call.submitted)
 
 
 class Line(deque[_Call]):

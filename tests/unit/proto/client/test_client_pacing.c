@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-enum { TIMEOUT = 64, WINDOWS = 12, ENDS = 30, QUEUES = 6, QUEUE_STEPS = 96 };
+enum { TIMEOUT = 64, WINDOWS = 3, ENDS = 128, QUEUES = 6, QUEUE_STEPS = 96 };
 
 /* Returns the size of a window of 100 after an attempt that has had half of it in use. */
 static unsigned size_after(enum pacing_end end, uint64_t took, uint64_t answered)
@@ -20,11 +20,20 @@ static unsigned size_after(enum pacing_end end, uint64_t took, uint64_t answered
     return window.size;
 }
 
-static void test_an_answer_widens_the_window_if_a_full_one_would_be_in_time(void **state)
+static void test_an_answer_is_slow_only_beside_the_time_of_a_lone_call(void **state)
 {
+    struct pacing_window window = {.size = 2};
+    struct pacing_call call = {.deadline_us = TIMEOUT, .load = 2};
+
     (void)state;
-    assert_int_equal(size_after(PACING_ANSWERED, 28, 0), 101);
-    assert_int_equal(size_after(PACING_ANSWERED, 29, 0), 100);
+    pacing_note_end(&window, call, PACING_ANSWERED, 2, 40);
+    call.load = 3;
+    pacing_note_end(&window, call, PACING_ANSWERED, 3, 48);
+    for (unsigned i = 0; i < 32; i++) {
+        assert_int_equal(window.size, 4);
+        pacing_note_end(&window, call, PACING_ANSWERED, 4, 49);
+    }
+    assert_int_equal(window.size, 5);
 }
 
 static void test_a_refusal_or_timeout_cuts_from_what_is_under_way(void **state)
@@ -64,6 +73,7 @@ static const char legend[] =
     "# tests/unit/proto/client/test_client_pacing.c writes this file. The times have no unit.\n"
     "#\n"
     "# window    A new connection begins.\n"
+    "# idle      It is idle, and no call waits.\n"
     "# answered|refused|timed_out MADE SENT DEADLINE LOAD UNDER_WAY NOW SIZE\n"
     "#           An attempt ends, and the window then has this size. LOAD and UNDER_WAY count\n"
     "#           the calls under way when it was sent and now, both including itself.\n"
@@ -78,20 +88,21 @@ static unsigned draw(struct prng *prng, unsigned bound)
     return (unsigned)prng_below(prng, bound);
 }
 
-/* The numbers are coarse, so that they often lie exactly on a limit. */
+/* The numbers are coarse, so that they often lie exactly on a limit. Once, the window opens
+ * fully, as on an idle connection. */
 static void write_window(FILE *out, struct prng *prng, unsigned loss_percent)
 {
     static const char *const names[] = {"answered", "refused", "timed_out"};
     struct pacing_window window = {.size = PACING_CALLS_MAX};
 
     (void)fputs("window\n", out);
-    for (unsigned step = 0, now = 4 * TIMEOUT; step < ENDS; step++) {
+    for (unsigned step = 1, now = 4 * TIMEOUT; step <= ENDS; step++) {
         const bool is_lost = draw(prng, 100) < loss_percent;
         const enum pacing_end end = is_lost ? 1 + draw(prng, 2) : PACING_ANSWERED;
-        const unsigned sent = now - 8 * draw(prng, 9), made = sent - 16 * (draw(prng, 4) == 0);
-        const unsigned load = MAX(window.size >> (draw(prng, 4) == 0), 1U);
-        const unsigned under_way =
-            draw(prng, 6) ? window.size + draw(prng, 2) : 1 + draw(prng, window.size / 2);
+        const unsigned load = 1 + draw(prng, 16);
+        const unsigned sent = now - 8 * draw(prng, load <= PACING_CALLS_MIN ? 3 : 9);
+        const unsigned made = sent - 16 * (draw(prng, 4) == 0);
+        const unsigned under_way = draw(prng, 4) ? window.size + draw(prng, 2) : load;
         const struct pacing_call call = {made, sent, made + (TIMEOUT << (draw(prng, 4) == 0)),
                                          load};
 
@@ -99,6 +110,10 @@ static void write_window(FILE *out, struct prng *prng, unsigned loss_percent)
         (void)fprintf(out, "%s %u %u %u %u %u %u %u\n", names[end], made, sent,
                       (unsigned)call.deadline_us, load, under_way, now, window.size);
         now += 8 * draw(prng, 2);
+        if (step == ENDS / 4 * 3) {
+            window.size = PACING_CALLS_MAX;
+            (void)fputs("idle\n", out);
+        }
     }
 }
 
@@ -131,7 +146,7 @@ static void write_queue(FILE *out, struct prng *prng, unsigned depth)
 
 static void test_the_vectors_follow_the_rules(void **state)
 {
-    struct prng prng = {.state = 3}; /* this seed reaches each limit of the rules */
+    struct prng prng = {.state = 1}; /* this seed reaches each limit of the rules */
     char *wanted = NULL, *found = NULL;
     size_t size = 0, capacity = 0;
     FILE *file = open_memstream(&wanted, &size);
@@ -139,7 +154,7 @@ static void test_the_vectors_follow_the_rules(void **state)
     (void)state;
     (void)fputs(legend, file);
     for (unsigned i = 0; i < WINDOWS; i++)
-        write_window(file, &prng, i % 2 ? 50 : 10);
+        write_window(file, &prng, 5 + 15 * i);
     for (unsigned i = 0; i < QUEUES; i++)
         write_queue(file, &prng, 10 + 2 * i);
     assert_int_equal(fclose(file), 0);
@@ -159,7 +174,7 @@ static void test_the_vectors_follow_the_rules(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_answer_widens_the_window_if_a_full_one_would_be_in_time),
+        cmocka_unit_test(test_an_answer_is_slow_only_beside_the_time_of_a_lone_call),
         cmocka_unit_test(test_a_refusal_or_timeout_cuts_from_what_is_under_way),
         cmocka_unit_test(test_a_timeout_does_not_count_if_a_later_call_was_in_time),
         cmocka_unit_test(test_the_newest_goes_first_when_the_queue_cannot_be_cleared_in_time),
