@@ -175,12 +175,12 @@ static void answer_compact(struct node *node, struct client_call *call)
 
 static void answer_announce(struct node *node, struct client_call *call)
 {
-    if (audit_job(&node->clients, call->client, call->request))
+    if (audit_job(&node->clients, call->client, call->request)) {
         pack_map(result_of(call), 0);
-    else
-        rpc_error_encode(&call->answer, call->request->id, RPC_BAD_REQUEST,
-                         "a job is described by at most 64 small letters and spaces",
-                         &RPC_NO_DETAILS);
+        return;
+    }
+    rpc_error_encode(&call->answer, call->request->id, RPC_BAD_REQUEST,
+                     "a job is described by at most 64 small letters and spaces", &RPC_NO_DETAILS);
 }
 
 static void answer_hello(struct node *node, struct client_call *call)

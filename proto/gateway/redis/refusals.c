@@ -72,7 +72,8 @@ static bool read_name(struct bytes text, char ret_name[static REFUSAL_NAME_SIZE]
         }
         if (!isalpha(text.data[i]) && text.data[i] != '.' && text.data[i] != '_')
             return false;
-        ret_name[i] = (char)tolower(text.data[i]);
+        ret_name[i] =
+            (char)(tolower)(text.data[i]); /* the function, because the macro nests deeply */
     }
     return false;
 }

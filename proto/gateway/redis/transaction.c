@@ -89,10 +89,11 @@ static const char *check_keys(const struct redis_command *command)
             session->queued_key = key;
         if (session->watch.key.size > 0 && !is_watched(session, key))
             return "UNSUPPORTED after WATCH, a transaction may use only the watched key";
-        if (!bytes_equal(key, session->queued_key) && !gateway->settings->redis_non_atomic)
+        if (!bytes_equal(key, session->queued_key) && !gateway->settings->redis_non_atomic) {
             return "UNSUPPORTED a transaction over several keys would not be atomic; `shoal "
                    "gateway "
                    "--redis-non-atomic` accepts it";
+        }
     }
     return NULL;
 }

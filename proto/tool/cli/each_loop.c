@@ -78,10 +78,11 @@ void tool_poll_loops(struct loop_poll *poll, const json_t *layout)
 
         JSON_EACH (member, members)
             ask_member(poll, member);
-        if (json_object_size(poll->missing) >= json_array_size(members))
+        if (json_object_size(poll->missing) >= json_array_size(members)) {
             tool_complain(
                 "no member answers at the address that it advertises. Through a forwarded "
                 "port, --no-route asks only the node behind it");
+        }
         return;
     }
     for (unsigned i = 0; i < arguments->node_count; i++)

@@ -149,11 +149,12 @@ static void warn_of_others(struct tool *tool)
         if (tool_owns_data(member) && !named_address(tool, names, name))
             (void)fprintf(stderr, "%s%s", others++ ? ", " : "shoal: not reloaded: ", name);
     }
-    if (others > 0)
+    if (others > 0) {
         (void)fputs(
             "; with --no-route, only the nodes that you name read their files, so a revoked "
             "token stays valid at the others\n",
             stderr);
+    }
 }
 
 void tool_print_settings(const char *before, const json_t *names, const char *after)
