@@ -155,7 +155,8 @@ static struct peer *peer_of_member(const struct listing *listing, const struct g
 
 static bool can_ask(const struct gather *gather, const struct peer *peer)
 {
-    return peer_usable(peer) && peer_serves(peer, gather->kind->question);
+    return peer_usable(peer) && peer_serves(peer, gather->kind->question) &&
+           (peer->local || !(gather->kind->feature & ~peer->features));
 }
 
 static struct ask *unsent_ask(struct gather *gather, unsigned member, const struct peer *peer)

@@ -36,6 +36,7 @@ struct gather_kind {
      * and waits for no late ones. Its result is the set of partitions that have `r` votes. */
     bool (*merge)(struct bytes question, struct merge_parts parts, struct buffer *ret_result,
                   struct rpc_refusal *why);
+    uint64_t feature; /* what an owner's hello must have announced besides the question, or 0 */
 };
 
 struct gather_scope {

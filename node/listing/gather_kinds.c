@@ -109,9 +109,11 @@ static bool open_part(struct bytes question, struct bytes partitions, struct byt
 static bool join_parts(struct bytes question, struct merge_parts parts, struct buffer *ret_part,
                        struct rpc_refusal *why)
 {
+    const struct scan_query query = scan_query_of(question, bytes_of(NULL, 0));
     struct slice_record oversized;
 
-    parts.reverse = scan_query_of(question, bytes_of(NULL, 0)).reverse;
+    parts.reverse = query.reverse;
+    parts.registers = query.registers;
     if (merge_parts(parts, ret_part, &oversized))
         return true;
     refuse_oversized(why, oversized.key);
@@ -120,15 +122,25 @@ static bool join_parts(struct bytes question, struct merge_parts parts, struct b
 
 #define CANNOT(method) "runs a version that cannot " method " (upgrade it)"
 
-static const struct gather_kind slice_kind = {MESSAGE_LIST, MESSAGE_LISTED, CANNOT("list"),
-                                              slice_cost,   NULL,           open_slice,
-                                              join_slices},
-                                scan_kind = {MESSAGE_SCAN, MESSAGE_SCANNED, CANNOT("scan"),
-                                             scan_cost,    narrow_scan,     open_part,
-                                             join_parts},
-                                probe_kind = {MESSAGE_SCAN, MESSAGE_SCANNED, CANNOT("scan"),
-                                              scan_cost,    narrow_scan,     open_part,
-                                              NULL};
+#define SCAN_KIND(...)                                                                             \
+    {                                                                                              \
+        .question = MESSAGE_SCAN, .answer = MESSAGE_SCANNED, .cost = scan_cost,                    \
+        .narrow = narrow_scan, .open = open_part, __VA_ARGS__                                      \
+    }
+
+static const struct gather_kind slice_kind = {.question = MESSAGE_LIST,
+                                              .answer = MESSAGE_LISTED,
+                                              .too_old = CANNOT("list"),
+                                              .cost = slice_cost,
+                                              .open = open_slice,
+                                              .merge = join_slices};
+
+static const struct gather_kind probe_kind = SCAN_KIND(.too_old = CANNOT("scan"));
+static const struct gather_kind scan_kind =
+    SCAN_KIND(.too_old = CANNOT("scan"), .merge = join_parts);
+static const struct gather_kind register_scan_kind =
+    SCAN_KIND(.too_old = CANNOT("scan registers"), .merge = join_parts,
+              .feature = MESSAGE_FEATURE_REGISTER_SCANS);
 
 static const struct gather_kind changes_kind = {.question = MESSAGE_FIND_CHANGES,
                                                 .answer = MESSAGE_CHANGES_FOUND,
@@ -149,8 +161,9 @@ struct gather_scope gather_scope_of(const struct listing *listing, const struct 
     }
     if (message->kind == MESSAGE_SCAN) {
         const struct scan_query query = scan_query_of(message->payload, bytes_of(NULL, 0));
+        const struct gather_kind *kind = query.registers ? &register_scan_kind : &scan_kind;
 
-        return (struct gather_scope){query.probes ? &probe_kind : &scan_kind, query.r,
+        return (struct gather_scope){query.probes ? &probe_kind : kind, query.r,
                                      query.in_group ? (int)partitions_next(query.partitions, 0)
                                                     : GATHER_WHOLE_LOOP};
     }

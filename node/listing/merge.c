@@ -159,7 +159,7 @@ bool merge_part_fits(const struct scan_query *query, const struct scan_part *par
     if (part->partitions.size != query->partitions.size ||
         !partitions_within(part->partitions, query->partitions) ||
         (part->last.size > 0 && !scan_covers(query, part->last)) ||
-        !merge_slice_fits(&(struct slice_query){0}, part->slice))
+        !merge_slice_fits(&(struct slice_query){.registers = query->registers}, part->slice))
         return false;
     while (slice_next(&reader, &record))
         if (!bytes_equal(record.bucket, query->bucket) || !scan_covers(query, record.key))
@@ -241,11 +241,14 @@ bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
         struct slice_record record = all[at];
         bool same = true;
 
-        for (; end < count && bytes_equal(record.key, all[end].key); end++)
+        for (; end < count && bytes_equal(record.key, all[end].key); end++) {
             same &= bytes_equal(record.object, all[end].object);
+            record.differs |= all[end].differs;
+        }
+        record.differs |= parts.registers && !same;
         record.differs |= end - at < count_voters(parts, record.position);
         if (!same)
-            record.object = join_copies(&all[at], end - at, &scratch);
+            record.object = merge_copies(parts, &all[at], end - at, &scratch);
         if (at > 0 && (record.object.size == 0 || slice.size + record.object.size > SLICE_BYTES)) {
             merged.last = all[at - 1].key;
             break;

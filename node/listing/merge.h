@@ -27,6 +27,7 @@ struct merge_parts {
 MUST_CHECK bool merge_slices(struct merge_parts parts, struct buffer *ret_slice,
                              struct slice_record *ret_oversized);
 /* Like merge_slices, but for the parts of a scan, and in the scan's order. A record gets the flag
- * `differs` if one of its partition's owners has sent no copy of it. */
+ * `differs` if one of its partition's owners has sent no copy of it. A register also gets it if its
+ * copies are not equal. */
 MUST_CHECK bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
                             struct slice_record *ret_oversized);

@@ -85,6 +85,7 @@ void page_take_refusal(struct page *page, const struct message *reply);
 /* Begins to fill the page of a scan (scan_page.c). It needs `options` because
  * `page->request.options` has lost its prefix, bounds and cursor. */
 void scan_page_begin(struct listing *listing, struct page *page, const struct rpc_options *options);
+void scan_page_take_settled(struct listing *listing, struct page *page, struct bytes slice);
 struct bytes scan_page_cursor(const struct page *page);
 void scan_page_free(struct listing *listing, struct page *page);
 
@@ -100,7 +101,7 @@ void probe_free(struct probe *probe);
 
 /* Begins the gets for the doubtful registers of a merged slice (settle.c). Returns false if the
  * page can take the slice as it is. Otherwise the page waits, and later either fails or gets the
- * slice through page_take_settled. */
+ * slice through page_take_settled or scan_page_take_settled. */
 MUST_CHECK bool settle_begin(struct listing *listing, struct page *page, struct bytes slice);
 /* Whether the record still needs its get. The page must then end before it. */
 bool settle_is_due(const struct page *page, const struct slice_record *record);

@@ -102,6 +102,9 @@ int page_resolve_quorums(const struct listing *listing, struct page *page)
             page->query.r = resolved.pr == RPC_QUORUM_ALL ? QUORUM_EVERY_OWNER : resolved.r;
         else if (check_region(&page->request, resolved.r, &page->failure) != 0)
             return RPC_E_REFUSED;
+    } else if (page->request.method == RPC_SCAN && page->query.registers &&
+               !(options->set & RPC_OPTION_R) && cluster->layout->region_count > 1) {
+        page->query.r = RPC_QUORUM_GLOBAL; /* a register's write need not be in this region */
     }
     /* Fewer owners prove nothing even if they agree, and such a listing must work without gets. */
     page->settles = page->query.registers &&

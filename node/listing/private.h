@@ -63,7 +63,7 @@ struct owner_read {
     struct epoch *epoch;
     uint64_t link, call, begun_ms;
     uint64_t charged; /* the bytes that this read has added to env->peer_bytes */
-    /* Its bucket and prefix point into `names`. A scan sets only `values`. */
+    /* Its bucket and prefix point into `names`. A scan sets only `values` and `registers`. */
     struct slice_query query;
     struct buffer names, slice;
     struct buffer partitions, last; /* only for a scan; see struct scan_part */

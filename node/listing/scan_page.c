@@ -6,7 +6,10 @@
  *
  * After a round that met deleted keys, the next one lets owners skip their tombstones. A key that
  * only some owners have sent may then be deleted at the others. So that round ends before such a
- * key, and the one after it has the tombstones again. */
+ * key, and the one after it has the tombstones again.
+ *
+ * Owners never skip deleted registers. One owner's tombstone may be a delete that has failed, and
+ * if the others that are asked have missed the register, no copy would be left to raise a doubt. */
 #include "node/listing/merge.h"
 #include "node/listing/page.h"
 #include "proto/base/memory.h"
@@ -14,6 +17,7 @@
 struct scan_page {
     struct buffer low, high; /* what is left of the range, as in struct scan_query */
     struct buffer cursor;
+    struct buffer last; /* the end of the merged part, while that waits to be settled */
     bool skips_deleted; /* Owners may leave out tombstones in the present round. */
     /* A set with the group's partition, if the range lies within one group. Otherwise it is
      * empty. */
@@ -91,6 +95,7 @@ void scan_page_free(struct listing *listing, struct page *page)
     buffer_fini(&scan->low);
     buffer_fini(&scan->high);
     buffer_fini(&scan->cursor);
+    buffer_fini(&scan->last);
     buffer_fini(&scan->group_partition);
     mem_free(scan);
     listing->scan_pages--;
@@ -121,6 +126,7 @@ static void begin_round(struct listing *listing, struct page *page)
     const struct scan_query query = {.records_max = MIN(wanted, (unsigned)SLICE_RECORDS_MAX),
                                      .r = page->query.r,
                                      .values = page->query.values,
+                                     .registers = page->query.registers,
                                      .reverse = page->request.options.reverse,
                                      .skips_deleted = scan->skips_deleted,
                                      .bucket = page->query.bucket,
@@ -152,7 +158,8 @@ static void choose_partitions(const struct listing *listing, struct page *page, 
     unsigned partition;
 
     scan->part_count = listing->env->config.loops;
-    if (!cluster_prefix_partition(listing->cluster, page->query.bucket, prefix, &partition))
+    if (page->query.registers || /* they have no groups */
+        !cluster_prefix_partition(listing->cluster, page->query.bucket, prefix, &partition))
         return;
     scan->part_count = 1;
     partitions_init(&scan->group_partition, listing->env->config.partitions);
@@ -194,7 +201,7 @@ static void stop_skipping(struct page *page, struct bytes key)
 
 static void take_entries(struct listing *listing, struct page *page, const struct scan_part *part)
 {
-    CLEANUP(entry_fini) struct page_entry entry = {0};
+    CLEANUP(entry_fini) struct page_entry entry = {.is_register = page->query.registers};
     struct reader reader = slice_records(part->slice);
     const bool skipped = page->scan->skips_deleted;
     struct bytes passed = {0};
@@ -202,13 +209,14 @@ static void take_entries(struct listing *listing, struct page *page, const struc
 
     while (entry_next(&entry, listing->env, &reader)) {
         doubted = skipped && entry.record.differs && !is_tombstone(&entry);
-        page->full = !doubted && entry.shown_count > 0 && !page_has_room(page, &entry);
+        page->full = settle_is_due(page, &entry.record) ||
+                     (!doubted && entry.shown_count > 0 && !page_has_room(page, &entry));
         if (doubted || page->full)
             break;
         if (entry.shown_count > 0)
             page_add_entry(listing, page, &entry);
         else
-            page->scan->skips_deleted = true;
+            page->scan->skips_deleted = !entry.is_register;
         passed = entry.record.key;
     }
     if (!doubted && !page->full) {
@@ -221,16 +229,32 @@ static void take_entries(struct listing *listing, struct page *page, const struc
         stop_skipping(page, entry.record.key);
 }
 
-/* Merges the loops' parts and adds their entries to the page. If they cannot be merged, it sets
- * `page->failure` and returns false. */
-static bool take_parts(struct listing *listing, struct page *page)
+static void end_round(struct listing *listing, struct page *page, const struct scan_part *part)
+{
+    take_entries(listing, page, part);
+    clear_parts(listing, page->scan);
+    if (page_goes_on(listing, page))
+        begin_round(listing, page);
+    else
+        page_finish(listing, page);
+}
+
+void scan_page_take_settled(struct listing *listing, struct page *page, struct bytes slice)
+{
+    end_round(listing, page,
+              &(struct scan_part){.last = buffer_bytes(&page->scan->last), .slice = slice});
+}
+
+/* Merges the loops' parts, and ends the round unless some registers must be settled first. */
+static void take_parts(struct listing *listing, struct page *page)
 {
     const struct node_config *config = &listing->env->config;
     struct scan_part parts[LOOPS_MAX];
     const struct merge_parts all = {.at = parts,
                                     .count = page->scan->part_count,
                                     .partitions = config->partitions,
-                                    .reverse = page->request.options.reverse};
+                                    .reverse = page->request.options.reverse,
+                                    .registers = page->query.registers};
     CLEANUP(buffer_fini) struct buffer merged = {0};
     struct slice_record oversized;
     bool decoded = true;
@@ -239,14 +263,16 @@ static bool take_parts(struct listing *listing, struct page *page)
         decoded &= scan_part_decode(buffer_bytes(&page->scan->parts[loop]), &parts[loop]);
     if (all.count > 1 && !merge_parts(all, &merged, &oversized)) {
         refuse_oversized(&page->failure, oversized.key);
-        return false;
+        page_finish(listing, page);
+        return;
     }
     if (all.count > 1)
         decoded &= scan_part_decode(buffer_bytes(&merged), &parts[0]);
     assert(decoded && all.count > 0); /* this node has made them */
-    take_entries(listing, page, &parts[0]);
-    clear_parts(listing, page->scan);
-    return true;
+    if (settle_begin(listing, page, parts[0].slice))
+        replace(&page->scan->last, parts[0].last);
+    else
+        end_round(listing, page, &parts[0]);
 }
 
 void scan_page_take(struct listing *listing, const struct call_for *call,
@@ -269,10 +295,6 @@ void scan_page_take(struct listing *listing, const struct call_for *call,
     replace(&scan->parts[call->target], reply->payload);
     scan->charged += reply->payload.size;
     listing->env->request_bytes += reply->payload.size;
-    if (--scan->waiting > 0)
-        return;
-    if (take_parts(listing, page) && page_goes_on(listing, page))
-        begin_round(listing, page);
-    else
-        page_finish(listing, page);
+    if (--scan->waiting == 0)
+        take_parts(listing, page);
 }

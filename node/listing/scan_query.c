@@ -103,7 +103,7 @@ bool scan_query_decode(struct bytes bytes, struct scan_query *ret_query)
     ret_query->high = read_sized(&reader);
     ret_query->partitions = read_sized(&reader);
     return !reader.failed && ret_query->records_max > 0 &&
-           (ret_query->probes || (ret_query->bucket.size > 0 && !ret_query->registers)) &&
+           (ret_query->probes || ret_query->bucket.size > 0) &&
            ret_query->bucket.size <= BUCKET_SIZE_MAX;
 }
 

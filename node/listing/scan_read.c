@@ -60,11 +60,14 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
     bool whole = outcome == STORE_E_ABSENT;
 
     if (found) {
-        whole = owner_read_add(owner, op,
-                               (struct slice_record){.position = found->key.position,
-                                                     .bucket = found->key.bucket,
-                                                     .key = found->key.key,
-                                                     .object = found->object});
+        struct slice_record record = {.position = found->key.position,
+                                      .bucket = found->key.bucket,
+                                      .key = found->key.key,
+                                      .object = found->object};
+
+        whole = (!read->query.registers ||
+                 slice_query_matches(&read->query, &record.bucket, &record.key)) &&
+                owner_read_add(owner, op, record);
     }
     if (!whole)
         leave_out(read, op->key.partition, MESSAGE_UNREADABLE);
@@ -107,9 +110,11 @@ static bool next_key(const struct names *names, struct names_cursor *cursor,
 static void prefetch(const struct replica *replica, const struct sorted_index *index,
                      struct names_cursor cursor, const struct scan_query *query, unsigned count)
 {
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
+
     for (struct bytes name; count > 0 && next_key(&index->set.names, &cursor, query, &name);
          count--)
-        store_prefetch(replica->store, sorted_key(replica, index, name).position, false);
+        store_prefetch(replica->store, sorted_key(replica, index, name, room).position, false);
 }
 
 /* Begins the reads, which end in a later step, and sets the end of the part. */
@@ -122,13 +127,14 @@ static void begin_ops(struct listing *listing, struct owner_read *read, struct s
     const unsigned wanted = records_wanted(query, count, all);
     const uint64_t bytes_max = MIN(2 * (uint64_t)count, (uint64_t)all) * SLICE_BYTES / all;
     struct names_cursor cursor = first_position(&index->set.names, query);
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
     uint64_t bytes = 0;
     struct bytes name;
 
     prefetch(replica, index, cursor, query, MIN(wanted, (unsigned)PREFETCHED_MAX));
     for (unsigned visited = 0; count > 0 && next_key(&index->set.names, &cursor, query, &name);
          visited++) {
-        struct store_key key = sorted_key(replica, index, name);
+        struct store_key key = sorted_key(replica, index, name, room);
         const bool asked = partitions_have(buffer_bytes(&read->partitions), key.partition);
         uint64_t size = 0;
 
@@ -236,7 +242,7 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
         answer_probe(listing, link, reply, &query);
         return;
     }
-    index = sorted_use(listing->replica, query.bucket);
+    index = sorted_use(listing->replica, (struct sorted_name){query.bucket, query.registers});
     if (index->tenant == 0)
         index->tenant = tenants_of_bucket(listing->clients, query.bucket);
     if (index->state != SORTED_READY) {
@@ -245,6 +251,7 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
     }
     read = owner_read_new(listing, &listing->scan_reads, link, message, query.records_max);
     read->query.values = query.values;
+    read->query.registers = query.registers;
     buffer_append(&read->partitions, query.partitions.data, query.partitions.size);
     check_partitions(listing, read, index);
     begin_ops(listing, read, index, &query);

@@ -156,7 +156,10 @@ static void end_settling(struct listing *listing, struct page *page)
         return;
     }
     settling_free(listing, TAKE(page->settling));
-    page_take_settled(listing, page, buffer_bytes(&slice));
+    if (page->scan)
+        scan_page_take_settled(listing, page, buffer_bytes(&slice));
+    else
+        page_take_settled(listing, page, buffer_bytes(&slice));
 }
 
 static void advance(struct listing *listing, struct page *page)

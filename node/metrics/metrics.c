@@ -362,7 +362,8 @@ static void load_text(const struct loop_status *l, struct buffer *text)
           l->unwritten);
     gauge(text, "shoal_store_writes_unsynced", "Writes of the log not yet synced.", l->unsynced);
     gauge(text, "shoal_memory_bytes", "Index and buffers, about.", l->memory_bytes);
-    gauge(text, "shoal_sorted_indexes", "Sorted indexes for scans: one for each bucket and loop.",
+    gauge(text, "shoal_sorted_indexes",
+          "Sorted indexes for scans: one for each bucket, kind of key and loop.",
           l->sorted_indexes);
     gauge(text, "shoal_sorted_index_bytes", "Their part of shoal_memory_bytes.", l->sorted_bytes);
     gauge(text, "shoal_fullest_group_percent",

@@ -122,10 +122,11 @@ enum message_kind {
 
 /* The bits of a hello's `features`. */
 enum {
-    MESSAGE_FEATURE_AES = 1 << 1,       /* the sender can decrypt AES-GCM */
-    MESSAGE_FEATURE_REGISTERS = 1 << 5, /* it can store their records */
-    MESSAGE_FEATURE_LEVELS = 1 << 13,   /* it knows the option `consistency` in a FORWARD */
-    MESSAGE_FEATURE_DELTAS = 1 << 14,   /* it takes a delta as the object of a JOIN */
+    MESSAGE_FEATURE_AES = 1 << 1,             /* the sender can decrypt AES-GCM */
+    MESSAGE_FEATURE_REGISTERS = 1 << 5,       /* it can store their records */
+    MESSAGE_FEATURE_LEVELS = 1 << 13,         /* it knows the option `consistency` in a FORWARD */
+    MESSAGE_FEATURE_DELTAS = 1 << 14,         /* it takes a delta as the object of a JOIN */
+    MESSAGE_FEATURE_REGISTER_SCANS = 1 << 15, /* it takes a SCAN of registers */
     MESSAGE_FEATURES_OF_REQUESTS = 0 MESSAGE_TABLE(MESSAGE_FEATURE),
 };
 

@@ -47,7 +47,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         merge_parts((struct merge_parts){.at = &part,
                                          .count = 1,
                                          .partitions = LAYOUT_PARTITIONS_MIN,
-                                         .reverse = query.reverse},
+                                         .reverse = query.reverse,
+                                         .registers = query.registers},
                     &encoded, &oversized))
         check_merged(&query, buffer_bytes(&encoded));
     return 0;

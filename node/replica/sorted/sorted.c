@@ -20,7 +20,7 @@ enum {
 
 static uint64_t fixed_bytes(const struct replica *replica, const struct sorted_index *index)
 {
-    return sizeof(*index) + index->set.bucket.size + replica->env->config.partitions;
+    return sizeof(*index) + index->set.name.bucket.size + replica->env->config.partitions;
 }
 
 /* The memory left for indexes, or less than 0 if they take too much. */
@@ -59,7 +59,7 @@ static void log_drop(struct replica *replica, const struct sorted_index *index, 
 {
     CLEANUP(buffer_fini) struct buffer bucket = {0};
 
-    effects_escape(&bucket, index->set.bucket);
+    effects_escape(&bucket, index->set.name.bucket);
     buffer_append_u8(&bucket, 0);
     effects_log(replica->env->effects, LOG_WARNING,
                 "sorted-index-dropped bucket=\"%s\" bytes=%" PRIu64 " hint=\"%s\"",
@@ -175,19 +175,19 @@ static void begin_build(struct replica *replica, struct sorted_index *index)
         sorted_begin_pass(replica, index);
 }
 
-static struct sorted_index *index_of(struct replica *replica, struct bytes bucket)
+static struct sorted_index *index_of(struct replica *replica, struct sorted_name name)
 {
     struct sorted_indexes *sorted = &replica->sorted;
-    struct sorted_set *set = sorted_sets_find(&sorted->sets, bucket);
+    struct sorted_set *set = sorted_sets_find(&sorted->sets, name);
     struct sorted_index *index;
     uint8_t *room;
 
     if (set)
         return CONTAINER_OF(set, struct sorted_index, set);
     limit_count(replica, SORTED_INDEXES_MAX - 1);
-    index = mem_alloc(sizeof(*index) + bucket.size);
+    index = mem_alloc(sizeof(*index) + name.bucket.size);
     room = index->bucket_room;
-    index->set.bucket = bytes_copy_to(&room, bucket);
+    index->set.name = (struct sorted_name){bytes_copy_to(&room, name.bucket), name.registers};
     index->complete = mem_alloc(replica->env->config.partitions);
     sorted_sets_add(&sorted->sets, &index->set);
     sorted->fixed_bytes += fixed_bytes(replica, index);
@@ -200,9 +200,9 @@ static bool would_fit(const struct replica *replica, const struct sorted_index *
     return index->state == SORTED_TOO_LARGE && spare_bytes(replica) > (int64_t)index->needed_bytes;
 }
 
-struct sorted_index *sorted_use(struct replica *replica, struct bytes bucket)
+struct sorted_index *sorted_use(struct replica *replica, struct sorted_name name)
 {
-    struct sorted_index *index = index_of(replica, bucket);
+    struct sorted_index *index = index_of(replica, name);
 
     assert(replica->open);
     if (would_fit(replica, index) ||
@@ -228,21 +228,23 @@ void sorted_find_dropped(const struct replica *replica, struct dropped_index *re
         if (ret_dropped->count++ > 0 && index->needed_bytes <= ret_dropped->needed_bytes)
             continue;
         ret_dropped->needed_bytes = index->needed_bytes;
-        ret_dropped->bucket_size = index->set.bucket.size;
-        memcpy(ret_dropped->bucket, index->set.bucket.data, index->set.bucket.size);
+        ret_dropped->bucket_size = index->set.name.bucket.size;
+        memcpy(ret_dropped->bucket, index->set.name.bucket.data, index->set.name.bucket.size);
     }
 }
 
 struct store_key sorted_key(const struct replica *replica, const struct sorted_index *index,
-                            struct bytes key)
+                            struct bytes key, uint8_t room[static REGISTER_NAME_SIZE_MAX])
 {
-    const struct layout *layout = replica->cluster->layout;
-    const uint64_t position = epoch_position(replica->cluster->epoch, index->set.bucket, key);
+    struct store_key stored = {.bucket = index->set.name.bucket, .key = key};
 
-    return (struct store_key){.partition = layout_partition(layout, position),
-                              .position = position,
-                              .bucket = index->set.bucket,
-                              .key = key};
+    if (index->set.name.registers) {
+        stored.key = register_name(stored.bucket, key, room);
+        stored.bucket.size = REGISTER_BUCKET_SIZE;
+    }
+    stored.position = epoch_position(replica->cluster->epoch, stored.bucket, stored.key);
+    stored.partition = layout_partition(replica->cluster->layout, stored.position);
+    return stored;
 }
 
 /* Drops an index that does not fit, and estimates its full size from the part that was built. */
@@ -361,7 +363,7 @@ static void check_index(struct replica *replica, struct sorted_index *index, boo
     }
 }
 
-/* A reload may have changed which buckets have `sorted`. */
+/* A reload may have changed which buckets have `sorted`. That covers their keys and registers. */
 static void follow_settings(struct replica *replica, bool awaited)
 {
     const struct node_config *config = &replica->env->config;
@@ -369,9 +371,10 @@ static void follow_settings(struct replica *replica, bool awaited)
     for (unsigned i = 0; i < replica->sorted.sets.count; i++)
         sorted_at(&replica->sorted, i)->configured = false;
     for (unsigned i = 0; i < config->bucket_count; i++) {
-        if (config->buckets[i].sorted) {
-            struct sorted_index *index =
-                index_of(replica, bytes_of_string(config->buckets[i].name));
+        const struct bytes bucket = bytes_of_string(config->buckets[i].name);
+
+        for (unsigned registers = 0; registers < 2 && config->buckets[i].sorted; registers++) {
+            struct sorted_index *index = index_of(replica, (struct sorted_name){bucket, registers});
 
             index->configured = true;
             index->awaited |= awaited;
@@ -449,17 +452,23 @@ bool sorted_end_erasing(struct replica *replica)
     return true;
 }
 
-void sorted_list(const struct replica *replica, struct buffer *list)
+static void list_kind(const struct sorted_indexes *sorted, bool registers, struct buffer *list)
 {
-    for (unsigned i = 0; i < replica->sorted.sets.count; i++) {
-        const struct sorted_index *index = sorted_at(&replica->sorted, i);
+    for (unsigned i = 0; i < sorted->sets.count; i++) {
+        const struct sorted_index *index = sorted_at(sorted, i);
 
-        if (!is_in_use(index))
+        if (!is_in_use(index) || index->set.name.registers != registers)
             continue;
         buffer_append_u64(list, index->used_wall_ms);
-        buffer_append_u8(list, (uint8_t)index->set.bucket.size);
-        buffer_append(list, index->set.bucket.data, index->set.bucket.size);
+        sorted_name_encode(index->set.name, list);
     }
+}
+
+/* The indexes of registers come last, because a node before 0.10 stops reading at the first. */
+void sorted_list(const struct replica *replica, struct buffer *list)
+{
+    list_kind(&replica->sorted, false, list);
+    list_kind(&replica->sorted, true, list);
 }
 
 void sorted_adopt(struct replica *replica, struct bytes list, bool awaited)
@@ -469,12 +478,12 @@ void sorted_adopt(struct replica *replica, struct bytes list, bool awaited)
 
     for (unsigned i = 0; i < 2 * SORTED_INDEXES_MAX && reader.rest.size > 0; i++) {
         const uint64_t used_wall_ms = reader_u64(&reader);
-        const struct bytes bucket = reader_bytes(&reader, reader_u8(&reader));
+        const struct sorted_name name = sorted_name_read(&reader);
         struct sorted_index *index;
 
-        if (reader.failed || bucket.size == 0)
+        if (reader.failed || name.bucket.size == 0)
             return;
-        index = index_of(replica, bucket);
+        index = index_of(replica, name);
         index->used_wall_ms = MAX(index->used_wall_ms, MIN(used_wall_ms, latest_ms));
         index->awaited |= awaited && index->state == SORTED_BUILDING;
     }

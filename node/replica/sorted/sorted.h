@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The sorted indexes of a loop: for each bucket that clients scan, the keys of its own records in
- * byte order, tombstones too. The store keeps the keys current and saves them
- * (node/store/sorted/sets.h). This folder decides which buckets have an index (sorted.c,
- * sorted_peers.c), and builds those that the store could not load (sorted_build.c).
+ * byte order, tombstones too. A bucket's registers have an index of their own. The store keeps the
+ * keys current and saves them (node/store/sorted/sets.h). This folder decides which buckets have an
+ * index (sorted.c, sorted_peers.c), and builds those that the store could not load
+ * (sorted_build.c).
  *
  * An index may have keys whose records are gone, because purges and moves erase records without
  * knowing their names. A scan removes such keys when it meets them, and a background *sweep*
@@ -13,6 +14,7 @@
 #pragma once
 
 #include "node/store/sorted/sets.h"
+#include "proto/model/register.h"
 
 /* A loop keeps at most this many indexes with keys, and as many empty ones. */
 enum { SORTED_INDEXES_MAX = 1024 };
@@ -82,12 +84,12 @@ enum { SORTED_RESERVE_PART = 16 };
 /* Finds the buckets that clients want to scan, but whose indexes do not fit. */
 void sorted_find_dropped(const struct replica *replica, struct dropped_index *ret_dropped);
 /* Returns the bucket's index for a scan, in any state. The pointer is valid until the step ends. */
-struct sorted_index *sorted_use(struct replica *replica, struct bytes bucket);
+struct sorted_index *sorted_use(struct replica *replica, struct sorted_name name);
 /* How much of the build is done, in 65,536ths. */
 unsigned sorted_progress(const struct replica *replica, const struct sorted_index *index);
-/* The store key for a key in the index, without its fingerprint. */
+/* The store key for a key in the index, without its fingerprint. It may point into `room`. */
 struct store_key sorted_key(const struct replica *replica, const struct sorted_index *index,
-                            struct bytes key);
+                            struct bytes key, uint8_t room[static REGISTER_NAME_SIZE_MAX]);
 /* Removes a key whose record is gone. Returns a cursor to where it was. */
 struct names_cursor sorted_forget(struct replica *replica, struct sorted_index *index,
                                   struct bytes key);

@@ -130,16 +130,18 @@ static void take_name(void *owner, struct replica_op *op, int outcome,
 {
     struct replica *replica = owner;
     struct sorted_portion *portion = replica->sorted.portion;
-    struct bytes bucket = {0}, key = {0};
+    struct store_key stored = {0};
+    struct bytes key;
 
     assert(op >= portion->reads && portion->waiting > 0);
     if (found || outcome == STORE_E_UNREADABLE) {
-        bucket = found ? found->key.bucket : replica->damage.unreadable_bucket;
-        key = found ? found->key.key : replica->damage.unreadable_key;
+        stored.bucket = found ? found->key.bucket : replica->damage.unreadable_bucket;
+        stored.key = found ? found->key.key : replica->damage.unreadable_key;
     }
-    if (portion->index && key.size == 0 && outcome != STORE_E_ABSENT)
+    if (portion->index && stored.key.size == 0 && outcome != STORE_E_ABSENT)
         portion->index->flawed = true;
-    if (portion->index && key.size > 0 && bytes_equal(bucket, portion->index->set.bucket)) {
+    if (portion->index && stored.key.size > 0 &&
+        sorted_sets_find_for(&replica->sorted.sets, &stored, &key) == &portion->index->set) {
         if (found)
             store_sorted_take(replica->store, &portion->index->set, found);
         else
@@ -205,7 +207,8 @@ static void step_ring(struct replica *replica, struct sorted_index *index)
 {
     struct merkle_item items[PORTION_RECORDS + 1];
     struct store_selection selection = {
-        .bucket = index->set.bucket,
+        .bucket = index->set.name.bucket,
+        .registers = index->set.name.registers,
         .known = index->set.pass == SORTED_PASS_DONE ? &index->set.known : NULL};
     unsigned found = 0;
 
@@ -241,6 +244,7 @@ static void step_sweep(struct replica *replica, struct sorted_index *index)
 {
     struct buffer *present = &index->sweep_key;
     struct names_cursor cursor = names_seek(&index->set.names, buffer_bytes(present));
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
 
     spend(replica, SWEEP_KEYS, 0);
     for (unsigned i = 0; i < SWEEP_KEYS; i++) {
@@ -253,7 +257,7 @@ static void step_sweep(struct replica *replica, struct sorted_index *index)
         }
         buffer_clear(present);
         buffer_append(present, key.data, key.size);
-        record = sorted_key(replica, index, buffer_bytes(present));
+        record = sorted_key(replica, index, buffer_bytes(present), room);
         if (store_size(replica->store, &record) == 0)
             cursor = sorted_forget(replica, index, buffer_bytes(present));
     }

@@ -118,7 +118,8 @@ static void take_record(struct store *store, const struct segment *segment,
                         const struct scan_item *item, struct collected *collected)
 {
     const struct store_record *record = &item->record.record;
-    struct sorted_set *set = sorted_sets_find(store->sorted.sets, record->key.bucket);
+    struct bytes key;
+    struct sorted_set *set = sorted_sets_find_for(store->sorted.sets, &record->key, &key);
     struct object_outlook outlook;
     bool deleted;
 
@@ -138,7 +139,7 @@ static void take_record(struct store *store, const struct segment *segment,
     if (collected->set != set || collected->count == NAMES_TOGETHER)
         add_collected(store->sorted.sets, collected);
     collected->set = set;
-    collected->keys[collected->count++] = record->key.key;
+    collected->keys[collected->count++] = key;
 }
 
 /* Adds the keys in these bytes of the segment to their sets. Returns false if the segment is

@@ -54,8 +54,7 @@ static void cut_set(struct sorted_set *set, struct buffer *object, uint64_t size
     struct bytes former = {0}, key;
 
     buffer_append_u8(object, false); /* whether it is the set's last record */
-    buffer_append_u8(object, (uint8_t)set->bucket.size);
-    buffer_append(object, set->bucket.data, set->bucket.size);
+    sorted_name_encode(set->name, object);
     for (; names_step(&set->names, &cursor, false, &key); former = key) {
         if (former.size > 0 && object->size >= size) {
             buffer_clear(&set->saved_key);
@@ -119,7 +118,7 @@ bool store_sorted_load(struct store *store, struct bytes object)
     struct sorted_sets *sets = store->sorted.sets;
     struct reader reader = {.rest = object};
     const bool last = reader_u8(&reader);
-    struct sorted_set *set = sorted_sets_find(sets, reader_bytes(&reader, reader_u8(&reader)));
+    struct sorted_set *set = sorted_sets_find(sets, sorted_name_read(&reader));
     bool valid;
 
     if (!set || !set->to_load)

@@ -2,31 +2,64 @@
 #include "node/store/recovery/recovery.h"
 #include "proto/base/memory.h"
 
-static unsigned bucket_tag(struct bytes bucket)
+/* The name of a set of registers begins with a 0. Releases before 0.10 take that for an empty
+ * bucket, which they skip in a checkpoint, and at which they stop reading a list. */
+void sorted_name_encode(struct sorted_name name, struct buffer *buffer)
 {
-    return bucket_id_shared_tag(store_bucket_id(bucket, false));
+    if (name.registers)
+        buffer_append_u8(buffer, 0);
+    buffer_append_u8(buffer, (uint8_t)name.bucket.size);
+    buffer_append(buffer, name.bucket.data, name.bucket.size);
 }
 
-static struct sorted_set *find_set(const struct sorted_sets *sets, unsigned tag,
-                                   struct bytes bucket)
+struct sorted_name sorted_name_read(struct reader *reader)
 {
-    struct sorted_set *set = map_get(&sets->by_tag, tag);
+    const uint8_t first = reader_u8(reader);
 
-    while (set && !bytes_equal(set->bucket, bucket))
+    return (struct sorted_name){reader_bytes(reader, first ? first : reader_u8(reader)),
+                                first == 0};
+}
+
+static unsigned tag_of(struct sorted_name name)
+{
+    return bucket_id_shared_tag(store_bucket_id(name.bucket, name.registers));
+}
+
+/* Returns the name of the set for a stored key. Its bucket is empty if the key is malformed. */
+static struct sorted_name split_key(const struct store_key *stored, struct bytes *ret_key)
+{
+    struct sorted_name name = {stored->bucket, is_register_bucket(stored->bucket)};
+
+    *ret_key = stored->key;
+    if (name.registers && !register_name_split(stored->key, &name.bucket, ret_key))
+        name.bucket.size = 0;
+    return name;
+}
+
+/* Searches the sets with one tag. Keys and registers never share a tag. */
+static struct sorted_set *find_set(struct sorted_set *set, struct bytes bucket)
+{
+    while (set && !bytes_equal(set->name.bucket, bucket))
         set = set->same_tag;
     return set;
 }
 
-struct sorted_set *sorted_sets_find(const struct sorted_sets *sets, struct bytes bucket)
+struct sorted_set *sorted_sets_find(const struct sorted_sets *sets, struct sorted_name name)
 {
-    return is_register_bucket(bucket) ? NULL : find_set(sets, bucket_tag(bucket), bucket);
+    return find_set(map_get(&sets->by_tag, tag_of(name)), name.bucket);
+}
+
+struct sorted_set *sorted_sets_find_for(const struct sorted_sets *sets,
+                                        const struct store_key *stored, struct bytes *ret_key)
+{
+    return sorted_sets_find(sets, split_key(stored, ret_key));
 }
 
 void sorted_sets_add(struct sorted_sets *sets, struct sorted_set *set)
 {
-    assert(set->bucket.size > 0 && !sorted_sets_find(sets, set->bucket));
-    set->same_tag = map_get(&sets->by_tag, bucket_tag(set->bucket));
-    map_set(&sets->by_tag, bucket_tag(set->bucket), set);
+    assert(set->name.bucket.size > 0 && !sorted_sets_find(sets, set->name));
+    set->same_tag = map_get(&sets->by_tag, tag_of(set->name));
+    map_set(&sets->by_tag, tag_of(set->name), set);
     sets->at = mem_resize(sets->at, sets->count + 1, sizeof(struct sorted_set *));
     sets->at[sets->count++] = set;
 }
@@ -34,13 +67,13 @@ void sorted_sets_add(struct sorted_sets *sets, struct sorted_set *set)
 void sorted_sets_remove(struct sorted_sets *sets, unsigned number)
 {
     struct sorted_set *set = sets->at[number];
-    struct sorted_set *first = map_remove(&sets->by_tag, bucket_tag(set->bucket)), **at = &first;
+    struct sorted_set *first = map_remove(&sets->by_tag, tag_of(set->name)), **at = &first;
 
     while (*at != set)
         at = &(*at)->same_tag;
     *at = set->same_tag;
     if (first)
-        map_set(&sets->by_tag, bucket_tag(set->bucket), first);
+        map_set(&sets->by_tag, tag_of(set->name), first);
     sorted_set_clear(sets, set);
     sets->at[number] = sets->at[--sets->count];
 }
@@ -58,7 +91,7 @@ void sorted_set_clear(struct sorted_sets *sets, struct sorted_set *set)
     sets->bytes -= names_memory(&set->names);
     names_fini(&set->names);
     buffer_fini(&set->saved_key);
-    *set = (struct sorted_set){.same_tag = set->same_tag, .bucket = set->bucket, .off = set->off};
+    *set = (struct sorted_set){.same_tag = set->same_tag, .name = set->name, .off = set->off};
 }
 
 void sorted_set_put(struct sorted_sets *sets, struct sorted_set *set, struct bytes key,
@@ -83,8 +116,10 @@ void store_sorted_put(struct store *store, struct sorted_set *set,
                       const struct store_record *record, const struct entry *entry)
 {
     struct object_outlook outlook;
+    struct bytes key;
 
-    sorted_set_put(store->sorted.sets, set, record->key.key,
+    (void)split_key(&record->key, &key);
+    sorted_set_put(store->sorted.sets, set, key,
                    (entry->flags & (ENTRY_DELETED | ENTRY_UNREADABLE)) == ENTRY_DELETED &&
                        object_outlook(record->object, &outlook) && outlook.deleted);
 }
@@ -116,13 +151,15 @@ void store_sorted_note_write(struct store *store, const struct store_record *rec
     const unsigned tag = bucket_id_shared_tag(tags_bucket_id(&store->tags, entry_tag(after)));
     struct sorted_sets *sets = store->sorted.sets;
     struct sorted_set *set;
+    struct bytes key;
 
     if (record->key.key.size == 0) { /* a marker that may stand for a key of any bucket */
         for (unsigned i = 0; i < sets->count; i++)
             sets->at[i]->whole = sets->at[i]->to_save = false;
         return;
     }
-    set = tag ? find_set(sets, tag, record->key.bucket) : NULL;
+    set = tag ? map_get(&sets->by_tag, tag) : NULL;
+    set = set ? find_set(set, split_key(&record->key, &key).bucket) : NULL;
     if (!set || set->off || (store->recovery && !set->whole))
         return;
     if (!before || !set->whole || before->flags & (ENTRY_ERASED | ENTRY_UNREADABLE) ||

@@ -7,7 +7,7 @@
  *
  * Two rules keep scans right. First, a set that is `whole` has the key of every record of its
  * bucket, though it may also have keys whose records are gone. Second, a key is marked as deleted
- * only while its record is a tombstone, or is gone. */
+ * only while its record is a tombstone, or is gone. A register is never marked. */
 #pragma once
 
 #include "node/store/index/names.h"
@@ -15,6 +15,7 @@
 
 struct effects;
 struct store;
+struct store_key;
 struct store_record;
 
 /* Describes the records whose keys a set is known to have after a pass over the log. */
@@ -27,9 +28,15 @@ struct sorted_known {
 
 enum sorted_pass { SORTED_PASS_NONE, SORTED_PASS_WANTED, SORTED_PASS_RUNS, SORTED_PASS_DONE };
 
+/* A bucket's keys and its registers are in separate sets. */
+struct sorted_name {
+    struct bytes bucket;
+    bool registers;
+};
+
 struct sorted_set {
     struct sorted_set *same_tag;
-    struct bytes bucket;
+    struct sorted_name name;
     struct names names;
     bool off; /* the set is switched off, and stays empty */
     bool whole;
@@ -51,7 +58,13 @@ struct sorted_sets { /* all zeroes: none */
     uint64_t read_bytes, total_bytes;
 };
 
-struct sorted_set *sorted_sets_find(const struct sorted_sets *sets, struct bytes bucket);
+void sorted_name_encode(struct sorted_name name, struct buffer *buffer);
+struct sorted_name sorted_name_read(struct reader *reader);
+
+struct sorted_set *sorted_sets_find(const struct sorted_sets *sets, struct sorted_name name);
+/* Returns the set to which a stored key belongs, or NULL. `ret_key` is what that set calls it. */
+struct sorted_set *sorted_sets_find_for(const struct sorted_sets *sets,
+                                        const struct store_key *stored, struct bytes *ret_key);
 void sorted_sets_add(struct sorted_sets *sets, struct sorted_set *set);
 /* Empties the set with this index and removes it from the list. The last set takes over its
  * index. */

@@ -97,7 +97,7 @@ def check_values(nodes):
     assert (hits['type'], hits['items']) == ('counter', [{'count': 5}])
     assert sorted(each['value'] for each in siblings['values']) == [b'one', b'two']
     assert nodes[0].call('scan', 'nothing')['entries'] == []
-    refused('bad_request', 'no meaning for scan', nodes[0].call, 'scan', 'kinds', {'registers': True})
+    assert keys_of(nodes, 'kinds', registers=True) == [b'register']
     refused('bad_request', 'bucket', nodes[0].call, 'scan', None)
     refused('bad_request', '1024', nodes[0].call, 'scan', 'kinds', {'after': 'k' * 1025})
 

@@ -211,7 +211,8 @@ void checker_confirm_drop(struct checker *checker, struct op read, struct op *re
 static const char *index_fault(const struct replica *replica, const struct sorted_index *index,
                                struct bytes name)
 {
-    const struct store_key key = sorted_key(replica, index, name);
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
+    const struct store_key key = sorted_key(replica, index, name, room);
     const struct entry *entry = store_state_find(replica->store, &key);
     struct names_cursor cursor = names_seek(&index->set.names, name);
     struct bytes found;
@@ -230,7 +231,7 @@ static void check_index(struct checker *checker, const struct node *node,
                         const struct sorted_index *index)
 {
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
-        const char *fault = bytes_equal(ledger_bucket(key), index->set.bucket)
+        const char *fault = bytes_equal(ledger_bucket(key), index->set.name.bucket)
                                 ? index_fault(&node->replica, index, ledger_key_bytes(key))
                                 : NULL;
 

@@ -98,6 +98,11 @@ static struct replica *replica_of(struct fixture *f, unsigned machine)
     return &f->rig.machines[machine].node->replica;
 }
 
+static struct sorted_index *use_index(struct replica *replica, struct bytes bucket)
+{
+    return sorted_use(replica, (struct sorted_name){.bucket = bucket});
+}
+
 static void test_bounds_and_order(void **state)
 {
     static const struct {
@@ -393,7 +398,7 @@ static void test_a_build_displaces_only_an_idle_index(void **state)
 {
     struct fixture *f = filled(state, 3);
     struct replica *replica = replica_of(f, 1);
-    struct sorted_index *other = sorted_use(replica, text("other"));
+    struct sorted_index *other = use_index(replica, text("other"));
 
     kill_node(f, 2);
     sorted_set_put(&replica->sorted.sets, &other->set, text("key"), false);
@@ -412,7 +417,7 @@ static struct bytes add_indexes(struct replica *replica, unsigned count)
     static const unsigned first = 0;
 
     for (unsigned i = 0; i < count; i++) {
-        struct sorted_index *other = sorted_use(replica, bytes_of(&i, sizeof(i)));
+        struct sorted_index *other = use_index(replica, bytes_of(&i, sizeof(i)));
 
         other->tenant = i == first ? 2 : 3;
         sorted_set_put(&replica->sorted.sets, &other->set, text("key"), false);
@@ -429,19 +434,19 @@ static void test_the_tenant_with_the_most_indexes_loses_them(void **state)
     node_rig_run(&f->rig, 1000);
     leave_room_for_indexes(f, 1, sorted_memory(&replica_of(f, 1)->sorted) + 1000);
     assert_string_equal(scan(f, 0), "abcdefgh");
-    assert_int_equal(sorted_use(replica_of(f, 1), modest)->set.names.count, 1);
+    assert_int_equal(use_index(replica_of(f, 1), modest)->set.names.count, 1);
     (void)add_indexes(replica_of(f, 0), SORTED_INDEXES_MAX);
     node_rig_run(&f->rig, 1000);
     assert_int_equal(replica_of(f, 0)->sorted.sets.count, SORTED_INDEXES_MAX);
-    assert_int_equal(sorted_use(replica_of(f, 0), modest)->set.names.count, 1);
+    assert_int_equal(use_index(replica_of(f, 0), modest)->set.names.count, 1);
 }
 
 static void test_an_index_in_use_is_built_before_idle_ones(void **state)
 {
     struct fixture *f = filled(state, 3);
     struct replica *replica = replica_of(f, 0);
-    struct sorted_index *idle = sorted_use(replica, text("idle"));
-    const struct sorted_index *used = sorted_use(replica, text("used"));
+    struct sorted_index *idle = use_index(replica, text("idle"));
+    const struct sorted_index *used = use_index(replica, text("used"));
 
     idle->used_wall_ms -= 600000;
     while (used->state != SORTED_READY)
@@ -516,9 +521,9 @@ static void test_absent_buckets_displace_no_index(void **state)
     assert_string_equal(scan(f, 0), "abcdefgh");
     node_rig_run(&f->rig, 10);
     for (unsigned i = 0; i < 3 * SORTED_INDEXES_MAX; i++)
-        (void)sorted_use(replica, bytes_of(&i, sizeof(i)));
+        (void)use_index(replica, bytes_of(&i, sizeof(i)));
     assert_int_equal(replica->sorted.sets.count, SORTED_INDEXES_MAX + 1);
-    assert_int_equal(sorted_use(replica, text("b"))->state, SORTED_READY);
+    assert_int_equal(use_index(replica, text("b"))->state, SORTED_READY);
 }
 
 static void test_a_refilled_node_gets_the_indexes_of_its_peers(void **state)
@@ -547,7 +552,7 @@ static void test_only_an_index_that_was_in_use_makes_a_node_behind(void **state)
     write_keys(f, 0, "abc", "v");
     node_rig_run(&f->rig, 1000);
     f->rig.machines[0].reads_stall = true;
-    index = sorted_use(replica_of(f, 0), text("b"));
+    index = use_index(replica_of(f, 0), text("b"));
     node_rig_run(&f->rig, 1000);
     assert_int_equal(index->state, SORTED_BUILDING);
     assert_null(node_lacks(f->rig.machines[0].node));
@@ -575,7 +580,7 @@ static void test_a_setting_keeps_an_index_without_scans(void **state)
     index = sorted_at(&replica_of(f, 0)->sorted, 0);
     index->used_wall_ms = 0;
     node_rig_run(&f->rig, 1000);
-    assert_int_equal(replica_of(f, 0)->sorted.sets.count, 1);
+    assert_int_equal(replica_of(f, 0)->sorted.sets.count, 2); /* for keys and registers */
     assert_int_equal(index->set.names.count, 8);
 }
 

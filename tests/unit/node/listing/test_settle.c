@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Pages of registers whose owners differ, among whole nodes. Each key is one letter, and each value
- * one digit. */
+ * one digit. Most tests run twice, with `list` and with `scan`. */
 #include "proto/model/register.h"
 #include "proto/msgpack/tree.h"
 #include "tests/unit/node/machine_fixture.h"
 
-enum { SHOWN_SIZE = 256, LETTERS = 26 };
+enum { SHOWN_SIZE = 256, LETTERS = 26, FILLERS = 200 };
 
-static enum rpc_method page_method = RPC_LIST;
+static enum rpc_method page_method;
 
 struct walk {
     struct rpc_options options;
@@ -51,6 +51,8 @@ static void take_entry(struct walk *walk, const msgpack_object *entry)
     char *seen;
 
     assert_true(unpack_bytes(unpack_find(entry, "key"), &key));
+    if (key.size > 1) /* a filler */
+        return;
     seen = walk->seen[key.data[0] - 'a'];
     assert_int_equal(seen[0], 0);
     assert_true(unpack_find(state, "version")->via.u64 > 0);
@@ -160,6 +162,7 @@ static struct fixture *with_stale_owner(void **state)
     struct fixture *f = formed(state);
 
     put(f, 0, "abcd", "1");
+    assert_string_equal(shown(f, 0, at_all), "a1b1c1d1");
     node_rig_kill(&f->rig, 2);
     node_rig_run(&f->rig, 100);
     put(f, 0, "acegk", "2");
@@ -273,7 +276,8 @@ static void test_a_register_that_was_never_written_is_not_listed_as_deleted(void
     f->rig.filter = NULL;
     node_rig_run(&f->rig, 100);
     assert_string_equal(await(f, node_rig_ask(&f->rig, second, RPC_REGISTER_GET, NULL)), "");
-    assert_string_equal(shown(f, second, (struct rpc_options){.deleted = true}), "");
+    assert_string_equal(shown(f, second, (struct rpc_options){.deleted = page_method == RPC_LIST}),
+                        "");
 }
 
 static void test_a_page_of_one_owner_makes_no_gets(void **state)
@@ -324,10 +328,21 @@ static void test_a_short_overload_only_delays_a_page(void **state)
 /* Each page goes as far as it can, and the one that can take nothing fails. */
 static void test_a_long_overload_leaves_no_register_unsettled(void **state)
 {
-    struct fixture *f = with_stale_owner(state);
+    struct fixture *f = formed(state);
     struct walk walk = {.options = at_all};
+    unsigned third = owner(f, 2);
     uint32_t page;
 
+    put(f, 0, "akz", "1");
+    for (unsigned i = 0; i < FILLERS; i++) { /* so that "k" is not the first of its slice */
+        char key[NODE_RIG_KEY_SIZE];
+
+        (void)snprintf(key, sizeof(key), "filler %u", i);
+        assert_string_equal(await(f, node_rig_put_register(&f->rig, 0, key, text("1"))), "");
+    }
+    f->rig.filter = lose_joins;
+    f->rig.filter_context = &third;
+    assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_DELETE, NULL)), "");
     for (;;) {
         page = ask_overloaded(f, &walk);
         (void)await(f, page);
@@ -339,7 +354,7 @@ static void test_a_long_overload_leaves_no_register_unsettled(void **state)
     assert_string_equal(code(f, page), "overloaded");
     while (take_page(f, ask_page(f, 0, &walk), &walk)) {
     }
-    assert_string_equal(text_of(&walk), AFTER_ABSENCE);
+    assert_string_equal(text_of(&walk), "a1z1");
 }
 
 static void test_a_drop_deletes_what_a_stale_owner_lacks(void **state)
@@ -388,6 +403,39 @@ static void test_a_node_can_stop_while_a_page_waits_for_gets(void **state)
     node_rig_kill(&f->rig, 0);
 }
 
+static void test_a_scan_goes_around_an_old_owner_or_names_it(void **state)
+{
+    struct fixture *f = formed(state);
+    const char *words = "cannot scan registers";
+    const struct buffer *answer;
+    uint32_t page;
+
+    put(f, 0, "ab", "1");
+    peer_of(&node_of(f, 0)->peers, node_rig_id(2))->features &=
+        ~(uint64_t)MESSAGE_FEATURE_REGISTER_SCANS;
+    assert_string_equal(shown(f, 0, usual), "a1b1");
+    page = ask_page(f, 0, &(struct walk){.options = at_all});
+    assert_string_equal(await(f, page), "unavailable");
+    answer = &f->rig.answers[page].bytes;
+    assert_non_null(memmem(answer->data, answer->size, words, strlen(words)));
+}
+
+static void test_the_setting_sorted_builds_the_index_of_registers(void **state)
+{
+    static const struct node_bucket bucket = {.name = "b", .sorted = true};
+    struct fixture *f = formed(state);
+    const struct sorted_set *set;
+
+    put(f, 0, "abc", "1");
+    node_rig_kill(&f->rig, 0);
+    f->rig.machines[0].bucket = &bucket;
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, 3000);
+    set = sorted_sets_find(&node_of(f, 0)->replica.sorted.sets,
+                           (struct sorted_name){text("b"), true});
+    assert_true(set && set->whole && set->names.count == 3);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -407,8 +455,17 @@ int main(void)
         TEST(test_a_drop_does_not_trust_an_unsettled_delete),
         TEST(test_a_node_can_stop_while_a_page_waits_for_gets),
     };
+    const struct CMUnitTest only_scans[] = {
+        TEST(test_a_scan_goes_around_an_old_owner_or_names_it),
+        TEST(test_the_setting_sorted_builds_the_index_of_registers),
+    };
+    int failed;
 
     if (hash_start() < 0)
         return 1;
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    page_method = RPC_LIST;
+    failed = cmocka_run_group_tests_name("list", tests, NULL, NULL);
+    page_method = RPC_SCAN;
+    failed += cmocka_run_group_tests_name("scan", tests, NULL, NULL);
+    return failed + cmocka_run_group_tests(only_scans, NULL, NULL);
 }

@@ -25,7 +25,7 @@ static void world_init(struct world *world, uint64_t seed)
 
     *world = (struct world){.prng.state = seed};
     rig_init(&world->rig, SEGMENT);
-    world->set.bucket = rig_key(&world->rig, STORE_OWN, 0, name).bucket;
+    world->set.name.bucket = rig_key(&world->rig, STORE_OWN, 0, name).bucket;
     sorted_sets_add(&world->sets, &world->set);
     world->rig.options.sorted = &world->sets;
     rig_open(&world->rig);
