@@ -18,6 +18,9 @@
  *         shoal_reply_fini(&reply);
  *     } while (page.cursor_size > 0);
  *
+ * To scan registers, add SHOAL_OPTION_REGISTERS to `options.set`. shoal_entry_version then gives
+ * each entry's version.
+ *
  * A page may have fewer keys than `limit`, or none, although more follow. */
 #pragma once
 
@@ -43,7 +46,7 @@ struct shoal_scan_request {
     struct shoal_bytes cursor;        /* of the previous page */
     bool reverse;                     /* the highest key first */
     uint32_t limit;                   /* keys in the page; 0: SHOAL_SCAN_LIMIT_MAX */
-    struct shoal_options options;     /* consistency or r, return_body, timeout_ms */
+    struct shoal_options options;     /* consistency or r, return_body, timeout_ms, registers */
     uint64_t tag;                     /* comes back in the reply */
     bool once;                        /* never repeat it, as in struct shoal_request */
 };

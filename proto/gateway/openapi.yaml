@@ -296,7 +296,7 @@ paths:
     get:
       operationId: scanKeys
       summary: Returns a page of keys in byte order, with `after` < key < `before`.
-      parameters: [*base64, *timeout, *level, *r, *returnBody, *prefix, *cursor,
+      parameters: [*base64, *timeout, *level, *r, *returnBody, *registers, *prefix, *cursor,
                    {name: after, in: query, schema: {type: string}}, {name: before, in: query, schema: {type: string}},
                    {name: reverse, in: query, schema: {type: boolean}},
                    {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}]

@@ -97,7 +97,7 @@ type Entry struct {
 // It takes [Prefix], [After], [Before], [Reverse], [Limit], [ReturnValues], [Consistency], [R] and
 // [Timeout].
 func (b *Bucket) Scan(ctx context.Context, opts ...Option) *Iterator[Entry] {
-	r, err := b.pageRequest(ctx, "Bucket.Scan", opts, forPage|ofListing|1<<optAfter|1<<optBefore|1<<optReverse)
+	r, err := b.pageRequest(ctx, "Bucket.Scan", opts, forScan)
 	return iterate(r, err, pages(r, methodScan, (*parser).entry))
 }
 

@@ -238,6 +238,7 @@ const (
 	forChange            = forRead | ofWrite | 1<<optTTL | 1<<optKeyTTL | 1<<optExpires
 	forPage              = forAll | 1<<optConsistency | 1<<optR | 1<<optPrefix
 	ofListing  optionSet = 1<<optLimit | 1<<optReturnBody
+	forScan              = forPage | ofListing | 1<<optAfter | 1<<optBefore | 1<<optReverse
 	forHandles           = (forGet | forPut | 1<<optKeyTTL) &^ (1 << optReturnBody)
 )
 

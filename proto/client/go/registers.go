@@ -38,8 +38,8 @@ type Register struct {
 	Version uint64
 	// Expires is the zero time if the value never expires.
 	Expires time.Time
-	// Unsettled is set only in a listing, if the register's owners differ and could not decide. This
-	// state may then be wrong.
+	// Unsettled is set only in a listing or a scan, if the register's owners differ and could not
+	// decide. This state may then be wrong.
 	Unsettled bool
 }
 
@@ -180,6 +180,14 @@ func (g *Registers) List(ctx context.Context, opts ...Option) *Iterator[Register
 	r, err := g.request(ctx, "Registers.List", opts, forPage|ofListing)
 	r.options.put(optRegisters, 1)
 	return iterate(r, err, pages(r, methodList, (*parser).listedRegister))
+}
+
+// Scan is [Bucket.Scan] for registers, and takes the same options. It is not a snapshot. The version
+// of each register serves for [IfVersion].
+func (g *Registers) Scan(ctx context.Context, opts ...Option) *Iterator[Register] {
+	r, err := g.request(ctx, "Registers.Scan", opts, forScan)
+	r.options.put(optRegisters, 1)
+	return iterate(r, err, pages(r, methodScan, (*parser).listedRegister))
 }
 
 func (p *parser) listedRegister(r *request, entry value) Register {

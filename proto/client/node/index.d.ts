@@ -417,7 +417,7 @@ export interface RegisterEntry<Value = Buffer> extends Omit<Register<Value>, 'va
 /** Gets null for an absent register, and returns null to delete. */
 export type Change<Value, Input> = (value: Value | null) => Input | null | Promise<Input | null>;
 
-/** Keys with one value and a version. All calls but `list` and `drop` are linearizable. */
+/** Keys with one value and a version. All calls but `list`, `scan` and `drop` are linearizable. */
 export interface Registers {
   get(bucket: Data, key: Data, options?: TimeoutOptions): Promise<Register>;
   /** Yields the register now, and again after each change. */
@@ -439,6 +439,8 @@ export interface Registers {
   modify(bucket: Data, key: Data, change: Change<Buffer, Data>, options?: RegisterModifyOptions): Promise<Register>;
   /** Yields the registers of a bucket, or with `null` of all buckets, unsorted. */
   list(bucket: Data | null, options?: RegisterListOptions): AsyncGenerator<RegisterEntry, void>;
+  /** Yields the registers with after < key < before in byte order. It is not a snapshot. */
+  scan(bucket: Data, options?: ScanOptions): AsyncGenerator<RegisterEntry, void>;
   /** Deletes the registers of a bucket, and returns their number, which is too low if a node failed. */
   drop(bucket: Data, options?: RegisterDropOptions): Promise<number>;
 }
@@ -457,6 +459,7 @@ export interface BucketRegisters<Value = Buffer, Input = Value> {
   add(key: Data, amount?: number | bigint, options?: RegisterAddOptions): Promise<Sum<number | bigint>>;
   modify(key: Data, change: Change<Value, Input>, options?: RegisterModifyOptions): Promise<Register<Value>>;
   list(options?: RegisterListOptions): AsyncGenerator<RegisterEntry<Value>, void>;
+  scan(options?: ScanOptions): AsyncGenerator<RegisterEntry<Value>, void>;
   drop(options?: RegisterDropOptions): Promise<number>;
 }
 

@@ -93,6 +93,7 @@ void http_scan(struct http_request *request)
                                       .limit = (uint32_t)options->limit,
                                       .options = options->plain};
 
+    scan.options.set |= options->registers ? SHOAL_OPTION_REGISTERS : 0;
     request->call.done = on_page;
     GATEWAY_SUBMIT(&request->call, shoal_scan_submit, &scan);
 }

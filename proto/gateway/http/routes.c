@@ -40,7 +40,7 @@ static const struct route {
     {"wait", HTTP_GET, http_wait,
      " consistency n r pr sloppy lww notfound_ok wait_ms version registers ", 0},
     {"list", HTTP_GET, http_list, PAGES "registers ", 0},
-    {"scan", HTTP_GET, http_scan, PAGES "after before reverse limit ", 0},
+    {"scan", HTTP_GET, http_scan, PAGES "after before reverse limit registers ", 0},
     {"follow", HTTP_POST, http_follow, " consistency prefix return_body limit wait_ms ", 0},
     {"batch", HTTP_POST, http_batch,
      " consistency n r pr w pw dw sloppy lww notfound_ok overwrite ttl_ms registers "

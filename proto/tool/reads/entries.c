@@ -31,12 +31,14 @@ json_t *json_view(struct shoal_bytes view)
 
 json_t *entry_json(struct shoal_entry entry, enum shoal_type type, bool with_values)
 {
+    const uint64_t version = shoal_entry_version(&entry);
     json_t *values = with_values ? json_array() : NULL;
 
     for (struct shoal_value value; shoal_entry_next(&entry, &value);)
         (void)json_array_append_new(values, json_view(value.bytes));
-    return json_pack("{s:o, s:s*, s:o*}", "key", json_view(entry.key), "type",
-                     type == SHOAL_TYPE_PLAIN ? NULL : shoal_type_name(type), "values", values);
+    return json_pack("{s:o, s:s*, s:o*, s:o*}", "key", json_view(entry.key), "type",
+                     type == SHOAL_TYPE_PLAIN ? NULL : shoal_type_name(type), "version",
+                     version ? json_integer((json_int_t)version) : NULL, "values", values);
 }
 
 void entry_print_line(struct shoal_entry entry, bool escapes_key)

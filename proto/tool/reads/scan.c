@@ -13,6 +13,7 @@ static void print_keys(const struct arguments *arguments, struct shoal_page keys
     enum shoal_type type;
 
     while (entries_next(&keys, &entry, &type)) {
+        (void)entry_warn_if_unsettled(&entry);
         if (arguments->json)
             json_print(entry_json(entry, type, arguments->options.return_body));
         else
@@ -69,6 +70,6 @@ enum exit_code tool_scan(struct tool *tool)
     } while (page.cursor_size > 0 && left > 0);
     /* The prefix is left out, because with it the nodes might read all registers of the bucket. */
     if (left == limit)
-        hint_at_registers(tool, NULL, "shoal list --registers lists them");
+        hint_at_registers(tool, NULL, "--registers scans them");
     return TOOL_OK;
 }

@@ -80,7 +80,7 @@ def test_commands_point_to_the_other_kind_of_key(cluster):
     for command, code, hint in (
             ('del r k', 0, 'shoal register del'), ('get r k', 1, 'shoal register get'),
             ('get-many r k', 1, 'shoal register get'), ('counter get r k', 1, 'shoal register get'),
-            ('scan r', 0, 'list --registers'), ('watch r k --wait-ms 1', 0, '--registers'),
+            ('scan r', 0, '--registers scans'), ('watch r k --wait-ms 1', 0, '--registers'),
             ('register del p k', 0, 'shoal del'), ('register get p k', 1, 'shoal get'),
             ('watch p k --registers --wait-ms 1', 0, 'leave out --registers')):
         assert hint in tool(*command.split(), code=code).stderr, command

@@ -24,7 +24,7 @@ from harness.changes import command, filled, repeating
 from harness.cluster import (SHOALD, Skipped, patiently, refused, shoal as tool, wait_until, wait_voting,
                              wait_whole)
 from harness.gateway import uuid7
-from harness.last_release import LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8
+from harness.last_release import LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9
 from harness.node_client import NodeClient
 from harness.python_client import shoal
 from harness.regions import found, lag_ms
@@ -293,6 +293,30 @@ def test_a_trial_upgrade_under_load_can_be_taken_back(cluster):
     a.call('hold', HOUR_MS)
     command(a, 'repair --wait')
     soak_faults.check_replicas(a, keys)
+
+
+def test_scans_of_registers_name_an_old_owner_and_leave_nothing_that_it_cannot_open(cluster):
+    def scanned(node, **options):
+        return [entry['key'] for entry in node.call('scan', 'b', options)['entries']]
+
+    nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'], old=V0_9)
+    a, _, old = nodes
+    wait_voting(nodes)
+    a.call('register_put', 'b', 'first', 'v')
+    a.call('put', 'b', 'plain', 'v', {'w': 'all'})
+    assert scanned(a, registers=True) == [b'first'] and scanned(a) == [b'plain']
+    refused('unavailable', 'eu3 runs a version that cannot scan registers', a.call, 'scan', 'b',
+            {'registers': True, 'r': 'all'})
+    assert 'too old for scans of registers' in tool('--node', old.address, '--no-route', 'scan', 'b',
+                                                    '--registers').stderr
+    for program, key in (old.program, 'second'), (SHOALD, 'third'):
+        a.stop()  # This saves its indexes.
+        a.program = program
+        wait_voting([a.start(), *nodes[1:]])
+        a.call('register_put', 'b', key, 'v')
+        assert scanned(a, r='all') == [b'plain']
+    assert scanned(a, registers=True) == [b'first', b'second', b'third']
+    assert not re.search(r' (catching-up|store-damaged|checkpoint-\w+) ', a.log())
 
 
 def write_all_kinds(node, bucket):

@@ -294,6 +294,8 @@ func TestRegisters(t *testing.T) {
 		same(t, []any{each.Key, each.Version, len(each.Value)}, []any{items[i].Key, versions[i], len(items[i].Value)})
 		items[i].Option = shoal.IfVersion(versions[i] + uint64(i))
 	}
+	same(t, all(g.Scan(ctx, shoal.Before("c"), shoal.Reverse(), shoal.Limit(1))),
+		[]shoal.Register{{Key: "b", Version: versions[1]}})
 	is(t, failure(g.DeleteMany(ctx, items)), shoal.ErrConflict)
 	same(t, len(all(g.List(ctx))), 2)
 	same(t, must(g.Drop(ctx)), 2)

@@ -136,6 +136,13 @@ class BucketRegisters {
     }
   }
 
+  /** @type {RegistersApi<any>['scan']} */
+  async* scan(options) {
+    for await (const entry of this.#registers.scan(this.#name, this.#options('register_scan', options))) {
+      yield this.#decoded(entry);
+    }
+  }
+
   /** @type {RegistersApi<any>['drop']} */
   async drop(options) {
     return this.#registers.drop(this.#name, this.#options('register_drop', options));
@@ -145,6 +152,9 @@ class BucketRegisters {
   #options(method, own) {
     const defaults = defaultsFor(method, this.#defaults);
     if (own?.keepTtl) delete defaults.ttlMs;
+    // A handle's level and quorums are meant for its plain keys, and must not weaken a scan of registers.
+    delete defaults.consistency;
+    delete defaults.r;
     return { ...own, ...defaults, ...given(own) };
   }
 
@@ -319,5 +329,5 @@ export class Bucket {
   }
 }
 
-refuseSurplus(BucketRegisters, ['list', 'watch']);
+refuseSurplus(BucketRegisters, ['list', 'scan', 'watch']);
 refuseSurplus(Bucket, ['list', 'scan', 'follow', 'watch', 'watchTyped']);

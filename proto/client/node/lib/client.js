@@ -7,7 +7,7 @@ import { Cluster } from './cluster.js';
 import { counted } from './counts.js';
 import { Change, mapOf, typedOf, valueOfItems } from './data_types.js';
 import { drop } from './drop.js';
-import { ShoalError, errorOf } from './errors.js';
+import { ShoalError } from './errors.js';
 import { DECODE, Follower } from './following/follower.js';
 import { declareGroups } from './groups.js';
 import { Lock, Locks } from './lock.js';
@@ -15,6 +15,7 @@ import { many } from './batches/many.js';
 import { checkTimeout, exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
 import { Request, readOf } from './request.js';
+import { scan } from './scan.js';
 import { asksForTls, defaultLevel, defaultNodes, defaultToken, parseNodes, parseRegions, parseUrl, parseZone } from './settings.js';
 import { Tls } from './tls.js';
 import { FIRST_TURN_MS, Turn } from './turns.js';
@@ -196,21 +197,7 @@ export class Client {
 
   /** @type {Api['scan']} */
   async* scan(bucket, options) {
-    const name = toBytes('bucket', bucket, 1, 255);
-    const { values = false, limit = Infinity, ...sent } = protocolOptions('scan', options);
-    if (typeof limit !== 'number') throw errorOf('bad_request', `limit must be a number, not of type ${typeof limit}`);
-    if (limit !== Infinity && !(Number.isInteger(limit) && limit >= 0)) {
-      throw errorOf('bad_request', `limit is ${limit}; it must be a whole number from 0 on`);
-    }
-    // Without a limit, the caller may stop after a few keys.
-    let pageMax = limit === Infinity ? 100 : 1000;
-    for (let cursor = Buffer.alloc(0), left = limit; cursor !== null && left > 0; pageMax = 1000) {
-      const page = await this.#request(null, { ...sent, return_body: values, limit: Math.min(left, pageMax), cursor })
-        .page('scan', name, ({ entries }) => entries.map(entryOf));
-      cursor = page.cursor;
-      left -= page.result.length;
-      yield* page.result;
-    }
+    yield* scan((sent) => this.#request(null, sent), bucket, protocolOptions('scan', options), entryOf);
   }
 
   /** @type {Api['drop']} */

@@ -44,6 +44,8 @@ const CLASSES = new Map(Object.entries({
 export function errorOf(code, message, details) {
   if (code === 'bad_request' && message === "option 'consistency' is unknown") { // from a node before 0.7
     message = 'the node is too old for consistency levels: upgrade all nodes to Shoal 0.7 or later';
+  } else if (code === 'bad_request' && message === "option 'registers' has no meaning for scan") {
+    message = 'the node is too old for scans of registers: upgrade all nodes to Shoal 0.10 or later';
   }
   return new (CLASSES.get(code) ?? ShoalError)(code, message, details);
 }

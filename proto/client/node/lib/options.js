@@ -19,6 +19,7 @@ const CONDITIONS = ['ifAbsent', 'ifExists', 'ifMatch', 'min', 'max'];
 // If one of these options is lost, a write does more than its caller may have meant.
 const GUARDS = [...CONDITIONS, 'afterVersion'];
 const PLAIN_WRITES = ['put', 'delete', 'update', 'add', 'changeSet', 'changeMap', 'putMany', 'deleteMany'];
+const SCAN = ['prefix', 'after', 'before', 'reverse', 'limit', 'values', 'consistency', 'r', 'timeoutMs'];
 export const KNOWN = {
   client: ['token', 'clusterId', 'timeoutMs', 'onRequest', 'logger', 'tls', 'caFile', 'certificateFile',
     'keyFile', 'serverName', 'region', 'failover', 'zone', 'consistency'],
@@ -26,7 +27,7 @@ export const KNOWN = {
   put: [...WRITE, 'context', 'overwrite', 'ttlMs', 'requestId', 'retry'],
   delete: [...WRITE, 'context', 'requestId', 'retry'],
   list: ['prefix', 'values', 'returnBody', 'consistency', 'r', 'limit', 'timeoutMs'],
-  scan: ['prefix', 'after', 'before', 'reverse', 'limit', 'values', 'consistency', 'r', 'timeoutMs'],
+  scan: SCAN,
   drop: ['prefix', 'consistency', 'r', 'w', 'pw', 'dw', 'limit', 'timeoutMs'],
   update: [...WRITE, 'ttlMs'],
   getMany: [...READ, 'notfoundOk', 'head'],
@@ -52,6 +53,7 @@ export const KNOWN = {
   register_add: [...CONDITIONAL, 'ifAbsent', 'ttlMs', 'min', 'max'],
   register_modify: ['ttlMs', 'timeoutMs'],
   register_list: ['prefix', 'values', 'limit', 'timeoutMs'],
+  register_scan: SCAN,
   register_drop: ['prefix', 'limit', 'timeoutMs'],
   lock: ['ttlMs', 'waitMs', 'holder', 'signal', 'timeoutMs'],
   sessionStore: ['bucket', 'ttlMs'],

@@ -8,6 +8,7 @@ import { Conflict, Timeout, errorOf } from './errors.js';
 import { checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
 import { manyRegisters } from './batches/register_many.js';
 import { Callers, RegisterWrite } from './register_write.js';
+import { scan } from './scan.js';
 import { PAUSE_MS_MAX, backoffMs } from './schedule.js';
 import { FIRST_TURN_MS, Turn } from './turns.js';
 import { Watch, changes } from './watch.js';
@@ -173,6 +174,13 @@ export class Registers {
     }
   }
 
+  /** @type {Api['scan']} */
+  async* scan(bucket, options) {
+    const checked = protocolOptions('register_scan', options);
+    yield* scan((sent) => this.#request(null, sent), bucket, { ...checked, registers: true },
+      (entry) => entryOf(entry, checked.values));
+  }
+
   /** @type {Api['drop']} */
   async drop(bucket, options) {
     return drop((sent) => this.#request(null, sent), bucket,
@@ -214,4 +222,4 @@ export class Registers {
   }
 }
 
-refuseSurplus(Registers, ['list', 'watch']);
+refuseSurplus(Registers, ['list', 'scan', 'watch']);

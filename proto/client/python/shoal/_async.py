@@ -155,7 +155,7 @@ class AsyncClient(BaseClient):
                    values: bool = False, **options: Unpack[ScanOptions]) -> AsyncIterator[Entry]:
         """Yields the keys with after < key < before in byte order, `limit` at most. It fetches a page
         at a time."""
-        scan = Scan(bucket, prefix, after, before, reverse, limit, values)
+        scan = Scan[Entry](bucket, prefix, after, before, reverse, limit, values)
         while not scan.done:
             for entry in scan.take(await self._run(scan.next_page(self._request('scan', options)))):
                 yield entry

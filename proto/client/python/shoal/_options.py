@@ -29,6 +29,7 @@ KNOWN = {
     'register_touch': RegisterTouchOptions.__annotations__.keys(),
     'register_add': RegisterAddOptions.__annotations__.keys(),
     'register_list': PageOptions.__annotations__.keys(), 'register_drop': PageOptions.__annotations__.keys(),
+    'register_scan': ScanOptions.__annotations__.keys(),
     'modify': ExpiryOptions.__annotations__.keys(), 'lock': LockOptions.__annotations__.keys(),
     'read': TypedReadOptions.__annotations__.keys(), 'add': AddOptions.__annotations__.keys(),
     'change': ChangeOptions.__annotations__.keys(),
@@ -46,8 +47,8 @@ _KINDS: dict[str, Any] = {
 }  # all others are bool
 _PARAMETERS = {  # keyword arguments that are not options
     'follow': ['prefix', 'cursor', 'known', 'values'],
-    'scan': ['prefix', 'after', 'before', 'reverse', 'limit', 'values'], 'list': ['prefix', 'values'],
-    'drop': ['prefix'],
+    **dict.fromkeys(['scan', 'register_scan'], ['prefix', 'after', 'before', 'reverse', 'limit', 'values']),
+    'list': ['prefix', 'values'], 'drop': ['prefix'],
 }
 _CONDITIONS = 'if_absent', 'if_exists', 'if_match', 'min', 'max'
 _PLAIN_WRITES = 'put', 'delete', 'update', 'add', 'change', 'put_many', 'delete_many'

@@ -1,15 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Takes a scan from page to page, for the blocking and the asyncio client."""
+from typing import Generic, TypeVar
+
 from ._errors import error_of
 from ._options import Options, to_bytes
 from ._request import Request
-from ._types import Data, Entry
+from ._types import Data, Entry, RegisterEntry
+
+E = TypeVar('E', Entry, RegisterEntry)
 
 _PAGE_MAX = 1000
 _FIRST_PAGE_MAX = 100  # without a limit, the caller may stop after a few keys
 
 
-class Scan:
+class Scan(Generic[E]):
     def __init__(self, bucket: Data, prefix: Data, after: Data | None, before: Data | None, reverse: bool,
                  limit: int | None, values: bool) -> None:
         if limit is not None and not isinstance(limit, int):
@@ -32,7 +36,7 @@ class Scan:
         limit = min(self._left or _PAGE_MAX, self._page_max)
         return request.scan(self._bucket, {**self._options, 'limit': limit})
 
-    def take(self, page: tuple[list[Entry], bytes | None]) -> list[Entry]:
+    def take(self, page: tuple[list[E], bytes | None]) -> list[E]:
         entries, self._options['cursor'] = page
         self._page_max = _PAGE_MAX
         if self._left is not None:

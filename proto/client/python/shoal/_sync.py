@@ -125,7 +125,7 @@ class Client(BaseClient):
              **options: Unpack[ScanOptions]) -> Iterator[Entry]:
         """Yields the keys with after < key < before in byte order, `limit` at most. It fetches a page
         at a time."""
-        scan = Scan(bucket, prefix, after, before, reverse, limit, values)
+        scan = Scan[Entry](bucket, prefix, after, before, reverse, limit, values)
         while not scan.done:
             yield from scan.take(self._run(scan.next_page(self._request('scan', options))))
 

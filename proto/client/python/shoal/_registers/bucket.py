@@ -11,7 +11,7 @@ from .._options import KNOWN, Options, check_options
 from .._types import (DELETE, Data, Delete, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
                       RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterDeletes, RegisterEntry,
                       RegisterPutManyOptions, RegisterPutOptions, RegisterPuts, RegisterTouchOptions,
-                      RegisterWatchOptions, Sum, TimeoutOptions, Versioned)
+                      RegisterWatchOptions, ScanOptions, Sum, TimeoutOptions, Versioned)
 from .._typing import Unpack
 from .._watch import map_async
 from .calls import AsyncRegisters, Given, Registers
@@ -36,7 +36,9 @@ class _Handle(Generic[R]):
         self._name, self._codec, self._defaults = name, codec, defaults
 
     def _options(self, method: str, given: Given) -> Options:
-        defaults = {name: value for name, value in self._defaults.items() if name in KNOWN[method]}
+        # A handle's level and quorums are meant for its plain keys, and must not weaken a scan of registers.
+        defaults = {name: value for name, value in self._defaults.items()
+                    if name in KNOWN[method] and name not in ('consistency', 'r')}
         if given.get('keep_ttl'):
             defaults.pop('ttl_ms', None)
         return defaults | check_options(method, given)
@@ -132,6 +134,13 @@ class BucketRegisters(_Handle[Registers]):
         return map(self._entry, self._registers.list(self._name, prefix=prefix, values=values,
                                                      **self._options('register_list', options)))
 
+    def scan(self, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
+             reverse: bool = False, limit: int | None = None, values: bool = False,
+             **options: Unpack[ScanOptions]) -> Iterator[DecodedRegisterEntry]:
+        return map(self._entry, self._registers.scan(
+            self._name, prefix=prefix, after=after, before=before, reverse=reverse, limit=limit,
+            values=values, **self._options('register_scan', options)))
+
     def drop(self, *, prefix: Data | None = ALL, **options: Unpack[PageOptions]) -> int:
         return self._registers.drop(self._name, prefix=prefix, **self._options('register_drop', options))
 
@@ -189,6 +198,14 @@ class AsyncBucketRegisters(_Handle[AsyncRegisters]):
                    **options: Unpack[PageOptions]) -> AsyncIterator[DecodedRegisterEntry]:
         async for entry in self._registers.list(self._name, prefix=prefix, values=values,
                                                 **self._options('register_list', options)):
+            yield self._entry(entry)
+
+    async def scan(self, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
+                   reverse: bool = False, limit: int | None = None, values: bool = False,
+                   **options: Unpack[ScanOptions]) -> AsyncIterator[DecodedRegisterEntry]:
+        async for entry in self._registers.scan(
+                self._name, prefix=prefix, after=after, before=before, reverse=reverse, limit=limit,
+                values=values, **self._options('register_scan', options)):
             yield self._entry(entry)
 
     async def drop(self, *, prefix: Data | None = ALL, **options: Unpack[PageOptions]) -> int:

@@ -10,13 +10,14 @@ from .._drop import ALL, drop
 from .._errors import Conflict, ShoalError, error_of, warn
 from .._options import Options, check_options, to_amount, to_bytes
 from .._request import Request
+from .._scan import Scan
 from .._steps import Returned, Steps, follow, follow_async, pauses
 from .._system import new_request_id, now
 from .._turns import STALL_S, Turn
 from .._types import (DELETE, Data, Delete, ExpiryOptions, PageOptions, Register, RegisterAddOptions,
                       RegisterDeleteManyOptions, RegisterDeleteOptions, RegisterDeletes, RegisterEntry,
                       RegisterPutManyOptions, RegisterPutOptions, RegisterPuts, RegisterTouchOptions,
-                      RegisterWatchOptions, Sum, TimeoutOptions, Versioned)
+                      RegisterWatchOptions, ScanOptions, Sum, TimeoutOptions, Versioned)
 from .._typing import Unpack
 from .._watch import Changes
 
@@ -54,6 +55,9 @@ class RegisterCalls:
 
     def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes, options: Given) -> Request:
         return self._request('register_list', options).page(bucket, prefix, values, cursor)
+
+    def scan_page(self, scan: Scan[RegisterEntry], options: Given) -> Request:
+        return scan.next_page(self._request('register_scan', options))
 
     def turn(self, kind: str, bucket: Data, key: Data) -> Turn:
         return self._client._turn(kind, bucket, key)
@@ -174,6 +178,15 @@ class Registers:
             entries, cursor = self._run(self._calls.page(bucket, prefix, values, cursor, options))
             yield from entries
 
+    def scan(self, bucket: Data, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
+             reverse: bool = False, limit: int | None = None, values: bool = False,
+             **options: Unpack[ScanOptions]) -> Iterator[RegisterEntry]:
+        """Yields the registers with after < key < before in byte order, `limit` at most. It fetches a page
+        at a time, and is not a snapshot."""
+        scan = Scan[RegisterEntry](bucket, prefix, after, before, reverse, limit, values)
+        while not scan.done:
+            yield from scan.take(self._run(self._calls.scan_page(scan, options)))
+
     def drop(self, bucket: Data, *, prefix: Data | None = ALL, **options: Unpack[PageOptions]) -> int:
         """Deletes the registers of a bucket. Returns their number, which is too low if a node failed."""
         return follow(self._calls.drop(bucket, prefix, options), self._run)
@@ -229,6 +242,14 @@ class AsyncRegisters:
         while cursor is not None:
             entries, cursor = await self._run(self._calls.page(bucket, prefix, values, cursor, options))
             for entry in entries:
+                yield entry
+
+    async def scan(self, bucket: Data, *, prefix: Data = b'', after: Data | None = None,
+                   before: Data | None = None, reverse: bool = False, limit: int | None = None,
+                   values: bool = False, **options: Unpack[ScanOptions]) -> AsyncIterator[RegisterEntry]:
+        scan = Scan[RegisterEntry](bucket, prefix, after, before, reverse, limit, values)
+        while not scan.done:
+            for entry in scan.take(await self._run(self._calls.scan_page(scan, options))):
                 yield entry
 
     async def drop(self, bucket: Data, *, prefix: Data | None = ALL, **options: Unpack[PageOptions]) -> int:

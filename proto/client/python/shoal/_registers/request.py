@@ -3,6 +3,7 @@
 from .._cluster import Node
 from .._errors import ShoalError, error_of
 from .._link import Link
+from .._options import Options
 from .._request import Call, Plan, Request
 from .._types import Answer, Data, Page, Register, RegisterEntry, Sum, Versioned
 from .._typing import Self
@@ -30,6 +31,11 @@ class RegisterRequest(Request):
     def get(self, bucket: Data, key: Data) -> Self:
         self.call = self.method, self._set_key(bucket, key), self._options
         self.plan = self._get(self.call)
+        return self
+
+    def scan(self, bucket: bytes, options: Options) -> Self:
+        self._options.update(options, registers=True)
+        self.plan = self._entries('scan', bucket)
         return self
 
     def owners(self) -> list[str]:
