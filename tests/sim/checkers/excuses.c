@@ -101,6 +101,9 @@ static const struct {
     [EXCUSE_REGISTER_TIME_SET_BACK] = {"register_time_set_back", "keys", REGISTERS,
         "An old write of a register can return if the cluster's time goes back by more than "
         "`purge_delay` after the register was purged."},
+    [EXCUSE_REGISTER_UNSETTLED] = {"register_unsettled", "reads", REGISTERS,
+        "The register is then shown if any of the owners that answered has a value, and is left "
+        "out otherwise."},
     [EXCUSE_TYPED_SILENT_LOSS] = {"typed_silent_loss", "overlaps", GUARANTEES,
         "It fetches them from the other owners when it returns, and its answers count while it "
         "does so."},

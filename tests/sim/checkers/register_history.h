@@ -8,7 +8,12 @@
 
 #define HISTORY_NEVER UINT64_MAX
 
-enum { HISTORY_OBSERVER = 99 }; /* the caller of the gets that the checker adds itself */
+enum {
+    /* The caller of the gets that stand for a listing or a scan. Unlike real gets, they neither
+     * rule out a failed write nor make an expiry final. */
+    HISTORY_LISTER = 98,
+    HISTORY_OBSERVER = 99, /* the caller of the gets that the checker adds itself */
+};
 
 enum history_condition { HISTORY_ALWAYS, HISTORY_IF_ABSENT, HISTORY_IF_EXISTS, HISTORY_IF_MATCH };
 

@@ -396,7 +396,8 @@ static bool check_settled(struct check *check, const unsigned *places)
             unsigned place = places[i];
 
             if (op->begin_us <= write->applied_us || op->caller == HISTORY_OBSERVER ||
-                op->outcome == HISTORY_REFUSED || op->outcome == HISTORY_UNKNOWN)
+                op->caller == HISTORY_LISTER || op->outcome == HISTORY_REFUSED ||
+                op->outcome == HISTORY_UNKNOWN)
                 continue;
             if (places[j] < place && !find_place(check, op, &place))
                 return fail(check, op, "a request misses a proposed write that takes effect later");
@@ -436,6 +437,8 @@ static bool place_ops(struct check *check)
         places[i] = earliest;
         if (!find_place(check, op, &places[i]))
             return false;
+        if (op->caller == HISTORY_LISTER && op->version == 0)
+            places[i] = earliest;
     }
     return check_settled(check, places);
 }

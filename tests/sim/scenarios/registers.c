@@ -91,12 +91,32 @@ static bool contend(const struct step *step)
     return true;
 }
 
+/* The variant is the method, and the number is `r`, if there is one. */
+static bool list(const struct step *step)
+{
+    struct sim_cluster *cluster = step->cluster;
+    struct rpc_request request =
+        register_listings_request(cluster, (enum rpc_method)step->variant, 0);
+
+    request.options.r = (int32_t)step->command.number;
+    request.options.set |= request.options.r > 0 ? RPC_OPTION_R : 0;
+    if (!cluster_run(cluster, cluster->heap.now_us + 1000))
+        return false;
+    register_listings_issue(cluster, &request, step->node);
+    while (cluster->registers.lister.busy)
+        if (!cluster_run(cluster, heap_next_us(&cluster->heap)))
+            return false;
+    return cluster->registers.lister.complete;
+}
+
 const struct verb register_verbs[REGISTER_VERBS] = {
     {"import", import, 0},                /* the number is its ttl */
     {"read_at_once", read_at_once, 0},    /* the subject needs one round, and so writes nothing */
     {"emptied", await_emptied, 0},        /* its record has lost the value */
     {"round_trip_ms", set_round_trip, 0}, /* between the sites of the subject and the object */
     {"contend", contend, 0},              /* the number is the timeout */
+    {"list_registers", list, RPC_LIST},
+    {"scan_registers", list, RPC_SCAN},
 };
 
 /* B writes with C, and A does not hear of it. */
@@ -111,6 +131,8 @@ const struct verb register_verbs[REGISTER_VERBS] = {
 /* A and B have a write, and one of them is still syncing it. */
 #define B_READS_EARLY                                                                              \
     "A hold_joins C; A B hold_repair C; A begin_write; wait 15; B read; A B sync_ms 2;" ALL_READ
+
+#define LIST_AND_SCAN(who) who " list_registers;" who " scan_registers;"
 
 const struct scenario scenarios_registers[] = {
     {"registers_outbid_proposer_reads", .script = A_IS_OUTBID "A read;" ALL_READ},
@@ -208,5 +230,32 @@ const struct scenario scenarios_registers[] = {
          "A write; wait 200; A B C damage; A B C cannot_read; wait 10000; A B C cannot_read;"},
     {"registers_retry_after_purge",
      .script = "A begin_write; abandon; wait 30; A erase; A B C gone; B repeat;" ALL_READ},
+    {"registers_listed_beside_failed_write",
+     .script = "A scan_registers;" A_FAILS LIST_AND_SCAN(
+         "A") "A kill; wait 2000; B read; A start;" ALL_READ},
+    /* B has missed the write, and still has the delete before it. */
+    {"registers_listed_beside_stale_owner",
+     .script = "A write; A erase; wait 30; A scan_registers 3; A hold_joins B; A C hold_repair B; "
+               "A write;"
+               "A B C list_registers; A B C scan_registers; B scan_registers 3;" ALL_READ},
+    /* A and C have the same copy, but only by anti-entropy, and B's proposal outranks it. */
+    {"registers_listed_from_unsettled_copies",
+     .script = "A write; A scan_registers 3; A hold_accepts B C; A hold_repair B C; A begin_write; "
+               "wait 30; A kill;" B_IS_HALFWAY "B kill; let_go; A start; wait 5000;" LIST_AND_SCAN(
+                   "A") "A kill; B start; wait 2000; B read; A start;" ALL_READ},
+    {"registers_listed_before_the_sync",
+     .script =
+         "A write; A scan_registers 3; A B C sync_ms 1000; A begin_write; wait 15;" LIST_AND_SCAN(
+             "B") "A B C sync_ms 2;" ALL_READ},
+    /* B has forgotten the write, and agrees with C, which has missed it. */
+    {"registers_listed_at_restored_owner",
+     .script = "A write; B scan_registers 3; B back_up;" C_LAGS
+               "B restore; wait 3000;" LIST_AND_SCAN("B") "A start; let_go; wait 3000;" ALL_READ},
+    /* A and B have a write that misses the new owners, and C is too slow to be asked. */
+    {"registers_listed_during_a_move",
+     .script = "A write; A B C hold_repair E; A drain A B; A copying; wait 3000; A write;"
+               "A hold_joins C D E; A B E hold_repair C D; A try_write;"
+               "C freeze_ms 300; A list_registers;"
+               "A B C let_go E; A stable; wait 100; let_go; members C D E; C D E read;"},
     {0},
 };

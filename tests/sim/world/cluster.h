@@ -34,28 +34,29 @@ enum {
 
 struct cluster_options {
     uint64_t seed;
-    uint64_t seconds;  /* of faults */
-    uint32_t faults;   /* enum fault: what may be drawn; 0: whatever the seed says */
-    unsigned loops;    /* of each node; 0: whatever the seed says */
-    unsigned nodes;    /* 0: whatever the seed says */
-    unsigned n_max;    /* copies; 0: whatever the seed says */
-    unsigned regions;  /* not 0: the run has regions, and a scenario begins with so many */
-    bool scripted;     /* a scenario: formation is undisturbed, and the last client uses libshoal */
-    bool registers;    /* the run has registers; otherwise the seed decides */
-    bool types;        /* the same for counters, sets and maps */
-    bool waiters;      /* the same for requests that wait for a change */
-    bool followers;    /* clients keep copies with `follow` */
-    bool erasing;      /* `shoal compact` runs at the end; removed nodes' disks are searched */
-    bool backups;      /* a client takes backups and restores keys */
-    bool scans;        /* most gets are scans; otherwise some are, in a quarter of the runs */
-    bool listings;     /* many gets are listings or drops */
-    bool groups;       /* most buckets have groups, and more are declared during the run */
-    bool deltas;       /* even small records of registers are sent as deltas */
-    bool levels;       /* many requests name a consistency level */
-    bool wrong_clock;  /* one machine's clock is wrong by hours, and so is that of libshoal */
-    bool sick_disks;   /* disks are slow, hang and fail, and the power fails */
-    bool read_only;    /* small files find no space, so nodes become read-only */
-    bool compression;  /* nodes compress and reorder their logs; otherwise the seed decides */
+    uint64_t seconds; /* of faults */
+    uint32_t faults;  /* enum fault: what may be drawn; 0: whatever the seed says */
+    unsigned loops;   /* of each node; 0: whatever the seed says */
+    unsigned nodes;   /* 0: whatever the seed says */
+    unsigned n_max;   /* copies; 0: whatever the seed says */
+    unsigned regions; /* not 0: the run has regions, and a scenario begins with so many */
+    bool scripted;    /* a scenario: formation is undisturbed, and the last client uses libshoal */
+    bool registers;   /* the run has registers; otherwise the seed decides */
+    bool types;       /* the same for counters, sets and maps */
+    bool waiters;     /* the same for requests that wait for a change */
+    bool followers;   /* clients keep copies with `follow` */
+    bool erasing;     /* `shoal compact` runs at the end; removed nodes' disks are searched */
+    bool backups;     /* a client takes backups and restores keys */
+    bool scans;       /* most gets are scans; otherwise some are, in a quarter of the runs */
+    bool listings;    /* many gets are listings or drops */
+    bool groups;      /* most buckets have groups, and more are declared during the run */
+    bool register_listings; /* the run has registers, and a client lists and scans them */
+    bool deltas;            /* even small records of registers are sent as deltas */
+    bool levels;            /* many requests name a consistency level */
+    bool wrong_clock;       /* one machine's clock is wrong by hours, and so is that of libshoal */
+    bool sick_disks;        /* disks are slow, hang and fail, and the power fails */
+    bool read_only;         /* small files find no space, so nodes become read-only */
+    bool compression;       /* nodes compress and reorder their logs; otherwise the seed decides */
     bool overload;     /* the run has regions, and overloads their lines in place of other faults */
     bool absences;     /* members stay away, are given up, and return; otherwise the seed decides */
     bool cancels;      /* the same, and the first absence meets a change that is cancelled */

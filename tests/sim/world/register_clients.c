@@ -61,6 +61,7 @@ void registers_start(struct sim_cluster *cluster)
     for (unsigned i = 0; i < REGISTER_CLIENTS; i++)
         if (!cluster->registers.clients[i].busy)
             rest(cluster, &cluster->registers.clients[i]);
+    register_listings_rest(cluster);
 }
 
 void registers_stop(struct sim_cluster *cluster)
@@ -73,7 +74,7 @@ bool registers_idle(const struct registers *registers)
     for (unsigned i = 0; i < REGISTER_CLIENTS; i++)
         if (registers->clients[i].busy)
             return false;
-    return registers->held == 0;
+    return registers->held == 0 && !registers->lister.busy;
 }
 
 /* --- attempts ------------------------------------------------------------------------------- */
@@ -324,6 +325,10 @@ void registers_network(struct sim_cluster *cluster, const struct network_event *
 
     if (event->kind == NETWORK_CONNECTED)
         return;
+    if (event->stream == cluster->registers.lister.stream) {
+        register_listings_network(cluster, event);
+        return;
+    }
     while (client->stream != event->stream) {
         if (++client < cluster->registers.clients + REGISTER_CLIENTS)
             continue;
@@ -369,6 +374,8 @@ void registers_event(struct sim_cluster *cluster, const struct heap_event *event
 
     if (kind == REGISTERS_FRAME) {
         registers_deliver(cluster, event);
+    } else if (kind == REGISTERS_LISTER) {
+        register_listings_event(cluster, event);
     } else if (kind == REGISTERS_HELD) {
         release_attempt(cluster, event->data);
     } else if ((uint32_t)event->number != client->attempt) {
@@ -401,6 +408,7 @@ void registers_notice_stranded(struct sim_cluster *cluster, unsigned node)
 {
     const unsigned others = cluster->workload.targets & ~(1U << node);
 
+    register_listings_begin(cluster);
     for (unsigned i = 0; i < REGISTER_CLIENTS && others && cluster->registers.drawing; i++) {
         struct register_order order;
 

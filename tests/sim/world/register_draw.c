@@ -33,8 +33,10 @@ void registers_init(struct sim_cluster *cluster)
     struct prng *prng = &registers->prng;
 
     registers_watch_routing(NULL);
+    register_listings_init(cluster);
     prng->state = ~cluster->options.seed;
-    if (!(prng_chance(prng, 333333) && !cluster->options.scripted) && !cluster->options.registers)
+    if (!(prng_chance(prng, 333333) && !cluster->options.scripted) && !cluster->options.registers &&
+        !cluster->options.register_listings)
         return;
     cluster->register_checker.enabled = true;
     config->register_deltas_always = cluster->options.deltas;

@@ -13,10 +13,11 @@
 enum { REGISTER_CLIENTS = 4, REGISTERS_ENDPOINT = OPERATOR_ENDPOINT + 1 };
 
 enum registers_event {
-    REGISTERS_NEXT,  /* a client begins its next request, or repeats the present one */
-    REGISTERS_LATE,  /* an attempt should have been answered by now */
-    REGISTERS_HELD,  /* the network lets an attempt go that it has held back */
-    REGISTERS_FRAME, /* the same for a message between nodes */
+    REGISTERS_NEXT,   /* a client begins its next request, or repeats the present one */
+    REGISTERS_LATE,   /* an attempt should have been answered by now */
+    REGISTERS_HELD,   /* the network lets an attempt go that it has held back */
+    REGISTERS_FRAME,  /* the same for a message between nodes */
+    REGISTERS_LISTER, /* the next listing begins, or a page should have been answered by now */
 };
 
 /* Messages between nodes that can be held back, by bit. */
@@ -61,7 +62,25 @@ struct register_client {
     } seen[REGISTER_KEYS];
 };
 
+/* The client that lists and scans (register_listings.c). */
+struct register_lister {
+    struct prng prng;
+    bool busy, complete; /* `complete`: the last listing has reached its last page */
+    unsigned node, failures;
+    network_stream stream; /* 0: none */
+    uint64_t turn;         /* planned events with another number are outdated */
+    uint64_t sent_us;
+    struct rpc_request request;
+    uint8_t cursor[KEY_SIZE_MAX];
+    struct bytes former;         /* the key of the last entry */
+    unsigned ops[REGISTER_KEYS]; /* its gets in the histories */
+    unsigned awaited;            /* by bit: the registers that it covers and has not shown yet */
+    unsigned unsettled;          /* by bit: those that a node could not settle */
+    unsigned checked;            /* how many of its gets were judged in this run */
+};
+
 struct registers {
+    struct register_lister lister;
     struct prng prng;
     struct registers_style style;
     struct register_client clients[REGISTER_CLIENTS];
@@ -93,6 +112,20 @@ void registers_watch_routing(struct sim_cluster *cluster); /* NULL: of no cluste
 bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, network_stream stream,
                      struct bytes content);
 void registers_deliver(struct sim_cluster *cluster, const struct heap_event *event);
+
+/* register_listings.c */
+void register_listings_init(struct sim_cluster *cluster);
+/* In a run that draws listings, these begin one after a pause, or now. */
+void register_listings_rest(struct sim_cluster *cluster);
+void register_listings_begin(struct sim_cluster *cluster);
+/* A listing or a scan of this key's bucket, at the quorum of registers. */
+struct rpc_request register_listings_request(const struct sim_cluster *cluster,
+                                             enum rpc_method method, unsigned key);
+/* Only a scenario keeps to `node`. */
+void register_listings_issue(struct sim_cluster *cluster, const struct rpc_request *request,
+                             unsigned node);
+void register_listings_event(struct sim_cluster *cluster, const struct heap_event *event);
+void register_listings_network(struct sim_cluster *cluster, const struct network_event *event);
 
 struct register_order {
     unsigned client, node, key;
