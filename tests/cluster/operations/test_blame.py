@@ -72,13 +72,16 @@ def test_a_clients_own_mistakes_count_at_no_node_or_loop(cluster):
 
 def test_a_client_that_exceeds_its_share_of_pages_is_not_the_clusters_failure(cluster):
     a, b = start_with_admin(cluster, 'ab', loops=1)
+    lists = 'shoal_requests_total{method="list",code="%s"}'
     with a.connect() as greedy:
         b.pause()
         for _ in range(300):
             greedy.send('list', 'b', {'r': 2})
-        assert greedy.receive()[1].code == 'overloaded'
-        assert blamed([a]) == 0
+        wait_until('some are refused', lambda: metrics(a)[lists % 'overloaded'] > 0)
+        found = metrics(a)
     b.resume()
+    for_lack_of_b = found[lists % 'unavailable'] + found[lists % 'timeout']
+    assert found['shoal_request_failures_total{method="list"}'] == for_lack_of_b
 
 
 def test_a_deadline_that_passes_while_the_node_stands_still_is_its_failure(cluster):
