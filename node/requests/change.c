@@ -150,8 +150,10 @@ static void mint(struct requests *requests, struct request *request, struct obje
 static bool make_last_write(struct requests *requests, const struct request *request,
                             const struct object *object, struct version *version)
 {
+    /* `sent_ms` is rounded down, and a timestamp must not lie before the call. */
+    const uint64_t sent_us = MIN(request->begun_us, request->sent_ms * 1000 + 999);
     struct lww_write write = {.now_us = requests->env->wall_us,
-                              .age_us = (requests->env->now_ms - request->sent_ms) * 1000,
+                              .age_us = requests->env->now_us - sent_us,
                               .after_us = request->options.after_us};
 
     assert(request->options.lww);

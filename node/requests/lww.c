@@ -5,11 +5,11 @@ uint64_t lww_timestamp_us(const struct lww_write *write)
 {
     const bool late = write->age_us > LWW_SKEW_US;
     const bool key_is_ahead = write->key_us > write->now_us + LWW_SKEW_US;
-    uint64_t time_us = write->now_us - (late ? MIN(write->age_us, write->now_us) : 0);
+    uint64_t time_us = write->now_us - MIN(write->age_us, write->now_us);
 
     if (write->after_us <= MAX(write->now_us, write->key_us) + LWW_AFTER_US_MAX)
         time_us = MAX(time_us, write->after_us + 1);
-    if (late && write->key_us > time_us && !key_is_ahead)
+    if (late && write->key_us > time_us + LWW_TIE_US && !key_is_ahead)
         return 0;
     return MAX(time_us, write->key_us + 1);
 }

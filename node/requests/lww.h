@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Timestamps of last-write-wins writes. A timestamp is the coordinator's wall clock, raised
- * above the timestamps of its own key if necessary. No state is kept beyond the key, so a wrong
- * clock affects only the keys that were written with it. */
+ * Timestamps of last-write-wins writes. A timestamp is the time at which the write was sent, on the
+ * coordinator's wall clock, and raised above the timestamps of its own key if necessary. How long a
+ * write has waited in queues thus does not change its place among the others. No state is kept
+ * beyond the key, so a wrong clock affects only the keys that were written with it. */
 #pragma once
 
 #include "proto/base/base.h"
@@ -10,6 +11,9 @@
 enum {
     LWW_SKEW_US = 500000,        /* correct clocks differ by less than this */
     LWW_AFTER_US_MAX = 60000000, /* an `after_us` further ahead comes from a wrong clock */
+    /* A late write yields only to one that is newer by more than this. The writes of a pipeline are
+     * sent at almost the same time, and each raises the key's timestamp above that of the next. */
+    LWW_TIE_US = 10000,
 };
 
 struct lww_write {

@@ -31,6 +31,9 @@ static void test_a_timestamp_is_above_the_key_and_the_client(void **state)
         {{NOW, 0, 0, NOW + HOUR}, NOW}, /* a wrong clock does not spread to other keys */
         {{NOW, 0, NOW + HOUR, NOW + HOUR + 5}, NOW + HOUR + 6},
         {{NOW, 400000, NOW - 1, 0}, NOW},
+        {{NOW, 400000, 0, 0}, NOW - 400000},
+        {{NOW, 3000000, NOW - 2990000, 0}, NOW - 2989999}, /* they were sent together */
+        {{NOW, 3000000, NOW - 2989999, 0}, 0},
         {{NOW, 3000000, 0, 0}, NOW - 3000000},
         {{NOW, 3000000, NOW - 2900000, 0}, 0},
         {{NOW, 3000000, NOW - 2900000, NOW - 2900000},
@@ -42,6 +45,25 @@ static void test_a_timestamp_is_above_the_key_and_the_client(void **state)
     (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++)
         assert_int_equal(lww_timestamp_us(&cases[i].write), cases[i].expected_us);
+}
+
+/* The writes are sent in bursts of 1,000 at the same time, and each waits longer than the one
+ * before it. */
+static void test_each_write_of_a_pipeline_replaces_the_one_before_it(void **state)
+{
+    (void)state;
+    for (uint64_t step_us = 1; step_us <= 10000; step_us *= 10) {
+        struct lww_write write = {0};
+
+        for (uint64_t i = 0; i < 5000; i++) {
+            const uint64_t before_us = write.key_us;
+
+            write.age_us = 300000 + i * step_us;
+            write.now_us = NOW + i / 1000 * 1000 + write.age_us;
+            write.key_us = lww_timestamp_us(&write);
+            assert_true(write.key_us > before_us);
+        }
+    }
 }
 
 static void test_a_slow_answer_does_not_widen_the_bounds_of_a_clock(void **state)
@@ -64,6 +86,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_stamps_keep_every_microsecond),
         cmocka_unit_test(test_a_timestamp_is_above_the_key_and_the_client),
+        cmocka_unit_test(test_each_write_of_a_pipeline_replaces_the_one_before_it),
         cmocka_unit_test(test_a_slow_answer_does_not_widen_the_bounds_of_a_clock),
     };
 
