@@ -83,8 +83,12 @@
  * LATE ATTEMPTS. Each write carries its deadline, and no node begins it after that. For a put with
  * `overwrite` and a delete without a context, the handle first reads the key's context. So all
  * attempts replace the same values, and one that arrives late removes nothing newer. With `once` or
- * `lww` the handle does not read. Overwrites of one key that read first take turns, so they take
- * effect in the order of their submission. One refused with `too_many_siblings` reads again.
+ * `lww` the handle does not read. An overwrite refused with `too_many_siblings` reads again.
+ *
+ * ORDER. Overwrites and deletes of one key take effect in the order of their submission, unless
+ * they have a context, `lww` or SHOAL_OPTION_NODE_READS. One that waits for its turn may be left
+ * out for a later one (manual/reference/client-retries.md). It then gets that one's reply, without
+ * a context or a request id, and with 0 attempts.
  *
  * OVERLOAD. Requests wait in the handle until a node has room for them. If that queue grows too
  * old, the newest go first (manual/operate/overload.md), but the puts and deletes of one key are

@@ -32,7 +32,7 @@ type Item struct {
 func (b *Bucket) GetMany(ctx context.Context, keys []string, opts ...Option) ([]Object, error) {
 	r, err := b.request(ctx, "Bucket.GetMany", opts, forGet|1<<optHead)
 	return many(r, err, methodGet, itemsOf(keys), 0, (*parser).object,
-		func(r *request, _ *turn) (Object, *Error) { return r.get() })
+		func(r *request, _ *writePlace) (Object, *Error) { return r.get() })
 }
 
 // PutMany stores any number of values. It is not atomic, and fails like [Bucket.GetMany]. No key may
@@ -42,7 +42,8 @@ func (b *Bucket) GetMany(ctx context.Context, keys []string, opts ...Option) ([]
 // replaces what it has seen, even with Overwrite.
 func (b *Bucket) PutMany(ctx context.Context, items []Item, opts ...Option) ([]Written, error) {
 	r, err := b.request(ctx, "Bucket.PutMany", opts, forPut)
-	return many(r, err, methodPut, items, 1<<optContext, (*parser).written, (*request).putInTurn)
+	return many(r, err, methodPut, items, 1<<optContext, (*parser).written,
+		func(r *request, p *writePlace) (Written, *Error) { return r.sendInTurn(p, (*request).put) })
 }
 
 // DeleteMany deletes any number of keys. It is not atomic, and fails like [Bucket.GetMany]. No key
@@ -52,14 +53,14 @@ func (b *Bucket) PutMany(ctx context.Context, items []Item, opts ...Option) ([]W
 func (b *Bucket) DeleteMany(ctx context.Context, items []Item, opts ...Option) ([]Written, error) {
 	r, err := b.request(ctx, "Bucket.DeleteMany", opts, forDelete)
 	return many(r, err, methodDelete, items, 1<<optContext, (*parser).written,
-		func(r *request, _ *turn) (Written, *Error) { return r.delete() })
+		func(r *request, p *writePlace) (Written, *Error) { return r.sendInTurn(p, (*request).delete) })
 }
 
 // GetMany reads any number of registers, each at a moment of its own. It fails like [Bucket.GetMany].
 func (g *Registers) GetMany(ctx context.Context, keys []string, opts ...Option) ([]Register, error) {
 	r, err := g.request(ctx, "Registers.GetMany", opts, forAll)
 	return many(r, err, methodRegGet, itemsOf(keys), 0, (*parser).register,
-		func(r *request, _ *turn) (Register, *Error) { return r.getRegister() })
+		func(r *request, _ *writePlace) (Register, *Error) { return r.getRegister() })
 }
 
 // PutMany stores any number of values, and returns their versions. It is not atomic, and fails like
@@ -67,14 +68,14 @@ func (g *Registers) GetMany(ctx context.Context, keys []string, opts ...Option) 
 func (g *Registers) PutMany(ctx context.Context, items []Item, opts ...Option) ([]uint64, error) {
 	r, err := g.request(ctx, "Registers.PutMany", opts, forRegisterPut&^(1<<optIfMatch))
 	return many(r, err, methodRegPut, items, 1<<optIfMatch, (*parser).version,
-		func(r *request, _ *turn) (uint64, *Error) { return r.writeRegister(methodRegPut) })
+		func(r *request, _ *writePlace) (uint64, *Error) { return r.writeRegister(methodRegPut) })
 }
 
 // DeleteMany deletes any number of registers, like [Registers.PutMany]. It takes [IfExists].
 func (g *Registers) DeleteMany(ctx context.Context, items []Item, opts ...Option) ([]uint64, error) {
 	r, err := g.request(ctx, "Registers.DeleteMany", opts, forRegisterWrite&^(1<<optIfMatch))
 	return many(r, err, methodRegDelete, items, 1<<optIfMatch, (*parser).version,
-		func(r *request, _ *turn) (uint64, *Error) { return r.writeRegister(methodRegDelete) })
+		func(r *request, _ *writePlace) (uint64, *Error) { return r.writeRegister(methodRegDelete) })
 }
 
 func itemsOf(keys []string) []Item {
@@ -92,7 +93,9 @@ type member struct {
 	seen     []byte // the context that the call has read for it
 	mayApply bool
 	alone    bool
-	turn     turn // of an overwrite
+	index    int         // among the items of the call
+	place    *writePlace // nil if it takes no turn
+	waits    bool        // it did not get its turn at once
 	answer   value
 	unfit    string
 	err      *Error
@@ -131,7 +134,7 @@ func checkMembers(m *method, items []Item, allowed optionSet) *Error {
 }
 
 func many[T any](first *request, err *Error, m *method, items []Item, allowed optionSet,
-	read func(*parser, *request, value) T, single func(*request, *turn) (T, *Error)) ([]T, error) {
+	read func(*parser, *request, value) T, single func(*request, *writePlace) (T, *Error)) ([]T, error) {
 	if first.options.has(optIfAbsent) || first.options.has(optIfExists) {
 		allowed = 0 // A write has only one condition.
 	}
@@ -142,33 +145,36 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 		return nil, first.finish(err)
 	}
 	results, failures := make([]T, len(items)), &BatchError{make([]error, len(items))}
+	sendAlone := func(running *sync.WaitGroup, r request, each *member) {
+		running.Add(1)
+		go func() {
+			defer running.Done()
+			got, err := single(&r, each.place)
+			results[each.index], failures.Errors[each.index] = got, err.orNil()
+		}()
+	}
+	var pulled sync.WaitGroup
+	places := first.joinAll(m, items, func(index int, p *writePlace) {
+		each := newMember(m, items, index, p)
+		sendAlone(&pulled, first.anew().forMember(each), each)
+	})
 	var outage *Error
 	for begin := 0; begin < len(items); begin += batchKeysMax {
-		whole, members := first.anew(), make([]*member, least(batchKeysMax, len(items)-begin))
-		for i := range members {
-			if members[i] = (&member{Item: items[begin+i], err: outage}); !m.hasValue {
-				members[i].Value = nil
-			}
-		}
+		whole := first.anew()
+		members := whole.reach(m, items[:least(begin+batchKeysMax, len(items))], begin, places, outage)
 		if outage == nil {
-			whole.joinOverwrites(m, members)
 			outage = whole.sendBatches(m, members)
 		}
 		var running sync.WaitGroup
-		for i, each := range members {
-			result, failure := &results[begin+i], &failures.Errors[begin+i]
+		for _, each := range members {
 			if r := whole.forMember(each); each.alone {
-				running.Add(1)
-				go func(r request, turn *turn) {
-					defer running.Done()
-					defer turn.leave(true)
-					got, err := single(&r, turn)
-					*result, *failure = got, err.orNil()
-				}(r, &each.turn)
+				sendAlone(&running, r, each)
 			} else {
-				each.turn.leave(true)
-				*result, err = parse(&r, each.answer, each.err, read)
-				*failure = err.orNil()
+				got, err := parse(&r, each.answer, each.err, read)
+				if written, ok := any(&got).(*Written); ok && each.place != nil {
+					*written, err = each.place.endInBatch(*written, err)
+				}
+				results[each.index], failures.Errors[each.index] = got, err.orNil()
 			}
 		}
 		running.Wait()
@@ -176,26 +182,54 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 		// old.
 		whole.releaseCaller()
 	}
+	pulled.Wait()
 	if failures.Unwrap() != nil {
 		return results, first.report(failures)
 	}
 	return results, first.report(nil)
 }
 
-// joinOverwrites takes all turns in one step, so that two calls cannot wait for each other. A key that
-// has to wait for its turn goes alone.
-func (r *request) joinOverwrites(m *method, members []*member) {
-	if m != methodPut || !r.options.on(optOverwrite) || r.isKnownLWW() {
-		return
+func newMember(m *method, items []Item, index int, p *writePlace) *member {
+	each := &member{Item: items[index], index: index, place: p}
+	if !m.hasValue {
+		each.Value = nil
 	}
-	c := r.client
-	c.lines.mu.Lock()
-	defer c.lines.mu.Unlock()
-	for _, each := range members {
-		if each.Option.id != optContext {
-			each.turn = c.joinLocked(lineName{toOverwrite, r.bucket, each.Key}, r.term)
+	return each
+}
+
+// joinAll puts all keys into their lines at once, so that no later call can overtake those of the later
+// slices. It returns the place of each item, or nil if the call takes no turns.
+func (r *request) joinAll(m *method, items []Item, pull func(int, *writePlace)) []*writePlace {
+	if !r.takesTurn(m) {
+		return nil
+	}
+	places, terms := make([]*writePlace, len(items)), r.options.terms()
+	for i, item := range items {
+		if item.Option.id != optContext {
+			index, p := i, &writePlace{deletes: m == methodDelete, terms: terms}
+			p.pull, places[i] = func() { pull(index, p) }, p
+			r.client.order.join(keyName{r.bucket, item.Key}, p)
 		}
 	}
+	return places
+}
+
+// reach returns the members for the items from begin on, except those that a later call has pulled
+// forward. A key that has to wait for its turn goes alone.
+func (r *request) reach(m *method, items []Item, begin int, places []*writePlace, outage *Error) []*member {
+	members := make([]*member, 0, len(items)-begin)
+	for index := begin; index < len(items); index++ {
+		each := newMember(m, items, index, nil)
+		if each.err = outage; places != nil && places[index] != nil {
+			hasTurn, wasDormant := places[index].awaken(r)
+			if !wasDormant {
+				continue
+			}
+			each.place, each.waits = places[index], !hasTurn
+		}
+		members = append(members, each)
+	}
+	return members
 }
 
 // forMember returns the request for one key alone.
@@ -236,7 +270,7 @@ func (r *request) sendBatches(m *method, members []*member) *Error {
 	var blind, rest []*member
 	for _, each := range members {
 		hasContext := each.Option.id == optContext
-		if each.size() > elementBytesMax || hasContext && len(each.context()) == 0 || each.turn.place != nil {
+		if each.size() > elementBytesMax || hasContext && len(each.context()) == 0 || each.waits {
 			each.alone = true
 		} else if reads && !hasContext {
 			blind = append(blind, each)

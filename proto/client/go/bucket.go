@@ -96,7 +96,7 @@ func (b *Bucket) Put(ctx context.Context, key string, value []byte, opts ...Opti
 		return Written{}, r.finish(err)
 	}
 	r.value = value
-	written, err := r.put()
+	written, err := r.inTurn(methodPut, (*request).put)
 	return written, r.finish(err)
 }
 
@@ -109,7 +109,7 @@ func (b *Bucket) Delete(ctx context.Context, key string, opts ...Option) (Writte
 	if err != nil {
 		return Written{}, r.finish(err)
 	}
-	written, err := r.delete()
+	written, err := r.inTurn(methodDelete, (*request).delete)
 	return written, r.finish(err)
 }
 

@@ -35,6 +35,7 @@ type Client struct {
 	chance    atomic.Uint64
 	underWay  line // limits the calls of all connections together
 	lines     lines
+	order     writeOrder
 	messages  chan string // nil without Config.Logf
 
 	wakeMonitor  chan struct{}

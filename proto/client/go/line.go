@@ -19,7 +19,6 @@ type line struct {
 	width, used int
 	waiting     list.List // of *place
 	served      int       // how many have passed after waiting
-	ordered     bool      // no call overtakes another; see nextOverwrite
 }
 
 // A place belongs to a call that waits in a line.
@@ -31,7 +30,6 @@ type place struct {
 	servedBefore int           // line.served when it joined
 	passed       chan struct{} // closed when the call may go on
 	counted      bool          // its weight is part of line.used
-	overwrite
 }
 
 // join returns nil if the call may go on at once. Whoever has passed must leave with the same weight.
@@ -72,9 +70,7 @@ func (l *line) advance() {
 // take removes the call whose turn it is. The line is locked, and not empty.
 func (l *line) take(now moment) *place {
 	next := l.waiting.Front()
-	if oldest := next.Value.(*place); l.ordered {
-		next = nextOverwrite(next)
-	} else if newestFirst(oldest.term, l.waiting.Len(), l.served-oldest.servedBefore, now) {
+	if oldest := next.Value.(*place); newestFirst(oldest.term, l.waiting.Len(), l.served-oldest.servedBefore, now) {
 		next = l.waiting.Back()
 	}
 	l.served++

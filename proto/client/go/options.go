@@ -66,7 +66,9 @@ func Seen(c CausalContext) Option { return Option{id: optContext, bytes: c} }
 
 // Overwrite makes a put read the key first, and replace the values that it finds. It excludes
 // [Seen]. A value that another client writes at the same time still survives as a sibling. Without
-// [LWW], the overwrites of one key through one client take effect in the order of the calls.
+// [LWW], the overwrites and deletes of one key through one client take effect in the order of the calls,
+// alone or in a batch. One that waits for its turn may be left out for a later one, and then succeeds
+// with that one, but without a context.
 func Overwrite() Option { return flag(optOverwrite, true) }
 
 // Head makes a get return the sizes of the values instead of the values.

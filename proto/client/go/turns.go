@@ -2,8 +2,8 @@
 
 package shoal
 
-// This file lets the goroutines of one client take turns at a key. That keeps overwrites in the order
-// of their calls. For other calls a turn only saves requests: the nodes still decide every conflict.
+// This file lets the goroutines of one client take turns at a key. A turn only saves requests: the
+// nodes still decide every conflict. Overwrites and deletes have lines of their own (write_order.go).
 
 import (
 	"context"
@@ -21,8 +21,7 @@ const (
 type purpose int
 
 const (
-	toOverwrite purpose = iota
-	toUpdate
+	toUpdate purpose = iota
 	toModify
 	toLock
 	toWriteRegister
@@ -54,16 +53,12 @@ type turn struct {
 }
 
 func (c *Client) join(name lineName, t term) turn {
-	c.lines.mu.Lock()
-	defer c.lines.mu.Unlock()
-	return c.joinLocked(name, t)
-}
-
-func (c *Client) joinLocked(name lineName, t term) turn {
 	all := &c.lines
+	all.mu.Lock()
+	defer all.mu.Unlock()
 	l := all.byName[name]
 	if l == nil {
-		l = &keyLine{line: line{width: 1, ordered: name.purpose == toOverwrite}, movedAt: now()}
+		l = &keyLine{line: line{width: 1}, movedAt: now()}
 		if name.purpose == toWriteRegister {
 			l.width = registerWritesMax
 		}

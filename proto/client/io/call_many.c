@@ -55,20 +55,6 @@ static int submit(struct shoal *shoal, const struct many *many, size_t index, ui
     return shoal_batch_submit(shoal, &request, ret_id);
 }
 
-/* Returns any link whose greeting is complete, or NULL. */
-static const struct link *greeted_link(const struct shoal *shoal)
-{
-    const struct endpoints *endpoints = &shoal->client.endpoints;
-
-    for (unsigned i = 0; i < endpoints->count; i++) {
-        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
-            if (endpoints->at[i].links[lane].state == LINK_UP)
-                return &endpoints->at[i].links[lane];
-        }
-    }
-    return NULL;
-}
-
 /* Whether the put has `lww`, by its own option or by its bucket's default. Nodes report such
  * defaults in their greeting, so a handle without a connection pings a node first. A failure of
  * that ping is ignored, because the puts will report it too. */
@@ -83,12 +69,12 @@ static bool is_lww(struct many *many, const struct shoal_request *put)
 
     if (put->options.set & SHOAL_OPTION_LWW)
         return put->options.lww;
-    if (!many->has_pinged && !greeted_link(many->shoal)) {
+    if (!many->has_pinged && !greeting_any_link(&many->shoal->client)) {
         many->has_pinged = true;
         if (shoal_call(many->shoal, &ping, &reply) == 0)
             shoal_reply_fini(&reply);
     }
-    link = greeted_link(many->shoal);
+    link = greeting_any_link(&many->shoal->client);
     return link &&
            greeting_bucket_has(link, bytes_of(put->bucket.data, put->bucket.size), BUCKET_LWW);
 }
@@ -103,19 +89,36 @@ static bool replaces_all(struct many *many, const struct shoal_request *request)
             is_lww(many, request));
 }
 
+/* Whether the handle must decide if this put is left out (lib/write_order.h). That goes for an
+ * overwrite with other options than the later put, which may have weaker quorums, for example. */
+static bool needs_own_turn(const struct shoal_options *put, const struct shoal_options *later)
+{
+    const uint32_t ignored = SHOAL_OPTION_TTL_MS | SHOAL_OPTION_TIMEOUT_MS;
+
+    return put->overwrite && !put->lww &&
+           (((put->set ^ later->set) & ~ignored) || (put->set & SHOAL_OPTION_REQUEST_ID) ||
+            put->n != later->n || put->r != later->r || put->w != later->w ||
+            put->pr != later->pr || put->pw != later->pw || put->dw != later->dw ||
+            put->sloppy != later->sloppy);
+}
+
 /* Marks the puts of one key that a later put replaces entirely, so that they are not sent. Sent
  * concurrently, they would leave siblings. */
 static void order(struct many *many, const size_t *indexes, size_t count)
 {
+    struct shoal_options of_winner = {0};
     size_t winner = MANY_NONE;
 
     for (size_t i = count; i-- > 0;) {
         const struct shoal_request request = request_at(many, indexes[i]);
 
-        if (request.method == SHOAL_PUT)
+        if (request.method == SHOAL_PUT && winner != MANY_NONE &&
+            !needs_own_turn(&request.options, &of_winner)) {
             many->rows[indexes[i]].replaced_by = winner;
-        if (winner == MANY_NONE && replaces_all(many, &request))
+        } else if (winner == MANY_NONE && replaces_all(many, &request)) {
             winner = indexes[i];
+            of_winner = request.options;
+        }
     }
 }
 

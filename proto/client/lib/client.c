@@ -7,7 +7,6 @@
 #include "proto/client/lib/expired.h"
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/health.h"
-#include "proto/client/lib/overwrites.h"
 #include "proto/client/lib/pick.h"
 #include "proto/client/lib/queue.h"
 #include "proto/client/lib/refresh.h"
@@ -15,6 +14,7 @@
 #include "proto/client/lib/timing.h"
 #include "proto/client/lib/types/edits.h"
 #include "proto/client/lib/watch/waits.h"
+#include "proto/client/lib/write_order.h"
 #include "proto/wire/auth.h"
 
 /* A larger answer is accepted only if there is memory for the buffer that holds it, which may be
@@ -63,7 +63,7 @@ void client_fini(struct client *client)
     endpoints_fini(&client->endpoints);
     pending_fini(&client->pending);
     callers_fini(&client->callers);
-    map_fini(&client->overwriters);
+    map_fini(&client->lines);
     route_fini(&client->route);
     regions_fini(&client->regions);
     mem_free(client->token);
@@ -456,11 +456,11 @@ static int submit(struct client_turn turn, const struct shoal_request *request, 
     /* The timestamp to exceed is fixed at submission, so that a repeated attempt does not overtake
      * writes that were submitted later. */
     pending->request.options.after_us = client->timestamp_us;
-    if (pending->request.options.overwrite || (writes && client->pending.waiting.count > 1))
-        overwrites_line_up(&turn, pending);
+    if (writes && (write_order_applies(&pending->request) || client->pending.waiting.count > 1))
+        write_order_join(&turn, pending);
     begin(&turn, pending);
-    if (writes && pending->state == PENDING_WAITING && !pending->overwrite.in_line)
-        overwrites_line_up(&turn, pending);
+    if (writes && pending->state == PENDING_WAITING && !pending->place.in_line)
+        write_order_join(&turn, pending);
     return 0;
 }
 

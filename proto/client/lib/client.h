@@ -127,9 +127,9 @@ struct client {
     /* Counts the writes to registers that are under way. The index is a hash of the register's
      * name. */
     uint8_t gates[CLIENT_GATES];
-    /* Maps the hash of a key to the last request in its line of overwrites, as 1 + the request's
-     * slot (overwrites.h). */
-    struct map overwriters;
+    /* Maps the hash of a key to the last request in its line, as 1 + the request's slot
+     * (write_order.h). */
+    struct map lines;
     unsigned turn;        /* rotates the choice among nodes that are equally good */
     unsigned layout_turn; /* the endpoint that is asked for the layout next */
     uint64_t refresh_us;  /* a request submitted after this time triggers a refresh of the layout */

@@ -16,6 +16,7 @@
 #include "proto/client/lib/timing.h"
 #include "proto/client/lib/watch/waits.h"
 #include "proto/client/lib/wire/numbers.h"
+#include "proto/client/lib/write_order.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -178,8 +179,8 @@ static void send_on(struct client_turn *turn, struct pending *pending, struct li
     turn->client->served++;
     link->under_way_bytes += pending->waits ? 0 : pending->size;
     dispatch_wake(turn->client, pending->deadline_us + CLIENT_GRACE_US);
-    if (pending->overwrite.in_line)
-        overwrites_note_sent(turn, pending);
+    if (pending->place.in_line && !pending->place.keeps_turn)
+        write_order_leave(turn, pending);
 }
 
 /* Counts a write to a register in the client's `gates`. Returns false if too many writes are under
@@ -242,8 +243,15 @@ static void finish(struct client_turn *turn, struct pending *pending)
     pending_move(&turn->client->pending, pending, PENDING_DONE);
     if (pending->admitted)
         admit_next(turn, pending->gate);
-    if (pending->overwrite.in_line)
-        overwrites_leave_line(turn, pending);
+    if (pending->place.in_line)
+        write_order_leave(turn, pending);
+}
+
+void dispatch_end_unsent(struct client_turn *turn, struct pending *pending)
+{
+    assert(pending->attempts == 0);
+    pending->read = READ_NONE;
+    finish(turn, pending);
 }
 
 __attribute__((format(printf, 5, 6))) static void fail(struct client_turn *turn,

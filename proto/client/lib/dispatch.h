@@ -39,5 +39,7 @@ bool dispatch_may_repeat(const struct client_turn *turn, const struct pending *p
 /* Repeats or fails a request whose link has broken. */
 void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned index,
                    const char *reason);
+/* Ends a request that was never sent, with the reply that the caller has filled in. */
+void dispatch_end_unsent(struct client_turn *turn, struct pending *pending);
 /* Fails a request whose time is over. */
 void dispatch_expired(struct client_turn *turn, struct pending *pending);

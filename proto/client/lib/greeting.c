@@ -278,3 +278,16 @@ bool greeting_answer(struct client_turn *turn, struct link *link,
         return take_layout(turn, link, response, &unpacked.root);
     return take_hello(turn, link, response, &unpacked.root);
 }
+
+const struct link *greeting_any_link(const struct client *client)
+{
+    const struct endpoints *endpoints = &client->endpoints;
+
+    for (unsigned i = 0; i < endpoints->count; i++) {
+        for (unsigned lane = 0; endpoints->at[i].links && lane < endpoints->lanes; lane++) {
+            if (endpoints->at[i].links[lane].state == LINK_UP)
+                return &endpoints->at[i].links[lane];
+        }
+    }
+    return NULL;
+}

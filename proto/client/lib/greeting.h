@@ -27,5 +27,7 @@ enum bucket_trait {
     BUCKET_WRITE_QUORUM = 1 << 2, /* it has `w`, `pw` or `dw` */
 };
 bool greeting_bucket_has(const struct link *link, struct bytes bucket, enum bucket_trait trait);
+/* Returns any link whose greeting is complete, or NULL. */
+const struct link *greeting_any_link(const struct client *client);
 
 bool cluster_id_valid(struct bytes id);

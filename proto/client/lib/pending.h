@@ -36,6 +36,23 @@ enum pending_read {
     READ_ANY, /* the read has missed its quorum, and is repeated with r = 1 */
 };
 
+/* A write's place in the line of its key (write_order.h). */
+struct pending_place {
+    uint64_t line;           /* a hash of the key */
+    uint16_t before, behind; /* the slots of its neighbours */
+    uint16_t next_sent;      /* while a turn is being passed: the next write that will be sent */
+    bool in_line;
+    bool has_turn;
+    bool keeps_turn;  /* until it ends, instead of until it is sent */
+    bool replaceable; /* it may be left out, or be sent in the place of others */
+    bool in_round;
+    bool covered;   /* it succeeds if the write that has the turn does */
+    bool overtaken; /* a later write may have taken effect, so it must not be sent */
+    /* While it has the turn: when that began, and how long the turn before it took. */
+    uint32_t previous_us;
+    uint64_t begun_us;
+};
+
 struct pending {
     enum pending_state state;
     /* It grows with each attempt in this slot, so that a late answer to an earlier one is
@@ -79,13 +96,9 @@ struct pending {
     /* Counts the attempts that do not count toward PENDING_ATTEMPTS_MAX: repeats of the read before
      * a write, and attempts that only waited for the cluster. */
     unsigned read_repeats;
-    struct buffer context;     /* the context that the read before the write has returned */
-    struct {                   /* overwrites.h */
-        uint64_t line;         /* a hash of its key */
-        uint64_t read_options; /* the option bits that were cleared after its read */
-        bool in_line;
-        uint16_t before, behind; /* the slots of its neighbours in the line */
-    } overwrite;
+    struct buffer context; /* the context that the read before the write has returned */
+    uint64_t read_options; /* of an overwrite: the option bits that were cleared after that read */
+    struct pending_place place;
 
     int refused_by[PENDING_REFUSALS_MAX]; /* the endpoints that have refused it */
     unsigned refusal_count;

@@ -83,7 +83,7 @@ static void take_context(struct pending *pending)
 
     pending->read = READ_NONE;
     if (pending->request.method == RPC_PUT)
-        pending->overwrite.read_options = options->set & of_read;
+        pending->read_options = options->set & of_read;
     options->overwrite = false;
     options->set &= ~of_read;
     if (context.size == 0)

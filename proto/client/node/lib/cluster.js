@@ -8,9 +8,9 @@ import { ExpiredCalls } from './expired.js';
 import { Monitor } from './health.js';
 import { Host, Node } from './hosts.js';
 import { Layout } from './layout.js';
-import { Overwrites } from './overwrites.js';
 import { Regions } from './regions.js';
 import { Schedule } from './schedule.js';
+import { WriteOrder } from './write_order.js';
 
 // The dials at once while no connection is ready; more follow in steps, as some nodes may be silent.
 const DIALS_MAX = 3;
@@ -70,7 +70,7 @@ export class Cluster {
   level;
   #zone;
   #seeds;
-  overwrites = new Overwrites();
+  order = new WriteOrder();
   #token;
   /** @type {Map<string, Host>} */
   #hosts = new Map();
@@ -527,6 +527,7 @@ export class Cluster {
     const [{ node }, id] = [connection, first.cluster_id];
     if (id !== undefined) this.#verify(node, id);
     const hello = this.#token ? await connection.hello({ token: this.#token }) : first;
+    this.order.buckets = connection.buckets;
     const layout = id === undefined && await connection.call('layout', []);
     if (layout) this.#verify(node, new Layout(layout).digest.toString(16).padStart(16, '0'));
     if (!this.#admits(node, hello)) {

@@ -19,6 +19,7 @@ import { URGENT, checkTimeout, splitOptions, toBytes } from './options.js';
 /** @import { Node } from './hosts.js' */
 /** @import { Options } from './options.js' */
 /** @import { RegisterWrite } from './register_write.js' */
+/** @import { Place } from './write_order.js' */
 
 const ATTEMPTS_MAX = 8;
 const REFUSALS_MAX = 3;
@@ -42,6 +43,7 @@ const CUT_OFF = ['cut_off', 'broken_link']; // from most other nodes, or from on
 const ASKED_AGAIN = ['get', 'put', 'list', 'scan'];
 const TIMED_READS = ['get', 'register_get']; // may have `deadline_ms`
 const READ_INCOMPLETE = ['unavailable', 'incomplete', 'timeout', 'too_large'];
+const NOT_SENT = 'the write was not sent, because it waited behind other writes of its key';
 
 /** After such a refusal, a request is repeated until its timeout. @param {ShoalError} error */
 function passesSoon({ details }) {
@@ -145,39 +147,37 @@ export class Request {
     return this.#run('get');
   }
 
-  /** @param {Data} data */
-  put(data) {
+  /** @param {Data} data @param {Place} [place] the one that its batch has taken for it */
+  put(data, place) {
     const value = toBytes('value', data, 0, 8 << 20);
-    if (this.#options.overwrite && 'context' in this.#options) {
-      throw errorOf('bad_request', 'overwrite and context exclude each other');
-    }
-    if (this.#options.overwrite === true && !this.#options.lww) return this.#overwriteInTurn(value);
-    return this.#run('put', () => this.#write('put', [value]));
+    if (!this.#options.overwrite) return this.#run('put', () => this.#write('put', [value]));
+    if ('context' in this.#options) throw errorOf('bad_request', 'overwrite and context exclude each other');
+    return this.#inTurn('put', place, async () => await this.isLww() ? this.#write('put', [value]) : this.#overwrite(value));
   }
 
   /**
-   * Runs after the earlier overwrites of the key, or not at all. It takes no place in the schedule meanwhile.
-   * @param {Buffer} value @returns {Promise<Written>}
+   * Runs after the earlier overwrites and deletes of the key, or not at all. It takes no place in the schedule
+   * meanwhile.
+   * @param {'put' | 'delete'} method @param {Place | undefined} place @param {() => Promise<Written>} work
+   * @returns {Promise<Written>}
    */
-  async #overwriteInTurn(value) {
-    const turn = this.#cluster.overwrites.join(/** @type {[Buffer, Buffer]} */ (this.#key), this, this.#options);
-    const later = turn.waiting && await turn.waiting;
-    if (!turn.isFirst) {
+  async #inTurn(method, place, work) {
+    place ??= this.#cluster.order.join(method, /** @type {[Buffer, Buffer]} */ (this.#key), this.#options);
+    if (!place) return this.#run(method, work);
+    const waiting = place.awaken(this);
+    if (waiting) await waiting;
+    const { hasTurn, result } = place;
+    if (!hasTurn) {
       return new Promise((resolve) => {
-        [this.#method, this.#task] = ['put', { resolve }];
-        if (later) this.#end(later);
-        else this.expire();
+        [this.#method, this.#task] = [method, { resolve }];
+        this.#end(result, result ? undefined : errorOf('timeout', NOT_SENT));
       });
     }
     let written;
     try {
-      return written = await this.#run('put', async () => {
-        if (!await this.isLww()) return this.#overwrite(value);
-        turn.passOn();
-        return this.#write('put', [value]);
-      });
+      return written = await this.#run(method, work);
     } finally {
-      turn.end(written);
+      place.leave(written, this.#mayApply);
     }
   }
 
@@ -197,8 +197,9 @@ export class Request {
     }
   }
 
-  delete() {
-    return this.#run('delete', async () => {
+  /** @param {Place} [place] as for put */
+  delete(place) {
+    return this.#inTurn('delete', place, async () => {
       if (this.#options.context === null) return this.#deleteNothing();
       if (!('context' in this.#options) && !await this.isLww()) {
         const seen = await this.#readContext(false);
@@ -433,6 +434,10 @@ export class Request {
 
   #timeout() {
     return errorOf('timeout', `no answer within ${this.#timeoutMs} ms`);
+  }
+
+  get order() {
+    return this.#cluster.order;
   }
 
   async isLww() {

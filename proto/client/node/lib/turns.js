@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The tasks of one client that contend for a key take turns, so only one of them competes with other
 // clients. Turns only save requests: a task that goes on without its turn is still correct.
-// Overwrites must keep their order, so they have lines of their own (overwrites.js).
+// Overwrites and deletes must keep their order, so they have lines of their own (write_order.js).
 import { now } from './clock.js';
 import { ShoalError, TEMPORARY } from './errors.js';
 

@@ -15,13 +15,14 @@ from ._following.changes import ChangeBatch
 from ._following.follower import Follower, Known
 from ._groups import declare_groups
 from ._loop import Driver
+from ._order import Order
 from ._registers.calls import AsyncRegisters
 from ._registers.lock import AsyncLock
 from ._request import Request
 from ._scan import Scan
-from ._steps import follow_async
+from ._steps import Steps, follow_async
 from ._system import new_request_id
-from ._turns import STALL_S, TaskTurn
+from ._turns import STALL_S, TaskBell, TaskTurn
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
                      DropOptions, Entry, Fields, FollowOptions, GetManyOptions, GetOptions, ListOptions,
                      LockOptions, Names, PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead,
@@ -76,12 +77,14 @@ class AsyncClient(BaseClient):
         request = self._request('put', options).put(bucket, key, value, new_request_id())
         if not request.needs_turn():
             return cast(Written, await self._run(request))
-        return await follow_async(self._overwrite(request, bucket, key, options), self._run)
+        return await follow_async(self._write_in_turn(request), self._run)
 
     async def delete(self, bucket: Data, key: Data, **options: Unpack[DeleteOptions]) -> Written:
         """Removes the values that `context` covers, or the key's present values if there is no context."""
         request = self._request('delete', options).delete(bucket, key, new_request_id())
-        return cast(Written, await self._run(request))
+        if not request.needs_turn():
+            return cast(Written, await self._run(request))
+        return await follow_async(self._write_in_turn(request), self._run)
 
     async def get_many(self, bucket: Data, keys: Iterable[Data],
                        **options: Unpack[GetManyOptions]) -> list[Read]:
@@ -232,6 +235,18 @@ class AsyncClient(BaseClient):
     def _start(self, cluster: Cluster) -> None:
         self._drivers, self._urgent_drivers = _Drivers(), _Drivers()
         super()._start(cluster)
+
+    def _order(self) -> Order:
+        """Each event loop has lines of its own, because another loop may stand still."""
+        loop = asyncio.get_running_loop()
+        tasks: set[asyncio.Task[None]] = set()  # the loop refers to its tasks only weakly
+
+        def spawn(steps: Steps[None]) -> None:
+            if not loop.is_closed():
+                tasks.add(task := loop.create_task(follow_async(steps, self._run)))
+                task.add_done_callback(tasks.discard)
+
+        return self._orders.of(id(loop), lambda: Order(TaskBell, spawn, lambda: id(asyncio.current_task())))
 
     async def _run(self, request: Request) -> Any:
         loop, drivers = asyncio.get_running_loop(), self._urgent_drivers if request.urgent else self._drivers

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """What both clients share: their settings, and how a request is made and reported."""
-import dataclasses
 import os
 import time
 from collections.abc import Iterable, Mapping
@@ -10,6 +9,7 @@ from ._cluster import Cluster, log
 from ._data_types import TypedRequest
 from ._errors import ShoalError
 from ._options import Options, check_options, to_bytes
+from ._order import Call, Order, Orders
 from ._registers.request import RegisterRequest
 from ._registers.unsettled import Unsettled
 from ._request import Request
@@ -85,7 +85,7 @@ class BaseClient:
     def _start(self, cluster: Cluster) -> None:
         """Begins without connections, in a new client or a new process."""
         self._cluster = cluster
-        self._lines = Lines()
+        self._lines, self._orders = Lines(), Orders()
         self._unsettled = Unsettled()
         self._pid = os.getpid()
 
@@ -120,22 +120,19 @@ class BaseClient:
         name = kind, to_bytes('bucket', bucket, 1, 255), to_bytes('key', key, 1, 1024)
         return self._turn_kind(self._lines, name)
 
-    def _overwrite(self, put: Request, bucket: Data, key: Data,
-                   options: Mapping[str, object]) -> Steps[Written]:
-        """Runs the put after the earlier overwrites of its key, or not at all."""
-        with self._turn('overwrite', bucket, key) as turn:
-            turn.terms = {name: value for name, value in options.items() if name != 'timeout_ms'}
-            has_turn = yield from turn.wait(put.deadline)
-            if has_turn and not (now() > (put.submitted + put.deadline) / 2 and turn.step_aside()):
-                written: Written = yield put
-                turn.result = written
-                return written
-            later = yield from turn.await_successor(put.deadline)
-        # The later put's context would cover a value that this caller has not seen.
-        put.finish(dataclasses.replace(later, context=b'') if later else put.timeout())
-        if self._on_request:
-            self._report(put)
-        return cast(Written, self._result(put))
+    def _order(self) -> Order:
+        raise NotImplementedError
+
+    def _write_in_turn(self, write: Request) -> Steps[Written]:
+        """Runs a put or delete after the earlier overwrites and deletes of its key, or not at all."""
+        with Call(self._order(), write, lambda *_: write) as call:
+            outcome, = yield from call.run([call.add(None, write.name)], write.submitted)
+        if not write.done:
+            write.finish(outcome)
+            if self._on_request:
+                self._report(write)
+        write.outcome = outcome
+        return cast(Written, self._result(write))
 
     def _report(self, request: Request) -> None:
         assert self._on_request

@@ -34,6 +34,7 @@ REPEATABLE = _TRANSIENT | _CANNOT_WRITE | _CANNOT_SERVE
 _ASKED_AGAIN = {'get', 'get_many', 'put', 'put_many', 'list', 'scan'}
 _TIMED_READS = {'get', 'get_many', 'register_get', 'register_get_many'}  # may have `deadline_ms`
 _READ_INCOMPLETE = {'unavailable', 'incomplete', 'timeout', 'too_large'}
+_TERMS = 'consistency', 'n', 'r', 'w', 'pr', 'pw', 'dw', 'sloppy', 'explain'
 
 T = TypeVar('T')
 Name = tuple[bytes, bytes]  # bucket and key
@@ -106,6 +107,10 @@ class Request:
     def bucket(self) -> bytes | None:
         return self._key[0] if self._key else self._bucket
 
+    @property
+    def name(self) -> Name | None:
+        return self._key
+
     def get(self, bucket: Data, key: Data) -> 'Request':
         self.call = 'get', self._set_key(bucket, key), self._options
         self.plan = self._get(self.call)
@@ -126,11 +131,18 @@ class Request:
         return self
 
     def needs_turn(self) -> bool:
-        """Whether a put must wait for the earlier overwrites of its key."""
-        if not self._options.get('overwrite'):
+        """Whether a put or delete must wait for the earlier overwrites and deletes of its key."""
+        options = self._options
+        if 'context' in options or not (options.get('overwrite') or self.method.startswith('delete')):
             return False
-        assert self._key
-        return not self._options.get('lww', self._settings_of(self._key[0]).get('lww'))
+        return not options.get('lww', self._settings_of(self.bucket or b'').get('lww'))
+
+    def terms(self) -> tuple[object, ...] | None:
+        """The options in which a write must agree with one that is sent in its place. None if it can neither
+        be left out nor take another's place."""
+        if self._options.get('return_body') or ('request_id' in self._options and not self._own_id):
+            return None
+        return tuple(map(self._options.get, _TERMS))
 
     def delete(self, bucket: Data, key: Data, request_id: bytes) -> 'Request':
         self.plan = self._delete(self._set_key(bucket, key))

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The blocking client."""
+import _thread
 import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, cast
@@ -12,14 +13,15 @@ from ._drop import ALL, drop
 from ._following.changes import ChangeBatch
 from ._following.follower import Follower, Known
 from ._groups import declare_groups
+from ._order import Order
 from ._pool import Pool
 from ._registers.calls import Registers
 from ._registers.lock import Lock
 from ._request import Request
 from ._scan import Scan
-from ._steps import follow
+from ._steps import Steps, follow
 from ._system import new_request_id
-from ._turns import STALL_S, ThreadTurn
+from ._turns import STALL_S, ThreadBell, ThreadTurn
 from ._types import (AddOptions, BucketOptions, ChangedMap, ChangeOptions, Data, DeleteOptions, Deletes,
                      DropOptions, Entry, Fields, FollowOptions, GetManyOptions, GetOptions, ListOptions,
                      LockOptions, Names, PutManyOptions, PutOptions, Puts, Read, ScanOptions, TypedRead,
@@ -52,12 +54,14 @@ class Client(BaseClient):
         request = self._request('put', options).put(bucket, key, value, new_request_id())
         if not request.needs_turn():
             return cast(Written, self._run(request))
-        return follow(self._overwrite(request, bucket, key, options), self._run)
+        return follow(self._write_in_turn(request), self._run)
 
     def delete(self, bucket: Data, key: Data, **options: Unpack[DeleteOptions]) -> Written:
         """Removes the values that `context` covers, or the key's present values if there is no context."""
         request = self._request('delete', options).delete(bucket, key, new_request_id())
-        return cast(Written, self._run(request))
+        if not request.needs_turn():
+            return cast(Written, self._run(request))
+        return follow(self._write_in_turn(request), self._run)
 
     def get_many(self, bucket: Data, keys: Iterable[Data],
                  **options: Unpack[GetManyOptions]) -> list[Read]:
@@ -193,6 +197,12 @@ class Client(BaseClient):
     def _start(self, cluster: Cluster) -> None:
         self._pool, self._urgent_pool = Pool(cluster), Pool(cluster)
         super()._start(cluster)
+
+    def _order(self) -> Order:
+        def spawn(steps: Steps[None]) -> None:
+            _thread.start_new_thread(follow, (steps, self._run))
+
+        return self._orders.of(None, lambda: Order(ThreadBell, spawn, _thread.get_ident))
 
     def _run(self, request: Request) -> Any:
         try:

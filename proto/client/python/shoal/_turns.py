@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Lets the threads or tasks of one client take turns at a key, so that they do not undo each other's
-attempts. For overwrites, the turns keep the order of the calls. For all else they only save requests: the
-nodes still decide every conflict.
+attempts. The turns only save requests: the nodes still decide every conflict. Overwrites and deletes must
+keep their order, so they have lines of their own (_order.py).
 
 Threads share a line without a lock. Each change is one operation, and a race can at worst make two lines."""
 import _thread
@@ -10,7 +10,7 @@ import contextlib
 import math
 import weakref
 from collections.abc import Hashable
-from typing import Any
+from typing import Protocol
 
 from ._errors import Timeout, Unavailable
 from ._steps import Returned, Steps
@@ -18,6 +18,44 @@ from ._system import now
 from ._typing import Self
 
 STALL_S = 1.0  # a turn that runs a user's function passes to the next in line after this time
+
+
+class Bell(Protocol):
+    """Lets one thread or task sleep until another wakes it."""
+
+    def sleep(self, seconds: float) -> object: ...
+    def wake(self) -> None: ...
+
+
+class ThreadBell:
+    def __init__(self) -> None:
+        self._lock = _thread.allocate_lock()  # looked up now, as gevent may have replaced it
+        self._lock.acquire()
+
+    def sleep(self, seconds: float) -> object:
+        return self._lock.acquire(True, seconds)
+
+    def wake(self) -> None:
+        with contextlib.suppress(RuntimeError):  # it was woken already
+            self._lock.release()
+
+
+class TaskBell:
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._woken: asyncio.Future[None] | None = None
+
+    async def sleep(self, seconds: float) -> None:
+        self._woken = self._loop.create_future()
+        timer = self._loop.call_later(seconds, self.wake)
+        try:
+            await self._woken
+        finally:
+            timer.cancel()
+
+    def wake(self) -> None:
+        if self._woken and not self._woken.done() and not self._loop.is_closed():
+            self._woken.set_result(None)
 
 
 class _Line:
@@ -42,16 +80,12 @@ class Lines:
 
 
 class Turn:
-    """A place in a line, for `with`. The subclasses know how to sleep."""
-    terms: object = None  # the options of an overwrite, whose line never breaks up
-    result: Any = None  # the result of that overwrite, or of the later one that was sent in its place
+    """A place in a line, for `with`."""
 
-    def __init__(self, line: _Line, owner: Hashable) -> None:
-        self.line, self._owner = line, owner
+    def __init__(self, line: _Line, owner: Hashable, bell: Bell) -> None:
+        self.line, self._owner, self._bell = line, owner, bell
         self._joined = False
         self._until = math.inf
-        self._passed: list[Turn] = []  # the turns that have stepped aside for this one
-        self._aside = False
 
     def __enter__(self) -> Self:
         return self
@@ -59,14 +93,10 @@ class Turn:
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
         # In an outage all waiters go on at once, because each would otherwise wait for the failures of all
         # before it. A timeout does not indicate an outage if the wait for the turn has used part of it.
-        if self.terms is None and (
-                isinstance(error, Unavailable) or isinstance(error, Timeout) and self._until == math.inf):
+        if isinstance(error, Unavailable) or isinstance(error, Timeout) and self._until == math.inf:
             for turn in self.line.turns[::-1]:
                 turn._leave()
         self._leave()
-        for turn in self._passed:
-            turn.result, turn._aside = self.result, False
-            turn._wake()
 
     def wait(self, until: float = math.inf, stall_s: float = math.inf) -> Steps[bool]:
         """Returns False if `until` comes first. A turn that has lasted for `stall_s` is taken away."""
@@ -86,26 +116,8 @@ class Turn:
             if time >= stalls_at:
                 front[0]._leave()
             else:
-                yield Returned(self._sleep(min(until - time, stalls_at - time, 3600)))
+                yield Returned(self._bell.sleep(min(until - time, stalls_at - time, 3600)))
         return True
-
-    def step_aside(self) -> bool:
-        """Leaves the turn to the next overwrite, which would replace this one at once, if that has the
-        same options. Otherwise each overwrite of a busy key would begin too late to succeed."""
-        front = self.line.turns[:2]
-        if len(front) < 2 or front[0] is not self or front[1].terms != self.terms:
-            return False
-        self._aside = True
-        self._passed.append(self)
-        front[1]._passed, self._passed = self._passed, []
-        self._leave()
-        return True
-
-    def await_successor(self, until: float) -> Steps[Any]:
-        """The result of the overwrite that has taken this one's place. None if none has succeeded."""
-        while self._aside and (time := now()) < until:
-            yield Returned(self._sleep(until - time))
-        return self.result
 
     def _leave(self) -> None:
         line, joined, self._joined = self.line, self._joined, False
@@ -117,45 +129,17 @@ class Turn:
             line.turns.remove(self)
         line.owners.discard(self._owner)
         for turn in self, *line.turns[:2]:  # the second watches the first for a stall
-            turn._wake()
-
-    def _sleep(self, seconds: float) -> object:
-        raise NotImplementedError
-
-    def _wake(self) -> None:
-        raise NotImplementedError
+            turn._bell.wake()
 
 
 class ThreadTurn(Turn):
     def __init__(self, lines: Lines, name: Hashable) -> None:
-        super().__init__(lines.of(name), _thread.get_ident())
-        self._bell = _thread.allocate_lock()  # looked up now, as gevent may have replaced it
-        self._bell.acquire()
-
-    def _sleep(self, seconds: float) -> object:
-        return self._bell.acquire(True, seconds)
-
-    def _wake(self) -> None:
-        with contextlib.suppress(RuntimeError):  # it was woken already
-            self._bell.release()
+        super().__init__(lines.of(name), _thread.get_ident(), ThreadBell())
 
 
 class TaskTurn(Turn):
     """Each event loop has lines of its own, because another loop may stand still."""
 
     def __init__(self, lines: Lines, name: Hashable) -> None:
-        self._loop = asyncio.get_running_loop()
-        super().__init__(lines.of((id(self._loop), name)), id(asyncio.current_task()))
-        self._bell: asyncio.Future[None] | None = None
-
-    async def _sleep(self, seconds: float) -> None:
-        self._bell = self._loop.create_future()
-        timer = self._loop.call_later(seconds, self._wake)
-        try:
-            await self._bell
-        finally:
-            timer.cancel()
-
-    def _wake(self) -> None:
-        if self._bell and not self._bell.done() and not self._loop.is_closed():
-            self._bell.set_result(None)
+        line = lines.of((id(asyncio.get_running_loop()), name))
+        super().__init__(line, id(asyncio.current_task()), TaskBell())

@@ -289,17 +289,21 @@ static void test_newest_first_does_not_reverse_the_writes_of_a_key(void **state)
     finish(&node.f);
 }
 
-static void test_a_busy_key_gets_overwrites_that_can_still_succeed(void **state)
+/* Makes five overwrites for each of 400 round trips, and returns how many have succeeded. No other
+ * may have been sent. */
+static unsigned overwrite_busy_key(bool return_body, unsigned round_trip_ms)
 {
     const struct shoal_request put = {
-        .method = SHOAL_PUT, .options = {.set = SHOAL_OPTION_OVERWRITE, .overwrite = true}};
+        .method = SHOAL_PUT,
+        .options = {.set = SHOAL_OPTION_OVERWRITE | SHOAL_OPTION_RETURN_BODY,
+                    .overwrite = true,
+                    .return_body = return_body}};
     struct shoal_reply reply;
     unsigned done = 0;
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
-    for (unsigned ms = 0; ms < 4000; ms += 10) {
+    for (unsigned trip = 0; trip < 400; trip++) {
         CLEANUP(buffer_fini) struct buffer buffer = {0};
 
         for (unsigned i = 0; i < 5; i++)
@@ -308,15 +312,24 @@ static void test_a_busy_key_gets_overwrites_that_can_still_succeed(void **state)
         pack_map(&buffer, 1);
         pack_str(&buffer, "sizes");
         pack_array(&buffer, 0);
-        wait_us(&f, 10 * MS);
+        wait_us(&f, (uint64_t)round_trip_ms * MS);
         answer_bytes(&f, f.heard.link, &buffer);
         for (; client_take(&f.client, 0, &reply); shoal_reply_fini(&reply)) {
-            assert_true(!reply.failed || reply.may_apply == 0);
+            assert_true(!reply.failed || (return_body && reply.attempts == 0));
             done += !reply.failed;
         }
     }
-    assert_int_equal(done, 200);
     finish(&f);
+    return done;
+}
+
+static void test_a_busy_key_gets_overwrites_that_can_still_succeed(void **state)
+{
+    (void)state;
+    for (unsigned round_trip_ms = 10; round_trip_ms <= 160; round_trip_ms *= 4) {
+        assert_int_equal(overwrite_busy_key(false, round_trip_ms), 1990); /* ten still wait */
+        assert_int_equal(overwrite_busy_key(true, round_trip_ms), 200);
+    }
 }
 
 static void test_a_full_link_gets_no_call_that_has_ended_but_a_renewal(void **state)

@@ -124,7 +124,7 @@ static void test_overwrites_of_one_key_take_turns(void **state)
     finish(&f);
 }
 
-/* The third gives up in the middle of the line. */
+/* None can be left out. The third gives up in the middle of the line. */
 static void test_overwrites_keep_their_order_through_a_stall(void **state)
 {
     struct fixture f;
@@ -135,7 +135,8 @@ static void test_overwrites_keep_their_order_through_a_stall(void **state)
         struct shoal_request request = overwrite;
 
         request.value = shoal_view(value, 1);
-        request.options.set |= SHOAL_OPTION_TIMEOUT_MS;
+        request.options.set |= SHOAL_OPTION_TIMEOUT_MS | SHOAL_OPTION_RETURN_BODY;
+        request.options.return_body = true;
         request.options.timeout_ms = *value == '3' ? 100 : 250;
         submit_request(&f, &request);
     }
@@ -147,7 +148,7 @@ static void test_overwrites_keep_their_order_through_a_stall(void **state)
         answer(&f, f.heard.link, f.heard.request.id);
     }
     assert_int_equal(client_under_way(&f.client), 0);
-    assert_int_equal(f.client.overwriters.count, 0);
+    assert_int_equal(f.client.lines.count, 0);
     finish(&f);
 }
 
@@ -207,6 +208,8 @@ static void test_some_overwrites_are_left_to_the_node(void **state)
     for (unsigned i = 0; i < ARRAY_SIZE(requests); i++) {
         submit_request(&f, &requests[i]);
         assert_true(hear(&f)->options.overwrite);
+        if (requests[i].once) /* it keeps its turn */
+            answer(&f, f.heard.link, f.heard.request.id);
     }
     finish(&f);
 }

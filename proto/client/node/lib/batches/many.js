@@ -10,7 +10,8 @@ import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options
 /** @import { Data } from '../../index.js' */
 /** @import { Options } from '../options.js' */
 /** @import { Request } from '../request.js' */
-/** @typedef {{key: Buffer, value?: Buffer, own: Options}} Item */
+/** @import { Place } from '../write_order.js' */
+/** @typedef {{key: Buffer, value?: Buffer, own: Options, place?: Place, running?: Promise<unknown>}} Item */
 
 export const BULK_KEYS = 100;
 const SLICE_KEYS = 1000; // the most keys under way; this many failures in a row end the call
@@ -84,6 +85,20 @@ export async function settle(items, run) {
   return results;
 }
 
+/**
+ * Ends the writes that the call has not reached. A later call may have pulled some of them forward, or have taken
+ * their places, and those get their real results.
+ * @param {Item[]} rows @param {Item[]} items @param {any[]} results @param {(item: Item) => Promise<unknown>} run
+ */
+async function settleDormant(rows, items, results, run) {
+  for (const { place, running } of rows) {
+    if (!running) place?.leave();
+  }
+  for (const [index, item] of items.entries()) {
+    if (results[index].code === 'not_sent' && (item.running || item.place?.result)) results[index] = await run(item);
+  }
+}
+
 /** @param {Item[]} items @param {any[]} results @param {boolean} writes */
 export function throwIfFailed(items, results, writes) {
   const errors = results.filter((each) => each instanceof ShoalError);
@@ -107,19 +122,30 @@ export async function many(newRequest, method, bucket, given, options) {
   const shared = protocolOptions(`${method}Many`, options);
   const withContext = splitOptions(shared)[1]; // nothing is read then
   const rows = several(given).map((each) => itemOf(method, each));
-  const repeats = method === 'put' && new Set(rows.map(({ key }) => key.toString('latin1'))).size < rows.length;
-  // The bucket's default needs a connection. If there is none, the puts fail for themselves.
-  const lww = repeats && await newRequest([name, rows[0].key], { ...shared }).isLww().catch(() => false);
-  const winners = repeats ? winnersOf(rows, { ...shared, lww }) : rows;
-  const items = rows.filter((row, index) => row === winners[index]);
   checkTimeout(shared.timeout_ms ?? 1);
-  const run = (/** @type {Item} */ { key, value, own }) => {
-    const request = newRequest([name, key], 'context' in own ? { ...withContext, ...own } : { ...shared });
+  if (rows.length === 0) return [];
+  const optionsOf = (/** @type {Item} */ { own }) => 'context' in own ? { ...withContext, ...own } : { ...shared };
+  const begin = (/** @type {Item} */ item) => {
+    const { key, value, place } = item;
+    const request = newRequest([name, key], optionsOf(item));
     request.batched = true;
-    request.isBulk = items.length >= BULK_KEYS;
-    return (value ? request.put(value) : method === 'get' ? request.get() : request.delete()).catch((error) => error);
+    request.isBulk = rows.length >= BULK_KEYS;
+    return (value ? request.put(value, place) : method === 'get' ? request.get() : request.delete(place)).catch((error) => error);
   };
+  const run = (/** @type {Item} */ item) => item.running ??= begin(item);
+  const first = newRequest([name, rows[0].key], { ...shared });
+  const repeats = method === 'put' && new Set(rows.map(({ key }) => key.toString('latin1'))).size < rows.length;
+  let winners = repeats ? winnersOf(rows, { overwrite: shared.overwrite }) : rows;
+  // All keys join their lines at once, so that no later call can overtake those of the later slices.
+  for (const [index, row] of method === 'get' ? [] : rows.entries()) {
+    if (row === winners[index] && !('context' in row.own)) row.place = first.order.join(/** @type {any} */ (method), [name, row.key], shared);
+    if (row.place) row.place.pull = () => void run(row);
+  }
+  // The bucket's default needs a connection. If there is none, the puts fail for themselves.
+  if (repeats && await first.isLww().catch(() => false)) winners = winnersOf(rows, { lww: true });
+  const items = rows.filter((row, index) => row === winners[index]);
   let results = await settle(items, run);
+  await settleDormant(rows, items, results, run);
   if (items.length < rows.length) {
     const byItem = new Map(items.map((item, index) => [item, results[index]]));
     // Each row gets a copy, because a bucket handle decodes results in place.

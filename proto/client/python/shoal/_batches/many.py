@@ -2,10 +2,12 @@
 """get_many, put_many and delete_many of both clients. They check all arguments, and then work through
 the keys in slices, each with a timeout of its own."""
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import islice
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._errors import ShoalError, error_of
 from .._options import check_options, to_bytes
+from .._order import Call
 from .._request import Request
 from .._steps import Steps
 from .._system import new_request_id, now
@@ -33,7 +35,7 @@ def put_many(client: 'BaseClient', bucket: Data, items: Puts[Data],
     writes = [Write(to_bytes('key', key, 1, 1024), to_bytes('value', value, 0, 8 << 20),
                     None if context is None else _context(context))
               for key, value, context in triples(items)]
-    return _write(maker(Many, client, 'put_many', bucket, options), writes)
+    return _write(client, maker(Many, client, 'put_many', bucket, options), writes)
 
 
 def delete_many(client: 'BaseClient', bucket: Data, keys: Deletes,
@@ -45,16 +47,35 @@ def delete_many(client: 'BaseClient', bucket: Data, keys: Deletes,
         # A context of None is refused: that delete would remove values that nobody has read.
         key, context = (each[0], _context(each[1])) if isinstance(each, tuple) else (each, None)
         writes.append(Write(to_bytes('key', key, 1, 1024), None, context))
-    return _write(maker(Many, client, 'delete_many', bucket, options), writes)
+    return _write(client, maker(Many, client, 'delete_many', bucket, options), writes)
 
 
-def _write(make: Callable[[], Many], writes: list[Write]) -> Steps[list[Written]]:
-    def begin(piece: list[Write]) -> Many:
+def _write(client: 'BaseClient', make: Callable[..., Many], writes: list[Write]) -> Steps[list[Written]]:
+    def begin(piece: list[Write], submitted: float | None = None) -> Many:
         for write in piece:  # the ids are made only now, because they contain the time
             write.request_id = new_request_id()
-        return make().write_all(piece)
+        return make(submitted).write_all(piece)
 
+    if writes and (like := make()).needs_turn():
+        return _write_in_turns(Call(client._order(), like, begin), like.bucket or b'', writes)
     return run_slices(begin, write_slices(writes), (write.key for write in writes))
+
+
+def _write_in_turns(call: Call, bucket: bytes, writes: list[Write]) -> Steps[list[Written]]:
+    """All keys join their lines at once, so that no later call can overtake those of the later slices. A put
+    that a later row would replace is not sent, and shares that row's result."""
+    last = {write.key: index for index, write in enumerate(writes)
+            if write.context is None and not call.deletes}
+    winners = [max(index, last.get(write.key, 0)) for index, write in enumerate(writes)]
+    results: list[Any] = []
+    with call:
+        places = {index: call.add(write, (bucket, write.key) if write.context is None else None)
+                  for index, write in enumerate(writes) if index == winners[index]}
+        ahead = iter(places.values())
+        for piece in write_slices([writes[index] for index in places]):
+            results += yield from call.run(list(islice(ahead, len(piece))), now(), _hopeless(results))
+    by_index = dict(zip(places, results))
+    return _raise_if_failed([by_index[winner] for winner in winners], (write.key for write in writes))
 
 
 def key_names(keys: Iterable[Data]) -> list[bytes]:
@@ -85,10 +106,10 @@ def _context(context: object) -> bytes:
 
 
 def maker(kind: type[Kind], client: 'BaseClient', method: str, bucket: Data,
-          options: Mapping[str, object]) -> Callable[[], Kind]:
-    def make() -> Kind:
+          options: Mapping[str, object]) -> Callable[..., Kind]:
+    def make(submitted: float | None = None) -> Kind:
         client._notice_fork()
-        return kind(client._cluster, method, name, dict(checked), client._timeout_ms, now())
+        return kind(client._cluster, method, name, dict(checked), client._timeout_ms, submitted or now())
 
     name, checked = to_bytes('bucket', bucket, 1, 255), check_options(method, options)
     if not method.startswith('register_'):
@@ -118,12 +139,18 @@ def _is_failure(result: object) -> bool:
     return isinstance(result, ShoalError) and result.code != 'conflict'
 
 
+def _hopeless(results: list[Any]) -> ShoalError | None:
+    """The error of the keys that are not sent any more after these results."""
+    if len(results) >= _SLICE_KEYS and all(map(_is_failure, results[-_SLICE_KEYS:])):
+        return error_of('not_sent', 'a thousand keys before this one have failed')
+    return None
+
+
 def run_slices(begin: Callable[[list[T]], Request], slices: Iterable[list[T]],
                keys: Iterable[bytes]) -> Steps[list[Any]]:
     results: list[Any] = []
-    unsent = None
     for piece in slices:
-        if unsent:
+        if unsent := _hopeless(results):
             results += [unsent] * len(piece)
             continue
         request = begin(piece)
@@ -131,8 +158,10 @@ def run_slices(begin: Callable[[list[T]], Request], slices: Iterable[list[T]],
             results += yield request
         except ShoalError as error:
             results += [error] * len(piece)
-        if len(results) >= _SLICE_KEYS and all(map(_is_failure, results[-_SLICE_KEYS:])):
-            unsent = error_of('not_sent', 'a thousand keys before this one have failed')
+    return _raise_if_failed(results, keys)
+
+
+def _raise_if_failed(results: list[Any], keys: Iterable[bytes]) -> list[Any]:
     if errors := [each for each in results if isinstance(each, ShoalError)]:
         first = next(filter(_is_failure, errors), errors[0])
         key = next(key for key, each in zip(keys, results) if each is first).decode(errors='replace')
