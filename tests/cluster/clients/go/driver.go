@@ -5,6 +5,7 @@
 //
 //	driver choices                   ../test_client_choices.py and ../test_client_tables.py
 //	driver calls [NODE TIMEOUT_MS]   the class Go in harness/ways.py
+//	driver rows NODES                harness/rows.py
 //	driver soak URL                  ../test_go_client.py; see soak.go
 package main
 
@@ -58,6 +59,8 @@ func main() {
 		choices(lines)
 	case "calls":
 		calls(lines)
+	case "rows":
+		rows(lines)
 	case "soak":
 		soak(lines)
 	}
