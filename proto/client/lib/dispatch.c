@@ -732,7 +732,8 @@ static void fail_unsent(struct client_turn *turn, struct pending *pending, unsig
         is_busy |= endpoint->links && endpoint->links[0].state == LINK_UP;
     }
     if (is_busy) {
-        expired_note(turn->client, timeout_ms, turn->now_us);
+        if (!pending->place.in_line || pending->place.has_turn) /* else its key was busy */
+            expired_note(turn->client, timeout_ms, turn->now_us);
         fail(turn, pending, -1, "timeout",
              "the request was not sent, because it waited behind others for %u ms", timeout_ms);
         pending->reply.retry_after_ms = QUEUE_RETRY_AFTER_MS;

@@ -110,6 +110,7 @@ export class Request {
   #mayApply;
   #urgent;
   #adding = true; // it has not waited in the schedule
+  #missedTurn = false; // it has waited for its key, and not for a node
   #method = '';
   #dropMayRepeat = true; // whether a page may be repeated after deletes that may have missed their quorum
   /** Set for a get that waits for a change. @type {{until: number, version: bigint} | undefined} */
@@ -169,7 +170,7 @@ export class Request {
     const { hasTurn, result } = place;
     if (!hasTurn) {
       return new Promise((resolve) => {
-        [this.#method, this.#task] = [method, { resolve }];
+        [this.#method, this.#task, this.#missedTurn] = [method, { resolve }, true];
         this.#end(result, result ? undefined : errorOf('timeout', NOT_SENT));
       });
     }
@@ -410,7 +411,7 @@ export class Request {
   #end(result, error) {
     if (this.done) return;
     this.done = true;
-    if (error?.code === 'timeout' && !this.#node) this.#cluster.expiredCalls.note(this.#timeoutMs);
+    if (error?.code === 'timeout' && !this.#node && !this.#missedTurn) this.#cluster.expiredCalls.note(this.#timeoutMs);
     this.#task?.resolve(error ? failInCaller(error, this.#mayApply, this.#key) : result);
     this.#task = undefined;
     this.#schedule.remove(this);
