@@ -199,7 +199,7 @@ static void test_timeouts_narrow_the_window_until_the_link_has_been_idle(void **
 }
 
 /* An idle node needs `took_ms` for each of 200 requests a second, as with slow syncs or far peers.
- * From second 2 to 4 it finishes none. Returns how many requests fail from second 8 on. */
+ * From second 1 to 4 it finishes none. Returns how many requests fail from second 8 on. */
 static unsigned failures_after_a_stall(unsigned took_ms)
 {
     unsigned due_ms[OWED_MAX], failed;
@@ -207,7 +207,7 @@ static unsigned failures_after_a_stall(unsigned took_ms)
 
     start_busy(&node, 1);
     for (unsigned ms = 0, known = 0; ms < 11000; ms += 5) {
-        const bool stalls = ms >= 2000 && ms < 4000;
+        const bool stalls = ms >= 1000 && ms < 4000;
         struct shoal_reply reply;
 
         node.failed = ms == 8000 ? 0 : node.failed;
