@@ -53,7 +53,7 @@ unpack()
 {
     command -v "$1" >/dev/null && return
     mkdir -p build/servers && (cd build/servers && rm -f ./*.deb &&
-        timeout 60 apt-get download "$2" && dpkg-deb --extract ./*.deb .)
+        timeout 300 apt-get download "$2" && dpkg-deb --extract ./*.deb .)
 }
 
 # A test whose program from npm or whose server could not be fetched is reported as skipped, or as
@@ -62,12 +62,12 @@ fetch_for_cluster_tests()
 {
     # Debian has no MessagePack for Node.js, and no generator of clients for OpenAPI 3.
     [[ -d build/npm/node_modules/msgpackr ]] ||
-        quietly timeout 60 npm install --prefix build/npm --omit=optional --ignore-scripts msgpackr@2.1.4
+        quietly timeout 300 npm install --prefix build/npm --omit=optional --ignore-scripts msgpackr@2.1.4
     [[ -d build/openapi/node_modules/oazapfts ]] ||
-        quietly timeout 60 npm install --prefix build/openapi --ignore-scripts oazapfts@7.5.0 \
+        quietly timeout 300 npm install --prefix build/openapi --ignore-scripts oazapfts@7.5.0 \
             @oazapfts/runtime@1.2.0 typescript@5.9.3
     [[ -d build/jest/node_modules/jest ]] ||
-        quietly timeout 120 npm install --prefix build/jest --ignore-scripts jest@30.5.2
+        quietly timeout 300 npm install --prefix build/jest --ignore-scripts jest@30.5.2
     quietly unpack promtool prometheus
     quietly unpack nginx nginx
     quietly unpack haproxy haproxy
