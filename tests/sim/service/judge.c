@@ -10,6 +10,7 @@
 enum {
     LOST_MAX = 3, /* calls in a span, besides 1 % */
     GOODPUT_PERCENT_MIN = 50,
+    GOODPUT_MEDIAN_MIN = 60,
     /* Goodput counts the calls that are made in this time, once the windows have found their size.
      */
     GOODPUT_FROM_S = 2,
@@ -28,6 +29,7 @@ static struct tally sum(const struct outcome *outcome, uint64_t from_us, uint64_
         all.made += outcome->slots[i].made;
         all.good += outcome->slots[i].good;
         all.slow += outcome->slots[i].slow;
+        all.work += outcome->slots[i].work;
     }
     return all;
 }
@@ -92,12 +94,14 @@ bool judge_below_capacity(const struct plan *plan, const struct outcome *shipped
     return kept;
 }
 
+/* Calls count by the work that they need. Otherwise the figure would mostly say whether the cheap
+ * or the dear ones have got through. */
 bool judge_beyond_capacity(const struct plan *plan, const struct outcome *shipped, bool logs,
                            struct totals *totals)
 {
     const struct tally tally =
         sum(shipped, GOODPUT_FROM_S * (uint64_t)SECOND_US, GOODPUT_UNTIL_S * (uint64_t)SECOND_US);
-    const unsigned percent = tally.good * 100 / (GOODPUT_UNTIL_S - GOODPUT_FROM_S) / plan->capacity;
+    const unsigned percent = tally.work / (GOODPUT_UNTIL_S - GOODPUT_FROM_S) / plan->capacity;
     const bool kept = !shipped->broken && percent >= GOODPUT_PERCENT_MIN;
 
     buffer_append(&totals->goodputs, &percent, sizeof(percent));
@@ -130,6 +134,8 @@ bool judge_series(struct totals *totals)
         qsort(goodputs, count, sizeof(*goodputs), compare_numbers);
         printf("; goodput: median %u %%, lowest tenth %u %%, least %u %%\n", goodputs[count / 2],
                goodputs[count / 10], goodputs[0]);
+        if (count > 1 && goodputs[count / 2] < GOODPUT_MEDIAN_MIN)
+            return false;
     } else {
         printf(", %u of them below half of the capacity; the witness judged %u of %u calm spans\n",
                totals->failed_with_room, totals->judged_spans, totals->calm_spans);

@@ -52,6 +52,8 @@ struct call_kind {
     unsigned keys;   /* among which a call chooses */
     unsigned count;  /* the keys of one call */
     unsigned weight; /* its share of the calls */
+    /* How much of the bottleneck it needs, in per cent of an average call. The pilot sets this. */
+    unsigned work;
 };
 
 struct plan {

@@ -22,6 +22,7 @@ enum {
 
 struct testbed_arrival {
     struct network_event event;
+    struct heap_event local; /* instead of that, if its kind is not 0 */
     STAILQ_ENTRY(testbed_arrival) in_socket;
     uint8_t bytes[];
 };
@@ -138,20 +139,37 @@ static void on_erasing(void *context, const struct driver_part *part,
 /* --- the processors --- */
 
 /* What reaches a node waits until the node has spent the time for its earlier work. */
-static void arrive(struct testbed *bed, const struct network_event *event)
+static void arrive(struct testbed *bed, unsigned node, network_stream stream,
+                   struct testbed_arrival *arrival)
 {
-    struct testbed_processor *processor = &bed->processors[event->at];
-    struct testbed_socket *socket = &processor->sockets[event->stream % TESTBED_SOCKETS];
+    struct testbed_processor *processor = &bed->processors[node];
+    struct testbed_socket *socket = &processor->sockets[stream % TESTBED_SOCKETS];
+
+    if (STAILQ_EMPTY(&processor->readable))
+        heap_push_at(&bed->heap, bed->heap.now_us, TESTBED_SERVE, node, 0);
+    if (STAILQ_EMPTY(&socket->arrivals))
+        STAILQ_INSERT_TAIL(&processor->readable, socket, in_readable);
+    STAILQ_INSERT_TAIL(&socket->arrivals, arrival, in_socket);
+}
+
+static void arrive_by_network(struct testbed *bed, const struct network_event *event)
+{
     struct testbed_arrival *arrival = mem_alloc(sizeof(*arrival) + event->bytes.size);
     uint8_t *bytes = arrival->bytes;
 
     arrival->event = *event;
     arrival->event.bytes = bytes_copy_to(&bytes, event->bytes);
-    if (STAILQ_EMPTY(&processor->readable))
-        heap_push_at(&bed->heap, bed->heap.now_us, TESTBED_SERVE, event->at, 0);
-    if (STAILQ_EMPTY(&socket->arrivals))
-        STAILQ_INSERT_TAIL(&processor->readable, socket, in_readable);
-    STAILQ_INSERT_TAIL(&socket->arrivals, arrival, in_socket);
+    arrive(bed, event->at, event->stream, arrival);
+}
+
+/* Reads and the mail between loops wait too. Otherwise work that needs no peer would take no time.
+ */
+static void arrive_locally(struct testbed *bed, const struct heap_event *event)
+{
+    struct testbed_arrival *arrival = mem_alloc(sizeof(*arrival));
+
+    arrival->local = *event;
+    arrive(bed, event->node, 0, arrival);
 }
 
 /* Sockets take turns, as in node/io/net/connection.c. */
@@ -180,7 +198,10 @@ static void serve(struct testbed *bed, unsigned node)
     if (bed->heap.now_us >= machine->busy_until_us) {
         struct testbed_arrival *arrival = take_arrival(processor, bed->heap.now_us);
 
-        driver_network(&bed->driver, &arrival->event);
+        if (arrival->local.kind)
+            driver_event(&bed->driver, &arrival->local);
+        else
+            driver_network(&bed->driver, &arrival->event);
         mem_free(arrival);
     }
     if (!STAILQ_EMPTY(&processor->readable)) {
@@ -191,8 +212,12 @@ static void serve(struct testbed *bed, unsigned node)
 
 static void drop_arrivals(struct testbed_processor *processor)
 {
-    while (!STAILQ_EMPTY(&processor->readable))
-        mem_free(take_arrival(processor, 0));
+    while (!STAILQ_EMPTY(&processor->readable)) {
+        struct testbed_arrival *arrival = take_arrival(processor, 0);
+
+        mem_free(arrival->local.data);
+        mem_free(arrival);
+    }
 }
 
 void testbed_kill(struct testbed *bed, unsigned node)
@@ -211,6 +236,8 @@ static void dispatch(struct testbed *bed, const struct heap_event *event)
         bed->config.on_event(bed, event);
     } else if (event->kind == TESTBED_SERVE) {
         serve(bed, event->node);
+    } else if (event->kind == DRIVER_READ || event->kind == DRIVER_MAIL) {
+        arrive_locally(bed, event);
     } else if (!network_owns(event)) {
         driver_event(&bed->driver, event);
     } else {
@@ -218,7 +245,7 @@ static void dispatch(struct testbed *bed, const struct heap_event *event)
         if (arrived.kind != NETWORK_NOTHING && arrived.at >= TESTBED_FIRST_CLIENT)
             bed->config.on_client(bed, &arrived);
         else if (arrived.kind != NETWORK_NOTHING && arrived.at < bed->config.nodes)
-            arrive(bed, &arrived);
+            arrive_by_network(bed, &arrived);
     }
 }
 
