@@ -26,6 +26,7 @@ struct node {
     struct cluster cluster;
     struct peers peers;
     struct clients clients;
+    struct queue queue;
     struct replica replica;
     struct requests requests;
     struct listing listing;

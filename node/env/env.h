@@ -12,7 +12,12 @@
 
 enum node_phase { NODE_OPENING, NODE_JOINING, NODE_SERVING, NODE_STOPPING, NODE_STOPPED };
 
-enum { CLUSTER_ID_SIZE = 17 };
+enum {
+    CLUSTER_ID_SIZE = 17,
+    /* Work that waits this long for the processor or the disk is in a queue. */
+    ENV_QUEUE_US = 50000,
+    ENV_QUEUE_LASTS_US = 100000, /* a sign of a queue counts for so long */
+};
 
 struct env {
     enum node_phase phase;
@@ -54,6 +59,9 @@ struct env {
     uint64_t request_bytes; /* the memory that clients' requests hold */
     /* The memory that peers' operations hold while they wait for the disk or a key. */
     uint64_t peer_bytes;
+    /* Until then, work counts as queueing in this loop, on its links or at its disk, and at one of
+     * its peers (node/overload/README.md). */
+    uint64_t queues_until_us, peer_queues_until_us;
     struct budget budget;  /* limits the background work */
     struct buffer scratch; /* a temporary buffer, which any other module may overwrite */
     struct counters counters;
@@ -64,6 +72,11 @@ struct env {
 static inline uint64_t env_passed_ms(const struct env *env)
 {
     return env->wall_ms - MIN(env->wall_ms, env->wall_uncertainty_ms);
+}
+
+static inline void env_note_queue(struct env *env)
+{
+    env->queues_until_us = env->now_us + ENV_QUEUE_LASTS_US;
 }
 
 void env_init(struct env *env, const struct node_config *config);

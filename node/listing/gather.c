@@ -48,6 +48,7 @@ struct gather {
     struct timer timer;
     uint64_t link, call, deadline_ms, hedge_ms, poll_ms;
     uint32_t pause_ms; /* the longest pause that an owner has asked for */
+    bool waited;       /* for an owner's sorted index */
     uint64_t charged;  /* the bytes that this gather has added to env->request_bytes */
     /* The gather holds a reference, so that the epoch cannot end before the gather does. */
     struct epoch *epoch;
@@ -331,6 +332,7 @@ static void finish_gather(struct listing *listing, struct gather *gather,
     const struct message reply = {.kind = gather->kind->answer,
                                   .id = gather->call,
                                   .outcome = outcome,
+                                  .flags = gather->waited ? MESSAGE_WAITED : 0,
                                   .timeout_ms = gather->pause_ms,
                                   .payload = payload};
 
@@ -561,6 +563,7 @@ void gather_reply(struct listing *listing, const struct call_for *call, const st
         (void)snprintf(ask->trouble, sizeof(ask->trouble),
                        "is building the bucket's sorted index (%" PRIu64 " %% done)", number);
         ask->state = ASK_BUILDING;
+        gather->waited = true;
     } else if (reply->outcome == MESSAGE_MEMORY_FULL) {
         (void)snprintf(ask->trouble, sizeof(ask->trouble),
                        "has no room in memory_max for a sorted index of %" PRIu64 " KiB",
@@ -581,9 +584,11 @@ static void give_up_on_down_peer(struct ask *ask)
 
 static void wake_gather(struct listing *listing, struct gather *gather)
 {
-    const bool hedges = listing->env->now_ms >= gather->hedge_ms;
+    const bool is_due = listing->env->now_ms >= gather->hedge_ms;
+    /* Where work queues, every owner is late, and asking further ones would multiply the load. */
+    const bool hedges = is_due && !window_sees_queue(listing->env);
 
-    if (hedges)
+    if (is_due)
         gather->hedge_ms = listing->env->now_ms + HEDGE_MS;
     gather->poll_ms = MIN(2 * gather->poll_ms, (uint64_t)HEDGE_MS);
     for (unsigned i = 0; i < gather->ask_count; i++) {

@@ -2,13 +2,15 @@
 #include "node/listing/changes.h"
 #include "node/listing/follow/follow.h"
 
-void listing_init(struct listing *listing, struct replica *replica, struct clients *clients)
+void listing_init(struct listing *listing, struct replica *replica, struct clients *clients,
+                  struct queue *queue)
 {
     *listing = (struct listing){.env = replica->env,
                                 .cluster = replica->cluster,
                                 .peers = replica->peers,
                                 .replica = replica,
-                                .clients = clients};
+                                .clients = clients,
+                                .queue = queue};
     TAILQ_INIT(&listing->list_reads);
     TAILQ_INIT(&listing->scan_reads);
 }

@@ -22,6 +22,7 @@
 
 #include "node/base/timers.h"
 #include "node/clients/clients.h"
+#include "node/overload/queue.h"
 #include "node/replica/replica.h"
 
 /* A cache of who owns which of this loop's partitions (ownership.c). */
@@ -38,6 +39,7 @@ struct listing {
     struct peers *peers;
     struct replica *replica;
     struct clients *clients;
+    struct queue *queue; /* scans wait in it like requests for keys */
 
     /* Each page, gather and round of `follow` has a timer here as long as it exists, so these also
      * serve as their lists. */
@@ -54,7 +56,8 @@ struct listing {
     struct object object; /* scratch space for any step */
 };
 
-void listing_init(struct listing *listing, struct replica *replica, struct clients *clients);
+void listing_init(struct listing *listing, struct replica *replica, struct clients *clients,
+                  struct queue *queue);
 void listing_fini(struct listing *listing);
 
 /* Checks that the client's token covers each bucket of a `changes` request. If not, it sends the

@@ -21,12 +21,14 @@ listing_lib = static_library('listing',
   'page_quorums.c',
   'empty_partitions.c',
   'read_ahead.c',
+  'scan_admission.c',
   'scan_page.c',
   'scan_query.c',
   'scan_read.c',
   'settle.c',
   'slice.c',
   'survey.c',
-  dependencies: [replica_dep, clients_dep])
-listing_dep = declare_dependency(link_with: listing_lib, dependencies: [replica_dep, clients_dep])
+  dependencies: [replica_dep, clients_dep, overload_dep])
+listing_dep = declare_dependency(link_with: listing_lib,
+  dependencies: [replica_dep, clients_dep, overload_dep])
 unit_tests += {'node/listing/changes': listing_dep, 'node/listing/merge': listing_dep}

@@ -176,6 +176,8 @@ void page_finish(struct listing *listing, struct page *page)
                          page->begun_us);
     if (page->scan)
         sample_scan(listing, page);
+    if (page->scan && error == RPC_OK)
+        scan_note_success(listing, page);
     clients_send(listing->clients, page->client, &answer, (struct after){0});
     if (client)
         release_client(listing, page, client);
@@ -644,12 +646,14 @@ void listing_begin(struct listing *listing, struct client *client,
     timers_set(&listing->pages, &page->timer, page->deadline_ms);
     if (request->method == RPC_DROP)
         page->deletes = mem_resize(NULL, DELETES_MAX, sizeof(*page->deletes));
-    if (request->method == RPC_SCAN)
-        scan_page_begin(listing, page, options);
-    else if (request->method == RPC_CHANGES)
+    if (request->method == RPC_SCAN) {
+        scan_page_init(listing, page, options);
+        scan_admit(listing, page, client);
+    } else if (request->method == RPC_CHANGES) {
         changes_page_begin(listing, page, request);
-    else
+    } else {
         ask_slice(listing, page);
+    }
 }
 
 void pages_wake(struct listing *listing)

@@ -8,6 +8,12 @@
 
 enum { SLICE_RECORDS_MIN = 32, PAGE_BYTES = 1 << 20 };
 
+struct scan_admission {
+    enum { SCAN_OUTSIDE, SCAN_WAITS, SCAN_IN_WINDOW } stage;
+    struct ticket ticket;
+    struct window_share share;
+};
+
 struct page {
     struct timer timer;
     uint64_t client, begun_us, half_ms, deadline_ms;
@@ -52,8 +58,9 @@ struct page {
     struct read_ahead *ahead; /* NULL until the first slice has arrived */
     /* Only a scan has this state, and uses it instead of `call` and the positions. */
     struct scan_page *scan;
-    struct changes_page *changes; /* Only the method `changes` has this state. */
-    uint8_t names[];              /* holds the bucket and the prefix that `query` points to */
+    struct scan_admission admission; /* only of a scan */
+    struct changes_page *changes;    /* Only the method `changes` has this state. */
+    uint8_t names[];                 /* holds the bucket and the prefix that `query` points to */
 };
 
 /* Sends the message to the loop of this node that has the partition of the page's `query.first`.
@@ -82,12 +89,19 @@ MUST_CHECK int page_resolve_quorums(const struct listing *listing, struct page *
 /* Sets the page's failure from the reply of a gather that has failed. */
 void page_take_refusal(struct page *page, const struct message *reply);
 
-/* Begins to fill the page of a scan (scan_page.c). It needs `options` because
+/* Sets the range of a scan (scan_page.c). It needs `options` because
  * `page->request.options` has lost its prefix, bounds and cursor. */
-void scan_page_begin(struct listing *listing, struct page *page, const struct rpc_options *options);
+void scan_page_init(struct listing *listing, struct page *page, const struct rpc_options *options);
+void scan_page_begin_round(struct listing *listing, struct page *page);
 void scan_page_take_settled(struct listing *listing, struct page *page, struct bytes slice);
 struct bytes scan_page_cursor(const struct page *page);
 void scan_page_free(struct listing *listing, struct page *page);
+
+/* Begins the scan's first round, now or when the window has room (scan_admission.c). */
+void scan_admit(struct listing *listing, struct page *page, const struct client *client);
+void scan_note_success(struct listing *listing, const struct page *page);
+/* Takes the scan out of the queue or the window, if it is there. */
+void scan_leave(struct listing *listing, struct page *page);
 
 /* Asks the owners which partitions have no record of the bucket (empty_partitions.c). Returns
  * whether it has sent such a probe, for which the page must then wait. */

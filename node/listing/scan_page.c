@@ -91,6 +91,7 @@ void scan_page_free(struct listing *listing, struct page *page)
     for (unsigned loop = 0; loop < listing->env->config.loops; loop++)
         if (scan->calls[loop])
             call_abandon(scan->calls[loop]);
+    scan_leave(listing, page);
     clear_parts(listing, scan);
     buffer_fini(&scan->low);
     buffer_fini(&scan->high);
@@ -118,7 +119,7 @@ static unsigned ask_loops(struct listing *listing, struct page *page,
 
 /* Asks for the next keys. If a page needs more than one round, some keys were deleted, so later
  * rounds ask for more keys than the page lacks. */
-static void begin_round(struct listing *listing, struct page *page)
+void scan_page_begin_round(struct listing *listing, struct page *page)
 {
     struct scan_page *scan = page->scan;
     const unsigned room = page->request.options.limit - page->keys;
@@ -168,7 +169,7 @@ static void choose_partitions(const struct listing *listing, struct page *page, 
         merkle_partition(listing->cluster->layout, partition).first; /* for page_hop */
 }
 
-void scan_page_begin(struct listing *listing, struct page *page, const struct rpc_options *options)
+void scan_page_init(struct listing *listing, struct page *page, const struct rpc_options *options)
 {
     page->scan = mem_alloc(sizeof(*page->scan));
     listing->scan_pages++;
@@ -177,7 +178,6 @@ void scan_page_begin(struct listing *listing, struct page *page, const struct rp
     keep_after(page->scan, options->after);
     keep_before(page->scan, options->before);
     pass_key(page, options->cursor);
-    begin_round(listing, page);
 }
 
 static bool is_tombstone(const struct page_entry *entry)
@@ -234,7 +234,7 @@ static void end_round(struct listing *listing, struct page *page, const struct s
     take_entries(listing, page, part);
     clear_parts(listing, page->scan);
     if (page_goes_on(listing, page))
-        begin_round(listing, page);
+        scan_page_begin_round(listing, page);
     else
         page_finish(listing, page);
 }
@@ -283,6 +283,8 @@ void scan_page_take(struct listing *listing, const struct call_for *call,
 
     assert(scan->calls[call->target] && scan->waiting > 0);
     scan->calls[call->target] = NULL;
+    if (reply->flags & MESSAGE_WAITED)
+        scan_leave(listing, page);
     if (reply->outcome != MESSAGE_DONE) {
         page_take_refusal(page, reply);
         page_finish(listing, page);

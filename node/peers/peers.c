@@ -10,6 +10,18 @@ void peers_init(struct peers *peers, struct env *env, const struct cluster *clus
     paths_init(peers);
 }
 
+/* Tells a coordinator that its requests meet a queue here, so that it holds further ones back. */
+static void encode_with_queue_flag(const struct message *message, struct buffer *buffer)
+{
+    const enum message_kind kind = message->kind;
+    struct message flagged = *message;
+
+    if (kind == MESSAGE_APPLIED || kind == MESSAGE_READ_REPLY || kind == MESSAGE_JOINED ||
+        kind == MESSAGE_FORWARDED || kind == MESSAGE_SCANNED)
+        flagged.flags |= MESSAGE_QUEUES;
+    message_encode(&flagged, buffer);
+}
+
 struct effect *peers_send(struct peers *peers, uint64_t link, const struct message *message,
                           struct after after)
 {
@@ -23,7 +35,10 @@ struct effect *peers_send(struct peers *peers, uint64_t link, const struct messa
         effect->to = MACHINE_LOOP + (link & ~LOCAL_LINK);
         buffer_append(&peers->env->effects->bytes, &note, sizeof(note));
     }
-    message_encode(message, &peers->env->effects->bytes);
+    if (peers->env->now_us < peers->env->queues_until_us)
+        encode_with_queue_flag(message, &peers->env->effects->bytes);
+    else
+        message_encode(message, &peers->env->effects->bytes);
     effects_end(peers->env->effects, effect);
     return effect;
 }

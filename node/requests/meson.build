@@ -6,7 +6,6 @@ requests_lib = static_library('requests',
   'change.c',
   'excuses.c',
   'explain.c',
-  'fair_queue.c',
   'forwarding.c',
   'grouped.c',
   'lww.c',
@@ -20,7 +19,6 @@ requests_lib = static_library('requests',
   'operations/relayed.c',
   'options.c',
   'full_errors.c',
-  'overload.c',
   'queueing.c',
   'read_quorum.c',
   'read_replies.c',
@@ -44,10 +42,9 @@ requests_lib = static_library('requests',
   'write_back.c',
   'write_quorum.c',
   'writing.c',
-  dependencies: [replica_dep, clients_dep])
-requests_dep = declare_dependency(link_with: requests_lib, dependencies: [replica_dep, clients_dep])
-unit_tests += {'node/requests/fair_queue': requests_dep}
+  dependencies: [replica_dep, clients_dep, overload_dep])
+requests_dep = declare_dependency(link_with: requests_lib,
+  dependencies: [replica_dep, clients_dep, overload_dep])
 unit_tests += {'node/requests/lww': requests_dep}
-unit_tests += {'node/requests/overload': requests_dep}
 unit_tests += {'node/requests/read_quorum': requests_dep}
 unit_tests += {'node/requests/write_quorum': requests_dep}

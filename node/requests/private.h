@@ -41,7 +41,6 @@ bool queueing_refuses_peer(struct requests *requests, uint32_t timeout_ms);
  * large key would otherwise all begin before the first has shown what they cost. */
 void queueing_weigh_record(struct requests *requests, struct request *request);
 void queueing_await_memory(struct requests *requests, struct request *request);
-enum request_next queueing_wake(struct requests *requests, struct request *request);
 enum request_next queueing_fail_late(struct requests *requests, struct request *request);
 void queueing_leave(struct requests *requests, struct request *request);
 

@@ -193,5 +193,5 @@ struct request {
     struct request_write_back write_back;
     struct request_proposing proposing;
     struct request_increments increments;
-    struct fair_place place; /* while it waits for the window */
+    struct ticket ticket; /* while it waits for the window */
 };

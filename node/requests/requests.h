@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The requests for keys and registers that a loop coordinates or forwards. This module owns them,
- * their timers and their queue. Only the files at the top of node/ call it.
+ * their timers and their wait for memory. Only the files at the top of node/ call it.
  *
  * admission.c lets a request in, and queueing.c says when it begins. requests.c takes it through
  * forwarding.c, reading.c and writing.c, or registers/, and answer.c answers it. operations/ has
@@ -10,9 +10,8 @@
 
 #include "node/base/timers.h"
 #include "node/clients/clients.h"
+#include "node/overload/queue.h"
 #include "node/replica/replica.h"
-#include "node/requests/fair_queue.h"
-#include "node/requests/overload.h"
 #include "proto/model/register_state.h"
 #include "proto/model/typed_edit.h"
 
@@ -40,25 +39,23 @@ struct requests {
     struct peers *peers;
     struct replica *replica;
     struct clients *clients;
+    struct queue *queue; /* with the window for the requests of this loop's clients */
 
     struct request_queue all; /* oldest first */
     struct request *free_request;
     unsigned count, free_count;
-    struct request_queue queued;    /* requests that wait for memory to begin */
-    struct fair_queue fair_queue;   /* requests that wait for room in `window` */
-    unsigned queued_count;          /* the requests in `queued` and `fair_queue` */
+    struct request_queue queued; /* requests that wait for memory to begin */
+    unsigned queued_count;
     struct request_queue unwritten; /* requests that wait until this node's copy is written */
     struct request_queue unsynced;  /* requests that wait until it is synced */
     struct timers timers;
-    struct window window;       /* for the requests of this loop's clients */
     struct window peers_window; /* for requests from other nodes and loops */
-    /* Until then the loop counts as overrun, because a queued request has lately waited in vain. */
-    uint64_t overrun_until_ms;
-    uint64_t refused_us; /* when a client was last refused at once with `overloaded` */
+    uint64_t refused_us;        /* when a client was last refused at once with `overloaded` */
     struct proposers proposers;
     struct {
-        /* The batches that still have keys to begin, and those whose keys have all begun. */
-        struct key_batch_list beginning, begun;
+        /* The batches whose first key is in the queue, those that still have keys to begin, and
+         * those whose keys have all begun. */
+        struct key_batch_list waiting, beginning, begun;
     } batches;
     bool leaving;              /* the node is about to leave the cluster, and admits no more */
     uint64_t expected_bytes;   /* memory reserved for the requests that have begun */
@@ -79,7 +76,8 @@ struct requests {
     struct context shown, replaced; /* the context of an answer, and what an `lww` write replaces */
 };
 
-void requests_init(struct requests *requests, struct replica *replica, struct clients *clients);
+void requests_init(struct requests *requests, struct replica *replica, struct clients *clients,
+                   struct queue *queue);
 void requests_start_serving(struct requests *requests);
 void requests_fini(struct requests *requests);
 
@@ -95,7 +93,7 @@ bool requests_continue_batches(struct requests *requests);
 /* Begins a request that a peer has sent in a FORWARD or RELAY message. */
 void requests_begin_forwarded(struct requests *requests, uint64_t link,
                               const struct message *message);
-/* Begins as many queued requests as there is room for. */
+/* Begins as many of the requests that wait for memory as there is room for. */
 void requests_begin_queued(struct requests *requests);
 /* Tells the client why its request is not begun. */
 void requests_refuse(struct requests *requests, uint64_t client, const struct rpc_request *request,

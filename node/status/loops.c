@@ -142,7 +142,7 @@ void loops_own_status(const struct node *node, struct loop_status *status)
     status->tls_clients = node->env.tls.encrypted;
     status->requests = node->requests.count;
     status->request_bytes = node->env.request_bytes;
-    status->requests_queued = node->requests.queued_count;
+    status->requests_queued = node->queue.count + node->requests.queued_count;
     status->calls = node->peers.calls_open;
     status->operation_bytes = node->env.peer_bytes;
     status->reads = node->replica.reads.count;

@@ -56,6 +56,11 @@ void store_set_limits(struct store *store, const struct store_options *options)
 
 /* While the disk is full or has failed, no sync will make room. Writes should then be refused at
  * once, and not wait. */
+uint64_t store_unsynced_bytes(const struct store *store)
+{
+    return store_writer_unsynced(&store->writer);
+}
+
 bool store_is_crowded(const struct store *store)
 {
     const uint64_t limit = store->options.memory.unsynced;

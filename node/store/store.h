@@ -524,6 +524,7 @@ void store_limit_memory(struct store *store, struct store_memory_limits limits);
 /* Changes the settings of a running store. It uses only `unsynced_bytes_max`, `hint_bytes_max`,
  * `disk_free_min`, `compression` and `reorder`. Data that already exceeds a new limit stays. */
 void store_set_limits(struct store *store, const struct store_options *options);
+uint64_t store_unsynced_bytes(const struct store *store);
 /* Returns whether so much is unsynced that further writes should wait for the sync that is under
  * way. */
 bool store_is_crowded(const struct store *store);

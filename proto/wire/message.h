@@ -87,7 +87,7 @@ enum {
     /* The payloads are a query and a part of node/listing/scan_query.h. */                        \
     ROW(scan, INTERACTIVE, 1 << 8,                                                                 \
         (SCAN, 27, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
-        (SCANNED, 28, F(id) | F(outcome), F(payload)))                                             \
+        (SCANNED, 28, F(id) | F(outcome), F(flags) | F(payload)))                                  \
     /* The payloads are a query and an answer of node/listing/changes.h. */                        \
     ROW(find_changes, BULK_IF_UP, 1 << 9,                                                          \
         (FIND_CHANGES, 29, F(id) | F(cluster_id) | F(payload),                                     \
@@ -184,8 +184,10 @@ enum message_flag {
     MESSAGE_AGREED = 1 << 26,     /* JOINED: the sender has the same record, or the same promise */
     MESSAGE_SPARE = 1 << 27,      /* APPLY of a hint: the quorum can be met without it */
     MESSAGE_RESUME = 1 << 28,     /* PING: the pauses that the sender has asked for are over */
+    MESSAGE_QUEUES = 1 << 28,     /* a reply that a client waits for: work queues at the sender */
     MESSAGE_HOLDS_BACK = 1 << 29, /* EXCHANGE: the sender lacks room for the receiver's dead keys */
-    MESSAGE_UNRELAYED = 1 << 30,  /* APPLY, with HANDOFF: other regions may lack this write */
+    MESSAGE_WAITED = 1 << 29, /* SCANNED, within a node: an owner had to build its sorted index */
+    MESSAGE_UNRELAYED = 1 << 30, /* APPLY, with HANDOFF: other regions may lack this write */
 };
 
 /* Bits of a READ_REPLY's flags. Age n, for a request of epoch e: the object existed by the end of

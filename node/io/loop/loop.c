@@ -387,6 +387,7 @@ static void on_wake(struct ev_loop *ev, ev_timer *watcher, int events)
 
     (void)ev;
     (void)events;
+    links_feed_queue_events(&loop->links, loop->now_us);
     if (clock_us() / 1000 >= node_wake_ms(loop->node))
         feed_event(&loop->feed, (struct event){.kind = EVENT_TICK, .worked_us = loop->turn_us.sum});
 }

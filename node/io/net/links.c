@@ -9,10 +9,12 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -55,10 +57,11 @@ struct link {
     struct channel channel;
     /* `begun` says that the handshake has begun. On an accepted link, the first byte begins it. */
     bool begun;
-    uint64_t shaking_since; /* the handshake's serial number, to find the oldest */
-    ev_timer timer;         /* the phase's timeout, or the time to retire */
-    double timer_left_s;    /* how much of the timeout is left when `timer` next fires */
-    uint64_t tell;          /* bytes to report in the next EVENT_LINK_SENT */
+    uint64_t shaking_since;    /* the handshake's serial number, to find the oldest */
+    ev_timer timer;            /* the phase's timeout, or the time to retire */
+    double timer_left_s;       /* how much of the timeout is left when `timer` next fires */
+    bool has_sent, was_unsent; /* since the last look at its socket, and at that look */
+    uint64_t tell;             /* bytes to report in the next EVENT_LINK_SENT */
 };
 
 static struct links *links_of(struct connection *connection)
@@ -430,8 +433,40 @@ void links_send(struct links *links, uint64_t id, struct bytes content)
 {
     struct connection *connection = connection_find(&links->connections, id);
 
-    if (connection)
-        connection_send_frame(connection, content);
+    if (!connection)
+        return;
+    link_of(connection)->has_sent = true;
+    connection_send_frame(connection, content);
+}
+
+/* Bytes that are sent but not acknowledged do not count, because a far link always has many. */
+static bool has_unsent_bytes(const struct link *link)
+{
+    int size = 0;
+
+    return ioctl(link->connection.fd, SIOCOUTQNSD, &size) == 0 && size > 0;
+}
+
+void links_feed_queue_events(struct links *links, uint64_t now_us)
+{
+    struct connections *set = &links->connections;
+
+    if (now_us < links->looked_us + LINK_LOOK_US)
+        return;
+    links->looked_us = now_us;
+    for (uint32_t i = 0; i < set->slot_count; i++) {
+        struct connection *connection = set->slots[i].connection;
+        struct link *link = connection ? link_of(connection) : NULL;
+        bool was_unsent;
+
+        if (!link || link->phase != LINK_UP || !(link->has_sent || link->was_unsent))
+            continue;
+        was_unsent = link->was_unsent;
+        link->has_sent = false;
+        link->was_unsent = has_unsent_bytes(link);
+        if (was_unsent && link->was_unsent)
+            feed_link(link, (struct event){.kind = EVENT_LINK_QUEUES, .from = connection->id});
+    }
 }
 
 void links_request_sent_event(struct links *links, uint64_t id, uint64_t size)

@@ -8,8 +8,9 @@
 #include <stdio.h>
 
 struct key_batch {
-    TAILQ_ENTRY(key_batch) in_list; /* in batches.beginning or batches.begun */
+    TAILQ_ENTRY(key_batch) in_list; /* in one of the lists in requests->batches */
     struct key_batch_list *list;
+    enum batch_state state;
     struct rpc_batch keys;
     uint64_t client;
     uint32_t id;
@@ -47,6 +48,34 @@ static void move_to(struct key_batch *batch, struct key_batch_list *list)
     batch->list = list;
 }
 
+/* Puts the batch into the list that fits its state. */
+static void file_batch(struct requests *requests, struct key_batch *batch)
+{
+    struct key_batch_list *list = &requests->batches.beginning;
+
+    if (batch->state == BATCH_WAITS)
+        list = &requests->batches.waiting;
+    else if (batch->state == BATCH_REFUSED || batch->keys.taken == batch->keys.count)
+        list = &requests->batches.begun;
+    if (list != batch->list)
+        move_to(batch, list);
+}
+
+enum batch_state key_batch_state(const struct key_batch *batch)
+{
+    return batch->state;
+}
+
+void key_batch_decide(struct requests *requests, struct key_batch *batch, enum batch_state state)
+{
+    const bool waited = batch->state == BATCH_WAITS;
+
+    assert(batch->state != BATCH_REFUSED);
+    batch->state = state;
+    if (waited) /* Otherwise requests_continue_batches is at work on it, and files it. */
+        file_batch(requests, batch);
+}
+
 static void batch_free(struct requests *requests, struct key_batch *batch)
 {
     assert(requests->env->request_bytes >= batch->held);
@@ -57,6 +86,17 @@ static void batch_free(struct requests *requests, struct key_batch *batch)
     map_fini(&batch->written);
     buffer_fini(&batch->results);
     mem_free(batch);
+}
+
+static void count_answer(struct requests *requests, const struct key_batch *batch,
+                         enum rpc_error error)
+{
+    clients_count_answer(requests->clients,
+                         (struct outcome){.client = batch->client,
+                                          .bucket = bytes_of(batch->bucket, batch->bucket_size),
+                                          .method = rpc_batch_method(batch->keys.method),
+                                          .code = error},
+                         batch->arrived_us);
 }
 
 static void send_results(struct requests *requests, const struct key_batch *batch)
@@ -72,13 +112,22 @@ static void send_results(struct requests *requests, const struct key_batch *batc
     buffer_reserve(answer, batch->results.size);
     for (unsigned i = 0; i < batch->keys.count; i++)
         pack_raw(answer, bytes_of(batch->results.data + batch->spans[i].at, batch->spans[i].size));
-    clients_count_answer(requests->clients,
-                         (struct outcome){.bucket = bytes_of(batch->bucket, batch->bucket_size),
-                                          .method = rpc_batch_method(batch->keys.method)},
-                         batch->arrived_us);
+    count_answer(requests, batch, RPC_OK);
     clients_send(
         requests->clients, batch->client, answer,
         (struct after){.write = unwritten ? batch->shown_write : 0, .due_ms = batch->due_ms});
+}
+
+/* One error for the whole batch costs far less than one for each key, and narrows the window of the
+ * client's library. */
+static void send_refusal(struct requests *requests, const struct key_batch *batch)
+{
+    struct buffer *answer = answer_buffer(requests);
+
+    rpc_error_encode(answer, batch->id, RPC_OVERLOADED, QUEUE_REFUSAL_TEXT,
+                     &RPC_RETRY_AFTER(RETRY_SOON_MS, false));
+    count_answer(requests, batch, RPC_OVERLOADED);
+    clients_send(requests->clients, batch->client, answer, (struct after){0});
 }
 
 /* Ends a batch that has nothing left to begin or to wait for. */
@@ -89,7 +138,9 @@ static void end_if_done(struct requests *requests, struct key_batch *batch)
     if (batch->under_way > 0 || batch->list != &requests->batches.begun)
         return;
     client = map_get(&requests->clients->connections, batch->client);
-    if (client)
+    if (client && batch->state == BATCH_REFUSED)
+        send_refusal(requests, batch);
+    else if (client)
         send_results(requests, batch);
     batch_free(requests, batch);
     if (client)
@@ -152,7 +203,7 @@ static void keep_result(struct requests *requests, struct key_batch *batch, unsi
 void key_batch_answer(struct requests *requests, struct key_batch *batch, unsigned index,
                       struct bytes answer, struct after after)
 {
-    assert(batch->under_way > 0 && !after.synced);
+    assert(batch->under_way > 0 && !after.synced && batch->state != BATCH_WAITS);
     keep_result(requests, batch, index, answer);
     batch->shown_write = MAX(batch->shown_write, after.write);
     batch->due_ms = after.due_ms ? after.due_ms : batch->due_ms;
@@ -185,7 +236,7 @@ void requests_begin_batch(struct requests *requests, struct client *client,
     batch->waited_ms = event->waited_ms;
     hold(requests, batch, size + event->bytes.size);
     client_owe_answer(client);
-    move_to(batch, keys.count > 0 ? &requests->batches.beginning : &requests->batches.begun);
+    file_batch(requests, batch);
     end_if_done(requests, batch);
 }
 
@@ -254,12 +305,13 @@ bool requests_continue_batches(struct requests *requests)
 
         if (client && (must_wait(requests, batch, client) || !take_turn(requests, batch)))
             continue;
-        if (client)
+        if (client) {
             begin_key(requests, batch, client);
-        if (!client || batch->keys.taken == batch->keys.count) {
+            file_batch(requests, batch);
+        } else {
             move_to(batch, &requests->batches.begun);
-            end_if_done(requests, batch);
         }
+        end_if_done(requests, batch);
         return true;
     }
     return false;
@@ -269,6 +321,8 @@ void key_batches_fini(struct requests *requests)
 {
     struct key_batch *batch;
 
+    while ((batch = TAILQ_FIRST(&requests->batches.waiting)))
+        move_to(batch, &requests->batches.begun);
     while ((batch = TAILQ_FIRST(&requests->batches.beginning)))
         move_to(batch, &requests->batches.begun);
     while ((batch = TAILQ_FIRST(&requests->batches.begun)))

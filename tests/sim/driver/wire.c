@@ -23,6 +23,7 @@ struct driver_wire {
         bool up;       /* the node knows of it */
         bool over;     /* nothing more is handed on */
         bool paused;   /* clients: the node wants no more */
+        bool watched;  /* links: a DRIVER_LOOK is due */
         uint64_t tell; /* links: what was sent and the node is to be told of */
     } ends[2];
 };
@@ -189,6 +190,27 @@ void driver_send_frame(struct driver *driver, unsigned from, network_stream stre
                   packet_of(driver, bytes_of(head, sizeof(head)), content));
 }
 
+/* Returns whether the link has unsent bytes, and then makes sure that it is looked at again. */
+static bool watch_link(struct driver *driver, struct driver_part *part, network_stream stream)
+{
+    struct wire_end *end = end_of(wire_of(driver, stream), part->machine->index);
+
+    if (!end->watched && !end->over &&
+        network_is_waiting(driver->network, stream, part->machine->index)) {
+        end->watched = true;
+        driver_push(driver, part, DRIVER_LOOK, driver->heap->now_us + LINK_LOOK_US,
+                    mem_copy(&stream, sizeof(stream)));
+    }
+    return end->watched;
+}
+
+void driver_look_again(struct driver *driver, struct driver_part *part, uint32_t stream)
+{
+    end_of(wire_of(driver, stream), part->machine->index)->watched = false;
+    if (watch_link(driver, part, stream))
+        feed_link(driver, part, stream, (struct event){.kind = EVENT_LINK_QUEUES, .from = stream});
+}
+
 static void send_frame(struct driver *driver, struct driver_part *part, network_stream stream,
                        struct bytes content)
 {
@@ -202,6 +224,7 @@ static void send_frame(struct driver *driver, struct driver_part *part, network_
     if (driver->hooks.frame(driver->hooks.context, from, wire->endpoint[wire->endpoint[0] == from],
                             stream, content))
         driver_send_frame(driver, from, stream, content);
+    (void)watch_link(driver, part, stream);
 }
 
 /* A datagram carries both addresses, because either machine may move before it arrives. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Switches the control of overload off, for the witness. The linker sends the nodes' calls of
- * window_make_room here (--wrap), so that also reaches a node which is started again. */
-#include "node/requests/overload.h"
+ * Switches the control of overload off, for the witness. The linker sends the nodes' calls of these
+ * functions here (--wrap), so that also reaches a node which is started again. */
+#include "node/overload/window.h"
 #include "tests/sim/service/service.h"
 
 static bool windows_are_open;
@@ -17,10 +17,20 @@ bool witness_has_open_windows(void)
     return windows_are_open;
 }
 
-bool real_make_room(struct window *window, uint64_t now_us) __asm__("__real_window_make_room");
-bool open_make_room(struct window *window, uint64_t now_us) __asm__("__wrap_window_make_room");
+bool real_sees_queue(const struct env *env) __asm__("__real_window_sees_queue");
+bool open_sees_queue(const struct env *env) __asm__("__wrap_window_sees_queue");
 
-bool open_make_room(struct window *window, uint64_t now_us)
+bool open_sees_queue(const struct env *env)
 {
-    return windows_are_open || real_make_room(window, now_us);
+    return !windows_are_open && real_sees_queue(env);
+}
+
+bool real_make_room(struct window *window,
+                    const struct env *env) __asm__("__real_window_make_room");
+bool open_make_room(struct window *window,
+                    const struct env *env) __asm__("__wrap_window_make_room");
+
+bool open_make_room(struct window *window, const struct env *env)
+{
+    return windows_are_open || real_make_room(window, env);
 }

@@ -314,6 +314,13 @@ size_t network_unsent(const struct network *network, network_stream stream, unsi
     return state->flow[side_of(state, endpoint)].unsent;
 }
 
+bool network_is_waiting(const struct network *network, network_stream stream, unsigned endpoint)
+{
+    const struct network_stream_state *state = stream_of(network, stream);
+
+    return state->flow[side_of(state, endpoint)].waiting != NULL;
+}
+
 void network_close(struct network *network, network_stream stream, unsigned endpoint)
 {
     struct network_stream_state *state = stream_of(network, stream);

@@ -153,6 +153,8 @@ void network_write(struct network *network, network_stream stream, unsigned endp
 
 /* What `endpoint` wrote and the peer has not received: a driver's model of a full socket. */
 size_t network_unsent(const struct network *network, network_stream stream, unsigned endpoint);
+/* Whether some of that still waits for room in its line, as unsent bytes in a socket do. */
+bool network_is_waiting(const struct network *network, network_stream stream, unsigned endpoint);
 
 /* Ends the stream after what was written; no further event for `endpoint`. Closing one that is
  * over does nothing. */

@@ -9,6 +9,7 @@
 /* The node refuses what peers forward or relay to it, as if they had overloaded it. */
 static inline void overload_for_peers(struct node *node)
 {
+    env_note_queue(&node->env);
     node->requests.peers_window.size = 0;
     node->requests.peers_window.latency_us = TIMEOUT_MS_MAX * UINT64_C(1000);
 }

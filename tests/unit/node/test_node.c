@@ -380,7 +380,6 @@ static void test_nothing_is_queued_without_bound_for_a_node_that_hangs(void **st
 
     form(f, 2, 2);
     f->rig.machines[1].frozen = true;
-    f->rig.machines[0].node->requests.window.size = WINDOW_MAX; /* so that all puts begin */
     memset(f->rig.frames, 0, sizeof(f->rig.frames));
     for (unsigned i = 0; i < 60; i++) {
         char key[] = {'k', (char)('0' + i), 0};

@@ -203,21 +203,30 @@ static void test_what_finds_room_when_the_turn_ends_begins_in_it(void **state)
     assert_string_equal(code(f, NODE_RIG_ANSWERS - 1), "");
 }
 
+/* Afterwards the node knows that work queues at its disk, and its window is full. */
+static void stall_writes(struct fixture *f)
+{
+    f->rig.machines[0].writes_stall = true;
+    for (unsigned i = 0; i < WINDOW_MIN; i++)
+        (void)node_rig_put(&f->rig, 0, "first", text("v"), NULL);
+    node_rig_run(&f->rig, 300);
+}
+
 static void test_a_node_that_waits_for_its_disk_refuses_by_the_time_that_is_left(void **state)
 {
-    enum { PUTS = 2 * WINDOW_FIRST, HURRIED_MS = 100 };
+    enum { PUTS = 200, HURRIED_MS = 100 };
     struct fixture *f = *state;
     struct rpc_options options;
     char key[NODE_RIG_KEY_SIZE];
     uint32_t patient[PUTS], hurried;
 
     form(f, 1, 1);
-    f->rig.machines[0].writes_stall = true;
+    stall_writes(f);
     for (unsigned i = 0; i < PUTS; i++) {
         (void)snprintf(key, sizeof(key), "%u", i);
         patient[i] = node_rig_put(&f->rig, 0, key, text("v"), NULL);
     }
-    assert_int_equal(f->rig.machines[0].node->requests.queued_count, PUTS - WINDOW_FIRST);
+    assert_int_equal(f->rig.machines[0].node->queue.count, PUTS);
     rpc_options_default(&options);
     options.set = RPC_OPTION_TIMEOUT_MS;
     options.timeout_ms = HURRIED_MS;
@@ -239,21 +248,17 @@ static void test_the_queued_requests_of_a_client_that_has_left_are_not_begun(voi
     struct event closed = {.kind = EVENT_CLIENT_CLOSED, .from = NODE_RIG_CLIENT};
     struct event opened = {.kind = EVENT_CLIENT_OPEN, .from = NODE_RIG_CLIENT};
     struct fixture *f = *state;
-    char key[NODE_RIG_KEY_SIZE];
 
     form(f, 1, 1);
-    f->rig.machines[0].writes_stall = true;
-    for (unsigned i = 0; i <= WINDOW_FIRST; i++) {
-        (void)snprintf(key, sizeof(key), "%u", i);
-        (void)node_rig_put(&f->rig, 0, key, text("v"), NULL);
-    }
+    stall_writes(f);
+    (void)node_rig_put(&f->rig, 0, "queued", text("v"), NULL);
     node_rig_feed(&f->rig, 0, &closed);
     f->rig.machines[0].writes_stall = false;
     node_rig_release(&f->rig);
     node_rig_run(&f->rig, 10);
     node_rig_feed(&f->rig, 0, &opened);
-    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, "0", NULL)), 1);
-    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, key, NULL)), 0);
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, "first", NULL)), WINDOW_MIN);
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, "queued", NULL)), 0);
 }
 
 static void test_a_failed_disk_leaves_no_client_waiting(void **state)

@@ -60,7 +60,6 @@ static void test_copies_wait_for_a_slow_disk_and_are_not_refused(void **state)
 
     form_small(f, 2);
     f->rig.machines[0].writes_stall = true;
-    f->rig.machines[1].node->requests.window.size = WINDOW_MAX; /* so that all puts begin */
     for (unsigned i = 0; i < PUTS; i++)
         puts[i] = put_large(f, 1, i);
     node_rig_run(&f->rig, 100);

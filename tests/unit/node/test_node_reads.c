@@ -425,7 +425,6 @@ static void test_writes_of_a_large_record_leave_the_turn_to_others(void **state)
     form(f, 1, 1);
     buffer_reserve(&value, VALUE);
     memset(value.data, 'v', VALUE);
-    f->rig.machines[0].node->requests.window.size = WINDOW_MAX; /* so that all puts begin */
     put_together(f, "k", bytes_of(value.data, VALUE), COUNT, LAST - 1);
     put_together(f, "other", text("comes last"), 1, LAST);
     node_rig_step(&f->rig, 0, &turn_end);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/requests/fair_queue.h"
+#include "node/overload/fair_queue.h"
 
 #include "proto/base/memory.h"
 

@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/overload/window.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+enum { TIMEOUT_MS = 5000, SHARES_MAX = 1 << 14 };
+#define MS UINT64_C(1000)
+
+struct fixture {
+    struct env env;
+    struct window window;
+    struct window_share shares[SHARES_MAX];
+};
+
+static int setup(void **state)
+{
+    static struct fixture f;
+
+    f.env = (struct env){.now_us = 10000 * MS};
+    window_init(&f.window);
+    window_tick(&f.window, &f.env);
+    *state = &f;
+    return 0;
+}
+
+static unsigned fill(struct fixture *f)
+{
+    unsigned count = 0;
+
+    while (count < SHARES_MAX && window_has_room(&f->window, &f->env))
+        f->shares[count++] = window_enter(&f->window, 1, f->env.now_us);
+    return count;
+}
+
+static void succeed(struct fixture *f, unsigned count, uint64_t after_us)
+{
+    f->env.now_us += after_us;
+    for (unsigned i = 0; i < count; i++) {
+        window_leave(&f->window, &f->shares[i]);
+        window_measure(&f->window, &f->shares[i], TIMEOUT_MS, f->env.now_us);
+    }
+}
+
+/* Keeps the window full, while work queues. Returns the last latency. */
+static uint64_t serve(struct fixture *f, unsigned times, uint64_t base_us, uint64_t each_us)
+{
+    uint64_t latency_us = 0;
+
+    env_note_queue(&f->env);
+    while (times-- > 0) {
+        const unsigned count = fill(f);
+
+        latency_us = base_us + count * each_us;
+        succeed(f, count, latency_us);
+        env_note_queue(&f->env);
+        window_tick(&f->window, &f->env);
+    }
+    return latency_us;
+}
+
+static void test_latency_stays_near_the_target_whatever_a_request_costs(void **state)
+{
+    for (uint64_t each_us = 20; each_us <= 5000; each_us *= 3) {
+        (void)setup(state);
+        assert_in_range(serve(*state, 300, MS, each_us), WINDOW_TARGET_US * 3 / 4,
+                        WINDOW_TARGET_US * 5 / 4);
+    }
+}
+
+static void test_nothing_is_held_back_while_nothing_queues(void **state)
+{
+    assert_int_equal(fill(*state), SHARES_MAX);
+}
+
+static void test_a_queue_at_a_peer_holds_work_back(void **state)
+{
+    struct fixture *f = *state;
+
+    f->env.peer_queues_until_us = f->env.now_us + 1;
+    assert_int_equal(fill(f), WINDOW_MIN);
+}
+
+static void test_a_delay_that_load_does_not_cause_raises_the_target(void **state)
+{
+    struct fixture *f = *state;
+
+    f->shares[0] = window_enter(&f->window, 1, f->env.now_us);
+    succeed(f, 1, 400 * MS);
+    window_tick(&f->window, &f->env);
+    assert_in_range(serve(f, 20, 400 * MS, MS), 500 * MS, 800 * MS);
+}
+
+/* The requests never end, as behind a frozen peer. */
+static void test_after_a_queue_a_full_window_grows_in_steps_and_then_at_once(void **state)
+{
+    struct fixture *f = *state;
+
+    env_note_queue(&f->env);
+    assert_int_equal(fill(f), WINDOW_MIN);
+    f->env.now_us += ENV_QUEUE_LASTS_US;
+    assert_int_equal(fill(f), WINDOW_MIN);
+    f->env.now_us += ENV_QUEUE_US;
+    assert_int_equal(fill(f), 2 * WINDOW_MIN);
+    f->env.now_us += 1000 * MS;
+    assert_int_equal(fill(f), SHARES_MAX);
+}
+
+static void test_rounds_without_a_success_shrink_the_window(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)serve(f, 300, MS, 100);
+    assert_true(f->window.size > 1000);
+    for (unsigned round = 0; round < 10; round++) {
+        f->env.now_us += f->window.target_us;
+        window_tick(&f->window, &f->env);
+    }
+    assert_int_equal(f->window.size, WINDOW_MIN);
+}
+
+#define TEST(name) cmocka_unit_test_setup(name, setup)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_latency_stays_near_the_target_whatever_a_request_costs),
+        TEST(test_nothing_is_held_back_while_nothing_queues),
+        TEST(test_a_queue_at_a_peer_holds_work_back),
+        TEST(test_a_delay_that_load_does_not_cause_raises_the_target),
+        TEST(test_after_a_queue_a_full_window_grows_in_steps_and_then_at_once),
+        TEST(test_rounds_without_a_success_shrink_the_window),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
