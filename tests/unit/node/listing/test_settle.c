@@ -90,10 +90,12 @@ static const char *text_of(const struct walk *walk)
     size_t size = 0;
 
     shown[0] = 0;
-    for (unsigned i = 0; i < LETTERS; i++)
-        if (walk->seen[i][0])
+    for (unsigned i = 0; i < LETTERS; i++) {
+        if (walk->seen[i][0]) {
             size +=
                 (size_t)snprintf(shown + size, SHOWN_SIZE - size, "%c%s", 'a' + i, walk->seen[i]);
+        }
+    }
     return shown;
 }
 
