@@ -104,6 +104,9 @@ static const struct {
     [EXCUSE_REGISTER_UNSETTLED] = {"register_unsettled", "reads", REGISTERS,
         "The register is then shown if any of the owners that answered has a value, and is left "
         "out otherwise."},
+    [EXCUSE_REGISTER_UNLISTED] = {"register_unlisted", "reads", REGISTERS,
+        "Until then, a listing or a scan can miss a register that was created after the copy, if "
+        "the other owner that it asks has missed that write, too."},
     [EXCUSE_TYPED_SILENT_LOSS] = {"typed_silent_loss", "overlaps", GUARANTEES,
         "It fetches them from the other owners when it returns, and its answers count while it "
         "does so."},

@@ -437,8 +437,9 @@ static bool place_ops(struct check *check)
         places[i] = earliest;
         if (!find_place(check, op, &places[i]))
             return false;
+        /* A later get may still show a value that had expired by the listing's clock. */
         if (op->caller == HISTORY_LISTER && op->version == 0)
-            places[i] = earliest;
+            places[i] = MAX(earliest, places[i] - PLACE_AFTER + PLACE_VALUE);
     }
     return check_settled(check, places);
 }

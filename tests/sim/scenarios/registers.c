@@ -233,6 +233,9 @@ const struct scenario scenarios_registers[] = {
     {"registers_listed_beside_failed_write",
      .script = "A scan_registers;" A_FAILS LIST_AND_SCAN(
          "A") "A kill; wait 2000; B read; A start;" ALL_READ},
+    {"registers_listed_beside_owner_without_it",
+     .script = "A hold_joins B; A C hold_repair B; A write; B scan_registers 3; B list_registers "
+               "3;" ALL_READ},
     /* B has missed the write, and still has the delete before it. */
     {"registers_listed_beside_stale_owner",
      .script = "A write; A erase; wait 30; A scan_registers 3; A hold_joins B; A C hold_repair B; "
@@ -250,6 +253,10 @@ const struct scenario scenarios_registers[] = {
     /* B has forgotten the write, and agrees with C, which has missed it. */
     {"registers_listed_at_restored_owner",
      .script = "A write; B scan_registers 3; B back_up;" C_LAGS
+               "B restore; wait 3000;" LIST_AND_SCAN("B") "A start; let_go; wait 3000;" ALL_READ},
+    /* The same, but neither has any copy that could raise a doubt, so the miss is excused. */
+    {"registers_listed_at_owner_restored_without_it",
+     .script = "B scan_registers 3; B back_up;" C_LAGS
                "B restore; wait 3000;" LIST_AND_SCAN("B") "A start; let_go; wait 3000;" ALL_READ},
     /* A and B have a write that misses the new owners, and C is too slow to be asked. */
     {"registers_listed_during_a_move",

@@ -63,12 +63,21 @@ static void hang_up(struct sim_cluster *cluster)
     lister->turn++;
 }
 
+/* Notes the registers of which an owner has lost data, and has not got it back yet. */
+static void note_losses(struct sim_cluster *cluster)
+{
+    for (unsigned key = 0; key < REGISTER_KEYS; key++)
+        if (cluster->register_checker.keys[key].losers)
+            cluster->registers.lister.lost |= 1U << key;
+}
+
 static void ask_page(struct sim_cluster *cluster)
 {
     struct register_lister *lister = &cluster->registers.lister;
     CLEANUP(buffer_fini) struct buffer message = {0};
 
     hang_up(cluster);
+    note_losses(cluster);
     if (!cluster->options.scripted)
         lister->node = driver_pick(&lister->prng, cluster->workload.targets);
     lister->stream = driver_connect(
@@ -110,7 +119,7 @@ void register_listings_issue(struct sim_cluster *cluster, const struct rpc_reque
     lister->busy = true;
     lister->request = *request;
     lister->node = node;
-    lister->failures = lister->awaited = lister->unsettled = 0;
+    lister->failures = lister->awaited = lister->unsettled = lister->lost = 0;
     lister->former = bytes_of(NULL, 0);
     for (unsigned key = 0; key < cluster->registers.style.keys; key++) {
         if (!request_names_key(request, register_names[key]))
@@ -180,14 +189,16 @@ static void end_listing(struct sim_cluster *cluster, bool complete)
 {
     struct register_lister *lister = &cluster->registers.lister;
 
+    note_losses(cluster);
     for (unsigned key = 0; key < REGISTER_KEYS; key++) {
         if (!(lister->awaited >> key & 1))
             continue;
         if (complete && lister->unsettled >> key & 1)
             end_unsettled(cluster, key);
+        else if (!complete || excused(EXCUSE_REGISTER_UNLISTED, lister->lost >> key & 1))
+            end_get(cluster, key, NULL);
         else
-            end_get(cluster, key,
-                    complete ? &(struct register_answer){.outcome = HISTORY_DONE} : NULL);
+            end_get(cluster, key, &(struct register_answer){.outcome = HISTORY_DONE});
     }
     hang_up(cluster);
     running = NULL;

@@ -76,6 +76,7 @@ struct register_lister {
     unsigned ops[REGISTER_KEYS]; /* its gets in the histories */
     unsigned awaited;            /* by bit: the registers that it covers and has not shown yet */
     unsigned unsettled;          /* by bit: those that a node could not settle */
+    unsigned lost;               /* by bit: those of which an owner had lost data meanwhile */
     unsigned checked;            /* how many of its gets were judged in this run */
 };
 
