@@ -48,7 +48,7 @@ struct gather {
     struct timer timer;
     uint64_t link, call, deadline_ms, hedge_ms, poll_ms;
     uint32_t pause_ms; /* the longest pause that an owner has asked for */
-    bool waited;       /* for an owner's sorted index */
+    bool impatient;    /* It ends as soon as an owner is building its sorted index. */
     uint64_t charged;  /* the bytes that this gather has added to env->request_bytes */
     /* The gather holds a reference, so that the epoch cannot end before the gather does. */
     struct epoch *epoch;
@@ -332,7 +332,6 @@ static void finish_gather(struct listing *listing, struct gather *gather,
     const struct message reply = {.kind = gather->kind->answer,
                                   .id = gather->call,
                                   .outcome = outcome,
-                                  .flags = gather->waited ? MESSAGE_WAITED : 0,
                                   .timeout_ms = gather->pause_ms,
                                   .payload = payload};
 
@@ -506,6 +505,7 @@ void gather_begin(struct listing *listing, uint64_t link, const struct message *
                               .deadline_ms = env->now_ms + message->timeout_ms,
                               .hedge_ms = env->now_ms + HEDGE_MS,
                               .poll_ms = POLL_MS_MIN,
+                              .impatient = message->flags & MESSAGE_IMPATIENT,
                               .size = size,
                               .kind = scope.kind};
     if (env->phase != NODE_SERVING || !cluster_region_serves(listing->cluster)) {
@@ -563,7 +563,10 @@ void gather_reply(struct listing *listing, const struct call_for *call, const st
         (void)snprintf(ask->trouble, sizeof(ask->trouble),
                        "is building the bucket's sorted index (%" PRIu64 " %% done)", number);
         ask->state = ASK_BUILDING;
-        gather->waited = true;
+        if (gather->impatient) {
+            finish_gather(listing, gather, MESSAGE_ABSENT, bytes_of(NULL, 0));
+            return;
+        }
     } else if (reply->outcome == MESSAGE_MEMORY_FULL) {
         (void)snprintf(ask->trouble, sizeof(ask->trouble),
                        "has no room in memory_max for a sorted index of %" PRIu64 " KiB",

@@ -204,7 +204,10 @@ static struct call *try_hop(struct listing *listing, struct call_for what, unsig
 
     assert(listing->env->now_ms < page->deadline_ms);
     cluster_stamp(listing->cluster->epoch, message);
-    message->flags = MESSAGE_HOP;
+    message->flags =
+        MESSAGE_HOP | (page->admission.stage == SCAN_IN_WINDOW && message->kind == MESSAGE_SCAN
+                           ? MESSAGE_IMPATIENT
+                           : 0);
     message->timeout_ms = left_ms - left_ms / 10;
     return peers_call(listing->peers, loop_for(listing->peers, partition), what, message,
                       (struct after){0});

@@ -84,15 +84,21 @@ static void clear_parts(struct listing *listing, struct scan_page *scan)
         buffer_fini(&scan->parts[loop]);
 }
 
+static void abandon_round(struct listing *listing, struct scan_page *scan)
+{
+    for (unsigned loop = 0; loop < listing->env->config.loops; loop++)
+        if (scan->calls[loop])
+            call_abandon(TAKE(scan->calls[loop]));
+    scan->waiting = 0;
+    clear_parts(listing, scan);
+}
+
 void scan_page_free(struct listing *listing, struct page *page)
 {
     struct scan_page *scan = page->scan;
 
-    for (unsigned loop = 0; loop < listing->env->config.loops; loop++)
-        if (scan->calls[loop])
-            call_abandon(scan->calls[loop]);
     scan_leave(listing, page);
-    clear_parts(listing, scan);
+    abandon_round(listing, scan);
     buffer_fini(&scan->low);
     buffer_fini(&scan->high);
     buffer_fini(&scan->cursor);
@@ -283,15 +289,19 @@ void scan_page_take(struct listing *listing, const struct call_for *call,
 
     assert(scan->calls[call->target] && scan->waiting > 0);
     scan->calls[call->target] = NULL;
-    if (reply->flags & MESSAGE_WAITED)
-        scan_leave(listing, page);
-    if (reply->outcome != MESSAGE_DONE) {
+    if (reply->outcome != MESSAGE_DONE && reply->outcome != MESSAGE_ABSENT) {
         page_take_refusal(page, reply);
         page_finish(listing, page);
         return;
     }
     if (listing->env->now_ms >= page->deadline_ms) {
         page_finish_late(listing, page);
+        return;
+    }
+    if (reply->outcome == MESSAGE_ABSENT) { /* An owner is building its sorted index. */
+        scan_leave(listing, page);
+        abandon_round(listing, scan);
+        scan_page_begin_round(listing, page);
         return;
     }
     replace(&scan->parts[call->target], reply->payload);

@@ -186,8 +186,8 @@ enum message_flag {
     MESSAGE_RESUME = 1 << 28,     /* PING: the pauses that the sender has asked for are over */
     MESSAGE_QUEUES = 1 << 28,     /* a reply that a client waits for: work queues at the sender */
     MESSAGE_HOLDS_BACK = 1 << 29, /* EXCHANGE: the sender lacks room for the receiver's dead keys */
-    MESSAGE_WAITED = 1 << 29, /* SCANNED, within a node: an owner had to build its sorted index */
-    MESSAGE_UNRELAYED = 1 << 30, /* APPLY, with HANDOFF: other regions may lack this write */
+    MESSAGE_IMPATIENT = 1 << 29,  /* SCAN, within a node: do not wait for a sorted index */
+    MESSAGE_UNRELAYED = 1 << 30,  /* APPLY, with HANDOFF: other regions may lack this write */
 };
 
 /* Bits of a READ_REPLY's flags. Age n, for a request of epoch e: the object existed by the end of
