@@ -157,6 +157,9 @@ uint32_t node_rig_command(struct node_rig *rig, unsigned machine, enum rpc_metho
 /* The methods that take no value; where they take a key, it is "k". */
 uint32_t node_rig_ask(struct node_rig *rig, unsigned machine, enum rpc_method method,
                       const struct rpc_options *options);
+/* `keys` is the packed array. */
+uint32_t node_rig_batch(struct node_rig *rig, unsigned machine, enum rpc_method method,
+                        struct bytes keys, const struct rpc_options *options);
 uint32_t node_rig_status(struct node_rig *rig, unsigned machine);
 
 /* Keeps a node's answer for the functions below. */

@@ -94,6 +94,14 @@ uint32_t node_rig_ask(struct node_rig *rig, unsigned machine, enum rpc_method me
     return ask(rig, machine, &request, options);
 }
 
+uint32_t node_rig_batch(struct node_rig *rig, unsigned machine, enum rpc_method method,
+                        struct bytes keys, const struct rpc_options *options)
+{
+    struct rpc_request request = {.method = method, .value = keys};
+
+    return ask(rig, machine, &request, options);
+}
+
 uint32_t node_rig_status(struct node_rig *rig, unsigned machine)
 {
     return node_rig_ask(rig, machine, RPC_STATUS, NULL);

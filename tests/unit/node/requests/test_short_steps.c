@@ -226,19 +226,12 @@ static void form_two_regions(struct node_config *config)
 
 static uint32_t get_many(struct fixture *f, unsigned machine, const struct rpc_options *options)
 {
-    CLEANUP(buffer_fini) struct buffer packed = {0}, message = {0};
-    struct rpc_request request = {
-        .id = ++f->rig.requests, .method = RPC_GET_MANY, .bucket = text("b"), .options = *options};
-    struct event event = {.kind = EVENT_CLIENT_BYTES, .from = NODE_RIG_CLIENT};
+    CLEANUP(buffer_fini) struct buffer packed = {0};
 
     pack_array(&packed, KEYS);
     for (unsigned i = 0; i < KEYS; i++)
         pack_bin(&packed, text(keys[i]));
-    request.value = buffer_bytes(&packed);
-    rpc_request_encode(&request, &message);
-    event.bytes = buffer_bytes(&message);
-    node_rig_feed(&f->rig, machine, &event);
-    return request.id;
+    return node_rig_batch(&f->rig, machine, RPC_GET_MANY, buffer_bytes(&packed), options);
 }
 
 static void draw_get(struct fixture *f, struct prng *prng, unsigned machine, const char *key)

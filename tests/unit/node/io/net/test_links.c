@@ -55,7 +55,7 @@ static void on_event(struct feed *feed, struct event *event)
         buffer_append(&side->heard, event->bytes.data, event->bytes.size);
     } else if (event->kind == EVENT_LINK_SENT) {
         side->told = event->write;
-    } else {
+    } else if (event->kind != EVENT_LINK_QUEUES) {
         assert_int_equal(event->kind, EVENT_LINK_DOWN);
         side->down = event->from;
         side->error = event->error;
@@ -233,6 +233,26 @@ static void test_the_core_is_told_when_a_large_frame_has_left(void **state)
     assert_int_equal(fixture->a.told, 7);
     TURN_UNTIL(fixture, fixture->b.heard.size == BIG);
     assert_int_equal(fixture->a.seen[EVENT_LINK_SENT], 1);
+    mem_free(big);
+}
+
+static void test_the_core_is_told_of_bytes_that_stay_unsent(void **state)
+{
+    struct fixture *fixture = *state;
+    struct links *links = &fixture->a.links;
+    uint8_t *big = mem_alloc(BIG);
+
+    connect_both(fixture);
+    links_send(links, fixture->a.up, bytes_of(big, BIG));
+    connections_flush(&links->connections);
+    transfer_queue_send(&fixture->transfers); /* The other side reads only in a turn. */
+    links_feed_queue_events(links, LINK_LOOK_US);
+    assert_int_equal(fixture->a.seen[EVENT_LINK_QUEUES], 0);
+    links_feed_queue_events(links, UINT64_C(2) * LINK_LOOK_US);
+    assert_int_equal(fixture->a.seen[EVENT_LINK_QUEUES], 1);
+    TURN_UNTIL(fixture, fixture->b.heard.size == BIG);
+    links_feed_queue_events(links, UINT64_C(3) * LINK_LOOK_US);
+    assert_int_equal(fixture->a.seen[EVENT_LINK_QUEUES], 1);
     mem_free(big);
 }
 
@@ -576,6 +596,7 @@ int main(void)
         TEST(test_a_link_is_up_when_both_have_proven_who_they_are),
         TEST(test_frames_of_any_size_pass_in_order),
         TEST(test_the_core_is_told_when_a_large_frame_has_left),
+        TEST(test_the_core_is_told_of_bytes_that_stay_unsent),
         TEST(test_a_link_whose_packets_are_lost_ends_in_time),
         TEST(test_closing_lets_out_what_was_sent_before),
         TEST(test_another_node_than_the_one_dialled_is_refused),

@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Real nodes hold requests back if work queues somewhere, and not if requests are merely slow."""
+import contextlib
+import itertools
+import time
+
+import pytest
+
+from harness.admin import give_admin_port, metrics
+from harness.cluster import Refused, wait_until
+from harness.control_groups import processor_group
+from harness.faults import Faults
+from harness.regions import delaying, found
+
+PATIENT_ALL = {'w': 'all', 'timeout_ms': 60000}
+
+
+def add_three(wan):
+    return [give_admin_port(wan.add('default', name, site=name, loops=1)) for name in 'abc']
+
+
+def put_until_some_wait(node, value, at_once):
+    """Small steps keep the node's own loop idle."""
+    numbers = itertools.count()
+    with node.connect() as client:
+        def some_wait():
+            for number in itertools.islice(numbers, at_once):
+                client.send('put', 'b', str(number), value, PATIENT_ALL)
+            return metrics(node)['shoal_requests_queued'] > 0
+
+        wait_until('the node holds requests back', some_wait)
+
+
+def test_a_busy_loop_is_a_queue(cluster):
+    with delaying(cluster, 100) as wan, processor_group(5) as group, contextlib.ExitStack() as stack:
+        nodes = add_three(wan)
+        found([nodes])
+        stack.callback(nodes[0].kill)
+        (group / 'cgroup.procs').write_text(str(nodes[0].pid))
+        put_until_some_wait(nodes[0], 'v', at_once=1000)
+
+
+def test_a_narrow_link_is_a_queue(cluster):
+    with delaying(cluster, 0) as wan:
+        nodes = add_three(wan)
+        found([nodes])
+        wan.limit(200000)
+        put_until_some_wait(nodes[0], bytes(20000), at_once=2)
+
+
+@pytest.mark.parametrize('slow', [0, 2], ids=['own', 'of_another_owner'])
+def test_a_slow_disk_is_a_queue(cluster, slow):
+    with delaying(cluster, 0) as wan:
+        nodes = add_three(wan)
+        faults = Faults(nodes[slow])
+        found([nodes])
+        faults.write_ms = 300
+        put_until_some_wait(nodes[0], 'v', at_once=5)
+
+
+@pytest.mark.timed
+def test_idle_nodes_with_far_peers_refuse_nothing(cluster):
+    """The quick gets teach the node that requests take no time, and then each put takes 200 ms."""
+    per_s, step = 300, 10
+    with delaying(cluster, 100) as wan:
+        nodes = add_three(wan)
+        found([nodes])
+        with nodes[0].connect() as client:
+            client.call('put', 'b', 'first', 'v', {'w': 'all'})
+            quick_until = time.monotonic() + 1
+            wait_until('a second of quick gets has passed',
+                       lambda: client.call('get', 'b', 'first', {'r': 1}) and time.monotonic() > quick_until)
+            for number in range(3 * per_s):
+                if number % step == 0:
+                    time.sleep(step / per_s)  # the pace of the load
+                client.send('put', 'b', str(number), 'v', {'timeout_ms': 1000})
+            refused = [answer for _, answer in (client.receive() for _ in range(3 * per_s))
+                       if isinstance(answer, Refused)]
+        assert len(refused) <= 3 * per_s // 100, refused[0]

@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How batches and scans wait in a whole node. */
+#include "proto/msgpack/write.h"
+#include "tests/unit/node/machine_fixture.h"
+
+#include <stdio.h>
+
+enum { HURRIED_MS = 100, BATCH_KEYS = 50 * WINDOW_MIN };
+
+/* A busy node, whose window is full of puts that wait for its disk. */
+static struct fixture *with_full_window(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 1, 1);
+    node_rig_run(&f->rig, 1000);
+    f->rig.machines[0].busy_us = ENV_QUEUE_US;
+    f->rig.machines[0].writes_stall = true;
+    for (unsigned i = 0; i < WINDOW_MIN; i++)
+        (void)node_rig_put(&f->rig, 0, "first", text("v"), NULL);
+    return f;
+}
+
+static void let_disk_go_on(struct fixture *f)
+{
+    f->rig.machines[0].writes_stall = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, 10);
+}
+
+static void set_timeout(struct fixture *f, uint32_t timeout_ms)
+{
+    f->options.set |= RPC_OPTION_TIMEOUT_MS;
+    f->options.timeout_ms = timeout_ms;
+}
+
+/* Its keys are `prefix` and a number. */
+static uint32_t put_many(struct fixture *f, const char *prefix)
+{
+    CLEANUP(buffer_fini) struct buffer keys = {0};
+
+    pack_array(&keys, BATCH_KEYS);
+    for (unsigned i = 0; i < BATCH_KEYS; i++) {
+        char key[NODE_RIG_KEY_SIZE];
+
+        (void)snprintf(key, sizeof(key), "%s%u", prefix, i);
+        pack_array(&keys, 2);
+        pack_bin(&keys, text(key));
+        pack_bin(&keys, text("v"));
+    }
+    return node_rig_batch(&f->rig, 0, RPC_PUT_MANY, buffer_bytes(&keys), &f->options);
+}
+
+static uint64_t stored_keys(struct fixture *f)
+{
+    return (uint64_t)node_rig_number(&f->rig, node_rig_status(&f->rig, 0), "keys", NULL);
+}
+
+static void test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not(void **state)
+{
+    struct fixture *f = with_full_window(state);
+    const uint32_t patient = put_many(f, "patient");
+    uint32_t hurried;
+
+    set_timeout(f, HURRIED_MS);
+    hurried = put_many(f, "hurried");
+    assert_int_equal(node_of(f, 0)->queue.count, 2);
+    node_rig_run(&f->rig, HURRIED_MS);
+    assert_string_equal(code(f, hurried), "overloaded");
+    assert_int_equal(node_rig_number(&f->rig, hurried, "may_apply", NULL), 0);
+    let_disk_go_on(f);
+    assert_string_equal(code(f, patient), "");
+    assert_int_equal(stored_keys(f), 1 + BATCH_KEYS);
+}
+
+/* Lets one window's worth of the waiting work begin. */
+static void advance(struct fixture *f)
+{
+    struct queue *queue = &node_of(f, 0)->queue;
+
+    queue->window.size = queue->window.used + WINDOW_MIN;
+    node_rig_feed(&f->rig, 0, &(struct event){.kind = EVENT_TURN_END});
+}
+
+static void test_a_begun_batch_takes_turns_with_requests_but_not_with_batches(void **state)
+{
+    struct fixture *f = with_full_window(state);
+    const struct queue *queue = &node_of(f, 0)->queue;
+
+    (void)put_many(f, "one");
+    (void)put_many(f, "other");
+    advance(f);
+    assert_int_equal(queue->counts[TICKET_LATER_KEY], BATCH_KEYS - WINDOW_MIN);
+    (void)node_rig_put(&f->rig, 0, "single", text("v"), NULL);
+    advance(f);
+    assert_int_equal(queue->counts[TICKET_SINGLE], 0);
+    assert_int_equal(queue->counts[TICKET_FIRST_KEY], 1);
+    let_disk_go_on(f);
+    assert_int_equal(stored_keys(f), 2 + 2 * BATCH_KEYS);
+}
+
+static void test_the_batch_of_a_client_that_has_left_is_not_begun(void **state)
+{
+    struct fixture *f = with_full_window(state);
+
+    (void)put_many(f, "late");
+    node_rig_feed(&f->rig, 0,
+                  &(struct event){.kind = EVENT_CLIENT_CLOSED, .from = NODE_RIG_CLIENT});
+    let_disk_go_on(f);
+    node_rig_feed(&f->rig, 0, &(struct event){.kind = EVENT_CLIENT_OPEN, .from = NODE_RIG_CLIENT});
+    assert_int_equal(stored_keys(f), 1);
+}
+
+static void test_a_node_may_end_while_a_batch_and_a_scan_wait(void **state)
+{
+    struct fixture *f = with_full_window(state);
+
+    (void)put_many(f, "k");
+    (void)node_rig_ask(&f->rig, 0, RPC_SCAN, NULL);
+    assert_int_equal(node_of(f, 0)->queue.count, 2);
+    node_rig_kill(&f->rig, 0);
+}
+
+static void test_scans_wait_for_the_window_and_listings_do_not(void **state)
+{
+    struct fixture *f = with_full_window(state);
+    const uint32_t patient = node_rig_ask(&f->rig, 0, RPC_SCAN, NULL);
+    uint32_t hurried;
+
+    set_timeout(f, HURRIED_MS);
+    hurried = node_rig_ask(&f->rig, 0, RPC_SCAN, &f->options);
+    (void)node_rig_ask(&f->rig, 0, RPC_LIST, NULL);
+    assert_int_equal(node_of(f, 0)->queue.count, 2);
+    node_rig_run(&f->rig, HURRIED_MS);
+    assert_string_equal(code(f, hurried), "overloaded");
+    let_disk_go_on(f);
+    node_rig_run(&f->rig, 500);
+    assert_string_equal(code(f, patient), "");
+}
+
+static void test_a_scan_that_waits_for_a_new_index_holds_nobody_up(void **state)
+{
+    struct fixture *f = *state;
+    uint32_t scan;
+
+    form(f, 1, 1);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "");
+    node_rig_run(&f->rig, 1000);
+    f->rig.machines[0].busy_us = ENV_QUEUE_US;
+    f->rig.machines[0].reads_stall = true;
+    scan = node_rig_ask(&f->rig, 0, RPC_SCAN, NULL);
+    node_rig_run(&f->rig, 500);
+    assert_string_equal(code(f, scan), "no answer");
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "other", text("v"), NULL)), "");
+    f->rig.machines[0].reads_stall = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, 1000);
+    assert_string_equal(code(f, scan), "");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not),
+        TEST(test_a_begun_batch_takes_turns_with_requests_but_not_with_batches),
+        TEST(test_the_batch_of_a_client_that_has_left_is_not_begun),
+        TEST(test_a_node_may_end_while_a_batch_and_a_scan_wait),
+        TEST(test_scans_wait_for_the_window_and_listings_do_not),
+        TEST(test_a_scan_that_waits_for_a_new_index_holds_nobody_up),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
