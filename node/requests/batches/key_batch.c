@@ -14,6 +14,7 @@ struct key_batch {
     struct rpc_batch keys;
     uint64_t client;
     uint32_t id;
+    int may_apply; /* for a refusal: an earlier attempt of a repeated batch may have been applied */
     uint64_t arrived_ms, arrived_us, waited_ms;
     uint8_t bucket[BUCKET_SIZE_MAX];
     size_t bucket_size;
@@ -125,7 +126,7 @@ static void send_refusal(struct requests *requests, const struct key_batch *batc
     struct buffer *answer = answer_buffer(requests);
 
     rpc_error_encode(answer, batch->id, RPC_OVERLOADED, QUEUE_REFUSAL_TEXT,
-                     &RPC_RETRY_AFTER(RETRY_SOON_MS, false));
+                     &RPC_RETRY_AFTER(RETRY_SOON_MS, batch->may_apply));
     count_answer(requests, batch, RPC_OVERLOADED);
     clients_send(requests->clients, batch->client, answer, (struct after){0});
 }
@@ -229,6 +230,7 @@ void requests_begin_batch(struct requests *requests, struct client *client,
     batch->keys = keys;
     batch->client = client->id;
     batch->id = decoded->id;
+    batch->may_apply = client_may_apply(decoded);
     batch->arrived_ms = requests->env->now_ms;
     batch->arrived_us = requests->env->now_us;
     batch->bucket_size = MIN(decoded->bucket.size, sizeof(batch->bucket));
