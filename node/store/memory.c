@@ -54,13 +54,13 @@ void store_set_limits(struct store *store, const struct store_options *options)
     store->compaction.look = true;
 }
 
-/* While the disk is full or has failed, no sync will make room. Writes should then be refused at
- * once, and not wait. */
 uint64_t store_unsynced_bytes(const struct store *store)
 {
     return store_writer_unsynced(&store->writer);
 }
 
+/* While the disk is full or has failed, no sync will make room. Writes should then be refused at
+ * once, and not wait. */
 bool store_is_crowded(const struct store *store)
 {
     const uint64_t limit = store->options.memory.unsynced;
