@@ -6,6 +6,7 @@
 #include "node/listing/gather.h"
 
 #include "node/cluster/region_sets.h"
+#include "node/peers/rank.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_options.h"
 
@@ -585,11 +586,18 @@ static void give_up_on_down_peer(struct ask *ask)
     refuse_ask(ask, "is down");
 }
 
+/* Where work queues, every owner is late, and asking further ones would multiply the load. But a
+ * hanging disk looks like a queue too, so an owner that the others avoid as unfit still counts. */
+static bool is_late(const struct listing *listing, const struct ask *ask)
+{
+    return listing->env->now_ms >= ask->far_until_ms &&
+           (!window_sees_queue(listing->env) ||
+            peer_shared_rank(listing->peers, ask->call->lane->peer) >= RANK_UNFIT);
+}
+
 static void wake_gather(struct listing *listing, struct gather *gather)
 {
     const bool is_due = listing->env->now_ms >= gather->hedge_ms;
-    /* Where work queues, every owner is late, and asking further ones would multiply the load. */
-    const bool hedges = is_due && !window_sees_queue(listing->env);
 
     if (is_due)
         gather->hedge_ms = listing->env->now_ms + HEDGE_MS;
@@ -599,7 +607,7 @@ static void wake_gather(struct listing *listing, struct gather *gather)
 
         if (ask->call && !peer_usable(ask->call->lane->peer)) {
             give_up_on_down_peer(ask);
-        } else if (ask->state == ASK_SENT && hedges && listing->env->now_ms >= ask->far_until_ms) {
+        } else if (ask->state == ASK_SENT && is_due && is_late(listing, ask)) {
             ask->state = ASK_LATE;
         } else if (ask->state == ASK_BUILDING && !ask->call) {
             (void)send_ask(listing, gather, i);

@@ -254,6 +254,17 @@ static void test_slow_disks_cost_one_hedge_or_a_timeout(void **state)
     assert_scan_fails(f, "timeout", "has not answered");
 }
 
+static void test_a_scan_goes_around_a_hanging_disk_while_work_queues(void **state)
+{
+    struct fixture *f = filled(state, 3);
+
+    assert_string_equal(scan(f, 0), "abcdefgh");
+    node_rig_run(&f->rig, 1000);
+    f->rig.machines[0].busy_us = ENV_QUEUE_US;
+    f->rig.machines[0].reads_stall = true;
+    assert_string_equal(scan(f, 0), "abcdefgh");
+}
+
 static void test_a_scan_fails_as_soon_as_its_owners_are_believed_down(void **state)
 {
     struct fixture *f = filled(state, 3);
@@ -621,6 +632,8 @@ int main(void)
             test_a_marker_without_a_name_takes_the_vote_until_it_is_gone, setup, teardown),
         cmocka_unit_test_setup_teardown(test_slow_disks_cost_one_hedge_or_a_timeout, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_a_scan_goes_around_a_hanging_disk_while_work_queues,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_scan_waits_for_the_build_and_says_so, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_older_members_are_not_asked, setup, teardown),
