@@ -74,6 +74,30 @@ static void test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not(voi
     assert_int_equal(stored_keys(f), 1 + BATCH_KEYS);
 }
 
+static void test_a_refused_repeat_of_a_batch_may_have_been_applied_before(void **state)
+{
+    struct fixture *f = with_full_window(state);
+    CLEANUP(buffer_fini) struct buffer keys = {0};
+    struct request_id id = {{1}};
+    uint32_t repeat;
+
+    request_id_stamp(&id, node_of(f, 0)->env.wall_ms);
+    pack_array(&keys, 1);
+    pack_array(&keys, 3);
+    pack_bin(&keys, text("k"));
+    pack_bin(&keys, text("v"));
+    pack_map(&keys, 1);
+    pack_str(&keys, "request_id");
+    pack_bin(&keys, bytes_of(id.bytes, sizeof(id.bytes)));
+    set_timeout(f, HURRIED_MS);
+    f->options.set |= RPC_OPTION_RETRY;
+    f->options.retry = true;
+    repeat = node_rig_batch(&f->rig, 0, RPC_PUT_MANY, buffer_bytes(&keys), &f->options);
+    node_rig_run(&f->rig, HURRIED_MS);
+    assert_string_equal(code(f, repeat), "overloaded");
+    assert_int_equal(node_rig_number(&f->rig, repeat, "may_apply", NULL), 1);
+}
+
 /* Lets one window's worth of the waiting work begin. */
 static void advance(struct fixture *f)
 {
@@ -98,6 +122,22 @@ static void test_a_begun_batch_takes_turns_with_requests_but_not_with_batches(vo
     assert_int_equal(queue->counts[TICKET_FIRST_KEY], 1);
     let_disk_go_on(f);
     assert_int_equal(stored_keys(f), 2 + 2 * BATCH_KEYS);
+}
+
+static void test_batches_of_one_key_do_not_starve_single_requests(void **state)
+{
+    struct fixture *f = with_full_window(state);
+    CLEANUP(buffer_fini) struct buffer keys = {0};
+
+    pack_array(&keys, 1);
+    pack_array(&keys, 2);
+    pack_bin(&keys, text("k"));
+    pack_bin(&keys, text("v"));
+    (void)node_rig_put(&f->rig, 0, "single", text("v"), NULL);
+    for (unsigned i = 0; i < 2 * WINDOW_MIN; i++)
+        (void)node_rig_batch(&f->rig, 0, RPC_PUT_MANY, buffer_bytes(&keys), &f->options);
+    advance(f);
+    assert_int_equal(node_of(f, 0)->queue.counts[TICKET_SINGLE], 0);
 }
 
 static void test_the_batch_of_a_client_that_has_left_is_not_begun(void **state)
@@ -165,7 +205,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not),
+        TEST(test_a_refused_repeat_of_a_batch_may_have_been_applied_before),
         TEST(test_a_begun_batch_takes_turns_with_requests_but_not_with_batches),
+        TEST(test_batches_of_one_key_do_not_starve_single_requests),
         TEST(test_the_batch_of_a_client_that_has_left_is_not_begun),
         TEST(test_a_node_may_end_while_a_batch_and_a_scan_wait),
         TEST(test_scans_wait_for_the_window_and_listings_do_not),
