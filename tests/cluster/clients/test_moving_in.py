@@ -75,7 +75,9 @@ class Project:
         (self.directory / 'part.json.gz').write_bytes(gzip.compress(lines.encode()))
 
     def backfill(self, name='part.json.gz'):
-        (self.directory / 'orders.jsonl').write_text(self.python('convert.py', name))
+        converted = self.attempt('convert.py', name)
+        assert converted.returncode == 0, converted
+        (self.directory / 'orders.jsonl').write_text(converted.stdout)
         done = shoal('import', self.directory / 'orders.jsonl', '--node', self.node.address)
         assert done.returncode == 0, done
 
@@ -156,7 +158,7 @@ def test_a_backfill_replaces_no_newer_value_and_undoes_no_delete(cluster):
 @pytest.mark.parametrize('line, cause', [
     (r'"CORP\\tom",1,0x01,', 'two meanings'), (r'"two\nlines",1,0x01,', 'two meanings'),
     (r'a\"b,"1,\\\\2",0x01,', 'two meanings'), ('ann,2,,', 'NULL'), ('ann,2,0x01', 'one field for each'),
-    ('ann,2,0x01,tomorrow', 'tomorrow')])
+    ('ann,2,0x01,tomorrow', 'tomorrow'), ('"say ""hi"" twice",2,0x01,', 'doubled quotes')])
 def test_a_row_without_one_clear_meaning_stops_the_conversion(cluster, line, cause):
     project = Project(cluster, [cluster.add('a')])
     (cluster.directory / 'orders.csv').write_text(f'customer,number,data,expires\nann,1,0x01,\n{line}\n')
@@ -165,11 +167,29 @@ def test_a_row_without_one_clear_meaning_stops_the_conversion(cluster, line, cau
     assert '"end"' not in done.stdout
 
 
-@pytest.mark.parametrize('text, cause', [('', 'no rows'), ('customer;number\nann;1\n', 'with commas')])
-def test_a_file_that_is_no_export_is_refused(cluster, text, cause):
-    (cluster.directory / 'orders.csv').write_text(text)
-    done = Project(cluster, [cluster.add('a')]).attempt('convert.py', 'orders.csv')
-    assert done.returncode == 1 and cause in done.stderr, done
+def test_a_file_that_is_no_export_is_refused(cluster):
+    project, table = Project(cluster, [cluster.add('a')]), 'customer,number,data,expires\nzoë,1,0x01,\n'
+    scan, packed = {'Items': [item('ann', 1)]}, gzip.compress(table.encode())
+    for name, data, cause in [
+            ('empty.csv', b'', 'no rows'), ('semicolons.csv', b'customer;number\nann;1\n', 'with commas'),
+            ('wide.csv', table.encode('utf-16'), 'UTF-8'), ('windows.csv', table.encode('cp1252'), 'UTF-8'),
+            ('packed.csv', packed, '*.gz'), ('table.txt', table.encode(), '*.csv'),
+            ('unpacked.csv.gz', table.encode(), 'Not a gzipped'), ('cut.csv.gz', packed[:-9], 'ended before'),
+            ('absent.csv', None, 'No such file'), ('array.json', b'[{}]', 'not one row'),
+            ('scan.json', json.dumps(scan).encode(), 'not one row'),
+            ('indented.json', json.dumps(scan, indent=2).encode(), 'not one row'),
+            ('untyped.json', b'{"Item": {"customer": "ann", "expires": 1}}', 'DynamoDB JSON')]:
+        if data is not None:
+            (cluster.directory / name).write_bytes(data)
+        done = project.attempt('convert.py', name)
+        assert done.returncode == 1 and cause in done.stderr and done.stderr.count('\n') == 1, done
+        assert '"end"' not in done.stdout
+
+
+def test_the_count_of_expiries_shows_a_wrong_name_of_their_attribute(cluster):
+    project = Project(cluster, [cluster.add('a')])
+    project.export([item('ann', 1, **{name: {'N': str(LATER_S)}}) for name in ('expires', 'ttl', 'Expires')])
+    assert project.attempt('convert.py', 'part.json.gz').stderr == '3 rows, of which 1 have an expiry\n'
 
 
 def test_the_strings_of_redis_arrive_with_their_expiry(cluster):
