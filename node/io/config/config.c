@@ -400,11 +400,12 @@ static void check_ports(const struct node_config *config, char *ret_error)
         for (unsigned j = 0; j < i; j++) {
             if (!ports_overlap(&all[j], &all[i], step))
                 continue;
-            config_add_error(ret_error,
-                             "%s = %s and %s = %s take the same port (loops = %u, "
-                             "loop_port_step = %u): give each a port of its own",
-                             all[j].setting, all[j].address, all[i].setting, all[i].address,
-                             config->loops, step);
+            config_add_error(
+                ret_error,
+                "%s = %s and %s = %s take the same port (loops = %u, "
+                "loop_port_step = %u): give each a port of its own%s",
+                all[j].setting, all[j].address, all[i].setting, all[i].address, config->loops, step,
+                ports_overlap(&all[j], &all[i], 1) ? "" : ", or set loop_port_step = 1");
             return;
         }
     }

@@ -459,6 +459,7 @@ static void test_settings_must_go_together(void **state)
         {"data_dir = x\ninsecure = true\npartitions = 1000", "must be a power of two"},
         {"data_dir = x\ninsecure = true\nlisten_client = h:1\nlisten_node = h:1",
          "give each a port of its own"},
+        {"data_dir = x\ninsecure = true\nloops = 11", "or set loop_port_step = 1"},
         {"data_dir = x\ninsecure = true\nvalue_bytes_max = 2 MiB\nobject_bytes_max = 1 MiB",
          "an object holds at least one value"},
         {"data_dir = x\ninsecure = true\nexpect = a\nexpect = b\nexpect = a", "a is there twice"},
