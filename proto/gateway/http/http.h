@@ -22,7 +22,7 @@
 
 #define HTTP_TOKEN_ADVICE                                                                          \
     "the token is missing or unknown; send the last word of its file as Authorization: Bearer "    \
-    "TOKEN"
+    "TOKEN, or as the password of Basic authentication"
 
 #define HTTP_MEMORY_IS_FULL "other large requests and answers fill the gateway's memory"
 

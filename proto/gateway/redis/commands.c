@@ -366,7 +366,8 @@ void redis_refuse_unknown(struct redis_command *command)
     for (size_t i = 0; i < ARRAY_SIZE(probes); i++)
         code = text_is(command->arguments[0], probes[i]) ? "ERR" : code;
     resp_error(&command->answer,
-               "%s unknown command '%.*s': the Shoal gateway serves strings and keys, but no "
+               "%s unknown command '%.*s': the Shoal gateway has most commands for strings and "
+               "keys, but none for "
                "hashes, lists, sets or pub/sub",
                code, RESP_SHOWN(command->arguments[0]));
 }

@@ -18,7 +18,9 @@ static const struct refusal_cause {
     enum { NAME_OWN, NAME_QUOTED, NAME_MULTI } name; /* which command is blamed */
 } causes[] = {
     {"-UNSUPPORTED unknown command '", "", "unknown_command",
-     "the gateway serves strings and keys, but no hashes, lists, sets or pub/sub", NAME_QUOTED},
+     "the gateway has most commands for strings and keys, but none for hashes, lists, sets or "
+     "pub/sub",
+     NAME_QUOTED},
     {"-ERR unknown command '", "", "server_command",
      "the gateway does not have it, but libraries usually go on without it", NAME_QUOTED},
     {"-ERR unknown subcommand", "", "unknown_subcommand",

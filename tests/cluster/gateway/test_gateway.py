@@ -50,6 +50,7 @@ def test_each_request_has_only_the_rights_of_its_own_token(cluster):
     for user in '', 'ann':
         assert http(200, 'GET', KEY, **basic(user + ':{reader}')).body == b'secret'
     http(403, 'PUT', KEY, 'x', **basic('{app}:{reader}'))
+    assert 'as the password' in http(401, 'GET', KEY, **basic('{app}:')).json['message']
     for wrong in [*map(basic, ['', ':', '{app}', '{app}:', 'app:wrong', ':{app}\0']),
                   {'Authorization': 'Basic'}, {'Authorization': 'Basic !'}]:
         assert http(401, 'GET', KEY, **wrong).headers.get_all('WWW-Authenticate') == ['Bearer'], wrong

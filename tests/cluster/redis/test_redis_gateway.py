@@ -159,6 +159,7 @@ def test_only_what_redis_refuses_too_has_the_code_that_phpredis_hides(cluster):
     answers = redis.pipeline('unwatch', 'multi', 'dbsize', ['get', ''], 'exec')[2:]
     assert [answer.code for answer in answers] == ['UNSUPPORTED', 'LIMIT', 'EXECABORT']
     assert redis('config', 'get', 'save').startswith('ERR unknown command')
+    assert 'has most commands for strings' in redis('rename', 'a', 'b')
     # A client that waits for each QUEUED also waits for one answer to each command.
     proxy.faults['register_put'] = ['disk_full', 'planted', {'may_apply': False}]
     transaction = 'multi', 'set k 1', 'expire k 10', 'exec'
