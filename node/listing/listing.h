@@ -44,8 +44,8 @@ struct listing {
     /* Each page, gather and round of `follow` has a timer here as long as it exists, so these also
      * serve as their lists. */
     struct timers pages, gathers, rounds;
-    unsigned scan_pages;    /* how many of `pages` are scans */
-    unsigned settling_gets; /* the gets that pages have under way (settle.c) */
+    unsigned begun_pages[2]; /* those that have a share: other pages, and scans */
+    unsigned settling_gets;  /* the gets that pages have under way (settle.c) */
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
     struct ownership ownership;
     /* The survey for the method `buckets` that is under way or recent enough to reuse, or NULL. */

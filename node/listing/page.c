@@ -116,6 +116,7 @@ static void page_free(struct listing *listing, struct page *page)
     mem_free(page->deletes);
     mem_free(page->changes);
     timers_cancel(&listing->pages, &page->timer);
+    listing->begun_pages[page->request.method == RPC_SCAN] -= page->has_share;
     assert(listing->env->request_bytes >= page->entries.size);
     listing->env->request_bytes -= page->entries.size;
     buffer_fini(&page->entries);
@@ -568,13 +569,35 @@ int listing_check_serving(const struct listing *listing, struct rpc_refusal *why
     return 0;
 }
 
+int page_take_share(struct listing *listing, struct client *client, struct page *page)
+{
+    const struct env *env = listing->env;
+    const bool scans = page->request.method == RPC_SCAN;
+    const uint64_t max = pages_max(env, page);
+
+    if (!client_has_share(listing->clients, client, share_of(page), listing->begun_pages[scans],
+                          max) ||
+        env->request_bytes > env->config.inflight_bytes_max / 2) {
+        page->excused |= client_is_greedy(listing->clients, client, share_of(page), max);
+        return rpc_refuse(
+            &page->failure, RPC_OVERLOADED,
+            "this node has too much under way (a loop %s at most %" PRIu64 " pages at "
+            "once, 7/8 of them for one connection or token, and only while its requests take at "
+            "most %" PRIu64 " bytes); try again later or use another",
+            scans ? "scans" : "lists", max, env->config.inflight_bytes_max / 2);
+    }
+    page->has_share = true;
+    listing->begun_pages[scans]++;
+    client_hold(client, share_of(page), 1);
+    return 0;
+}
+
 /* Unless it returns 0, page->failure says why the page cannot begin. */
-static int admit(const struct listing *listing, const struct client *client, struct page *page,
+static int admit(const struct listing *listing, struct page *page,
                  const struct rpc_options *options)
 {
     const struct env *env = listing->env;
     const bool scans = page->request.method == RPC_SCAN;
-    const unsigned alike = scans ? listing->scan_pages : listing->pages.count - listing->scan_pages;
     struct rpc_refusal *why = &page->failure;
 
     if (listing_check_serving(listing, why) != 0)
@@ -589,15 +612,6 @@ static int admit(const struct listing *listing, const struct client *client, str
     }
     if (page_resolve_quorums(listing, page) != 0)
         return RPC_E_REFUSED;
-    if (!client_has_share(listing->clients, client, share_of(page), alike, pages_max(env, page)) ||
-        env->request_bytes > env->config.inflight_bytes_max / 2) {
-        return rpc_refuse(
-            why, RPC_OVERLOADED,
-            "this node has too much under way (a loop %s at most %" PRIu64 " pages at "
-            "once, 7/8 of them for one connection or token, and only while its requests take at "
-            "most %" PRIu64 " bytes); try again later or use another",
-            scans ? "scans" : "lists", pages_max(env, page), env->config.inflight_bytes_max / 2);
-    }
     if (page->deadline_ms <= env->now_ms) {
         return rpc_refuse(why, options->deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
                           "the timeout of this drop had passed when the node read it");
@@ -635,14 +649,12 @@ void listing_begin(struct listing *listing, struct client *client,
         page->deadline_ms -= MIN(waited_ms, (uint64_t)options->timeout_ms);
     page->excused = blame_options_are_hasty(options, listing->env->now_ms -
                                                          MIN(listing->env->now_ms, waited_ms));
-    if (admit(listing, client, page, options) != 0) {
-        page->excused |= client_is_greedy(listing->clients, client, share_of(page),
-                                          pages_max(listing->env, page));
+    /* A scan takes its share only when it has left the queue. */
+    if (admit(listing, page, options) != 0 ||
+        (request->method != RPC_SCAN && page_take_share(listing, client, page) != 0)) {
         page_finish(listing, page);
         return;
     }
-    page->has_share = true;
-    client_hold(client, share_of(page), 1);
     page->records_left = PAGE_SLICES_MAX * slice_records_for(options->limit);
     page->half_ms = (listing->env->now_ms + page->deadline_ms) / 2;
     client_check_limits(listing->clients, client);

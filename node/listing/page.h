@@ -74,6 +74,9 @@ struct call *page_ask_slice(struct listing *listing, struct page *page,
  * calls it has made; if some are missing, page->failure says why. */
 unsigned page_hop_to_all(struct listing *listing, struct call_for what,
                          const struct scan_query *query, struct call *ret_calls[static LOOPS_MAX]);
+/* Counts the page toward the limits on pages. Unless it returns 0, `page->failure` says which of
+ * them is reached. */
+MUST_CHECK int page_take_share(struct listing *listing, struct client *client, struct page *page);
 bool page_has_room(const struct page *page, const struct page_entry *entry);
 void page_add_entry(struct listing *listing, struct page *page, const struct page_entry *entry);
 /* Counts a slice as done. Returns false if the page should now be sent to the client. */
@@ -98,7 +101,7 @@ struct bytes scan_page_cursor(const struct page *page);
 void scan_page_free(struct listing *listing, struct page *page);
 
 /* Begins the scan's first round, now or when the window has room (scan_admission.c). */
-void scan_admit(struct listing *listing, struct page *page, const struct client *client);
+void scan_admit(struct listing *listing, struct page *page, struct client *client);
 void scan_note_success(struct listing *listing, const struct page *page);
 /* Takes the scan out of the queue or the window, if it is there. */
 void scan_leave(struct listing *listing, struct page *page);

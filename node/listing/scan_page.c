@@ -105,7 +105,6 @@ void scan_page_free(struct listing *listing, struct page *page)
     buffer_fini(&scan->last);
     buffer_fini(&scan->group_partition);
     mem_free(scan);
-    listing->scan_pages--;
 }
 
 /* Returns how many calls it has made. */
@@ -178,7 +177,6 @@ static void choose_partitions(const struct listing *listing, struct page *page, 
 void scan_page_init(struct listing *listing, struct page *page, const struct rpc_options *options)
 {
     page->scan = mem_alloc(sizeof(*page->scan));
-    listing->scan_pages++;
     choose_partitions(listing, page, common_prefix(options));
     keep_prefix(page->scan, options->prefix);
     keep_after(page->scan, options->after);

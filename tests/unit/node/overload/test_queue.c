@@ -8,18 +8,21 @@
 
 enum { HURRIED_MS = 100, BATCH_KEYS = 50 * WINDOW_MIN };
 
-/* A busy node, whose window is full of puts that wait for its disk. */
-static struct fixture *with_full_window(void **state)
+/* Makes the node busy, and fills its window with puts that wait for its disk. */
+static void fill_window(struct fixture *f)
 {
-    struct fixture *f = *state;
-
-    form(f, 1, 1);
     node_rig_run(&f->rig, 1000);
     f->rig.machines[0].busy_us = ENV_QUEUE_US;
     f->rig.machines[0].writes_stall = true;
     for (unsigned i = 0; i < WINDOW_MIN; i++)
         (void)node_rig_put(&f->rig, 0, "first", text("v"), NULL);
-    return f;
+}
+
+static struct fixture *with_full_window(void **state)
+{
+    form(*state, 1, 1);
+    fill_window(*state);
+    return *state;
 }
 
 static void let_disk_go_on(struct fixture *f)
@@ -179,6 +182,22 @@ static void test_scans_wait_for_the_window_and_listings_do_not(void **state)
     assert_string_equal(code(f, patient), "");
 }
 
+static void test_scans_that_wait_do_not_count_toward_the_limit_on_pages(void **state)
+{
+    enum { SCANS = 300 };
+    struct fixture *f = *state;
+    uint32_t scans[SCANS];
+
+    form(f, 1, 1);
+    (void)node_rig_ask(&f->rig, 0, RPC_SCAN, NULL); /* It builds the index. */
+    fill_window(f);
+    for (unsigned i = 0; i < SCANS; i++)
+        scans[i] = node_rig_ask(&f->rig, 0, RPC_SCAN, NULL);
+    let_disk_go_on(f);
+    for (unsigned i = 0; i < SCANS; i++)
+        assert_string_equal(code(f, scans[i]), "");
+}
+
 static void test_a_scan_that_waits_for_a_new_index_holds_nobody_up(void **state)
 {
     struct fixture *f = *state;
@@ -211,6 +230,7 @@ int main(void)
         TEST(test_the_batch_of_a_client_that_has_left_is_not_begun),
         TEST(test_a_node_may_end_while_a_batch_and_a_scan_wait),
         TEST(test_scans_wait_for_the_window_and_listings_do_not),
+        TEST(test_scans_that_wait_do_not_count_toward_the_limit_on_pages),
         TEST(test_a_scan_that_waits_for_a_new_index_holds_nobody_up),
     };
 
