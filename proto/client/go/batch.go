@@ -331,13 +331,21 @@ type batch struct {
 	bytes   int
 }
 
+func (b *batch) add(m *member) { b.members, b.bytes = append(b.members, m), b.bytes+m.size() }
+
 // group divides the members into batches. A write goes to its best owner. A read joins the batch of any
-// equally good owner, so that there are few batches.
+// equally good owner, so that there are few batches. While the cluster is busy, every key joins the last
+// batch, whoever owns it (../LOAD.md).
 func (r *request) group(l *layout, m *method, members []*member) (batches []*batch) {
 	ranks, turn := r.client.ranks(l, m), r.client.random()
 	filling := map[string]*batch{}
 	var owners []string
+	together := r.client.isStrained()
 	for _, each := range members {
+		if last := len(batches) - 1; together && last >= 0 && batches[last].bytes < batchBytesMax {
+			batches[last].add(each)
+			continue
+		}
 		owners = l.appendOwners(owners[:0], r.bucket, each.Key, m.register)
 		if len(ranks) > 0 {
 			sort.SliceStable(owners, func(i, j int) bool { return ranks[owners[i]].before(ranks[owners[j]]) })
@@ -359,7 +367,7 @@ func (r *request) group(l *layout, m *method, members []*member) (batches []*bat
 			}
 			filling[owner], batches = b, append(batches, b)
 		}
-		b.members, b.bytes = append(b.members, each), b.bytes+each.size()
+		b.add(each)
 	}
 	return batches
 }

@@ -9,6 +9,13 @@ import "time"
 
 const strainLasts = 2 * time.Second
 
+// isStrained reports whether a healthy node has lately had more calls than it could take.
+func (c *Client) isStrained() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return now() < c.strainedUntil
+}
+
 func (r *request) queues() bool { return !r.urgent && r.waitUntil == 0 }
 
 func (r *request) enterClient() *Error {

@@ -111,6 +111,13 @@ struct client_config {
     uint64_t epoch_us;                /* the Unix time at which `now_us` was 0 */
 };
 
+/* What keeps the keys of a call in one batch (batches/together.h). */
+struct client_together {
+    uint64_t until_us;     /* until then the cluster counts as busy */
+    uint64_t link;         /* where the last batched request went; 0: others need not follow it */
+    uint64_t submitted_us; /* of that request */
+};
+
 /* The struct is public only so that it can be embedded. Its fields belong to the client machine. */
 struct client {
     bool routing;
@@ -151,6 +158,7 @@ struct client {
     bool ignores_unfit, ignores_slow;
     bool has_room;   /* a link's output is no longer full (queue.h) */
     uint32_t served; /* the number of attempts so far; wraps around */
+    struct client_together together;
     /* All windows stay open, and the oldest request always goes first. Tests set this to see what
      * the rules of pacing.h cost. */
     bool unpaced;

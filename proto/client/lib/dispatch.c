@@ -4,6 +4,7 @@
 #include "proto/base/memory.h"
 #include "proto/client/lib/answers/drops.h"
 #include "proto/client/lib/batches/gather.h"
+#include "proto/client/lib/batches/together.h"
 #include "proto/client/lib/expired.h"
 #include "proto/client/lib/greeting.h"
 #include "proto/client/lib/health.h"
@@ -116,10 +117,12 @@ static bool sends_get(const struct pending *pending)
 static void write_attempt(struct client_turn *turn, const struct pending *pending,
                           struct link *link, const struct rpc_request *request)
 {
-    if (pending->batched)
+    if (pending->batched) {
         gather_write(turn, link, request);
-    else
+        together_note_sent(turn, pending, link);
+    } else {
         dispatch_write(turn, link, request);
+    }
     link->written_us = turn->now_us;
 }
 
@@ -393,9 +396,12 @@ void dispatch_waiting(struct client_turn *turn)
         turn->client->patience_us = 0;
     turn->client->has_room = false;
     while ((pending = pending_at(table, table->waiting.first))) {
-        struct link *link;
+        struct link *link = NULL;
+        struct pending *follower = turn->client->together.link ? together_next(turn, &link) : NULL;
 
-        if (pending->submitted_us != turn->now_us) /* a new request keeps its place */
+        if (follower)
+            pending = follower;
+        else if (pending->submitted_us != turn->now_us) /* a new request keeps its place */
             pending = queue_next(turn, pending);
         if (turn->now_us >= pending->deadline_us) {
             dispatch_expired(turn, pending);
@@ -405,7 +411,8 @@ void dispatch_waiting(struct client_turn *turn)
             dispatch_pause(turn, pending, pending->deadline_us - turn->now_us);
             continue;
         }
-        link = pick_link(turn, pending);
+        if (!follower)
+            link = pick_link(turn, pending);
         if (link)
             send_on(turn, pending, link);
         else if (pending_holds_refusal(pending))

@@ -159,11 +159,15 @@ struct link *endpoint_urgent_link(const struct endpoints *endpoints, unsigned in
     return best;
 }
 
+bool link_has_space(const struct link *link)
+{
+    return link_is_responsive(link) && link->under_way - link->waits < link->under_way_max &&
+           link->under_way_bytes < ENDPOINT_PIPELINE_BYTES_MAX;
+}
+
 bool link_is_ready(const struct link *link)
 {
-    return link_is_responsive(link) &&
-           link->under_way - link->waits < MIN(link->under_way_max, link->window.size) &&
-           link->under_way_bytes < ENDPOINT_PIPELINE_BYTES_MAX;
+    return link_has_space(link) && link->under_way - link->waits < link->window.size;
 }
 
 struct link *endpoint_ready_link(const struct endpoints *endpoints, unsigned index)

@@ -197,6 +197,8 @@ struct link *endpoint_urgent_link(const struct endpoints *endpoints, unsigned in
 struct link *endpoint_lock_link(const struct endpoints *endpoints, unsigned index);
 /* Whether the link is up and may have one more request under way. Its output may still be full. */
 bool link_is_ready(const struct link *link);
+/* The same, but without regard to the link's window. */
+bool link_has_space(const struct link *link);
 /* Returns an unused link of the node that should be dialled now. Returns NULL if the node has an
  * idle link, is being dialled already, or has failed recently. */
 struct link *endpoint_link_to_dial(const struct endpoints *endpoints, unsigned index,

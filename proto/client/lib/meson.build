@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 client_lib = static_library('shoal_client',
-  'batches/gather.c',
+  'batches/gather.c', 'batches/together.c',
   'answers/regions.c', 'regions/regions.c',
   'callers.c', 'client.c', 'dispatch.c', 'endpoint.c', 'expired.c', 'footprint.c', 'greeting.c',
   'health.c',

@@ -23,7 +23,7 @@ static void cut(struct pacing_window *window, unsigned under_way)
     window->size = MAX(MIN(window->size, under_way), (unsigned)PACING_CALLS_MIN + CUT) - CUT;
 }
 
-void pacing_note_end(struct pacing_window *window, struct pacing_call call, enum pacing_end end,
+bool pacing_note_end(struct pacing_window *window, struct pacing_call call, enum pacing_end end,
                      unsigned under_way, uint64_t now_us)
 {
     if (end == PACING_ANSWERED && now_us < call.deadline_us) {
@@ -32,7 +32,9 @@ void pacing_note_end(struct pacing_window *window, struct pacing_call call, enum
     } else if (end == PACING_REFUSED || window->answered_us <= call.made_us) {
         /* If a later call was in time, the connection is not what has held this one up. */
         cut(window, under_way);
+        return true;
     }
+    return false;
 }
 
 /* A program that keeps a fixed number of calls under way replaces each one that ends, so serving

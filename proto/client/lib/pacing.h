@@ -31,8 +31,9 @@ struct pacing_call {
 
 enum pacing_end { PACING_ANSWERED, PACING_REFUSED, PACING_TIMED_OUT };
 
-/* Changes the window by how an attempt has ended. `under_way` includes that attempt. */
-void pacing_note_end(struct pacing_window *window, struct pacing_call call, enum pacing_end end,
+/* Changes the window by how an attempt has ended. `under_way` includes that attempt. Returns
+ * whether the window was cut. */
+bool pacing_note_end(struct pacing_window *window, struct pacing_call call, enum pacing_end end,
                      unsigned under_way, uint64_t now_us);
 
 /* Whether the newest of `waiting` calls goes next, instead of the oldest. `served` counts the calls

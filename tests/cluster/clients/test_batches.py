@@ -276,6 +276,25 @@ def test_the_tool_uses_batches(cluster):
     assert tool('get-many', 'b', 'k2') == 'k2\tk2;v\n' and not proxy.heard('get_many')
 
 
+def test_the_tool_repeats_the_keys_of_a_refused_batch(cluster):
+    class RefusesOnce(dict):
+        def get(self, method):
+            return self.pop(method, None)
+
+    def store(*words, stdin):
+        proxy.faults = RefusesOnce(put_many=['overloaded', 'too busy', {'may_apply': False}])
+        done = shoal('--node', proxy.address, *words, stdin=stdin)
+        assert done.returncode == 0 and not proxy.faults, done
+        stored = shoal('--node', proxy.address, 'get-many', 'b', *KEYS)
+        assert stored.stdout == ''.join(f'{key}\t{key};v\n' for key in KEYS)
+
+    proxy, = behind_proxies(cluster, 'a')
+    store('load', 'b', '-', stdin=''.join(f'{key};v\n' for key in KEYS))
+    exported = shoal('--node', proxy.address, 'export', 'b').stdout
+    assert shoal('--node', proxy.address, 'drop', 'b').returncode == 0
+    store('import', '-', stdin=exported)
+
+
 @pytest.mark.timed
 def test_the_tool_gets_a_batch_of_large_values(cluster):
     """The node must get through this within the second for which the tool waits for a silent node."""

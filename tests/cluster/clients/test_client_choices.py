@@ -124,6 +124,11 @@ class Case:
         unsent = {number for number, word in enumerate(self.outcomes) if word != 'ok' and word[-1] != '?'}
         if claim == 'success':
             assert set(self.outcomes) == {'ok'}
+        elif claim == 'refusal':
+            assert set(self.outcomes) == {'overloaded'} and sorted(numbers) == sorted(unsent), self.outcomes
+        elif claim in ('one_batch', 'two_nodes'):
+            reached = self.nodes.requests
+            assert len(reached) == 1 if claim == 'one_batch' else len(set(reached)) == 2
         elif claim == 'each_once':
             assert sorted(numbers) == list(range(len(self.outcomes)))
         elif claim == 'rising':
@@ -145,6 +150,8 @@ class Case:
             self.settings[first] = words
         elif first in ('connect', 'flood', 'expect'):
             getattr(self, first)(*words)
+        elif first == 'spread':
+            self.nodes.spread = True
         elif first == 'hold':
             self.nodes.hold_s = float(words[0][:-1])
         elif 'are' in words:

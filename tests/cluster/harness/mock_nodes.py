@@ -47,6 +47,7 @@ class MockNodes:
         self.options = {}  # of the last request
         self.token = None  # that they ask for
         self.on_request = None
+        self.spread = False  # half of the keys belong to d, c and b
         self._selector = selectors.DefaultSelector()
         self._answers = []  # a heap, by the time at which they are due
         self._serials = itertools.count(1)
@@ -156,8 +157,9 @@ class MockNodes:
                     **({} if self.states[name] == 'older' else {'read_deadlines': True})}
         if method == 'layout':
             members, owners = (name, b'\0\0') if digest == 2 else (ZONES, b'\0\0\0\1\0\2')
-            return {'region': 'default', 'version': 1, 'digest': digest, 'seed': bytes(16), 'partitions': 1,
-                    'owner_count': len(owners) // 2, 'owners': owners,
+            return {'region': 'default', 'version': 1, 'digest': digest, 'seed': bytes(16),
+                    'partitions': 1 + self.spread, 'owner_count': len(owners) // 2,
+                    'owners': owners + b'\0\3\0\2\0\1' * self.spread,
                     'members': [{'address': self.addresses[each], 'zone': ZONES[each]} for each in members]}
         if method.endswith('_many'):
             return {'results': [self._result(name, method.removesuffix('_many'), ())] * len(params[1])}

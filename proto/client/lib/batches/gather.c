@@ -42,17 +42,32 @@ struct link *gather_open_link(const struct endpoints *endpoints, unsigned index)
     return NULL;
 }
 
+static bool is_open_for(const struct link *link, enum rpc_method method, struct bytes bucket)
+{
+    const struct link_batch *batch = &link->batch;
+
+    return is_open(link) && batch->method == method &&
+           bytes_equal(bytes_of(link->out.data + batch->bucket_at, batch->bucket_size), bucket);
+}
+
+bool gather_may_join(const struct link *link, const struct pending *pending)
+{
+    /* Whether a new write has to read first is decided only when it is sent. */
+    const bool may_read = pending->read != READ_NONE;
+
+    return is_open_for(link, pending->request.method, pending->request.bucket) ||
+           (may_read && is_open_for(link, RPC_GET, pending->request.bucket));
+}
+
 static bool fits_open_batch(const struct link *link, const struct rpc_request *request)
 {
     const struct link_batch *batch = &link->batch;
     const uint32_t timeout_ms = request->options.timeout_ms;
 
-    return is_open(link) && batch->method == request->method &&
+    return is_open_for(link, request->method, request->bucket) &&
            batch->force == request->options.force &&
            MAX(batch->timeout_ms, timeout_ms) - MIN(batch->timeout_ms, timeout_ms) <=
-               TIMEOUTS_APART_MS &&
-           bytes_equal(bytes_of(link->out.data + batch->bucket_at, batch->bucket_size),
-                       request->bucket);
+               TIMEOUTS_APART_MS;
 }
 
 /* Writes a batch without keys. Its array has a head of three bytes, so that the count can grow. */

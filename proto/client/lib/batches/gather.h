@@ -12,6 +12,9 @@
 
 /* Returns a ready link to the node whose output ends with a batch that has room, or NULL. */
 struct link *gather_open_link(const struct endpoints *endpoints, unsigned index);
+/* Whether the link's output ends with a batch that has room, and is for this request's method and
+ * bucket. */
+bool gather_may_join(const struct link *link, const struct pending *pending);
 /* Works like dispatch_write, but adds the request to a batch. The request is sent alone if it is
  * large, or if the node is too old for batches. */
 void gather_write(struct client_turn *turn, struct link *link, const struct rpc_request *request);

@@ -34,7 +34,7 @@ const debug = debuglog('shoal');
 /** @typedef {'read' | 'write'} Use */
 /** @typedef {{has(node: Node): boolean, size: number} | undefined} Refusers */
 /** @typedef {[Buffer, Buffer] | null} Key */
-/** @typedef {Pick<import('./request.js').Request, 'batched' | 'isBulk' | 'onRegister' | 'failedAt' | 'isPatient'>} Seeker */
+/** @typedef {Pick<import('./request.js').Request, 'batched' | 'bundle' | 'isBulk' | 'onRegister' | 'failedAt' | 'isPatient'>} Seeker */
 
 /**
  * After a refusal, a request avoids every ailing node, because those would probably refuse it too.
@@ -152,6 +152,15 @@ export class Cluster {
     if (time >= this.regions.probeAt) this.#probe(time);
     if (time >= this.monitor.dueAt) this.monitor.onRequest(time);
     if (this.#retired.size > 0) this.#closeRetired();
+    if (!request.bundle || refusedBy) return this.#best(key, use, refusedBy, time, request);
+    const { connections } = request.bundle;
+    const chosen = connections[use];
+    if (chosen?.responsive && !avoids(chosen.node, refusedBy)) return chosen;
+    return connections[use] = this.#best(key, use, refusedBy, time, request);
+  }
+
+  /** @param {Key} key @param {Use} use @param {Refusers} refusedBy @param {number} time @param {Seeker} request */
+  #best(key, use, refusedBy, time, request) {
     const turn = use === 'read' ? Math.floor(this.#reads++ / READS_IN_A_TURN) : undefined;
     let owners = this.#layout?.owners(key, turn) ?? [];
     if (this.#zone && !request.onRegister) { // any other owner would only forward a register to the first

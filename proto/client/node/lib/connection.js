@@ -11,13 +11,14 @@ import { Output, decode } from './msgpack.js';
 import { Queue, Window } from './pacing.js';
 import { Slots } from './slots.js';
 
+/** @import { Bundle } from './batches/bundle.js' */
 /** @import { Cluster } from './cluster.js' */
 /** @import { ShoalError } from './errors.js' */
 /** @import { Node } from './hosts.js' */
 /** @typedef {Record<string, any>} Answer */
 /** @typedef {{resolve(answer: Answer): void, reject(error: ShoalError): void}} Caller */
-/** @typedef {{done: boolean, submitted: number, deadline: number, expire(): void}} Waiting */
-/** @typedef {{submitted: number, deadline: number, servedBefore: number, request: Waiting, go(): void}} Unsent */
+/** @typedef {{done: boolean, submitted: number, deadline: number, bundle?: Bundle, expire(): void}} Waiting */
+/** @typedef {{submitted: number, deadline: number, servedBefore: number, bundle?: Bundle, request: Waiting, go(): void}} Unsent */
 
 // Silence is counted in ticks, not in time, so that a blocked event loop is not blamed on the node.
 const TICK_MS = 250;
@@ -37,6 +38,9 @@ const BULK_BYTES_PER_MS = 10_000;
 const BATCH_KEY_BYTES = 10_000; // one key of a batch may keep a node as busy as this many bytes do
 const BULK_MAX_MS = 1000;
 const received = Buffer.alloc(64 << 10);
+
+/** @type {{batched: boolean, bundle?: Bundle}} */
+const ALONE = { batched: false };
 
 export class Connection {
   /** Set once the node is verified. @type {((error: ShoalError) => void) | undefined} */
@@ -69,6 +73,8 @@ export class Connection {
   #batchedKeys = 0; // since the last flush
   /** Set if the node takes batches. @type {Gatherer | undefined} */
   #gatherer;
+  /** The bundle whose batch is being gathered. @type {Bundle | undefined} */
+  #bundle;
   #cluster;
   #socket;
   #timer;
@@ -120,8 +126,9 @@ export class Connection {
     return this.#calls.size - this.watches;
   }
 
-  /** Whether a new call has to use `inTurn`. */
-  mustWait() {
+  /** Whether a new call has to use `inTurn`. @param {Bundle} [bundle] */
+  mustWait(bundle) {
+    if (bundle && bundle === this.#bundle) return false;
     if (this.#unsent.size > 0) return true;
     if (this.window.narrow && this.underWay === 0) this.window.open();
     return !this.#hasRoom();
@@ -132,6 +139,7 @@ export class Connection {
    * @param {Waiting} request @param {() => Promise<Answer>} send @returns {Promise<Answer>}
    */
   inTurn(request, send) {
+    const { submitted, deadline, bundle } = request;
     return new Promise((resolve, reject) => {
       const go = () => {
         try {
@@ -142,19 +150,23 @@ export class Connection {
         }
       };
       if (this.#lost) go();
-      else this.#unsent.insert({ submitted: request.submitted, deadline: request.deadline, servedBefore: 0, request, go });
+      else this.#unsent.insert({ submitted, deadline, bundle, servedBefore: 0, request, go });
     });
   }
 
   /** @param {string} method @param {unknown[]} params @returns {Promise<Answer>} */
-  call(method, params, batched = false) {
-    return new Promise((resolve, reject) => this.send(method, params, { resolve, reject }, batched));
+  call(method, params, manner = ALONE) {
+    return new Promise((resolve, reject) => this.send(method, params, { resolve, reject }, manner));
   }
 
   /** A `batched` request may share a batch. @param {string} method @param {unknown[]} params @param {Caller} caller */
-  send(method, params, caller, batched = false) {
+  send(method, params, caller, { batched, bundle } = ALONE) {
     if (this.#lost) return caller.reject(errorOf('unreachable', this.#lost));
     if (batched) this.#batchedKeys++;
+    if (bundle && bundle !== this.#bundle) { // The node must be able to refuse one call without the others.
+      this.#gatherer?.flush();
+      this.#bundle = bundle;
+    }
     if (batched && this.#gatherer?.takes(method)) this.#gatherer.add(method, params, caller);
     else this.#output.write([0, this.#calls.add(caller), method, params]);
     if (!this.#flushing) setImmediate(() => this.#flush());
@@ -231,7 +243,7 @@ export class Connection {
   #fill() {
     const [unsent, time] = [this.#unsent, now()];
     while (unsent.oldest && (unsent.oldest.request.done || time >= unsent.oldest.deadline)) unsent.takeOldest().request.expire();
-    while (unsent.oldest && this.#hasRoom()) unsent.next(time).go();
+    while (unsent.oldest && (unsent.hasFollower || this.#hasRoom())) unsent.next(time).go();
   }
 
   #askClock() {
@@ -260,6 +272,7 @@ export class Connection {
       const bytes = this.#output.take();
       this.#moved(bytes.length + this.#batchedKeys * BATCH_KEY_BYTES);
       this.#batchedKeys = 0;
+      this.#bundle = undefined;
       if (bytes.length + this.#socket.writableLength <= WRITE_BYTES) {
         this.#socket.write(bytes);
       } else {

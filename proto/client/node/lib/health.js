@@ -128,6 +128,11 @@ export class Monitor {
     if (!wasBusy) this.reassess();
   }
 
+  /** @param {number} time */
+  isBusy(time) {
+    return time < this.#busyUntil;
+  }
+
   /** If most nodes are late, the cluster is busy. Avoiding them would only overload the rest. */
   #allowsOneMoreSlow() {
     const serving = this.#serving();

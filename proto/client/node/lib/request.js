@@ -81,6 +81,8 @@ export class Request {
   done = false;
   batched = false; // its attempts may share a batch with others
   isBulk = false; // it is batched, in a call that has very many keys
+  /** The keys of its call that it stays with. @type {import('./batches/bundle.js').Bundle | undefined} */
+  bundle;
   slot = -1; // in the schedule, once it is under way
   /** The node of its last failed attempt. @type {Node | undefined} */
   failedAt;
@@ -305,7 +307,7 @@ export class Request {
     // An option such as r=1 may call for an owner.
     const anywhere = this.#cluster.readsAnywhere && !this.batched && Object.keys(this.#options).length === 0;
     this.#connection = this.#cluster.ready(anywhere ? null : this.#key, 'read', undefined, time, this);
-    if (!this.#connection || !this.#key || time >= this.deadline || this.#connection.mustWait()) {
+    if (!this.#connection || !this.#key || time >= this.deadline || this.#connection.mustWait(this.bundle)) {
       return this.#await(this.#call('get', this.#options, []).then(readOf));
     }
     this.#node = this.#connection.node;
@@ -314,7 +316,7 @@ export class Request {
     this.#options.timeout_ms = this.#wholeMs(this.deadline - time);
     this.#connection.addReadDeadline(this.#options, this.deadline, time);
     if (this.#options.consistency) spellOutLevel('get', this.#options, this.#cluster.replicas);
-    this.#connection.send('get', [this.#key[0], this.#key[1], this.#options], this, this.batched);
+    this.#connection.send('get', [this.#key[0], this.#key[1], this.#options], this, this);
   }
 
   /** Takes the answer to the first attempt of a get. @param {Answer} answer */
@@ -350,6 +352,10 @@ export class Request {
     const refused = error?.code === 'overloaded' && error.details.reason !== 'rate_limit';
     const end = refused ? 'refused' : error?.code === 'timeout' ? 'timed_out' : 'answered';
     if (window.noteEnd(this, end, owed, heardAt) && !connection.node.health.ailing) this.#cluster.monitor.noteBusy(heardAt);
+  }
+
+  get findsClusterBusy() {
+    return this.#cluster.monitor.isBusy(this.submitted);
   }
 
   /** Whether it may still wait for a better node than those that are connected. @param {number} time */
@@ -528,7 +534,7 @@ export class Request {
           else sent.deadline_ms = times.deadline_ms;
           if (this.#change?.increments === false) Object.assign(sent, this.#identity(retry));
         }
-        const answer = await (connection.mustWait() && !this.#wait && !this.#urgent && method !== 'ping'
+        const answer = await (connection.mustWait(this.bundle) && !this.#wait && !this.#urgent && method !== 'ping'
           ? this.#sendInTurn(connection, method, params, sent, share, writes, again)
           : this.#send(connection, method, params, sent, share, writes, again));
         if (!this.#wait) this.#answered(connection);
@@ -586,7 +592,7 @@ export class Request {
     this.load = connection.underWay + 1;
     if (again) this.#repeated++;
     const answer = connection.call(method,
-      this.#key ? [this.#key[0], this.#key[1], ...params, sent] : [...params, sent], this.batched);
+      this.#key ? [this.#key[0], this.#key[1], ...params, sent] : [...params, sent], this);
     if (!this.#wait) return answer;
     connection.watches++;
     return answer.finally(() => connection.watches--);

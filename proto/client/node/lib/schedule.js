@@ -5,7 +5,7 @@ import { now } from './clock.js';
 import { CALLS_MAX, Queue } from './pacing.js';
 import { Slots } from './slots.js';
 
-/** @typedef {{submitted: number, deadline: number, servedBefore: number, slot: number, start(): void, expire(): void}} Request */
+/** @typedef {{submitted: number, deadline: number, servedBefore: number, slot: number, bundle?: object, start(): void, expire(): void}} Request */
 
 const GRACE_MS = 500; // how long the client waits past the deadline for the node's own answer
 const SLEEP_MS_MAX = 250; // timers stop while the machine is suspended
@@ -30,6 +30,8 @@ export class Schedule {
   #timer;
   #closed = false;
   #limit;
+  /** That of the request which was started last. @type {object | undefined} */
+  #bundle;
 
   constructor(limit = CALLS_MAX) {
     this.#limit = limit;
@@ -41,14 +43,14 @@ export class Schedule {
 
   /** @param {Request} request */
   add(request) {
-    if (this.#active.size < this.#limit) this.#start(request);
+    if (this.#active.size < this.#limit || (request.bundle && request.bundle === this.#bundle)) this.#start(request);
     else this.#queue.push(request);
   }
 
   /** @param {Request} request */
   remove(request) {
     if (!this.#active.take(request.slot)) return;
-    while (this.#active.size < this.#limit && this.#queue.size > 0) {
+    while (this.#queue.size > 0 && (this.#active.size < this.#limit || this.#queue.hasFollower)) {
       const time = now();
       const next = this.#queue.next(time);
       if (time < next.deadline) this.#start(next);
@@ -77,6 +79,7 @@ export class Schedule {
     // The timer comes round before the grace of a new request ends.
     this.#timer ??= setTimeout(() => this.#sweep(), SLEEP_MS_MAX);
     request.slot = this.#active.add(request);
+    this.#bundle = request.bundle;
     request.start();
   }
 

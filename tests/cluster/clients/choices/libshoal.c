@@ -81,7 +81,7 @@ static int submit_all(const char *kind, unsigned count, size_t size, unsigned ti
         put.options.set = SHOAL_OPTION_TIMEOUT_MS | (overwrite ? SHOAL_OPTION_OVERWRITE : 0);
         put.options.timeout_ms = timeout_ms;
         put.options.overwrite = overwrite;
-        r = shoal_submit(shoal, &put, NULL);
+        r = (strcmp(kind, "put_many") == 0 ? shoal_batch_submit : shoal_submit)(shoal, &put, NULL);
     }
     free(value);
     return r;

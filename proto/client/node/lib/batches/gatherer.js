@@ -7,8 +7,8 @@ import { errorOf, withNumbers } from '../errors.js';
 /** @typedef {(method: string, params: unknown[], caller: Caller) => void} Send */
 /** @typedef {{method: string, bucket: Buffer, elements: any[][], callers: Caller[], bytes: number}} Batch */
 
-const KEYS_MAX = 256; // half of the requests under way, so that a node has work while an answer is read
-const BATCH_BYTES_MAX = 256 << 10;
+export const KEYS_MAX = 256; // half of the requests under way, so that a node has work while an answer is read
+export const BATCH_BYTES_MAX = 256 << 10;
 const ELEMENT_BYTES_MAX = 64 << 10;
 // The most by which timeouts within a batch may differ, because a batch waits for its slowest key.
 const TIMEOUTS_APART_MS = 100;

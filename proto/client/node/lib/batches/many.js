@@ -3,6 +3,7 @@
 // others (gatherer.js). All arguments are checked before the first is sent.
 import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
+import { batcher } from './bundle.js';
 import { withCounts } from '../counts.js';
 import { ShoalError, errorOf } from '../errors.js';
 import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options.js';
@@ -13,7 +14,6 @@ import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options
 /** @import { Place } from '../write_order.js' */
 /** @typedef {{key: Buffer, value?: Buffer, own: Options, place?: Place, running?: Promise<unknown>}} Item */
 
-export const BULK_KEYS = 100;
 const SLICE_KEYS = 1000; // the most keys under way; this many failures in a row end the call
 const SLICE_BYTES = 8 << 20;
 
@@ -125,11 +125,11 @@ export async function many(newRequest, method, bucket, given, options) {
   checkTimeout(shared.timeout_ms ?? 1);
   if (rows.length === 0) return [];
   const optionsOf = (/** @type {Item} */ { own }) => 'context' in own ? { ...withContext, ...own } : { ...shared };
+  const batch = batcher(rows.length);
   const begin = (/** @type {Item} */ item) => {
     const { key, value, place } = item;
     const request = newRequest([name, key], optionsOf(item));
-    request.batched = true;
-    request.isBulk = rows.length >= BULK_KEYS;
+    batch(request, key.length + (value?.length ?? 0));
     return (value ? request.put(value, place) : method === 'get' ? request.get() : request.delete(place)).catch((error) => error);
   };
   const run = (/** @type {Item} */ item) => item.running ??= begin(item);

@@ -2,7 +2,8 @@
 // getMany, putMany and deleteMany of registers. As in many.js, each key is a request of its own, and
 // all arguments are checked before the first is sent.
 import { ShoalError, errorOf } from '../errors.js';
-import { BULK_KEYS, several, settle, throwIfFailed } from './many.js';
+import { batcher } from './bundle.js';
+import { several, settle, throwIfFailed } from './many.js';
 import { checkTimeout, protocolOptions, toBytes, toInt64 } from '../options.js';
 import { RegisterWrite } from '../register_write.js';
 
@@ -67,10 +68,10 @@ export async function manyRegisters({ newRequest, callers }, method, resultOf, b
   const items = several(given).map((each) => itemOf(method, each));
   checkTimeout(shared.timeout_ms ?? 1);
   const caller = method === 'register_get' ? undefined : callers.take();
+  const batch = batcher(items.length);
   const run = (/** @type {Item} */ { key, value, own }) => {
     const request = newRequest([name, key], 'if_match' in own ? { ...unconditional, ...own } : { ...shared });
-    request.batched = true;
-    request.isBulk = items.length >= BULK_KEYS;
+    batch(request, key.length + (value?.length ?? 0));
     return request.register(method, value ? [value] : [], resultOf, caller && new RegisterWrite(callers, caller))
       .catch((error) => error);
   };

@@ -2,7 +2,7 @@
 """A request for up to a thousand keys. It sends a batch to each owner. A key that fails there, or
 cannot go in a batch, goes on as a request of its own, under the usual rules. It does no I/O."""
 import itertools
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -213,13 +213,15 @@ class Many(Request):
             return single.delete(self._bucket, write.key, write.request_id)
         return single.put(self._bucket, write.key, write.value, write.request_id)
 
-    def _read_batches(self, keys: list[bytes], indexes: Iterable[int], options: Options,
+    def _read_batches(self, keys: list[bytes], indexes: Sequence[int], options: Options,
                       share: float) -> list[_Batch]:
-        """A key joins the batch of any of its owners, so that there are few batches."""
+        """A key joins the batch of any of its owners, so that there are few batches. While the cluster is
+        busy, all keys join that of the first (LOAD.md)."""
         layout, turn = self._cluster.layout, next(_turns)
         assert layout
         groups: dict[str, list[int]] = {}
         rank = self._cluster.preference(False, self.submitted)
+        together = self.submitted < self._cluster.busy_until
         if layout.owners_of_all:
             groups[''] = list(indexes)
         for index in () if groups else indexes:
@@ -228,27 +230,33 @@ class Many(Request):
                 best = min(map(rank, owners))
                 owners = [each for each in owners if rank(each) == best]
             owner = next(filter(groups.__contains__, owners), owners[turn % len(owners)])
+            if together:
+                groups[owner] = list(indexes)
+                break
             groups.setdefault(owner, []).append(index)
         return [self._batch('get', options, group, layout.owners_of_all or [owner])
                 .send(self._bucket, [keys[index] for index in group], share)
                 for owner, group in groups.items() if group]
 
     def _write_batches(self, writes: list[Write], indexes: list[int], options: Options) -> list[_Batch]:
-        """A write goes to its best owner, as a single one does."""
+        """A write goes to its best owner, as a single one does. While the cluster is busy, it joins the last
+        batch, whoever owns it (LOAD.md)."""
         layout, method = self._cluster.layout, self.method.removesuffix('_many')
         assert layout
         batches: list[_Batch] = []
         filling: dict[str, tuple[_Batch | None, int]] = {}  # by owner, with its bytes
         rank = self._cluster.preference(True, self.submitted)
+        together = self.submitted < self._cluster.busy_until
         for index in indexes:
             owners = layout.owners(self._bucket, writes[index].key)
             if rank:
                 owners = sorted(owners, key=rank)
-            batch, size = filling.get(owners[0], (None, 0))
+            owner = '' if together else owners[0]
+            batch, size = filling.get(owner, (None, 0))
             if not batch or size >= BATCH_BYTES_MAX:
                 batch, size = self._batch(method, options, [], owners), 0
                 batches.append(batch)
             batch.indexes.append(index)
-            filling[owners[0]] = batch, size + writes[index].size
+            filling[owner] = batch, size + writes[index].size
         return [batch.send(self._bucket, [writes[index].element() for index in batch.indexes], 1)
                 for batch in batches]

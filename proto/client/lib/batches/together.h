@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps the keys of a call in one batch while the cluster is busy (proto/client/LOAD.md). The
+ * client machine knows only single keys, so it takes those that were submitted in quick succession
+ * for one call. */
+#pragma once
+
+#include "proto/client/lib/dispatch.h"
+
+/* Call it when a window was cut. */
+void together_note_busy(struct client_turn *turn);
+/* Call it after a batched request was written to this link. */
+void together_note_sent(struct client_turn *turn, const struct pending *pending,
+                        const struct link *link);
+/* Returns a waiting request that belongs into the batch of the last one, whatever its owner and the
+ * link's window are. `ret_link` gets that batch's link. Returns NULL if there is none. */
+struct pending *together_next(struct client_turn *turn, struct link **ret_link);
