@@ -123,6 +123,11 @@ static void for_all_partners(struct repair *repair, void (*act)(struct partner *
 static void hurry_all(struct repair *repair)
 {
     for_all_partners(repair, partner_hurry);
+    /* A pass that began in the same millisecond as an audit would not count for it. */
+    if (repair->audit == AUDIT_RUNNING && repair->audit_ms == repair->now_ms) {
+        repair->near.resume_ms = MAX(repair->near.resume_ms, repair->now_ms + 1);
+        repair->far.resume_ms = MAX(repair->far.resume_ms, repair->now_ms + 1);
+    }
 }
 
 static void end_rest(struct partner *partner)
