@@ -103,6 +103,7 @@ static uint32_t progress_flags(struct node *node)
     /* cluster_settled needs one more epoch after a change to survive restarts. */
     if (purge.waiting[PURGE_ERASE] + purge.waiting[PURGE_STRIP] == 0 &&
         replica->unfolded_in != epoch->number && replica->unshed_in != epoch->number &&
+        replica->untrimmed_until <= epoch->number &&
         (epoch->number == 1 || epoch->changed < epoch->number))
         flags |= NOTE_PURGE_NONE;
     return flags;

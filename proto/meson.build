@@ -7,6 +7,7 @@ proto_lib = static_library('proto',
   'metrics/exposition.c',
   'model/context_token.c', 'model/counter.c', 'model/expiry.c', 'model/object.c', 'model/object_codec.c',
   'model/groups.c', 'model/receipts.c', 'model/register_delta.c', 'model/solo.c',
+  'model/trimming.c',
   'model/register.c', 'model/register_state.c', 'model/request_id.c', 'model/typed.c',
   'model/overridden.c', 'model/typed_edit.c', 'model/typed_shed.c', 'model/version_vector.c',
   'msgpack/read.c', 'msgpack/tree.c', 'msgpack/write.c',
@@ -32,6 +33,7 @@ unit_tests += {
   'proto/object': proto_dep, 'proto/object_codec': proto_dep,
   'proto/object_retry': proto_dep, 'proto/register': proto_dep, 'proto/request_id': proto_dep,
   'proto/model/overridden': proto_dep, 'proto/model/register_delta': proto_dep,
+  'proto/model/trimming': proto_dep,
   'proto/model/solo': proto_dep, 'proto/typed': proto_dep, 'proto/version_vector': proto_dep}
 unit_tests += {
   'proto/channel': proto_dep, 'proto/datagram_cipher': proto_dep, 'proto/key_ring': proto_dep,

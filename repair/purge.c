@@ -12,6 +12,10 @@ enum {
     CONFIRM_AGAIN_MS = 250,
     SEARCH_AGAIN_MS = 50,
     HURRIED_PERIODS = 2, /* the length of an epoch while many keys wait */
+    /* A record that a member has lost can live on in messages, where no comparison finds it. The
+     * member may have been one epoch further than it now knows, a coordinator that has read the
+     * record one more, and that one's messages are accepted for another epoch. */
+    CALM_EPOCHS = 4,
 };
 
 struct purge *purge_new(const struct purge_config *config, struct epoch *epoch)
@@ -287,6 +291,14 @@ static bool all_answered(unsigned verdicts)
     return !(verdicts & 1U << PURGE_SILENT);
 }
 
+static struct purge_reports reports_of(const struct purge *purge)
+{
+    const bool all_trim = purge->disturbed_in != UINT64_MAX;
+    const bool is_calm = all_trim && purge->disturbed_in + CALM_EPOCHS <= purge->common;
+
+    return (struct purge_reports){purge->common, is_calm ? purge->common : 0, all_trim};
+}
+
 static struct purge_findings end_step(struct purge *purge)
 {
     const enum purge_step step = purge->step;
@@ -296,7 +308,7 @@ static struct purge_findings end_step(struct purge *purge)
     purge->step = PURGE_IDLE;
     if (step == PURGE_HINTS) {
         findings.hintless = purge->failed ? 0 : purge->hints_epoch;
-        findings.common = purge->common;
+        findings.reports = reports_of(purge);
         purge->hints_next_ms = purge->now_ms + period_ms(purge);
     } else if (purge->failed) {
         purge->next_ms = purge->now_ms + period_ms(purge);
@@ -315,7 +327,7 @@ static struct purge_findings end_step(struct purge *purge)
 static void read_answer(struct purge *purge, struct merkle_owner partner, struct bytes answer)
 {
     struct reader reader = {.rest = answer};
-    uint64_t horizon;
+    uint64_t horizon, disturbed_in;
 
     assert(!purge->failed);
     if (reader_u8(&reader) != purge->step)
@@ -324,6 +336,8 @@ static void read_answer(struct purge *purge, struct merkle_owner partner, struct
         purge->failed |= reader.failed; /* no purge waits for this, so no member is blamed */
         horizon = reader_u64(&reader);  /* nodes before 0.4 send none, which reads as 0 */
         purge->common = MIN(purge->common, horizon);
+        disturbed_in = reader_u64(&reader); /* nodes before 0.10 send none */
+        purge->disturbed_in = reader.failed ? UINT64_MAX : MAX(purge->disturbed_in, disturbed_in);
         return;
     }
     if (purge->step == PURGE_CONFIRM) {
@@ -577,6 +591,7 @@ void purge_check_hints(struct purge *purge)
         return;
     purge->hints_epoch = epoch;
     purge->common = UINT64_MAX;
+    purge->disturbed_in = 0;
     purge->kind = PURGE_ERASE;
     purge->count = 0;
     begin_step(purge, PURGE_HINTS);

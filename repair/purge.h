@@ -35,6 +35,8 @@ struct purge_config {
     void (*agreed)(const void *context, uint64_t position);
     /* Returns the epoch before which this loop has received every record. */
     uint64_t (*horizon)(const void *context);
+    /* Returns the last epoch in which this loop has lost a record since its start, or 0. */
+    uint64_t (*lost_in)(const void *context);
     /* Returns how many event loops another member has, or 0 if that is not known. */
     unsigned (*loops_of)(const void *context, uint64_t id);
 };
@@ -58,14 +60,24 @@ struct purge_answer {
     struct merkle_item items[PURGE_PORTION_MAX];
 };
 
+/* What all members have reported together with the news that they hold no hints. */
+struct purge_reports {
+    /* The lowest horizon (see the top of this file) that any member had two epochs ago. It is 0 if
+     * a member has held hints since then. */
+    uint64_t common;
+    /* `common`, if it is well past the last start and the last loss of data of every member, and
+     * the last change of members, and if no member is given up. Otherwise 0. node/TRIMMING.md says
+     * what it proves. */
+    uint64_t floor;
+    bool all_trim; /* no member runs a release before 0.10 */
+};
+
 /* The outcome of a question about unconfirmed (possibly outdated) records, or about hints. */
 struct purge_findings {
     const struct merkle_item *items; /* first those to keep, then those to drop */
     unsigned kept, dropped;
     uint64_t hintless; /* all records from before this epoch have reached an owner; 0: unknown */
-    /* The lowest horizon (see the top of this file) that any member had two epochs before
-     * `hintless`. */
-    uint64_t common;
+    struct purge_reports reports; /* only with `hintless` */
 };
 
 struct purge_status {

@@ -75,13 +75,13 @@ static void append_held(const struct purge *purge, uint64_t mark, struct buffer 
 }
 
 /* Whether this loop has records that anti-entropy would not find: hints, unconfirmed records, or
- * partitions that it no longer owns. */
-static bool hides_records(const struct purge *purge)
+ * partitions that it no longer owns. Hints that it has held since `mark` count, too. */
+static bool hides_records(const struct purge *purge, uint64_t mark)
 {
     const struct purge_source *source = &purge->config.source;
     CLEANUP(buffer_fini) struct buffer shards = {0};
 
-    append_held(purge, UINT64_MAX, &shards);
+    append_held(purge, mark, &shards);
     return shards.size > 0 || source->waiting(source->context, PURGE_UNCONFIRMED) > 0;
 }
 
@@ -95,7 +95,8 @@ static bool votes(const struct purge *purge, struct merkle_owner self, uint64_t 
 
 /* Returns this loop's horizon as of epoch k - PURGE_LAG. That also holds for a backup restored in
  * epoch k, since older backups are refused. Returns 0 if it is unknown, or if records were lost
- * since. */
+ * since. It also returns 0 if the loop has held a hint since, because an attempt to deliver that
+ * hint may still be on its way, with a record that is older than the horizon. */
 static uint64_t lasting_horizon(const struct purge *purge, uint64_t k)
 {
     const struct purge_config *config = &purge->config;
@@ -103,11 +104,31 @@ static uint64_t lasting_horizon(const struct purge *purge, uint64_t k)
 
     if (k <= PURGE_LAG || purge_mark_of(purge, k - PURGE_LAG) == 0)
         return 0;
+    if (hides_records(purge, purge_mark_of(purge, k - PURGE_LAG)))
+        return 0;
     for (unsigned p = self.loop; p < purge->layout->parameters.partitions; p += self.loops) {
         if (merkle_owner_index(purge->layout, self, p) >= 0 && !config->votes(config->context, p))
             return 0;
     }
     return MIN(purge->horizons[(k - PURGE_LAG) % PURGE_EPOCHS], config->horizon(config->context));
+}
+
+static void answer_hints(const struct purge *purge, uint64_t k, struct purge_answer *answer)
+{
+    const struct purge_config *config = &purge->config;
+    const uint64_t horizon = lasting_horizon(purge, k);
+    const struct epoch *epoch = purge->epoch;
+    /* A member that was given up may return with values that only old entries can remove. */
+    const uint64_t changed_in = epoch->given_up.count > 0 ? epoch->number : epoch->changed;
+    const uint64_t began_in = MAX(purge->first_epoch, changed_in);
+
+    /* The asker may now forget what removes the values in this log's older records. So those must
+     * be confirmed if damage uncovers them, as after a purge. */
+    if (horizon > 0)
+        answer->mark = purge_mark_of(purge, k - PURGE_LAG);
+    buffer_append_u8(&answer->bytes, PURGE_HINTS);
+    buffer_append_u64(&answer->bytes, horizon);
+    buffer_append_u64(&answer->bytes, MAX(began_in, config->lost_in(config->context)));
 }
 
 static void answer_items(const struct purge *purge, enum purge_step step, uint64_t mark,
@@ -192,10 +213,9 @@ void purge_answer(const struct purge *purge, struct bytes question, struct purge
         return;
     }
     if (step == PURGE_HINTS) {
-        if (k <= purge->epoch->number && purge_stable_since(purge, k) && !hides_records(purge)) {
-            buffer_append_u8(&answer->bytes, PURGE_HINTS);
-            buffer_append_u64(&answer->bytes, lasting_horizon(purge, k));
-        }
+        if (k <= purge->epoch->number && purge_stable_since(purge, k) &&
+            !hides_records(purge, UINT64_MAX))
+            answer_hints(purge, k, answer);
         return;
     }
     if (mark == 0)

@@ -68,6 +68,8 @@ struct purge {
      * such question. */
     uint64_t hints_epoch, hints_next_ms;
     uint64_t common; /* the lowest config.horizon that members answered */
+    /* The last epoch in which one of them started or lost data. UINT64_MAX: one has not said. */
+    uint64_t disturbed_in;
 
     enum purge_step step;
     bool failed;

@@ -60,6 +60,11 @@ static uint64_t horizon(const void *context)
     return ((const struct background *)context)->replica->horizon.epoch;
 }
 
+static uint64_t lost_in(const void *context)
+{
+    return ((const struct background *)context)->replica->horizon.lost_in;
+}
+
 static unsigned loops_of(const void *context, uint64_t id)
 {
     const struct peer *peer = peer_of(((const struct background *)context)->peers, id);
@@ -75,7 +80,7 @@ static void take_purge_answer(struct background *background, unsigned number, st
 
     assert(findings.kept + findings.dropped <= PURGE_PORTION_MAX);
     if (findings.hintless)
-        horizon_advance(background->replica, findings.hintless, findings.common);
+        horizon_advance(background->replica, findings.hintless, findings.reports);
     for (unsigned i = 0; i < findings.kept; i++)
         store_confirm_record(background->replica->store, &findings.items[i]);
     if (findings.dropped == 0 ||
@@ -231,6 +236,7 @@ static void start_purging(struct background *background)
                                         .locked = locked,
                                         .agreed = agreed,
                                         .horizon = horizon,
+                                        .lost_in = lost_in,
                                         .loops_of = loops_of};
 
     assert(!background->purge);

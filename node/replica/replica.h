@@ -75,6 +75,7 @@ struct replica {
     uint64_t unfolded_in;
     uint64_t unshed_in;
     uint64_t crowded_in;
+    uint64_t untrimmed_until; /* a long version vector needs the epochs before this one to end */
 
     /* serve.c, large_replies.c, hint_intake.c */
     struct replica_op *free_op; /* unused operations, chained by `next` */
@@ -155,6 +156,23 @@ static inline unsigned replica_idle_actors_max(const struct replica *replica)
     const unsigned knob = replica->env->config.counter_idle_max;
 
     return knob ? knob : COUNTER_IDLE_MAX;
+}
+
+/* With this many idle entries, a version vector is trimmed (proto/model/trimming.h). Owners that
+ * take turns at writing leave fewer. */
+static inline unsigned replica_idle_entries_min(const struct replica *replica)
+{
+    const unsigned knob = replica->env->config.idle_entries_min;
+
+    return knob ? knob : 2 * replica->cluster->layout->owner_count + 1;
+}
+
+/* Whether a write with this version vector may have something to trim. */
+static inline bool replica_may_trim(const struct replica *replica,
+                                    const struct version_vector *clock)
+{
+    return clock->count >= replica_idle_entries_min(replica) ||
+           version_vector_may_have_marks(clock);
 }
 
 /* --- for the files at the top of node/ --- */

@@ -77,6 +77,25 @@ bool replica_no_room(const struct replica *replica, const struct store_key *key,
 /* Whether the object fits in a frame, so that it may be stored and sent. */
 bool object_fits(const struct object *object);
 
+/* --- long version vectors (kinds/long_vectors.c) --- */
+
+/* What trimming needs to know about a coordinator's write. */
+struct trimmed_write {
+    const struct store_key *key;
+    bool is_damaged;                /* the write has found the record damaged */
+    struct version_vector obsolete; /* entries of the write's context that need not be stored */
+    struct actor mint;              /* the record's actor; cleared if it must not be used again */
+};
+
+/* Fills `write->obsolete` with the entries of an old context that the record has dropped since.
+ * Call it before the write changes `object`. */
+void replica_find_obsolete(const struct replica *replica, struct trimmed_write *write,
+                           const struct object *object, const struct context *context);
+/* Trims and marks the changed object. Returns false if the key has to rest until a purge has
+ * stripped it, because its version vector has no room for marks. */
+MUST_CHECK bool replica_trim_write(struct replica *replica, struct trimmed_write *write,
+                                   struct object *object);
+
 /* --- new dots (mint.c) --- */
 
 struct actor replica_actor_for(struct replica *replica, const struct store_record *record);

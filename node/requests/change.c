@@ -5,6 +5,7 @@
 #include "node/requests/lww.h"
 #include "node/requests/writing.h"
 #include "proto/model/context_token.h"
+#include "proto/model/trimming.h"
 
 bool change_is_named(const struct request *request)
 {
@@ -66,7 +67,7 @@ static bool follows_retry(const struct request *request, const struct object *ob
     assert(!request->options.retry);
     return request->options.context.data &&
            ((ids_attempts(seen, &request->writing.name) & ATTEMPT_RETRY) ||
-            (!object->typed && version_vector_descends(&context->clock, &object->clock)));
+            (!object->typed && trimming_descends(&context->clock, &object->clock)));
 }
 
 bool change_was_applied(const struct request *request, const struct object *object)

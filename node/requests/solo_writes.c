@@ -30,8 +30,9 @@ void solo_mark(struct requests *requests, struct object_change *change)
 
     /* A removed node recognises the records to hand back by their actor, so even a delete needs
      * one. */
-    if (change->minted.e == 0)
-        change->minted = replica_actor_for(replica, change->record);
+    if (change->minted.e == 0 || change->retires_actor)
+        change->minted = replica_actor_for(replica, change->retires_actor ? NULL : change->record);
+    change->retires_actor = false;
     if (change->record && object_decode(&before, change->record->object))
         solo_note_removals(change->object, &before, buffer_bytes(&replica->solo_runs));
 }

@@ -99,6 +99,46 @@ void writing_reclaim(const struct requests *requests, struct object *object)
     (void)object_reclaim(object, env_passed_ms(requests->env));
 }
 
+/* The operation's change for a key with a long version vector or context, followed by trimming
+ * (node/TRIMMING.md). */
+static __attribute__((noinline)) enum request_next
+apply_and_trim(struct requests *requests, struct request *request, struct object_change *change)
+{
+    struct trimmed_write write = {.key = &request->writing.op.key,
+                                  .is_damaged = request->writing.found_damage};
+    enum request_next next;
+    bool has_room = true;
+
+    if (request->has_context)
+        replica_find_obsolete(requests->replica, &write, change->object, &request->context);
+    next = request->operation->apply(requests, request, change);
+    if (next == REQUEST_WRITES) {
+        const struct actor mint =
+            change->minted.e || !change->record ? change->minted : change->record->mint;
+
+        write.mint = mint;
+        has_room = replica_trim_write(requests->replica, &write, change->object);
+        change->retires_actor = !actor_equal(write.mint, mint);
+    }
+    version_vector_fini(&write.obsolete);
+    if (has_room || (request->writing.was_applied && object_fits(change->object)))
+        return next;
+    return request_fail(requests, request, RPC_TOO_LARGE, &RPC_NOT_APPLIED,
+                        "the key's version vector is full, with %u entries that restarts have "
+                        "left; it shrinks by itself within minutes if all members are up; then "
+                        "read the key again",
+                        change->object->clock.count);
+}
+
+static enum request_next apply(struct requests *requests, struct request *request,
+                               struct object_change *change)
+{
+    if (replica_may_trim(requests->replica, &change->object->clock) ||
+        (request->has_context && replica_may_trim(requests->replica, &request->context.clock)))
+        return apply_and_trim(requests, request, change);
+    return request->operation->apply(requests, request, change);
+}
+
 /* Lets the operation change the object, and checks the result. REQUEST_WRITES: store it. */
 static enum request_next change_object(struct requests *requests, struct request *request,
                                        struct object_change *change)
@@ -123,15 +163,18 @@ static enum request_next change_object(struct requests *requests, struct request
     if (request->reading.started)
         replica_detect_lost_history(replica, change->record, object,
                                     &request->read_quorum.merged.clock);
-    next = request->operation->apply(requests, request, change);
+    next = apply(requests, request, change);
     if (next != REQUEST_WRITES)
         return next;
     writing_drop_expired(requests, object);
     if (!object_fits(object)) {
         return fail_local(
             requests, request, RPC_TOO_LARGE,
-            "what is known of the key would pass the limits of an object (32 MiB, 4,096 "
-            "siblings, 4,096 actors); resolve its siblings");
+            object->clock.count > VERSION_VECTOR_ENTRIES_MAX
+                ? "the key's version vector is full, because its values were written by nearly "
+                  "4,096 actors; remove its oldest values or items, or write them again"
+                : "what is known of the key would pass the limits of an object (32 MiB, 4,096 "
+                  "siblings); resolve its siblings");
     }
     if (request->writing.was_applied || request->options.force)
         return REQUEST_WRITES;
@@ -157,9 +200,10 @@ static enum request_next fail_store(struct requests *requests, struct request *r
 }
 
 static int store_object(struct requests *requests, struct request *request,
-                        const struct store_record *found, const struct object *object,
-                        struct actor minted)
+                        const struct object_change *change)
 {
+    const struct store_record *found = change->record;
+    const struct object *object = change->object;
     struct store_record record = {.key = request->writing.op.key};
     int r;
 
@@ -168,8 +212,10 @@ static int store_object(struct requests *requests, struct request *request,
         record = *found;
         record.key = request->writing.op.key;
     }
-    if (minted.e)
-        record.mint = minted;
+    if (change->minted.e)
+        record.mint = change->minted;
+    if (change->retires_actor)
+        record.mint = (struct actor){0};
     for (unsigned i = 0; record.key.space == STORE_HINT && i < request->preflist.list.owner_count;
          i++)
         record.targets[i] = preflist_member(&request->preflist, i)->id;
@@ -333,7 +379,7 @@ static enum request_next write_local(struct requests *requests, struct request *
         return writing_refuse(requests, request);
     if (regions_refuse_write(requests, request))
         return REQUEST_ENDS;
-    r = store_object(requests, request, record, object, change.minted);
+    r = store_object(requests, request, &change);
     if (r != 0)
         return fail_store(requests, request, r);
     return writing_spread(requests, request);

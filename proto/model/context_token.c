@@ -14,14 +14,14 @@ enum {
 static void context_with_newest_retries(struct context *context, const struct object *object)
 {
     CLEANUP(object_fini) struct object retries = {0};
-    struct object view = *object;
+    struct ids newest;
 
     id_set_join_retries(dead_of(&retries), dead_ids(object));
-    view.dead = retries.dead;
-    view.dead_count = MIN(retries.dead_count, (unsigned)CONTEXT_TOKEN_DEAD_IDS_MAX);
-    if (view.dead_count < retries.dead_count)
-        view.dead += retries.dead_count - view.dead_count;
-    context_of(context, &view);
+    newest = dead_ids(&retries);
+    newest.count = MIN(retries.dead_count, (unsigned)CONTEXT_TOKEN_DEAD_IDS_MAX);
+    if (newest.count < retries.dead_count)
+        newest.at += retries.dead_count - newest.count;
+    context_with_dead_ids(context, object, newest);
 }
 
 void context_for_client(struct context *context, const struct object *object)
@@ -121,5 +121,11 @@ int context_token_decode(const struct cluster_keys *keys, struct bytes bucket, s
         buffer_clear(&ret_context->counters);
         buffer_append(&ret_context->counters, counters.data, counters.size);
     }
-    return context_decode(ret_context, &reader) ? 0 : CONTEXT_TOKEN_E_INVALID;
+    if (!context_decode(ret_context, &reader))
+        return CONTEXT_TOKEN_E_INVALID;
+    /* A node of 0.9 copies marks into its contexts. They must not be stored again, because a
+     * context can outlive all copies of the write that its marks date. */
+    if (version_vector_may_have_marks(&ret_context->clock))
+        version_vector_drop_marks(&ret_context->clock);
+    return 0;
 }

@@ -96,8 +96,12 @@ static bool id_is_visible(const struct object *object, const struct request_id *
 
 bool object_reclaim(struct object *object, uint64_t wall_ms)
 {
+    const uint32_t latest = ids_latest_serial(dead_ids(object));
+    CLEANUP(version_vector_fini) struct version_vector written = {0};
     bool dropped;
 
+    version_vector_copy(&written, &object->clock);
+    version_vector_drop_marks(&written); /* Their counters are epochs, and count no writes. */
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
         struct request_id trace;
@@ -106,7 +110,7 @@ bool object_reclaim(struct object *object, uint64_t wall_ms)
             version_visible(version, wall_ms) || version_is_item(version) ||
             id_is_visible(object, &version->request_id, wall_ms))
             continue;
-        trace = trace_of(&version->request_id, &object->clock);
+        trace = trace_of(&version->request_id, &written, latest);
         id_set_add(dead_of(object), &trace);
     }
     dropped = object_expire(object, wall_ms);

@@ -3,6 +3,7 @@
 
 #include "proto/base/memory.h"
 #include "proto/model/object_private.h"
+#include "proto/model/trimming.h"
 #include "proto/model/typed.h"
 
 enum { KEPT_MAX = 64 }; /* object_clear keeps arrays up to this capacity */
@@ -498,21 +499,25 @@ void context_clear(struct context *context)
 {
     if (MAX(context->marked_capacity, context->clock.capacity) > KEPT_MAX || context->typed)
         context_fini(context);
-    context->marked_count = context->clock.count = 0;
+    context->marked_count = context->clock.count = context->latest_serial = 0;
     context->stamp = context->epoch = 0;
 }
 
 void context_mark(struct context *context, const struct request_id *id, enum attempt attempt)
 {
-    const struct request_id mark = attempt == ATTEMPT_FIRST ? trace_of(id, &context->clock) : *id;
+    const struct request_id mark =
+        attempt == ATTEMPT_FIRST ? trace_of(id, &context->clock, context->latest_serial) : *id;
 
     id_set_add(marked_of(context), &mark);
     id_set_cut(marked_of(context), REQUEST_IDS_MAX);
 }
 
-void context_of(struct context *context, const struct object *object)
+void context_with_dead_ids(struct context *context, const struct object *object, struct ids dead)
 {
     version_vector_copy(&context->clock, &object->clock);
+    if (version_vector_may_have_marks(&context->clock))
+        version_vector_drop_marks(&context->clock);
+    context->latest_serial = object->dead_count > 0 ? ids_latest_serial(dead_ids(object)) : 0;
     context->marked_count = 0;
     context->stamp = object_stamp(object);
     context->typed = object->typed;
@@ -522,7 +527,7 @@ void context_of(struct context *context, const struct object *object)
     if (object->typed)
         typed_note_counters(context, object);
     else
-        id_set_join_retries(marked_of(context), dead_ids(object));
+        id_set_join_retries(marked_of(context), dead);
     for (unsigned i = 0; i < object->version_count; i++) {
         const struct version *version = &object->versions[i];
         /* The first attempt of an `lww` write is not marked: timestamps order its attempts. */
@@ -531,6 +536,11 @@ void context_of(struct context *context, const struct object *object)
         if ((traced || (version->flags & VERSION_RETRY)) && !version_is_item(version))
             context_mark(context, &version->request_id, attempt_of(version));
     }
+}
+
+void context_of(struct context *context, const struct object *object)
+{
+    context_with_dead_ids(context, object, dead_ids(object));
 }
 
 void context_join(struct context *context, const struct context *other)
@@ -544,5 +554,5 @@ void context_join(struct context *context, const struct context *other)
 
 bool context_covered(const struct context *context, const struct object *object)
 {
-    return version_vector_descends(&object->clock, &context->clock);
+    return trimming_descends(&object->clock, &context->clock);
 }

@@ -77,6 +77,7 @@ struct context {
     struct version_vector clock;
     uint64_t stamp; /* the highest timestamp that it covers; 0: none */
     uint64_t epoch; /* all that it covers was stored on some node by the end of this epoch */
+    uint32_t latest_serial; /* of the object's traces, for context_mark; it is not encoded */
     unsigned marked_count, marked_capacity;
     struct request_id *marked; /* sorted */
     bool typed;                /* copied from the object */
@@ -187,7 +188,7 @@ struct hash128 object_digest(const struct object *object,
 
 void context_fini(struct context *context);
 void context_clear(struct context *context); /* empties it; keeps some memory for the next one */
-/* Overwrites `context` with one that covers exactly `object`. */
+/* Overwrites `context` with one that covers exactly `object`. It has no marks (trimming.h). */
 void context_of(struct context *context, const struct object *object);
 /* Adds an attempt's id to `marked`, so that a write with this context replaces that attempt. */
 void context_mark(struct context *context, const struct request_id *id, enum attempt attempt);

@@ -19,6 +19,9 @@ static inline struct ids dead_ids(const struct object *object)
  * replaced. Then cuts `dead` to its limit. */
 void object_apply_dead(struct object *object);
 
+/* As context_of, but of the object's dead ids it takes only those in `dead`. */
+void context_with_dead_ids(struct context *context, const struct object *object, struct ids dead);
+
 /* Whether `a` beats `b` under `lww`. A late attempt of a replaced write loses, even with the
  * highest stamp. */
 bool version_wins(const struct object *object, const struct version *a, const struct version *b);
@@ -41,12 +44,15 @@ static inline bool emptied_beside(const struct version *a, const struct version 
     return a->flags & ~b->flags & VERSION_DELETED;
 }
 
+/* A trace's serial number orders a key's first attempts without a wall clock. It is the number of
+ * writes that `clock` covers. Trimming lowers that number, so the serial is kept above `latest`,
+ * that of the object's newest trace. Otherwise each new trace would be the first to be cut. */
 static inline struct request_id trace_of(const struct request_id *id,
-                                         const struct version_vector *clock)
+                                         const struct version_vector *clock, uint64_t latest)
 {
-    uint64_t writes = 0; /* orders a key's first attempts without a wall clock */
+    uint64_t writes = 0;
 
     for (unsigned i = 0; i < clock->count; i++)
         writes += clock->at[i].counter;
-    return request_id_trace(id, writes);
+    return request_id_trace(id, writes < latest ? latest + 1 : writes);
 }

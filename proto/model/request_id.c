@@ -95,6 +95,14 @@ static struct ids traces_of(struct ids ids)
     return (struct ids){ids.at + first, find(ids, &beyond) - first};
 }
 
+uint32_t ids_latest_serial(struct ids ids)
+{
+    const struct ids traces = traces_of(ids);
+
+    return traces.count > 0 ? (uint32_t)(bytes_load_big64(traces.at[traces.count - 1].bytes) >> 16)
+                            : 0;
+}
+
 bool ids_have(struct ids ids, const struct request_id *id)
 {
     if (ids.count == 0 || request_id_compare(&ids.at[ids.count - 1], id) < 0)

@@ -70,6 +70,8 @@ struct id_set {
     unsigned *count, *capacity;
 };
 
+/* The serial number of the list's newest trace, or 0 if it has none. */
+uint32_t ids_latest_serial(struct ids ids);
 bool ids_have(struct ids ids, const struct request_id *id);
 /* Whether the list has a trace with this id's name and variant. */
 bool ids_have_trace(struct ids ids, const struct request_id *id);

@@ -150,6 +150,7 @@ bool solo_reduce(struct object *object, struct bytes runs, uint64_t epoch, struc
 
     keep_solo_versions(object, runs, epoch, values);
     object->typed = false;
+    version_vector_drop_marks(&object->clock); /* They date removals that may be left out. */
     for (unsigned i = 0; i < object->clock.count; i++) {
         const struct dot entry = object->clock.at[i];
 

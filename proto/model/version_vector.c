@@ -147,6 +147,17 @@ void version_vector_join(struct version_vector *clock, const struct version_vect
     assert(to == mine);
 }
 
+void version_vector_drop_marks(struct version_vector *clock)
+{
+    unsigned kept = 0;
+
+    for (unsigned i = 0; i < clock->count; i++) {
+        if (!actor_is_mark(clock->at[i].actor))
+            clock->at[kept++] = clock->at[i];
+    }
+    clock->count = kept;
+}
+
 void version_vector_encode(const struct version_vector *clock, struct buffer *buffer)
 {
     const struct dot *dots = clock->at;

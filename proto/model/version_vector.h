@@ -64,6 +64,18 @@ static inline bool twin_may_be_of(struct actor actor, uint64_t run)
     return actor_is_twin(actor) && (actor.run ^ prng_mix(run)) >> 32 == 0;
 }
 
+/* A *mark* is an entry that dates another one (trimming.h), and never has a value. Its actor comes
+ * from a reserved range. A process would have to draw one of the highest runs, and then create two
+ * billion actors, to reach that range. */
+#define MARK_RUN_MIN UINT64_C(0xffffffff00000000)
+#define MARK_E_MIN   UINT32_C(0x80000000)
+#define MARK_E_COUNT UINT32_C(0x40000000)
+
+static inline bool actor_is_mark(struct actor actor)
+{
+    return actor.run >= MARK_RUN_MIN && actor.e - MARK_E_MIN < MARK_E_COUNT;
+}
+
 struct dot {
     struct actor actor;
     uint64_t counter; /* An actor's first dot has the counter 1. */
@@ -78,6 +90,12 @@ struct version_vector {
 static inline bool actor_equal(struct actor a, struct actor b)
 {
     return a.run == b.run && a.e == b.e;
+}
+
+/* Marks sort last, so one comparison tells that a version vector has none. */
+static inline bool version_vector_may_have_marks(const struct version_vector *clock)
+{
+    return clock->count > 0 && clock->at[clock->count - 1].actor.run >= MARK_RUN_MIN;
 }
 
 int actor_compare(struct actor a, struct actor b);
@@ -97,6 +115,7 @@ bool version_vector_descends(const struct version_vector *clock,
 void version_vector_add(struct version_vector *clock, struct dot dot);
 /* Makes `clock` cover everything that either of the two covers. */
 void version_vector_join(struct version_vector *clock, const struct version_vector *other);
+void version_vector_drop_marks(struct version_vector *clock);
 
 /* The encoding is the number of entries (u16), and then each entry's run (u64), e (u32) and counter
  * (u64), all little-endian. There may be at most VERSION_VECTOR_ENTRIES_MAX entries. Decoding

@@ -22,6 +22,12 @@ MUST_CHECK int plain_keys_reclaim(struct replica *replica, const struct store_re
 bool data_types_may_replace(struct replica *replica, const struct object *object);
 bool data_types_trim(struct replica *replica, struct object *merged, struct store_record *record);
 
+/* long_vectors.c: the additional steps of a merge for an object with marks. The first asks for the
+ * epochs and horizons that the marks wait for. The second returns whether it has changed
+ * `merged`. */
+void long_vectors_note(struct replica *replica);
+bool long_vectors_trim(struct replica *replica, struct object *merged, struct store_record *record);
+
 /* register_records.c. Call register_records_note_write after the record was appended. */
 void register_records_note_write(struct replica *replica, const struct store_record *record);
 MUST_CHECK int register_records_merge(struct replica *replica, struct replica_merge *merge,

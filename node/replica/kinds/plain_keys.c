@@ -91,6 +91,15 @@ static enum object_order join_objects(struct replica *replica, const struct repl
     return order;
 }
 
+static bool trim_merged(struct replica *replica, struct object *merged, struct store_record *record)
+{
+    const bool has_trimmed = merged->typed && data_types_trim(replica, merged, record);
+
+    if (!version_vector_may_have_marks(&merged->clock))
+        return has_trimmed;
+    return long_vectors_trim(replica, merged, record) || has_trimmed;
+}
+
 /* Decides what the record must become. It writes nothing. */
 static void decide_merge(struct replica *replica, const struct replica_merge *merge,
                          const struct store_record *found, struct merge_result *result)
@@ -107,10 +116,11 @@ static void decide_merge(struct replica *replica, const struct replica_merge *me
         result->differs = store_hints_targets(replica->store, record);
     order = join_objects(replica, merge, result);
     merged = result->merged;
+    if (version_vector_may_have_marks(&merged->clock))
+        long_vectors_note(replica);
     /* Do not trim a key that is new here. Its copy would then differ from the other owners', and
      * owners with full disks could not store the trimmed one. */
-    if (merged->typed && found && order != OBJECT_EQUAL &&
-        data_types_trim(replica, merged, record)) {
+    if (found && order != OBJECT_EQUAL && trim_merged(replica, merged, record)) {
         result->is_incoming = false;
         if (object_fits(merged))
             result->differs = !bytes_equal(encode(replica, merged), found->object);

@@ -36,14 +36,15 @@ uint64_t replica_date(const struct replica *replica, const struct store_record *
     return date;
 }
 
-void horizon_advance(struct replica *replica, uint64_t epoch, uint64_t common)
+void horizon_advance(struct replica *replica, uint64_t epoch, struct purge_reports reports)
 {
     assert(replica->horizon.next == 0 && epoch > replica->horizon.epoch);
     replica->horizon.next = epoch;
-    replica->horizon.next_common = common;
+    replica->horizon.next_reports = reports;
     replica->horizon.syncs = false;
     votes_note(replica, (struct repair_event){.kind = REPAIR_AUDIT});
-    if (horizon_is_urgent(replica))
+    /* Trimming waits for several horizons in a row, so each should take less than an epoch. */
+    if (horizon_is_urgent(replica) || (reports.all_trim && epoch < replica->untrimmed_until))
         votes_note(replica, (struct repair_event){.kind = REPAIR_HURRY});
 }
 
@@ -52,14 +53,18 @@ bool horizon_is_urgent(const struct replica *replica)
     return replica->unfolded_in != 0 && replica->env->now_ms < replica->env->started_ms + URGENT_MS;
 }
 
-/* Resets the horizon after a loss of data, if there are several regions. Lost records come back
- * from this region's owners, whose horizons may be earlier. A running comparison is discarded too,
- * because it may have fetched the lost record already. */
+/* Resets the floor after a loss of data, and also the horizon if there are several regions. Lost
+ * records come back from this region's owners, whose horizons may be earlier. A running comparison
+ * is discarded too, because it may have fetched the lost record already. */
 void horizon_forget(struct replica *replica)
 {
     const struct layout *layout = replica->cluster->layout;
 
-    if (!layout || layout->region_count == 1)
+    if (!layout)
+        return;
+    replica->horizon.lost_in = replica->cluster->epoch->number;
+    replica->horizon.reports.floor = replica->horizon.next_reports.floor = 0;
+    if (layout->region_count == 1)
         return;
     replica->horizon.next = 0;
     if (replica->horizon.epoch == 0)
@@ -85,7 +90,7 @@ void horizon_tick(struct replica *replica)
         return;
     assert(horizon->next > horizon->epoch);
     horizon->epoch = horizon->next;
-    horizon->common = horizon->next_common;
+    horizon->reports = horizon->next_reports;
     horizon->next = 0;
     replica_save_state(replica, false);
 }

@@ -6,6 +6,7 @@
 #include "node/requests/reading.h"
 #include "proto/base/memory.h"
 #include "proto/model/expiry.h"
+#include "proto/model/trimming.h"
 #include "proto/wire/typed_answer.h"
 
 /* Appends a data type's value to the digest's input. Its dots would not do, because compacting a
@@ -55,7 +56,7 @@ static bool outdates_context(const struct request *request, uint64_t version)
 
     if (version == 0)
         return seen->count > 0;
-    return !version_vector_descends(seen, &request->read_quorum.merged.clock);
+    return !trimming_descends(seen, &request->read_quorum.merged.clock);
 }
 
 void get_pack_version(const struct requests *requests, const struct request *request,

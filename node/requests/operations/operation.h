@@ -40,6 +40,7 @@ struct object_change {
     const struct store_record *record; /* NULL: there is none, or it is damaged */
     struct object *object;             /* decoded from `record` */
     struct actor minted; /* the actor of the new version; all zeroes: none was added */
+    bool retires_actor;  /* trimming has dropped an entry of the record's actor */
 };
 
 struct operation {

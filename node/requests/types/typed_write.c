@@ -158,7 +158,7 @@ static void shed(struct requests *requests, struct object_change *change,
                  const struct edit_rules *rules)
 {
     const struct object *object = change->object;
-    const uint64_t common = requests->replica->horizon.common;
+    const uint64_t common = requests->replica->horizon.reports.common;
     const unsigned items_max = typed_items_max(requests);
     CLEANUP(context_fini) struct context scattered = {0};
     unsigned removed = 0;

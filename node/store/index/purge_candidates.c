@@ -8,6 +8,8 @@ enum {
     RANGE_ENTRIES_MIN = 16,
     /* A record is rewritten to strip it only if that saves at least 1/STRIP_GAIN of its object. */
     STRIP_GAIN = 64,
+    /* A larger object counts as this large, so that a full version vector is always stripped. */
+    STRIP_SIZE_MAX = 2 << 20,
     TICK_ENTRIES = 32768, /* the entries that one call of store_expire visits */
     /* After a pass, the search rests one millisecond for every ENTRIES_PER_MS entries that it
      * visited. */
@@ -74,7 +76,8 @@ void store_candidates_describe(struct entry *entry, struct bytes object)
         return;
     if (outlook.deleted)
         entry->flags |= ENTRY_DELETED;
-    else if (!hint && (outlook.surplus * STRIP_GAIN >= object.size || outlook.drops_counter))
+    else if (!hint && (outlook.surplus * STRIP_GAIN >= MIN(object.size, (size_t)STRIP_SIZE_MAX) ||
+                       outlook.drops_counter))
         entry->flags |= ENTRY_SURPLUS;
     due_ms = MIN(outlook.expiry_ms, outlook.end_ms);
     if (outlook.end_ms - due_ms <= CANDIDATES_SIBLINGS_MS) {

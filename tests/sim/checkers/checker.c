@@ -253,6 +253,8 @@ static void check_gone(struct checker *checker, unsigned key, const struct objec
         struct dot dot = object->clock.at[i];
         uint64_t replaced = version_vector_counter(claimed, dot.actor); /* and all before it */
 
+        if (actor_is_mark(dot.actor))
+            continue;
         for (uint64_t counter = dot.counter; counter > replaced; counter--) {
             unsigned value;
 

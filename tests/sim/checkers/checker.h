@@ -29,6 +29,7 @@
  *  23 the removal or the return of an absent member breaks one of those in absences/absences.h
  *  24 a follower breaks one of those in following/followers.h
  *  25 a consistency level breaks one of those in levels.h
+ *  26 the trimming of version vectors breaks one of those in trimming.h
  *
  * "Covers" is decided by dots: contexts are opened with the cluster's key. */
 #pragma once

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What must hold while data moves, and what a change of members takes away from the promises. */
+#include "proto/model/trimming.h"
 #include "tests/sim/checkers/levels.h"
 #include "tests/sim/checkers/parts.h"
 
@@ -68,7 +69,7 @@ static bool has_synced(const struct checker *checker, unsigned key, unsigned mac
             return false;
     }
     known_to(checker, key, machine, &known);
-    return version_vector_descends(&known, &object->clock);
+    return trimming_descends(&known, &object->clock);
 }
 
 void checker_dropped(struct checker *checker, unsigned key, const struct object *object,

@@ -69,9 +69,12 @@ void checker_purged(struct checker *checker, unsigned key, const struct object *
     if (erased && !checker_all_over(object, wall_ms))
         checker_broken(checker, 1, (int)key,
                        "a key is purged that has a value or a future timestamp");
-    for (unsigned i = 0; i < object->clock.count; i++)
+    for (unsigned i = 0; i < object->clock.count; i++) {
+        if (actor_is_mark(object->clock.at[i].actor))
+            continue;
         if (!bury_dots(&checker->ledger, key, object, object->clock.at[i]) || erased)
             version_vector_add(&checker->ledger.key[key].purged, object->clock.at[i]);
+    }
 }
 
 void checker_not_purged(struct checker *checker, unsigned key, unsigned number,

@@ -100,6 +100,7 @@ static void configure(struct driver *driver, struct machine *machine, struct nod
         .register_epoch_versions = driver->config.register_epoch_versions,
         .context_bytes_max = driver->config.context_bytes_max,
         .type_items_max = driver->config.type_items_max,
+        .idle_entries_min = driver->config.idle_entries_min,
         .counter_idle_max = driver->config.counter_idle_max,
         .counter_shares_max = driver->config.counter_shares_max,
         .counter_joined_max = driver->config.counter_joined_max,

@@ -115,6 +115,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     options.registers = fnmatch("?(regions_|sick_)registers*", scenario->name, FNM_EXTMATCH) == 0;
     options.regions = scenario->regions;
     options.types = fnmatch("types_*", scenario->name, 0) == 0;
+    options.trimming = fnmatch("trimming_*", scenario->name, 0) == 0;
     options.absences |= fnmatch("absences_*", scenario->name, 0) == 0;
     options.n_max = scenario->copies > 0 ? scenario->copies : 3;
     options.nodes = scenario->nodes > 0 ? scenario->nodes : SCENARIO_NODES;
@@ -141,7 +142,7 @@ bool cluster_scenarios(const struct cluster_options *options, const char *only, 
         scenarios_basic,    scenarios_clocks,     scenarios_expiry,  scenarios_library,
         scenarios_members,  scenarios_operations, scenarios_purge,   scenarios_registers,
         scenarios_repair,   scenarios_types,      scenarios_waiting, scenarios_regions,
-        scenarios_sickness, scenarios_absences,   scenarios_fitness};
+        scenarios_sickness, scenarios_absences,   scenarios_fitness, scenarios_trimming};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

@@ -23,7 +23,8 @@ struct scenario {
 extern const struct scenario scenarios_absences[], scenarios_basic[], scenarios_clocks[],
     scenarios_expiry[], scenarios_fitness[], scenarios_library[], scenarios_members[],
     scenarios_operations[], scenarios_purge[], scenarios_registers[], scenarios_regions[],
-    scenarios_repair[], scenarios_sickness[], scenarios_types[], scenarios_waiting[];
+    scenarios_repair[], scenarios_sickness[], scenarios_trimming[], scenarios_types[],
+    scenarios_waiting[];
 
 /* One step of a script, for one of its subjects. */
 struct step {

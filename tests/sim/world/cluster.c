@@ -60,6 +60,7 @@ static void on_stored(void *context, unsigned machine, const struct store_record
         overload_on_stored(cluster, machine, &record->key);
         return;
     }
+    trimming_stored(cluster, machine, record);
     if (typed_key >= 0) {
         if (types_checker_stored(cluster, machine, (unsigned)typed_key, record->object))
             types_notice_applied(cluster, machine);
@@ -400,6 +401,7 @@ void sim_cluster_init(struct sim_cluster *cluster, const struct cluster_options 
     types_init(cluster);
     waiters_init(cluster);
     draw_compression(cluster);
+    trimming_draw(cluster);
 }
 
 void sim_cluster_fini(struct sim_cluster *cluster)
@@ -418,6 +420,7 @@ void sim_cluster_fini(struct sim_cluster *cluster)
     checker_fini(&cluster->checker);
     register_checker_fini(&cluster->register_checker);
     buffer_fini(&cluster->solo_puts);
+    trimming_fini(&cluster->trimming);
     regions_watch_fini(&cluster->regions);
     types_fini(&cluster->types);
     waiters_fini(&cluster->waiters);

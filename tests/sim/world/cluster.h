@@ -9,6 +9,7 @@
 #include "tests/sim/absences/absences.h"
 #include "tests/sim/checkers/membership.h"
 #include "tests/sim/checkers/solo_puts.h"
+#include "tests/sim/checkers/trimming.h"
 #include "tests/sim/following/followers.h"
 #include "tests/sim/regions/regions.h"
 #include "tests/sim/types/clients.h"
@@ -53,6 +54,7 @@ struct cluster_options {
     bool register_listings; /* the run has registers, and a client lists and scans them */
     bool deltas;            /* even small records of registers are sent as deltas */
     bool levels;            /* many requests name a consistency level */
+    bool trimming;          /* even short version vectors are trimmed; faults leave time for it */
     bool wrong_clock;       /* one machine's clock is wrong by hours, and so is that of libshoal */
     bool sick_disks;        /* disks are slow, hang and fail, and the power fails */
     bool read_only;         /* small files find no space, so nodes become read-only */
@@ -75,6 +77,7 @@ struct sim_cluster {
     struct driver driver;
     struct checker checker;
     struct buffer solo_puts; /* private to checkers/solo_puts.c */
+    struct trimming_checker trimming;
     struct workload workload;
     struct registers registers;
     struct register_checker register_checker;
@@ -158,6 +161,7 @@ struct cluster_result {
     uint64_t trace;   /* a fingerprint of all that happened */
     unsigned changes; /* of members, completed */
     unsigned overlaps_checked, acks_checked, levels_checked;
+    unsigned trimmed;    /* entries of version vectors */
     unsigned compressed; /* nodes that have had compressed records */
     unsigned reordered;  /* nodes that have reordered their logs */
     unsigned register_requests, registers_excused;

@@ -16,13 +16,16 @@ static struct member {
     uint64_t id, sequence;
     uint64_t hash, written; /* of its record at position 0; hash 0: it has none */
     uint64_t hinted;        /* when it last had a hint */
-    uint64_t ahead_ms, horizon;
+    uint64_t ahead_ms, horizon, lost_in;
+    uint64_t purged_below; /* the last mark that an answer has asked to save */
+    bool is_0_9;           /* it answers the question about hints as that release does */
     enum purge_kind kind;
     bool no_vote, locked, silent;
     bool unripe; /* it has another tombstone, which is never due */
 } members[MEMBERS];
 static struct epoch *epoch;
 static struct budget budget;
+static struct purge_reports reports;
 static uint64_t now_ms, due_ms, hintless;
 static unsigned purged, agreeing; /* members, by bit */
 static unsigned questions, kept, dropped, write_at;
@@ -96,6 +99,11 @@ static uint64_t horizon(const void *context)
     return ((const struct member *)context)->horizon;
 }
 
+static uint64_t lost_in(const void *context)
+{
+    return ((const struct member *)context)->lost_in;
+}
+
 static unsigned loops_of(const void *context, uint64_t id)
 {
     (void)context;
@@ -116,6 +124,7 @@ static void restart(struct member *member, unsigned loops)
         .locked = locked,
         .agreed = agreed,
         .horizon = horizon,
+        .lost_in = lost_in,
         .loops_of = loops_of};
 
     purge_free(member->purge);
@@ -168,12 +177,17 @@ static void deliver(struct purge *from, const struct purge_question *question)
         to++;
     if (!members[to].silent)
         purge_answer(members[to].purge, question->bytes, &answer);
+    if (members[to].is_0_9)
+        answer.bytes.size = MIN(answer.bytes.size, 1 + sizeof(uint64_t));
+    members[to].purged_below = answer.mark;
     if (answer.count > 0) {
         purged |= 1U << to;
         members[to].hash = 0;
     }
     findings = purge_take(from, question->number, buffer_bytes(&answer.bytes));
     hintless += findings.hintless;
+    if (findings.hintless)
+        reports = findings.reports;
     kept += findings.kept;
     dropped += findings.dropped;
     buffer_fini(&answer.bytes);
@@ -431,6 +445,79 @@ static void test_the_horizon_waits_for_records_outside_the_owners(void **state)
     assert_int_equal(questions, 0);
 }
 
+/* In each epoch, all members reach the horizon of the one before. Returns the last floor. */
+static uint64_t floor_after(unsigned count)
+{
+    while (count-- > 0) {
+        for (unsigned i = 0; i < MEMBERS; i++)
+            members[i].horizon = epoch->number;
+        (void)epochs(1);
+    }
+    assert_int_equal(check_hints(true), epoch->number);
+    return reports.floor;
+}
+
+/* After a disturbance in this epoch, the first floor is four epochs later, and lags by three. */
+static void expect_floor_to_wait(void)
+{
+    const uint64_t disturbed_in = epoch->number;
+
+    assert_int_equal(floor_after(6), 0);
+    assert_int_equal(reports.common, disturbed_in + 3);
+    assert_int_equal(floor_after(1), disturbed_in + 4);
+}
+
+static void test_the_floor_waits_after_a_start_a_loss_and_a_change(void **state)
+{
+    (void)state;
+    expect_floor_to_wait();
+    restart(&members[FALLBACK], 1);
+    expect_floor_to_wait();
+    members[THIRD].lost_in = epoch->number;
+    expect_floor_to_wait();
+    (void)enter(true, DELAY_MS, true);
+    expect_floor_to_wait();
+    epoch->given_up.count = 1;
+    assert_int_equal(floor_after(0), 0);
+}
+
+/* An attempt to deliver the hint may still be on its way. It could bring back a value whose entry
+ * was trimmed, or the increments of a counter that was shed. */
+static void test_a_delivered_hint_holds_back_the_floor_and_shedding(void **state)
+{
+    (void)state;
+    assert_int_not_equal(floor_after(8), 0);
+    members[FALLBACK].hinted = members[FALLBACK].sequence;
+    assert_int_equal(floor_after(2), 0);
+    assert_int_equal(reports.common, 0);
+    assert_int_not_equal(floor_after(1), 0);
+}
+
+static void test_a_member_of_0_9_prevents_trimming_but_not_shedding(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < MEMBERS; i++) {
+        assert_int_not_equal(floor_after(8), 0);
+        assert_true(reports.all_trim);
+        members[i].is_0_9 = true;
+        assert_int_equal(floor_after(1), 0);
+        assert_false(reports.all_trim);
+        assert_int_not_equal(reports.common, 0);
+        members[i].is_0_9 = false;
+    }
+}
+
+static void test_records_from_before_the_floor_need_confirming_after_damage(void **state)
+{
+    uint64_t sequence;
+
+    (void)state;
+    (void)floor_after(8);
+    sequence = members[THIRD].sequence;
+    assert_int_not_equal(floor_after(3), 0);
+    assert_true(members[THIRD].purged_below > sequence);
+}
+
 static void test_stripping_follows_a_round_that_erased_nothing(void **state)
 {
     (void)state;
@@ -463,6 +550,10 @@ int main(void)
         TEST(test_all_owners_must_have_what_is_stripped),
         TEST(test_a_write_under_way_holds_its_key),
         TEST(test_the_horizon_waits_for_records_outside_the_owners),
+        TEST(test_the_floor_waits_after_a_start_a_loss_and_a_change),
+        TEST(test_a_delivered_hint_holds_back_the_floor_and_shedding),
+        TEST(test_a_member_of_0_9_prevents_trimming_but_not_shedding),
+        TEST(test_records_from_before_the_floor_need_confirming_after_damage),
         TEST(test_two_unconfirmed_records_yield_only_to_an_owner_that_had_their_record),
         TEST(test_stripping_follows_a_round_that_erased_nothing),
         TEST(test_a_write_before_the_commit_stays),
