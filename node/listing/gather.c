@@ -586,12 +586,12 @@ static void give_up_on_down_peer(struct ask *ask)
     refuse_ask(ask, "is down");
 }
 
-/* Where work queues, every owner is late, and asking further ones would multiply the load. But a
- * hanging disk looks like a queue too, so an owner that the others avoid as unfit still counts. */
+/* Under overload every owner is late, and asking further ones would multiply the load. Only an
+ * owner that the others avoid as unfit still counts then. */
 static bool is_late(const struct listing *listing, const struct ask *ask)
 {
     return listing->env->now_ms >= ask->far_until_ms &&
-           (!window_sees_queue(listing->env) ||
+           (!queue_is_overrun(listing->queue) ||
             peer_shared_rank(listing->peers, ask->call->lane->peer) >= RANK_UNFIT);
 }
 

@@ -262,7 +262,9 @@ static void test_a_scan_goes_around_a_hanging_disk_while_work_queues(void **stat
     node_rig_run(&f->rig, 1000);
     f->rig.machines[0].busy_us = ENV_QUEUE_US;
     f->rig.machines[0].reads_stall = true;
-    assert_string_equal(scan(f, 0), "abcdefgh");
+    assert_string_equal(
+        scan_with(f, 0, (struct rpc_options){.set = RPC_OPTION_TIMEOUT_MS, .timeout_ms = 500}),
+        "abcdefgh");
 }
 
 static void test_a_scan_fails_as_soon_as_its_owners_are_believed_down(void **state)
