@@ -132,8 +132,6 @@ struct effects {
     struct buffer bytes;
 };
 
-enum { LINK_LOOK_US = 50000 };
-
 enum event_kind {
     EVENT_START = 1,    /* the first event, which comes only once */
     EVENT_TICK,         /* the time that node_wake_ms returned has come */
@@ -156,8 +154,7 @@ enum event_kind {
     EVENT_LINK_DOWN,
     /* from = link. Sends with a `size` have nearly left, and `write` is the sum of their sizes. */
     EVENT_LINK_SENT,
-    /* from = link. Its socket had unsent bytes at two looks in a row, which are LINK_LOOK_US apart.
-     * The event is repeated while that lasts. */
+    /* from = link. Its bytes queue (link_watch.h). The event is repeated while that lasts. */
     EVENT_LINK_QUEUES,
     EVENT_DATAGRAM, /* address, bytes */
     EVENT_REFUSED,  /* address, bytes = why a datagram from there was refused, as text */

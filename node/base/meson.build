@@ -9,3 +9,4 @@ base_lib = static_library('base',
   dependencies: [proto_dep])
 base_dep = declare_dependency(link_with: base_lib, dependencies: [proto_dep])
 unit_tests += {'node/base/base': base_dep}
+unit_tests += {'node/base/link_watch': base_dep}

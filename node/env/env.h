@@ -16,7 +16,7 @@ enum {
     CLUSTER_ID_SIZE = 17,
     /* Work that waits this long for the processor or the disk is in a queue. */
     ENV_QUEUE_US = 50000,
-    ENV_QUEUE_LASTS_US = 100000, /* a sign of a queue counts for so long */
+    ENV_QUEUE_LASTS_US = 150000, /* a sign of a queue counts for so long */
 };
 
 struct env {

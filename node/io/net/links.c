@@ -57,11 +57,12 @@ struct link {
     struct channel channel;
     /* `begun` says that the handshake has begun. On an accepted link, the first byte begins it. */
     bool begun;
-    uint64_t shaking_since;    /* the handshake's serial number, to find the oldest */
-    ev_timer timer;            /* the phase's timeout, or the time to retire */
-    double timer_left_s;       /* how much of the timeout is left when `timer` next fires */
-    bool has_sent, was_unsent; /* since the last look at its socket, and at that look */
-    uint64_t tell;             /* bytes to report in the next EVENT_LINK_SENT */
+    uint64_t shaking_since; /* the handshake's serial number, to find the oldest */
+    ev_timer timer;         /* the phase's timeout, or the time to retire */
+    double timer_left_s;    /* how much of the timeout is left when `timer` next fires */
+    struct link_watch watch;
+    bool has_sent; /* since the last look at its socket */
+    uint64_t tell; /* bytes to report in the next EVENT_LINK_SENT */
 };
 
 static struct links *links_of(struct connection *connection)
@@ -439,12 +440,16 @@ void links_send(struct links *links, uint64_t id, struct bytes content)
     connection_send_frame(connection, content);
 }
 
-/* Bytes that are sent but not acknowledged do not count, because a far link always has many. */
-static bool has_unsent_bytes(const struct link *link)
+static bool look_at_socket(struct link *link, uint64_t now_us)
 {
-    int size = 0;
+    struct tcp_info info = {0};
+    socklen_t size = sizeof(info);
+    int unsent = 0;
 
-    return ioctl(link->connection.fd, SIOCOUTQNSD, &size) == 0 && size > 0;
+    link->has_sent = false;
+    return ioctl(link->connection.fd, SIOCOUTQNSD, &unsent) == 0 &&
+           getsockopt(link->connection.fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
+           link_watch_sees_queue(&link->watch, unsent > 0, info.tcpi_rtt, now_us);
 }
 
 void links_feed_queue_events(struct links *links, uint64_t now_us)
@@ -457,14 +462,9 @@ void links_feed_queue_events(struct links *links, uint64_t now_us)
     for (uint32_t i = 0; i < set->slot_count; i++) {
         struct connection *connection = set->slots[i].connection;
         struct link *link = connection ? link_of(connection) : NULL;
-        bool was_unsent;
 
-        if (!link || link->phase != LINK_UP || !(link->has_sent || link->was_unsent))
-            continue;
-        was_unsent = link->was_unsent;
-        link->has_sent = false;
-        link->was_unsent = has_unsent_bytes(link);
-        if (was_unsent && link->was_unsent)
+        if (link && link->phase == LINK_UP && (link->has_sent || link->watch.was_unsent) &&
+            look_at_socket(link, now_us))
             feed_link(link, (struct event){.kind = EVENT_LINK_QUEUES, .from = connection->id});
     }
 }

@@ -6,6 +6,7 @@
  * prove their identities. A call for a link that has ended does nothing. */
 #pragma once
 
+#include "node/base/link_watch.h"
 #include "node/io/loop/feed.h"
 #include "node/io/net/connection.h"
 #include "node/io/net/listener.h"
@@ -22,7 +23,7 @@ struct links {
     const struct sealing *sealing; /* owned by the caller */
     struct buffer content;         /* the bytes that have just arrived, decrypted */
     uint64_t shakes;               /* how many handshakes have begun */
-    uint64_t looked_us;            /* when it last looked for unsent bytes */
+    uint64_t looked_us;            /* when it last looked at the sockets */
     bool telling;                  /* the core is waiting for an EVENT_LINK_SENT from some link */
 };
 
@@ -44,7 +45,7 @@ void links_request_sent_event(struct links *links, uint64_t id, uint64_t size);
 /* Feeds the requested EVENT_LINK_SENT for each link that has sent nearly all of its output. Call it
  * after a flush. */
 void links_feed_sent_events(struct links *links);
-/* Feeds EVENT_LINK_QUEUES for each link whose bytes wait. Call it at each tick. */
+/* Feeds EVENT_LINK_QUEUES for each link whose bytes queue. Call it at each tick. */
 void links_feed_queue_events(struct links *links, uint64_t now_us);
 void links_prefer_aes(struct links *links, uint64_t id);
 /* Closes the link after its queued output has been sent. */

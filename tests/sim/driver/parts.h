@@ -60,6 +60,6 @@ void driver_wire_effect(struct driver *driver, struct driver_part *part,
 void driver_wire_event(struct driver *driver, struct machine *machine,
                        const struct network_event *event);
 void driver_dial_late(struct driver *driver, struct driver_part *part, uint32_t stream);
-void driver_look_again(struct driver *driver, struct driver_part *part, uint32_t stream);
+void driver_look(struct driver *driver, struct driver_part *part, uint32_t stream);
 void driver_resume(struct driver *driver, struct driver_part *part, uint32_t stream);
 void driver_wires_fini(struct driver *driver);

@@ -2,6 +2,7 @@
  *
  * The driver's sockets: links between nodes, client connections, datagrams. A stream's number in
  * the network is also the node's number of the link or client. */
+#include "node/base/link_watch.h"
 #include "proto/base/memory.h"
 #include "proto/wire/message.h"
 #include "proto/wire/rpc_batch.h"
@@ -20,10 +21,11 @@ struct driver_wire {
     unsigned lane;        /* of that too */
     struct wire_end {
         struct buffer input;
-        bool up;       /* the node knows of it */
-        bool over;     /* nothing more is handed on */
-        bool paused;   /* clients: the node wants no more */
-        bool watched;  /* links: a DRIVER_LOOK is due */
+        bool up;      /* the node knows of it */
+        bool over;    /* nothing more is handed on */
+        bool paused;  /* clients: the node wants no more */
+        bool watched; /* links: a DRIVER_LOOK is due */
+        struct link_watch watch;
         uint64_t tell; /* links: what was sent and the node is to be told of */
     } ends[2];
 };
@@ -190,24 +192,35 @@ void driver_send_frame(struct driver *driver, unsigned from, network_stream stre
                   packet_of(driver, bytes_of(head, sizeof(head)), content));
 }
 
-/* Returns whether the link has unsent bytes, and then makes sure that it is looked at again. */
-static bool watch_link(struct driver *driver, struct driver_part *part, network_stream stream)
+/* Only a link that crosses a line can have a queue. */
+static void watch_link(struct driver *driver, struct driver_part *part, network_stream stream)
 {
-    struct wire_end *end = end_of(wire_of(driver, stream), part->machine->index);
+    struct driver_wire *wire = wire_of(driver, stream);
+    struct wire_end *end = end_of(wire, part->machine->index);
 
-    if (!end->watched && !end->over &&
-        network_is_waiting(driver->network, stream, part->machine->index)) {
-        end->watched = true;
-        driver_push(driver, part, DRIVER_LOOK, driver->heap->now_us + LINK_LOOK_US,
-                    mem_copy(&stream, sizeof(stream)));
-    }
-    return end->watched;
+    if (end->watched ||
+        driver->network->sites[wire->endpoint[0]] == driver->network->sites[wire->endpoint[1]])
+        return;
+    end->watched = true;
+    driver_push(driver, part, DRIVER_LOOK, driver->heap->now_us + LINK_LOOK_US,
+                mem_copy(&stream, sizeof(stream)));
 }
 
-void driver_look_again(struct driver *driver, struct driver_part *part, uint32_t stream)
+void driver_look(struct driver *driver, struct driver_part *part, uint32_t stream)
 {
-    end_of(wire_of(driver, stream), part->machine->index)->watched = false;
-    if (watch_link(driver, part, stream))
+    struct driver_wire *wire = wire_of(driver, stream);
+    struct wire_end *end = end_of(wire, part->machine->index);
+    const bool unsent = network_is_waiting(driver->network, stream, part->machine->index);
+
+    end->watched = false;
+    if (end->over)
+        return;
+    if (unsent)
+        watch_link(driver, part, stream);
+    if (link_watch_sees_queue(
+            &end->watch, unsent,
+            network_round_trip_us(driver->network, wire->endpoint[0], wire->endpoint[1]),
+            driver->heap->now_us))
         feed_link(driver, part, stream, (struct event){.kind = EVENT_LINK_QUEUES, .from = stream});
 }
 
@@ -224,7 +237,7 @@ static void send_frame(struct driver *driver, struct driver_part *part, network_
     if (driver->hooks.frame(driver->hooks.context, from, wire->endpoint[wire->endpoint[0] == from],
                             stream, content))
         driver_send_frame(driver, from, stream, content);
-    (void)watch_link(driver, part, stream);
+    watch_link(driver, part, stream);
 }
 
 /* A datagram carries both addresses, because either machine may move before it arrives. */

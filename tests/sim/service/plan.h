@@ -67,7 +67,8 @@ struct plan {
     /* The speed of this resource is set so that it has room for `capacity` calls a second. */
     enum resource bottleneck;
     unsigned capacity;
-    bool one_is_weak; /* only the last node's processor or disk is that slow */
+    unsigned router_us; /* how much a narrow link queues before its senders have to wait */
+    bool one_is_weak;   /* only the last node's processor or disk is that slow */
 
     unsigned clients, timeout_ms;
     struct call_kind kinds[KINDS_MAX];

@@ -321,6 +321,20 @@ bool network_is_waiting(const struct network *network, network_stream stream, un
     return state->flow[side_of(state, endpoint)].waiting != NULL;
 }
 
+static uint64_t one_way_us(struct network *network, unsigned from, unsigned to)
+{
+    const struct network_line *line = line_between(network, from, to);
+    const uint64_t now_us = network->heap->now_us;
+
+    return network_between(network, from, to)->delay_min_us +
+           (line ? line->delay_us + MAX(line->busy_until_us, now_us) - now_us : 0);
+}
+
+uint64_t network_round_trip_us(struct network *network, unsigned one, unsigned other)
+{
+    return one_way_us(network, one, other) + one_way_us(network, other, one);
+}
+
 void network_close(struct network *network, network_stream stream, unsigned endpoint)
 {
     struct network_stream_state *state = stream_of(network, stream);

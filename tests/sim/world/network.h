@@ -155,6 +155,8 @@ void network_write(struct network *network, network_stream stream, unsigned endp
 size_t network_unsent(const struct network *network, network_stream stream, unsigned endpoint);
 /* Whether some of that still waits for room in its line, as unsent bytes in a socket do. */
 bool network_is_waiting(const struct network *network, network_stream stream, unsigned endpoint);
+/* What TCP would measure now, with the queues of the lines in both directions. */
+uint64_t network_round_trip_us(struct network *network, unsigned one, unsigned other);
 
 /* Ends the stream after what was written; no further event for `endpoint`. Closing one that is
  * over does nothing. */

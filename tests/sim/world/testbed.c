@@ -16,7 +16,6 @@ enum {
     RECORD_COST = 1000,
     RECORD_BYTES_PER_COST = 4,
     SHARE_US = 20000, /* for how long a node reads one socket while others wait */
-    LINE_QUEUE_US = 20000,
     FORMING_US = 10 * SECOND_US,
 };
 
@@ -259,12 +258,12 @@ void testbed_run(struct testbed *bed, uint64_t us)
     bed->heap.now_us = until_us;
 }
 
-void testbed_limit_lines(struct testbed *bed, uint64_t bytes_per_s)
+void testbed_limit_lines(struct testbed *bed, uint64_t bytes_per_s, uint32_t queue_us)
 {
     for (unsigned from = 0; from < NETWORK_SITES; from++) {
         for (unsigned to = 0; to < NETWORK_SITES; to++) {
             bed->network.lines[from][to].bytes_per_s = bytes_per_s;
-            bed->network.lines[from][to].queue_us = LINE_QUEUE_US;
+            bed->network.lines[from][to].queue_us = queue_us;
         }
     }
 }

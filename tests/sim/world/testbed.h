@@ -59,7 +59,7 @@ struct testbed {
 /* Runs until the cluster serves. Nothing limits its speed yet. */
 void testbed_init(struct testbed *bed, const struct testbed_config *config, uint64_t seed);
 void testbed_fini(struct testbed *bed);
-void testbed_limit_lines(struct testbed *bed, uint64_t bytes_per_s);
+void testbed_limit_lines(struct testbed *bed, uint64_t bytes_per_s, uint32_t queue_us);
 void testbed_run(struct testbed *bed, uint64_t us);
 void testbed_kill(struct testbed *bed, unsigned node);
 /* Sets `failed` unless `truth` holds. It prints only the first failure. */

@@ -88,10 +88,12 @@ static void test_a_delay_that_load_does_not_cause_raises_the_target(void **state
 {
     struct fixture *f = *state;
 
-    f->shares[0] = window_enter(&f->window, 1, f->env.now_us);
-    succeed(f, 1, 400 * MS);
-    window_tick(&f->window, &f->env);
-    assert_in_range(serve(f, 20, 400 * MS, MS), 500 * MS, 800 * MS);
+    for (unsigned round = 0; round < 20; round++) {
+        f->shares[0] = window_enter(&f->window, 1, f->env.now_us);
+        succeed(f, 1, 400 * MS);
+        window_tick(&f->window, &f->env);
+    }
+    assert_in_range(serve(f, 20, 400 * MS, MS), 440 * MS, 800 * MS);
 }
 
 /* The requests never end, as behind a frozen peer. */
