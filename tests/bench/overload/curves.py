@@ -50,13 +50,16 @@ def table(rows: list[Row]) -> str:
 
 
 def summary(rows: list[Row]) -> str:
-    """Gives the medians of Shoal's rows, and shows only the other stores and the rows that miss a goal."""
-    ours = [row for row in rows if row.case.way not in PEERS]
-    medians = [f'{100 * statistics.median(each):.0f} %' for each in zip(*(row.goodput for row in ours))]
-    shown = [row for row in rows if row.case.way in PEERS or misses(row)]
-    return (f'Of {len(ours)} cases, {sum(not misses(row) for row in ours)} meet all goals. The median '
-            f'goodput at 2, 5 and 10 times is\n{medians[-3]}, {medians[-2]} and {medians[-1]}. '
-            f'These fall short, beside the other stores:\n\n{table(shown)}')
+    """Gives Shoal's typical and worst goodput beyond capacity, beside that of the other stores."""
+    ours = list(zip(*(row.goodput for row in rows if row.case.way not in PEERS)))
+    curves = [('Shoal, the median case', [*map(statistics.median, ours)]),
+              ('Shoal, the worst case', [*map(min, ours)]),
+              *((PEERS[row.case.way], row.goodput) for row in rows if row.case.way in PEERS)]
+    lines = [['Goodput', *(f'at {load:g} times' for load in LOADS if load > 1)]]
+    lines.append(['---'] * len(lines[0]))
+    for name, goodput in curves:
+        lines.append([name, *(f'{100 * each:.0f} %' for load, each in zip(LOADS, goodput) if load > 1)])
+    return '\n'.join(f'| {" | ".join(line)} |' for line in lines)
 
 
 def chart(rows: list[Row]) -> str:

@@ -5,10 +5,14 @@
 Each row starts three servers, and limits their processor time or the links between them. It measures
 their capacity with callers that wait for each answer. Then it begins writes at 0.5, 1, 2, 5 and 10 times
 that rate, without waiting for earlier answers. Goodput is the rate of the writes that succeed within a
-second, as a percentage of the capacity. Exits with 1 if a row of Shoal misses a goal.
+second, as a percentage of the capacity.
 
-The rows are all combinations of the flags' values. With --publish, the chart and the rows that miss a
-goal replace those of the manual."""
+Exits with 1 if a row of Shoal misses a goal. The goals are a goodput of 80 at two and five times the
+capacity, and 60 at ten times. No write may fail at half the capacity or five seconds after the burst, no
+probe may fail, and no node may be called unfit. A modest client beside a greedy one may lose 1 %.
+
+The rows are all combinations of the flags' values. With --publish, the chart and the summary replace those
+of the manual."""
 import argparse
 import contextlib
 import functools
