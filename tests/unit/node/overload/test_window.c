@@ -111,16 +111,34 @@ static void test_after_a_queue_a_full_window_grows_in_steps_and_then_at_once(voi
     assert_int_equal(fill(f), SHARES_MAX);
 }
 
+static void pass_rounds(struct fixture *f, unsigned count)
+{
+    while (count-- > 0) {
+        f->env.now_us += f->window.target_us;
+        window_tick(&f->window, &f->env);
+    }
+}
+
 static void test_rounds_without_a_success_shrink_the_window(void **state)
 {
     struct fixture *f = *state;
 
     (void)serve(f, 300, MS, 100);
-    assert_true(f->window.size > 1000);
-    for (unsigned round = 0; round < 10; round++) {
-        f->env.now_us += f->window.target_us;
-        window_tick(&f->window, &f->env);
-    }
+    assert_true(fill(f) > 1000);
+    pass_rounds(f, 10);
+    assert_int_equal(f->window.size, WINDOW_MIN);
+}
+
+static void test_a_pause_leaves_room_for_the_next_burst_but_not_for_ever(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)serve(f, 300, MS, 100);
+    pass_rounds(f, 7);
+    env_note_queue(&f->env);
+    assert_true(fill(f) > 1000);
+    succeed(f, (unsigned)f->window.used, MS);
+    pass_rounds(f, 200);
     assert_int_equal(f->window.size, WINDOW_MIN);
 }
 
@@ -135,6 +153,7 @@ int main(void)
         TEST(test_a_delay_that_load_does_not_cause_raises_the_target),
         TEST(test_after_a_queue_a_full_window_grows_in_steps_and_then_at_once),
         TEST(test_rounds_without_a_success_shrink_the_window),
+        TEST(test_a_pause_leaves_room_for_the_next_burst_but_not_for_ever),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
