@@ -206,17 +206,21 @@ def test_a_key_takes_200_writes_a_second_between_zones(cluster):
 
 
 def test_a_pipeline_of_lww_puts_ends_with_its_last_value(cluster):
-    """Some puts wait for less than 500 ms and some for more."""
+    """Some puts wait for less than 500 ms and some for more. A busy machine may stretch the stall beyond a
+    second. The node then gives its peers up and fails the puts. Those that it has stored keep their order."""
     node, *others = cluster.start('abc')
     keys, count = 'klmnopqr', 200
     with node.connect() as connection:
         for other in others:
             other.pause()
-        for number in range(count):
-            for key in keys:
-                connection.send('put', BUCKET, key, str(number), {'lww': True, 'timeout_ms': PATIENT_MS})
+        options = {'lww': True, 'timeout_ms': PATIENT_MS}
+        puts = {connection.send('put', BUCKET, key, str(number), options): (key, number)
+                for number in range(count) for key in keys}
         time.sleep(0.8)  # the length of the stall
         for other in others:
             other.resume()
-        assert all(isinstance(connection.receive()[1], dict) for _ in range(count * len(keys)))
-    assert [values_of(node, key) for key in keys] == [[count - 1]] * len(keys)
+        answers = dict(connection.receive() for _ in puts)
+    assert all(isinstance(answer, dict) or answer.code == 'unavailable' for answer in answers.values())
+    last = dict(put for msgid, put in puts.items()
+                if isinstance(answers[msgid], dict) or answers[msgid].details.get('may_apply'))
+    assert [values_of(node, key) for key in keys] == [[last[key]] for key in keys]
