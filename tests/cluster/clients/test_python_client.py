@@ -131,6 +131,13 @@ def test_only_a_series_of_small_gets_may_go_to_any_node(cluster):
         wait_until('large values come from owners', lambda: not asks_the_other_node())
 
 
+def test_a_lone_overwrite_that_is_too_late_blames_no_other_write(cluster):
+    with (shoal.Client(cluster.start('a')[0].address) as db,
+          mock.patch('shoal._order.now', return_value=float('inf')),
+          pytest.raises(shoal.ShoalError, match='not sent in time')):
+        db.put('b', 'k', 'v', overwrite=True)
+
+
 def test_a_url_has_a_default_port():
     assert shoal._settings.parse_url('shoal://a%2Fb@one,[::1],two:1') == (
         ['one:7401', '[::1]:7401', 'two:1'], {'token': 'a/b'})

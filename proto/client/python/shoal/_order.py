@@ -215,6 +215,7 @@ class Call:
         while self._open:
             with self._order.lock:
                 if now() >= self.deadline:
+                    self._fail(self._granted, error_of('timeout', 'the write was not sent in time'))
                     self._fail(places)
                 granted, self._granted = self._take(self._granted), []
             if granted:
