@@ -51,6 +51,7 @@ type writePlace struct {
 	awake     bool
 	term                    // if it is awake
 	decided   chan struct{} // if it has to wait: closed when it has the turn or has ended
+	leads     bool          // a delete with only such deletes before it; they all have the turn
 	inRound   bool
 	overtaken bool // a later write may have taken effect, so this one must not be sent
 	ended     bool
@@ -110,12 +111,26 @@ func (p *writePlace) awaken(r *request) (hasTurn, wasDormant bool) {
 		return false, false
 	}
 	if p.awake, p.term = true, r.term; !p.ended {
+		p.leads = p.mayLead()
 		p.line.passTurn()
 	}
-	if hasTurn = p.line.holder == p; !hasTurn && !p.ended {
+	if hasTurn = p.hasTurn(); !hasTurn && !p.ended {
 		p.decided = make(chan struct{})
 	}
 	return hasTurn, true
+}
+
+func (p *writePlace) mayLead() bool {
+	if !p.deletes || p.overtaken {
+		return false
+	} else if before := p.element.Prev(); before != nil {
+		return before.Value.(*writePlace).leads
+	}
+	return p.line.holder == nil
+}
+
+func (p *writePlace) hasTurn() bool {
+	return p.line.holder == p || p.leads && !p.ended
 }
 
 // sendInTurn takes a place that is awake, or nil for a write that takes no turn. It leaves the line.
@@ -157,7 +172,7 @@ func (p *writePlace) endInBatch(written Written, err *Error) (Written, *Error) {
 func (p *writePlace) stopWaiting() (result *Written, hasTurn bool) {
 	p.line.order.mu.Lock()
 	defer p.line.order.mu.Unlock()
-	if hasTurn = p.line.holder == p; !hasTurn && !p.ended {
+	if hasTurn = p.hasTurn(); !hasTurn && !p.ended {
 		p.end(nil)
 		p.line.passTurn()
 	}
@@ -170,6 +185,9 @@ func (p *writePlace) leave(written Written, err *Error) {
 	l.order.mu.Lock()
 	defer l.order.mu.Unlock()
 	if l.holder != p {
+		if p.hasTurn() {
+			p.end(nil)
+		}
 		return
 	}
 	took := now() - l.begunAt
@@ -241,7 +259,9 @@ func (l *writeLine) passTurn() {
 			break
 		}
 		l.begunAt = now()
-		if l.holder = l.choose(newest.Value.(*writePlace)); l.holder != nil && l.holder.awake {
+		if front := l.places.Front().Value.(*writePlace); front.leads {
+			l.holder = front
+		} else if l.holder = l.choose(newest.Value.(*writePlace)); l.holder != nil && l.holder.awake {
 			l.holder.wake()
 		} else if l.holder != nil {
 			l.holder.awake = true

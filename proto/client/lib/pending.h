@@ -43,6 +43,7 @@ struct pending_place {
     uint16_t next_sent;      /* while a turn is being passed: the next write that will be sent */
     bool in_line;
     bool has_turn;
+    bool leads;       /* a delete with only such deletes before it; they all have the turn */
     bool keeps_turn;  /* until it ends, instead of until it is sent */
     bool replaceable; /* it may be left out, or be sent in the place of others */
     bool in_round;

@@ -70,6 +70,7 @@ void write_order_join(struct client_turn *turn, struct pending *pending)
     const uint16_t slot = (uint16_t)(pending - client->pending.at);
     const bool keeps = keeps_turn(client, pending);
     struct pending *last = last_of(client, line);
+    const bool leads = keeps && write->method == RPC_DELETE && (!last || last->place.leads);
 
     static_assert(sizeof(client->entropy) == HASH_KEY_SIZE, "it is the key of the hash");
     assert(pending->state == PENDING_WAITING && !pending->place.in_line);
@@ -78,7 +79,8 @@ void write_order_join(struct client_turn *turn, struct pending *pending)
         .before = last ? (uint16_t)(last - client->pending.at) : PENDING_NONE,
         .behind = PENDING_NONE,
         .in_line = true,
-        .has_turn = !last,
+        .has_turn = !last || leads,
+        .leads = leads,
         .keeps_turn = keeps,
         .replaceable =
             keeps && !write->options.return_body && !(write->options.set & RPC_OPTION_REQUEST_ID),
@@ -87,7 +89,8 @@ void write_order_join(struct client_turn *turn, struct pending *pending)
     if (!last)
         return;
     last->place.behind = slot;
-    dispatch_pause(turn, pending, pending->deadline_us - turn->now_us);
+    if (!leads)
+        dispatch_pause(turn, pending, pending->deadline_us - turn->now_us);
 }
 
 /* --- writes that are not sent --- */
@@ -257,6 +260,8 @@ void write_order_leave(struct client_turn *turn, struct pending *pending)
     take_out(client, pending);
     if (!pending->place.has_turn)
         return;
+    if (pending->place.leads && (at || (first && first->place.leads)))
+        return; /* Other deletes still have the turn. */
     for (struct pending *earlier; at; at = earlier) {
         earlier = before(client, at);
         assert(pending->state == PENDING_DONE);

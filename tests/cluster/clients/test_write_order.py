@@ -103,6 +103,22 @@ def test_no_write_is_sent_after_a_later_one_that_may_apply(cluster, way):
         assert outcomes[1] in ('timeout', 'overloaded') and 1 not in values_of(node, 'k')
 
 
+@pytest.mark.parametrize('way', WAYS)
+def test_deletes_run_side_by_side_and_an_overwrite_waits_for_them_all(cluster, way):
+    """The second delete waits for the disk until the two later calls have had all their time."""
+    node, = cluster.add_group('a')
+    faults = Faults(node)
+    wait_whole([node.start()])
+    node.call('put', BUCKET, 'k', '9', {})
+    with client_of(way, cluster, [node]) as client:
+        faults.sync_ms = 4000
+        row = [call_of('k', 0, 'delete'), call_of('k', 1, 'delete', 'dw'),
+               *(call_of('k', 2, method)._replace(timeout_ms=2000) for method in ('delete', 'put'))]
+        outcomes = make_during_a_stall(client, node, row)
+        faults.sync_ms = 0
+    assert outcomes[:3] == ['deleted'] * 3 and outcomes[3] in ('timeout', 'overloaded')
+
+
 def check_what_is_left(node, row, outcomes):
     """Each key has the value of its last successful call. Only a write that may apply can add to that, or
     take its place if it came later."""

@@ -27,6 +27,7 @@ export class Place {
   ended = false;
   /** The result of the later write that was sent in its place. @type {Written | undefined} */
   result;
+  leads = false; // a delete with only such deletes before it; they all have the turn
   inRound = false;
   overtaken = false; // a later write may have taken effect, so this one must not be sent
   #wake = () => {};
@@ -41,13 +42,16 @@ export class Place {
   }
 
   get hasTurn() {
-    return this.#line.holder === this;
+    return this.#line.holder === this || (this.leads && !this.ended);
   }
 
   /** Returns a promise if the write has to wait. Afterwards, it has the turn or has ended. @param {Times} times */
   awaken(times) {
     this.times = times;
-    if (!this.ended) this.#line.passTurn();
+    if (!this.ended) {
+      this.leads = this.#line.mayLead(this);
+      this.#line.passTurn();
+    }
     if (this.ended || this.hasTurn) return undefined;
     return new Promise((resolve) => {
       const timer = setTimeout(() => this.leave(), Math.ceil(times.deadline - now()));
@@ -144,6 +148,12 @@ class Line {
     this.passTurn();
   }
 
+  /** @param {Place} place */
+  mayLead(place) {
+    if (!place.deletes || place.overtaken) return false;
+    return this.places[this.places.lastIndexOf(place) - 1]?.leads ?? !this.holder;
+  }
+
   /** Dormant writes get a turn only if a later write waits for them. */
   passTurn() {
     while (!this.holder) {
@@ -151,7 +161,7 @@ class Line {
       while (newest >= 0 && !this.places[newest].times) newest--;
       if (newest < 0) break;
       this.#begunAt = now();
-      this.holder = this.#choose(newest);
+      this.holder = this.places[0].leads ? this.places[0] : this.#choose(newest);
       this.holder?.grant();
     }
     if (this.places.length === 0) this.#lines.delete(this.#name);

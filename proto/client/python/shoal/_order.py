@@ -26,6 +26,7 @@ class Place:
     line: '_Line | None' = None
     dormant = True
     pulled = False  # it is being sent beside its batch
+    leads = False  # a delete with only such deletes before it; they all have the turn
     in_round = False
     overtaken = False  # a later write may have taken effect, so this one must not be sent
 
@@ -83,8 +84,16 @@ class _Line:
         place.end(outcome)
         self.pass_turn()
 
+    def may_lead(self, place: Place) -> bool:
+        if not place.call.deletes or place.overtaken:
+            return False
+        index = len(self.places) - 1 if self.places[-1] is place else self.places.index(place)
+        return self.places[index - 1].leads if index else not self.holder
+
     def pass_turn(self) -> None:
         """Dormant writes get a turn only if a later write waits for them."""
+        if not self.holder and self.places and self.places[0].leads:
+            self.holder, self._begun_at = self.places[0], now()
         while not self.holder and (newest := self._newest()):
             self.holder = newest if len(self.places) == 1 and not newest.overtaken else self._choose(newest)
             if self.holder:
@@ -250,8 +259,11 @@ class Call:
             self._open += 1
             if not place.line:
                 self._granted.append(place)
-            else:
-                place.line.pass_turn()
+                continue
+            place.leads = place.line.may_lead(place)
+            if place.leads:
+                self._granted.append(place)
+            place.line.pass_turn()
 
     def _fail(self, places: list[Place], error: ShoalError | None = None) -> None:
         for place in places:
