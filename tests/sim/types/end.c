@@ -363,11 +363,21 @@ bool types_checker_end(struct sim_cluster *cluster)
     return !cluster->checker.failed;
 }
 
+static bool is_deleted_but_stored(struct sim_cluster *cluster, unsigned key)
+{
+    return cluster->types.deleted >> key & 1 && hash_on(cluster, types_owner(cluster, key, 0), key);
+}
+
 bool types_checker_erased(struct sim_cluster *cluster)
 {
     for (unsigned key = 0; key < TYPES_KEYS; key++) {
-        if (cluster->types.deleted >> key & 1 &&
-            hash_on(cluster, types_owner(cluster, key, 0), key))
+        /* A deleted record that still has an expired field ends like an expiring one. That is
+         * rounded up to a second and noticed a tick later, so its purge may not have begun yet. */
+        if (is_deleted_but_stored(cluster, key) &&
+            !(cluster_run(cluster, cluster->heap.now_us + 2 * SECOND_US) &&
+              cluster_purged(cluster) && cluster_quiet(cluster)))
+            return false;
+        if (is_deleted_but_stored(cluster, key))
             types_broken(cluster, key, "the key was deleted, and is not erased");
     }
     return !cluster->checker.failed;
