@@ -35,7 +35,7 @@ static bool open_register(struct page_entry *entry, uint64_t wall_ms)
 bool entry_open(struct page_entry *entry, const struct env *env)
 {
     if (entry->is_register)
-        return open_register(entry, env->wall_ms);
+        return open_register(entry, env->wall_ms - MIN(entry->age_ms, env->wall_ms));
     if (!object_decode(&entry->object, entry->record.object))
         return false;
     if (entry->shown_capacity <= entry->object.version_count) {

@@ -459,7 +459,7 @@ bool page_has_room(const struct page *page, const struct page_entry *entry)
 /* A cursor cannot point between two keys of one position, so these go into the same page. */
 static void take_entries(struct listing *listing, struct page *page, struct bytes slice)
 {
-    CLEANUP(entry_fini) struct page_entry entry = {.is_register = page->query.registers};
+    CLEANUP(entry_fini) struct page_entry entry = page_blank_entry(listing, page);
     const bool drops = page->request.method == RPC_DROP;
     struct reader reader = slice_records(slice);
     uint64_t taken = page->last; /* the position of the last entry, or the end of the last slice */

@@ -146,3 +146,13 @@ MUST_CHECK bool read_ahead_store(const struct listing *listing, struct page *pag
 enum read_ahead_result read_ahead_take(struct listing *listing, struct page *page,
                                        struct buffer *ret_slice);
 void read_ahead_free(struct listing *listing, struct read_ahead *ahead);
+
+/* For entry_next. A drop need not delete what has expired, and keeps what was renewed anyway. */
+static inline struct page_entry page_blank_entry(const struct listing *listing,
+                                                 const struct page *page)
+{
+    const uint64_t age_us =
+        page->request.method == RPC_DROP ? 0 : listing->env->now_us - page->begun_us;
+
+    return (struct page_entry){.is_register = page->query.registers, .age_ms = age_us / 1000};
+}

@@ -205,7 +205,7 @@ static void stop_skipping(struct page *page, struct bytes key)
 
 static void take_entries(struct listing *listing, struct page *page, const struct scan_part *part)
 {
-    CLEANUP(entry_fini) struct page_entry entry = {.is_register = page->query.registers};
+    CLEANUP(entry_fini) struct page_entry entry = page_blank_entry(listing, page);
     struct reader reader = slice_records(part->slice);
     const bool skipped = page->scan->skips_deleted;
     struct bytes passed = {0};

@@ -327,6 +327,31 @@ static void test_a_short_overload_only_delays_a_page(void **state)
     assert_string_equal(text_of(&walk), AFTER_ABSENCE);
 }
 
+static void test_a_slow_page_shows_a_register_that_was_renewed_meanwhile(void **state)
+{
+    struct fixture *f = formed(state);
+    unsigned first = owner(f, 0), late = owner(f, 2);
+    const struct rpc_options expiring = {.set = RPC_OPTION_TTL_MS, .ttl_ms = 400};
+    struct walk walk = {.options = at_all};
+    uint32_t page;
+
+    put(f, first, "k", "1");
+    assert_string_equal(await(f, node_rig_ask(&f->rig, first, RPC_REGISTER_TOUCH, &expiring)), "");
+    assert_int_equal(shown(f, first, at_all)[0], 'k');
+    f->rig.machines[late].frozen = true;
+    page = ask_page(f, first, &walk);
+    node_rig_run(&f->rig, 20);
+    f->rig.filter = lose_joins;
+    f->rig.filter_context = &late;
+    put(f, first, "k", "2");
+    node_rig_run(&f->rig, 500);
+    f->rig.machines[late].frozen = false;
+    node_rig_release(&f->rig);
+    while (take_page(f, page, &walk))
+        page = ask_page(f, first, &walk);
+    assert_int_equal(text_of(&walk)[0], 'k');
+}
+
 /* Each page goes as far as it can, and the one that can take nothing fails. */
 static void test_a_long_overload_leaves_no_register_unsettled(void **state)
 {
@@ -452,6 +477,7 @@ int main(void)
         TEST(test_a_register_that_was_never_written_is_not_listed_as_deleted),
         TEST(test_a_page_of_one_owner_makes_no_gets),
         TEST(test_a_short_overload_only_delays_a_page),
+        TEST(test_a_slow_page_shows_a_register_that_was_renewed_meanwhile),
         TEST(test_a_long_overload_leaves_no_register_unsettled),
         TEST(test_a_drop_deletes_what_a_stale_owner_lacks),
         TEST(test_a_drop_does_not_trust_an_unsettled_delete),
