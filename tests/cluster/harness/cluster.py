@@ -259,8 +259,9 @@ def part(ports):
 
 def draw_ports(ports):
     """A node's further loops listen above its own port. So those ports must be free too, and must not
-    have been given to another node that has yet to start."""
-    recent = collections.deque(maxlen=16)
+    have been given to another node that has yet to start. The comparison starts twelve nodes at once, with
+    two ports each."""
+    recent = collections.deque(maxlen=32)
     for port in itertools.cycle(_port_chance.sample(ports, len(ports))):
         if all(abs(port - other) not in LOOP_PORTS for other in recent) and \
                 all(is_free(port + step) for step in (0, *LOOP_PORTS)):
@@ -585,7 +586,8 @@ def wait_whole(nodes, seconds=SLOW_S):
 
     def whole():
         for node in nodes:
-            assert node.running(), f'{node.name} ended by itself'
+            assert node.running(), f'{node.name} ended by itself: {node.log()[-500:]}'
+        for node in nodes:
             status = node.status()
             usable = {member['name'] for member in status['members']
                       if member['state'] == 'alive' and not member['routed_around']}
