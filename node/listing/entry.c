@@ -21,6 +21,12 @@ static bool last_write_wins(const struct page_entry *entry, const struct node_co
     return true;
 }
 
+/* The Unix time by which the entry's expiry is judged. */
+static uint64_t read_at_ms(const struct page_entry *entry, const struct env *env)
+{
+    return env->wall_ms - MIN(entry->age_ms, env->wall_ms);
+}
+
 static bool open_register(struct page_entry *entry, uint64_t wall_ms)
 {
     struct register_record record;
@@ -35,14 +41,14 @@ static bool open_register(struct page_entry *entry, uint64_t wall_ms)
 bool entry_open(struct page_entry *entry, const struct env *env)
 {
     if (entry->is_register)
-        return open_register(entry, env->wall_ms - MIN(entry->age_ms, env->wall_ms));
+        return open_register(entry, read_at_ms(entry, env));
     if (!object_decode(&entry->object, entry->record.object))
         return false;
     if (entry->shown_capacity <= entry->object.version_count) {
         entry->shown_capacity = entry->object.version_count + 1;
         entry->shown = mem_resize(entry->shown, entry->shown_capacity, sizeof(struct version *));
     }
-    entry->shown_count = object_shown(&entry->object, env->wall_ms,
+    entry->shown_count = object_shown(&entry->object, read_at_ms(entry, env),
                                       last_write_wins(entry, &env->config), entry->shown);
     return true;
 }
@@ -152,8 +158,9 @@ static void pack_values(const struct page_entry *entry, const struct items *item
 static unsigned pack_fields(const struct page_entry *entry, const struct env *env, bool values,
                             struct map_writer *map)
 {
+    const uint64_t wall_ms = read_at_ms(entry, env);
     const enum data_type type = !entry->is_register && entry->object.typed
-                                    ? data_type_first(object_types(&entry->object, env->wall_ms))
+                                    ? data_type_first(object_types(&entry->object, wall_ms))
                                     : DATA_PLAIN;
     const bool typed = type != DATA_PLAIN;
     const uint64_t key_ttl_ms = typed && values ? typed_lifetime_ms(&entry->object) : 0;
@@ -161,7 +168,7 @@ static unsigned pack_fields(const struct page_entry *entry, const struct env *en
 
     assert(entry->shown_count > 0 || entry->is_register);
     if (typed && values)
-        items_of(&items, &entry->object, env->wall_ms);
+        items_of(&items, &entry->object, wall_ms);
     pack_bin(pack_key(map, "bucket"), entry->record.bucket);
     pack_bin(pack_key(map, "key"), entry->record.key);
     if (typed)

@@ -102,8 +102,8 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
 /* entry.c: one merged record as a client sees it. */
 struct page_entry {
     bool is_register; /* set before the first entry_next */
-    /* How long ago the copies may have been read; set before the first entry_next. A register that
-     * has expired since then still counts, because it may have been renewed meanwhile. */
+    /* How long ago the copies may have been read; set before the first entry_next. A value that
+     * has expired since then still counts, because its key may have been renewed meanwhile. */
     uint64_t age_ms;
     struct slice_record record;
     unsigned shown_count;       /* the number of live values in `shown` */

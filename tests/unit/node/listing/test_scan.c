@@ -103,6 +103,48 @@ static struct sorted_index *use_index(struct replica *replica, struct bytes buck
     return sorted_use(replica, (struct sorted_name){.bucket = bucket});
 }
 
+static bool spares_owner(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)from;
+    return message->kind != MESSAGE_APPLY || to != *(const unsigned *)context;
+}
+
+/* The page gets only the old value, which has expired when the last owner answers. */
+static void test_a_slow_page_shows_a_key_that_was_renewed_meanwhile(void **state)
+{
+    static const enum rpc_method methods[] = {RPC_SCAN, RPC_LIST};
+    struct fixture *f = *state;
+    const struct rpc_options at_all = {.set = RPC_OPTION_R, .r = RPC_QUORUM_ALL};
+    unsigned late = 2;
+
+    form_without_exchange(f, 3, 3);
+    assert_string_equal(scan_with(f, 0, at_all), "");
+    for (unsigned i = 0; i < ARRAY_SIZE(methods); i++) {
+        const struct buffer *answer;
+        uint32_t page;
+
+        f->rig.filter = NULL;
+        f->options = (struct rpc_options){
+            .set = RPC_OPTION_TTL_MS | RPC_OPTION_LWW, .ttl_ms = 400, .lww = true};
+        assert_string_equal(await(f, node_rig_put(&f->rig, 0, "session", text("1"), &f->options)),
+                            "");
+        f->rig.machines[late].frozen = true;
+        page = node_rig_ask(&f->rig, 0, methods[i], &at_all);
+        node_rig_run(&f->rig, 20);
+        f->rig.filter = spares_owner;
+        f->rig.filter_context = &late;
+        f->options.ttl_ms = 60000;
+        assert_string_equal(await(f, node_rig_put(&f->rig, 0, "session", text("2"), &f->options)),
+                            "");
+        node_rig_run(&f->rig, 500);
+        f->rig.machines[late].frozen = false;
+        node_rig_release(&f->rig);
+        assert_string_equal(await(f, page), "");
+        answer = &f->rig.answers[page].bytes;
+        assert_non_null(memmem(answer->data, answer->size, "session", strlen("session")));
+    }
+}
+
 static void test_bounds_and_order(void **state)
 {
     static const struct {
@@ -621,6 +663,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_an_owner_without_a_vote_calls_no_partition_empty,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_slow_page_shows_a_key_that_was_renewed_meanwhile,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_bounds_and_order, setup, teardown),
         cmocka_unit_test_setup_teardown(test_the_index_follows_writes, setup, teardown),
