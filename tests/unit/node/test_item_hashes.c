@@ -2,6 +2,7 @@
  *
  * When an owner may use the index in place of its record. An owner whose reads stall answers only
  * if it does not read. */
+#include "node/machine.h"
 #include "tests/unit/support/node_fixture.h"
 
 /* Later puts replace its value. Afterwards the records are on disk only. */
@@ -63,6 +64,39 @@ static void test_an_owner_with_another_object_merges_and_is_fetched(void **state
     assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, "k", NULL)), 2);
 }
 
+static bool loses_all_applies(void *context, unsigned from, unsigned to,
+                              const struct message *message)
+{
+    (void)context;
+    (void)from;
+    (void)to;
+    return message->kind != MESSAGE_APPLY;
+}
+
+/* One of the four nodes has no copy. It cannot say which hash it expects, so it must compare the
+ * one that it gets. */
+static void test_a_coordinator_without_a_copy_fetches_both_of_two_objects(void **state)
+{
+    struct fixture *f = *state;
+    const struct cluster *cluster;
+    struct key_preflist preflist;
+    unsigned owners[3], outsider = 0 + 1 + 2 + 3;
+
+    form_without_exchange(f, 4, 3);
+    cluster = &f->rig.machines[0].node->cluster;
+    cluster_preflist(cluster, cluster->epoch, text("b"), text("k"), &preflist);
+    for (unsigned i = 0; i < ARRAY_SIZE(owners); i++) {
+        owners[i] = (unsigned)(preflist_member(&preflist, i)->id - node_rig_id(0));
+        outsider -= owners[i];
+    }
+    set_quorum(f, RPC_OPTION_W, RPC_QUORUM_ALL);
+    f->rig.filter = loses_all_applies;
+    (void)put(f, owners[0], "one");
+    (void)put(f, owners[1], "other");
+    node_rig_kill(&f->rig, owners[2]);
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, outsider, "k", NULL)), 2);
+}
+
 static void test_owners_keep_their_right_to_mint(void **state)
 {
     struct fixture *f = begin(state);
@@ -113,6 +147,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         TEST(test_equal_owners_read_neither_for_a_put_nor_for_a_get),
         TEST(test_an_owner_with_another_object_merges_and_is_fetched),
+        TEST(test_a_coordinator_without_a_copy_fetches_both_of_two_objects),
         TEST(test_owners_keep_their_right_to_mint),
         TEST(test_a_retry_is_compared_with_the_record),
         TEST(test_a_record_that_is_known_to_be_damaged_has_no_hash),

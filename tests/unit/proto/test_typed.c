@@ -192,6 +192,18 @@ static void test_owners_that_purged_and_that_did_not_get_one_base(void **state)
     assert_int_equal(value(a), 1110);
 }
 
+static void test_a_counter_that_is_not_empty_keeps_its_base_after_a_pause(void **state)
+{
+    (void)state;
+    add(a, 1);
+    enter(5, 0);
+    add(a, 10);
+    enter(9, 5);
+    add(a, 100);
+    assert_int_equal(base(a).total, 11);
+    assert_int_equal(value(a), 111);
+}
+
 static void test_a_later_delete_does_not_change_the_base(void **state)
 {
     (void)state;
@@ -477,6 +489,7 @@ int main(void)
         TEST(test_a_delete_takes_exactly_what_it_saw),
         TEST(test_a_context_from_before_a_purge_takes_nothing),
         TEST(test_owners_that_purged_and_that_did_not_get_one_base),
+        TEST(test_a_counter_that_is_not_empty_keeps_its_base_after_a_pause),
         TEST(test_a_later_delete_does_not_change_the_base),
         TEST(test_an_empty_counter_goes_only_by_a_purge_and_alone),
         TEST(test_windows_are_counters_of_their_own),

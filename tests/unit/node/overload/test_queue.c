@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How batches and scans wait in a whole node. */
+ * How requests, batches and scans wait in a whole node. */
 #include "proto/msgpack/write.h"
 #include "tests/unit/node/machine_fixture.h"
 
@@ -58,6 +58,20 @@ static uint32_t put_many(struct fixture *f, const char *prefix)
 static uint64_t stored_keys(struct fixture *f)
 {
     return (uint64_t)node_rig_number(&f->rig, node_rig_status(&f->rig, 0), "keys", NULL);
+}
+
+static void test_a_request_is_refused_when_less_time_is_left_than_it_needs(void **state)
+{
+    struct fixture *f = with_full_window(state);
+    uint32_t request;
+
+    node_of(f, 0)->queue.window.latency_us = HURRIED_MS / 2 * UINT64_C(1000);
+    set_timeout(f, HURRIED_MS);
+    request = node_rig_put(&f->rig, 0, "k", text("v"), &f->options);
+    node_rig_run(&f->rig, HURRIED_MS / 4);
+    assert_string_equal(code(f, request), "no answer");
+    node_rig_run(&f->rig, HURRIED_MS / 2);
+    assert_string_equal(code(f, request), "overloaded");
 }
 
 static void test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not(void **state)
@@ -223,6 +237,7 @@ static void test_a_scan_that_waits_for_a_new_index_holds_nobody_up(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_a_request_is_refused_when_less_time_is_left_than_it_needs),
         TEST(test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not),
         TEST(test_a_refused_repeat_of_a_batch_may_have_been_applied_before),
         TEST(test_a_begun_batch_takes_turns_with_requests_but_not_with_batches),
