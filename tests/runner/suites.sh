@@ -202,6 +202,11 @@ suite_new_seeds()
     end_beside new-seeds
 }
 
+suite_new_service()
+{
+    end_beside new-service
+}
+
 suite_new_fuzzing()
 {
     if deploy/install-packages go && (cd proto/client/go &&
