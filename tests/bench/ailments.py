@@ -4,26 +4,24 @@
 
 The ailments and the load are those of the test tests/cluster/faults/test_ailments.py. They need root. Each
 row takes about 15 seconds for each size of cluster. The rows for several nodes, far zones and a weak node
-always have five nodes, and are also run with release 0.7 and with a kill. With --publish, the rows that are
-not zero replace those of deploy/manual/reference/benchmarks.md."""
+always have five nodes, and are also run with a kill. With --publish, a chart and a summary replace those
+of deploy/manual/reference/benchmarks.md."""
 import argparse
 import collections
 import os
 import pathlib
-import re
 import sys
 from concurrent.futures import Executor, ProcessPoolExecutor
 from multiprocessing import get_context
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(1, str(ROOT / 'tests/cluster'))
+sys.path[1:1] = [str(ROOT / 'tests/bench/compare'), str(ROOT / 'tests/cluster')]
 os.environ.setdefault('FAULTS', f'{os.environ.get("BUILD")}/tests/cluster/faults.so')
+from ailment_report import Trouble, chart, summary  # noqa: E402
 from harness.ailments import AILMENTS, LATE_S, WIDE_AILMENTS, Observation, compare, observe  # noqa: E402
 from harness.cluster import Skipped, temporary_cluster  # noqa: E402
 from harness.mixed_load import CROWDS, Request  # noqa: E402
-
-PAGE = ROOT / 'deploy/manual/reference/benchmarks.md'
-Table = list[list[str]]
+from manual_page import PAGE, markdown, publish  # noqa: E402
 
 
 def measure(name: str, size: int) -> list[Request]:
@@ -35,6 +33,11 @@ def trouble_of(request: Request) -> str:
     if request.outcome == 'ok':
         return 'slow' if request.seconds >= LATE_S else ''
     return 'stale' if request.outcome == 'stale' else 'failed'
+
+
+def shares_of(requests: list[Request]) -> Trouble:
+    counts = collections.Counter(map(trouble_of, requests))
+    return Trouble(*(100 * counts[name] / len(requests) for name in Trouble._fields))
 
 
 def cells(requests: list[Request]) -> list[str]:
@@ -57,41 +60,40 @@ def explain(name: str, size: int, requests: list[Request]) -> None:
                   file=sys.stderr)
 
 
-def table_of_one_node(pool: Executor, names: list[str], sizes: list[int]) -> Table:
+def measure_one_node(pool: Executor, names: list[str], sizes: list[int]) -> dict[str, Trouble]:
+    """Prints the table, and returns each ailment's trouble over all sizes of cluster."""
     heads = [f'{size} nodes: {head}' if head == 'failed' else head
              for size in sizes for head in ('failed', 'stale', 'slow, %')]
-    rows = [['The node', *heads], ['---'] * (1 + len(heads))]
+    rows, found = [['The node', *heads]], {}
     runs = {(name, size): pool.submit(measure, name, size) for name in names for size in sizes}
     for name in names:
         rows.append([AILMENTS[name].text])
         for size in sizes:
             explain(name, size, runs[name, size].result())
             rows[-1] += cells(runs[name, size].result())
-    return rows
+        if name != 'killed':  # That row is only the yardstick.
+            found[AILMENTS[name].text] = shares_of(
+                [each for size in sizes for each in runs[name, size].result()])
+    print(markdown(rows))
+    return found
 
 
-def measure_wide(name: str) -> list[Observation]:
-    return [*compare(WIDE_AILMENTS[name]).values()]
+def beside_kill(name: str) -> list[Observation]:
+    return [*compare(WIDE_AILMENTS[name], with_0_7=False).values()]
 
 
-def table_of_wide_ailments(pool: Executor, names: list[str]) -> Table:
-    """Each cell has the figures of today's nodes, of release 0.7 and of a kill."""
-    rows = [['Of five nodes', 'Failed or stale, %', 'Also counting slow, %', 'Busiest node: requests, %',
-             'Busiest node: reads for peers, %'], ['---'] * 5]
-    for name, runs in zip(names, pool.map(measure_wide, names)):
-        shares = [[run.bad_share(), run.troubled_share(), *run.busiest_shares()] for run in runs]
-        rows.append([WIDE_AILMENTS[name].text,
-                     *(' / '.join(f'{100 * share:.0f}' for share in cell) for cell in zip(*shares))])
-    return rows
-
-
-def show(rows: Table, marker: str, publishes: bool) -> None:
-    lines = [f'| {" | ".join(row)} |\n' for row in rows]
-    print(*lines, sep='')
-    if publishes:
-        table = ''.join(line for line, row in zip(lines, rows) if re.search('[-1-9A-Z]', ''.join(row[1:])))
-        place = f'(?s)(?<=<!-- {marker}: begin -->\n\n).*(?=\n<!-- {marker}: end -->)'
-        PAGE.write_text(re.sub(place, table, PAGE.read_text()))
+def measure_wide(pool: Executor, names: list[str]) -> dict[str, tuple[Trouble, Trouble]]:
+    """Each cell of the printed table has the figure of the ailment, and that of a kill."""
+    rows = [['Of five nodes', 'Failed, %', 'Stale, %', 'Slow, %', 'Busiest node: requests, %',
+             'Busiest node: reads for peers, %']]
+    found = {}
+    for name, (ailing, killed) in zip(names, pool.map(beside_kill, names)):
+        percents = [[*shares_of(run.requests), *(100 * share for share in run.busiest_shares())]
+                    for run in (ailing, killed)]
+        rows.append([WIDE_AILMENTS[name].text, *(f'{a:.0f} / {b:.0f}' for a, b in zip(*percents))])
+        found[WIDE_AILMENTS[name].text] = shares_of(ailing.requests), shares_of(killed.requests)
+    print(markdown(rows))
+    return found
 
 
 def main() -> None:
@@ -104,13 +106,18 @@ def main() -> None:
     arguments = parser.parse_args()
     if unknown := {*arguments.names} - {*known}:
         parser.error(f'there is no ailment {unknown.pop()}')
+    if arguments.publish and arguments.names:
+        parser.error('--publish needs all ailments, so name none')
     chosen = arguments.names or known
     # A process that is spawned takes ports of its own.
     with ProcessPoolExecutor(arguments.jobs, get_context('spawn')) as pool:
-        if names := [name for name in chosen if name in AILMENTS]:
-            show(table_of_one_node(pool, names, arguments.nodes), 'ailments', arguments.publish)
-        if names := [name for name in chosen if name in WIDE_AILMENTS]:
-            show(table_of_wide_ailments(pool, names), 'wide ailments', arguments.publish)
+        of_one_node = measure_one_node(pool, [name for name in chosen if name in AILMENTS], arguments.nodes)
+        wide = measure_wide(pool, [name for name in chosen if name in WIDE_AILMENTS])
+    path = (PAGE.parent if arguments.publish else ROOT / 'build') / 'ailments.svg'
+    path.write_text(chart(of_one_node, wide), encoding='utf-8')
+    print(f'The chart is {os.path.relpath(path)}.')
+    if arguments.publish:
+        publish('ailments', summary(of_one_node))
 
 
 if __name__ == '__main__':

@@ -6,11 +6,10 @@ Three nodes and the client run behind the packet relay, which needs root. Each c
 delay, with a delay between the client and the nodes, and with a delay between the nodes. The time that
 a delay adds, divided by that delay, is the number of round trips on those links.
 
-With --publish, the tables replace those of deploy/manual/reference/benchmarks.md."""
+With --publish, their summaries replace those of deploy/manual/reference/benchmarks.md."""
 import argparse
 import itertools
 import pathlib
-import re
 import sys
 import time
 from collections.abc import Callable
@@ -23,8 +22,8 @@ from cpu_time import cpu_s  # noqa: E402
 from harness.cluster import Client, Node, Skipped, free_port, temporary_cluster  # noqa: E402
 from harness.python_client import shoal  # noqa: E402
 from harness.regions import Wan, delaying, found  # noqa: E402
+from manual_page import markdown, publish  # noqa: E402
 
-PAGE = ROOT / 'deploy/manual/reference/benchmarks.md'
 VALUE = 'v' * 1000
 BATCH_KEYS, BUCKET_KEYS, WRITTEN_KEYS, ROUNDS = 100, 2000, 100, 15
 ALL, QUORUM = {'consistency': 'all'}, {'consistency': 'quorum'}
@@ -61,7 +60,7 @@ def calls_for_one_key(db: Any, writer: Node, reader: Client) -> list[Call]:
         Call('put at `one`', '1 + 0', partial(put, consistency='one')),
         Call('get at `quorum`', '1 + 1', partial(get, **QUORUM), store),
         # The coordinator does not always ask the owners whose copies differ, so a slow try counts.
-        Call('the same through an owner that lacks the latest write', '1 + 1',
+        Call('get at `quorum` through an owner that is behind', '1 + 1',
              lambda key: reader.call('get', 'b', key, QUORUM), change_elsewhere, tries=16, rank=13),
         Call('put at `quorum`', '1 + 1', partial(put, **QUORUM)),
         Call('put at `all`', '1 + 1', partial(put, **ALL)),
@@ -142,16 +141,12 @@ def compare_writes(wan: Wan, db: Any, nodes: list[Node]) -> list[list[str]]:
                f'{round(sizes[option] / ROUNDS / len(keys), -2):,.0f}'] for option, title in titles.items())]
 
 
-def markdown(rows: list[list[str]]) -> str:
-    return ''.join(f'| {" | ".join(row)} |\n' for row in [rows[0], ['---'] * len(rows[0]), *rows[1:]])
-
-
-def publish(name: str, table: str) -> None:
-    between = f'(?s)(?<=<!-- {name}: begin -->\n).*(?=<!-- {name}: end -->)'
-    page, count = re.subn(between, lambda _: f'\n{table}\n', PAGE.read_text(encoding='utf-8'))
-    if count != 1:
-        sys.exit(f'{PAGE} lacks the two comments between which the table {name} belongs')
-    PAGE.write_text(page, encoding='utf-8')
+def summary(rows: list[list[str]]) -> list[list[str]]:
+    """Calls that need the same round trips share a row."""
+    titles: dict[tuple[str, str], list[str]] = {}
+    for title, to_coordinator, between_nodes, _ in rows:
+        titles.setdefault((to_coordinator, between_nodes), []).append(title)
+    return [[', '.join(calls), *trips] for trips, calls in titles.items()]
 
 
 def main() -> None:
@@ -171,12 +166,12 @@ def main() -> None:
         address = nodes[0].settings['advertise_client']
         with shoal.Client(address) as db, Client(ports['b'], host=wan.host('b')) as reader:
             calls = calls_for_one_key(db, nodes[0], reader) + calls_for_many_keys(db, address)
-            tables = {'trips': markdown(count_round_trips(wan, calls, arguments.round_trip_ms)),
-                      'overwrite': markdown(compare_writes(wan, db, nodes))}
-    for name, table in tables.items():
-        print(table)
-        if arguments.publish:
-            publish(name, table)
+            trips = count_round_trips(wan, calls, arguments.round_trip_ms)
+            writes = compare_writes(wan, db, nodes)
+    print(markdown(trips), markdown(writes), sep='\n')
+    if arguments.publish:
+        publish('trips', markdown(summary(trips)))
+        publish('overwrite', markdown(writes))
 
 
 if __name__ == '__main__':

@@ -3,7 +3,7 @@
 """Compares Shoal with Valkey and Kvrocks under YCSB's workloads A, B and C, and with etcd under
 conditional writes. Each store keeps three copies on disk, so TMPDIR must lie on one.
 
-Prints a table and draws a chart. With --publish, they replace those of the manual and the README.
+Prints a table and draws a chart. With --publish, the chart and a summary replace those of the manual.
 deploy/manual/reference/benchmarks.md explains the method and the settings of each store."""
 import argparse
 import contextlib
@@ -24,10 +24,10 @@ from cpu_time import cpu_s_when_idle  # noqa: E402
 from etcd_peer import start_etcd  # noqa: E402
 from generator import CLIENTS, KEY_SIZE, Generator  # noqa: E402
 from harness.cluster import Cluster, Node, Skipped, wait_voting  # noqa: E402
+from manual_page import PAGE, publish  # noqa: E402
 from redis_peer import start_kvrocks, start_valkey, wait_replicated  # noqa: E402
-from report import Results, chart, table  # noqa: E402
+from report import Results, chart, summary, table  # noqa: E402
 
-PAGE = ROOT / 'deploy/manual/reference/benchmarks.md'
 VALUE_SIZE = 1000
 # Each workload, and its line for the load generator.
 YCSB = {'YCSB A: 50 % reads, 50 % updates': 'mix 1 {ms} 50',
@@ -147,15 +147,6 @@ def describe_machine() -> str:
             f'file system{", and OTHER PROGRAMS KEPT THE MACHINE BUSY" if crowded else ""}.')
 
 
-def publish(name: str, figures: str) -> None:
-    between = f'(?s)(?<=<!-- {name}: begin -->\n).*(?=<!-- {name}: end -->)'
-    page, count = re.subn(between, lambda _: f'\n{figures}\n', PAGE.read_text(encoding='utf-8'))
-    if count != 1:
-        sys.exit(f'{name}: {PAGE} lacks the two comments between which the table belongs')
-    PAGE.write_text(page, encoding='utf-8')
-    print(f'The table is in {PAGE}.')
-
-
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -181,13 +172,13 @@ def main() -> None:
     except Skipped as reason:
         sys.exit(f'compare: {reason}')
     tell_step('done')
-    figures = f'{table(results)}\n\n{textwrap.fill(conditions, 100)}\n'
-    print(figures)
+    caption = textwrap.fill(conditions, 100) + '\n'
+    print(table(results), caption, sep='\n')
     picture = PAGE.with_suffix('.svg') if arguments.publish else ROOT / 'build/benchmarks.svg'
     picture.write_text(chart(results, conditions), encoding='utf-8')
     print(f'The chart is {picture}.')
     if arguments.publish:
-        publish('compare', figures)
+        publish('compare', f'{summary(results)}\n{caption}')
 
 
 if __name__ == '__main__':

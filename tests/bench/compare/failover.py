@@ -12,6 +12,7 @@ import contextlib
 import http.client
 import json
 import os
+import statistics
 import sys
 import threading
 import time
@@ -19,13 +20,14 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
-from compare import PAGE, ROOT, publish, servers_of_its_own, start_shoal
+from compare import ROOT, servers_of_its_own, start_shoal
 from etcd_peer import start_etcd
 from harness.cluster import Cluster, Node, wait_until
 from harness.python_client import shoal
 from harness.redis_port import Connection, Server
+from manual_page import PAGE, markdown, publish
 from redis_peer import start_valkey
-from report import COLOURS, FAINT_INK, INK, MARGIN, WIDTH, number, picture, text
+from report import COLOURS, FAINT_INK, INK, MARGIN, WIDTH, number, picture, text, whole
 
 RATE, SECONDS, KILLED_AT_S = 100, 15, 5
 DEADLINE_S, ATTEMPT_S, RETRY_S = 1.0, 0.25, 0.02
@@ -120,13 +122,17 @@ def longest_gap_s(writes: list[Write]) -> float:
 
 
 def table(results: dict[str, list[list[Write]]]) -> str:
+    """Each cell has the median of the rounds, and the worst."""
+    def cell(figures: list[float], shown: Callable[[float], str]) -> str:
+        return f'{shown(statistics.median(figures))} ({shown(max(figures))})'
+
     rows = [['Store', f'Failed writes of {RATE * SECONDS:,}', 'Slowest successful write in ms',
-             'Longest time without a success in s'], ['---'] * 4]
+             'Longest time without a success in s']]
     for store, rounds in results.items():
-        rows.append([store, ', '.join(str(sum(w.latency_ms is None for w in each)) for each in rounds),
-                     ', '.join(f'{max(w.latency_ms or 0 for w in each):.0f}' for each in rounds),
-                     ', '.join(number(longest_gap_s(each)) for each in rounds)])
-    return '\n'.join(f'| {" | ".join(row)} |' for row in rows)
+        rows.append([store, cell([sum(w.latency_ms is None for w in each) for each in rounds], whole),
+                     cell([max(w.latency_ms or 0 for w in each) for each in rounds], whole),
+                     cell([longest_gap_s(each) for each in rounds], number)])
+    return markdown(rows)
 
 
 def chart(results: dict[str, list[list[Write]]]) -> str:
@@ -169,7 +175,7 @@ def main() -> None:
     path.write_text(chart(results), encoding='utf-8')
     print(f'The chart is {os.path.relpath(path)}.')
     if arguments.publish:
-        publish('failover', table(results) + '\n')
+        publish('failover', table(results))
 
 
 if __name__ == '__main__':

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Turns the results of compare.py into a Markdown table and an SVG chart."""
+"""Turns the results of compare.py into Markdown tables and an SVG chart."""
 import html
 import math
 import statistics
 import textwrap
 from typing import NamedTuple
 
+from manual_page import markdown
 from rounds import Figures
 
 # By workload and store, the figures of each round. A workload is "name: explanation".
@@ -52,11 +53,25 @@ def table(results: Results) -> str:
         middle, low, high = map(whole if figure == 'read' else number, spread(rounds, figure))
         return middle if low == high else f'{middle} ({low}–{high})'
 
-    rows = [['Workload', 'Store', *(column.title for column in COLUMNS)], ['---'] * (2 + len(COLUMNS))]
+    rows = [['Workload', 'Store', *(column.title for column in COLUMNS)]]
     for workload, stores in results.items():
         rows += [[workload.partition(':')[0], store, *(cell(rounds, column.figure) for column in COLUMNS)]
                  for store, rounds in stores.items()]
-    return '\n'.join(f'| {" | ".join(row)} |' for row in rows)
+    return markdown(rows)
+
+
+def summary(results: Results) -> str:
+    """The rate of each store's median round, and that of its worst."""
+    def cell(rounds: list[Figures]) -> str:
+        middle, low, _ = map(number, spread(rounds, 'rate'))
+        return f'{middle} ({low})'
+
+    names = list(dict.fromkeys(store for stores in results.values() for store in stores))
+    rows = [['Operations a second', *names]]
+    for workload, stores in results.items():
+        rows.append([workload.partition(':')[0],
+                     *(cell(stores[name]) if name in stores else '' for name in names)])
+    return markdown(rows)
 
 
 def text(x: float, y: float, words: str, style: str = '') -> str:

@@ -30,7 +30,7 @@ from typing import NamedTuple
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(1, str(HERE.parent / 'compare'))
-from compare import PAGE, ROOT, publish, servers_of_its_own  # noqa: E402
+from compare import ROOT, servers_of_its_own  # noqa: E402
 from curves import LOADS, PEERS, Case, Row, chart, misses, summary, table  # noqa: E402
 from etcd_peer import start_etcd  # noqa: E402
 from harness import go_client  # noqa: E402
@@ -40,6 +40,7 @@ from harness.cluster import Cluster, Node, environment, free_port  # noqa: E402
 from harness.control_groups import processor_group  # noqa: E402
 from harness.redis_port import add_gateway  # noqa: E402
 from harness.regions import delaying, found  # noqa: E402
+from manual_page import PAGE, publish  # noqa: E402
 from redis_peer import start_valkey  # noqa: E402
 
 LIBRARIES, GATEWAYS = ['libshoal', 'go', 'python', 'node'], ['http', 'redis']

@@ -350,14 +350,16 @@ def observe(cluster: Cluster, ailment: Ailment, size: int, program: pathlib.Path
                        reasons)
 
 
-def compare(ailment: Ailment) -> dict[str, Observation]:
+def compare(ailment: Ailment, with_0_7: bool = True) -> dict[str, Observation]:
     """Observes a wide ailment with today's nodes, with those of 0.7, which did not go around unfit nodes,
     and with the same nodes killed instead. The clients are always today's."""
-    tree = last_release.built(os.environ['BUILD'], last_release.V0_7)
-    if not tree:
-        raise Skipped("git's history with release 0.7 is missing")
-    runs = {'today': (ailment, None), '0.7': (ailment, tree / 'build' / last_release.SHOALD),
-            'killed': (dataclasses.replace(ailment, begin=Ward.kill), None)}
+    runs: dict[str, tuple[Ailment, pathlib.Path | None]] = {'today': (ailment, None)}
+    if with_0_7:
+        tree = last_release.built(os.environ['BUILD'], last_release.V0_7)
+        if not tree:
+            raise Skipped("git's history with release 0.7 is missing")
+        runs['0.7'] = ailment, tree / 'build' / last_release.SHOALD
+    runs['killed'] = dataclasses.replace(ailment, begin=Ward.kill), None
     found = {}
     for name, (each, program) in runs.items():
         with temporary_cluster() as cluster:

@@ -10,6 +10,7 @@ from harness.cluster import SHOAL, SLOW_S, wait_voting
 
 BENCH = pathlib.Path(__file__).resolve().parents[2] / 'bench'
 sys.path += [str(BENCH), str(BENCH / 'compare')]
+import ailment_report  # noqa: E402
 import report  # noqa: E402
 from redis_peer import start_valkey  # noqa: E402
 
@@ -62,9 +63,22 @@ def test_the_report_shows_the_median_and_the_spread():
 
     results = {'A: <half> & half': {'Shoal': rounds(10_040, 40_000, 20_010), 'Other': rounds(40_000)}}
     assert '| A | Shoal | 20,000 (10,000–40,000) | 0.51 | 10.0 | 37 | 1.1 | 12 |' in report.table(results)
+    assert '| A | 20,000 (10,000) | 40,000 (40,000) |' in report.summary(results)
     chart = ElementTree.fromstring(report.chart(results, 'conditions'))
     assert 'A: <half> & half' in [each.text for each in chart]
     ours, theirs = [float(each.get('width')) for each in chart if each.get('height') == '13'][:2]
     assert round(ours / theirs, 2) == 0.5
     bar, _, label = list(chart)[[each.get('height') for each in chart].index('13'):][:3]
     assert label.text == '20,000' and 0 < float(label.get('x')) - float(bar.get('x')) - ours < 6
+
+
+def test_the_report_of_ailments_shows_the_median_and_the_worst():
+    trouble = ailment_report.Trouble
+    found = {'is <full>': trouble(0, 0, 0), 'is late': trouble(0, 0, 0.2), 'stalls': trouble(0.5, 0.1, 4)}
+    assert ailment_report.summary(found).splitlines()[2:] == [
+        '| The median ailment | 0.0 % | 0.0 % | 0.2 % |', '| The worst ailment | 0.5 % | 0.1 % | 4.0 % |',
+        '| Ailments of 3 with any | 1 | 1 | 2 |']
+    wide = {'All <disks> are full': (trouble(50, 0, 0), trouble(100, 0, 0))}
+    texts = [each.text for each in ElementTree.fromstring(ailment_report.chart(found, wide))]
+    assert {'It stalls', '0.6 % failed or stale, 4.0 % slow', 'The other 2 ailments stay below 0.5 %.',
+            'All <disks> are full'} <= set(texts)
