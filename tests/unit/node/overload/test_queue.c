@@ -74,6 +74,19 @@ static void test_a_request_is_refused_when_less_time_is_left_than_it_needs(void 
     assert_string_equal(code(f, request), "overloaded");
 }
 
+static void test_a_reply_tells_of_a_queue_at_its_sender(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    node_rig_run(&f->rig, 1000);
+    assert_false(window_sees_queue(&node_of(f, 0)->env));
+    f->rig.machines[2].busy_us = ENV_QUEUE_US;
+    set_quorum(f, RPC_OPTION_W, RPC_QUORUM_ALL);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), &f->options)), "");
+    assert_true(window_sees_queue(&node_of(f, 0)->env));
+}
+
 static void test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not(void **state)
 {
     struct fixture *f = with_full_window(state);
@@ -238,6 +251,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_request_is_refused_when_less_time_is_left_than_it_needs),
+        TEST(test_a_reply_tells_of_a_queue_at_its_sender),
         TEST(test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not),
         TEST(test_a_refused_repeat_of_a_batch_may_have_been_applied_before),
         TEST(test_a_begun_batch_takes_turns_with_requests_but_not_with_batches),
