@@ -96,7 +96,8 @@ class TestTheSixNodes:
         run('docker', 'tag', shared, f'{IMAGE}-kept')
         run('docker', 'rmi', SHARED_IMAGE)
         try:
-            composed.compose('up', '-d', '--no-build')
+            named = ['cluster'] if compose_command() == ['docker-compose'] else []  # as the manual says
+            composed.compose('up', '-d', '--no-build', *named)
             assert run('docker', 'inspect', SHARED_IMAGE, check=False).returncode
         finally:
             run('docker', 'tag', shared, SHARED_IMAGE)
@@ -176,7 +177,7 @@ def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_
         compose('exec cluster shoal remove node4 --wait')
         (shop / 'compose.override.yaml').write_text(OVERRIDES)
         if 'COMPOSE_FILE' in reader.environment:
-            reader.environment['COMPOSE_FILE'] += ':compose.override.yaml'
+            reader.must('COMPOSE_FILE+=:compose.override.yaml')
         compose('up -d')
 
         clone.unlink()
