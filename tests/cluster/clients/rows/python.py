@@ -58,7 +58,7 @@ async def main(db):
             else:
                 in_line = threading.Event()
                 calls.append(asyncio.wrap_future(threads.submit(in_thread, db, words, in_line)))
-                in_line.wait()
+                assert in_line.wait(30), f'this call takes no turn: {words}'
         await asyncio.sleep(0)
         print('made', flush=True)
         await asyncio.wait(calls)
