@@ -224,6 +224,7 @@ struct event {
     /* Many answers are still unsent, although the clients are reading them. */
     bool answers_pile_up;
     bool internal; /* CLIENT_OPEN: the client came through listen_internal */
+    bool unsent;   /* LINK_QUEUES: the socket has unsent bytes, and not just a long round trip */
     uint64_t from;
     uint64_t peer;
     uint64_t proven;

@@ -59,9 +59,9 @@ struct env {
     uint64_t request_bytes; /* the memory that clients' requests hold */
     /* The memory that peers' operations hold while they wait for the disk or a key. */
     uint64_t peer_bytes;
-    /* Until then, work counts as queueing in this loop, on its links or at its disk, and at one of
-     * its peers (node/overload/README.md). */
-    uint64_t queues_until_us, peer_queues_until_us;
+    /* Until then, work counts as queueing in this loop, its sockets or its disk; in a router on the
+     * way to a peer; and at a peer (node/overload/README.md). */
+    uint64_t queues_until_us, router_queues_until_us, peer_queues_until_us;
     struct budget budget;  /* limits the background work */
     struct buffer scratch; /* a temporary buffer, which any other module may overwrite */
     struct counters counters;
@@ -77,6 +77,12 @@ static inline uint64_t env_passed_ms(const struct env *env)
 static inline void env_note_queue(struct env *env)
 {
     env->queues_until_us = env->now_us + ENV_QUEUE_LASTS_US;
+}
+
+/* Until when this loop has a sign of a queue of its own, which it tells its peers. */
+static inline uint64_t env_queued_until_us(const struct env *env)
+{
+    return MAX(env->queues_until_us, env->router_queues_until_us);
 }
 
 void env_init(struct env *env, const struct node_config *config);

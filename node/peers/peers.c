@@ -35,7 +35,7 @@ struct effect *peers_send(struct peers *peers, uint64_t link, const struct messa
         effect->to = MACHINE_LOOP + (link & ~LOCAL_LINK);
         buffer_append(&peers->env->effects->bytes, &note, sizeof(note));
     }
-    if (peers->env->now_us < peers->env->queues_until_us)
+    if (peers->env->now_us < env_queued_until_us(peers->env))
         encode_with_queue_flag(message, &peers->env->effects->bytes);
     else
         message_encode(message, &peers->env->effects->bytes);

@@ -381,7 +381,7 @@ void peers_follow_layout(struct peers *peers);
 void peers_redial_refused(struct peers *peers);
 void peers_link_up(struct peers *peers, const struct event *event);
 void peers_link_bytes(struct peers *peers, uint64_t id, struct bytes frame);
-void peers_link_queues(struct peers *peers, uint64_t id); /* takes EVENT_LINK_QUEUES */
+void peers_link_queues(struct peers *peers, const struct event *event);
 void peers_link_down(struct peers *peers, const struct event *event);
 void peers_close_given_up(struct peers *peers); /* closes the links to auto-removed members */
 void peers_close(struct peers *peers);          /* closes the links that this loop has dialled */

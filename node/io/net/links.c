@@ -464,8 +464,11 @@ void links_feed_queue_events(struct links *links, uint64_t now_us)
         struct link *link = connection ? link_of(connection) : NULL;
 
         if (link && link->phase == LINK_UP && (link->has_sent || link->watch.was_unsent) &&
-            look_at_socket(link, now_us))
-            feed_link(link, (struct event){.kind = EVENT_LINK_QUEUES, .from = connection->id});
+            look_at_socket(link, now_us)) {
+            feed_link(link, (struct event){.kind = EVENT_LINK_QUEUES,
+                                           .from = connection->id,
+                                           .unsent = link->watch.was_unsent});
+        }
     }
 }
 

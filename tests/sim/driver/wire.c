@@ -220,8 +220,10 @@ void driver_look(struct driver *driver, struct driver_part *part, uint32_t strea
     if (link_watch_sees_queue(
             &end->watch, unsent,
             network_round_trip_us(driver->network, wire->endpoint[0], wire->endpoint[1]),
-            driver->heap->now_us))
-        feed_link(driver, part, stream, (struct event){.kind = EVENT_LINK_QUEUES, .from = stream});
+            driver->heap->now_us)) {
+        feed_link(driver, part, stream,
+                  (struct event){.kind = EVENT_LINK_QUEUES, .from = stream, .unsent = unsent});
+    }
 }
 
 static void send_frame(struct driver *driver, struct driver_part *part, network_stream stream,

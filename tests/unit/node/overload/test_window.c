@@ -96,6 +96,53 @@ static void test_a_delay_that_load_does_not_cause_raises_the_target(void **state
     assert_in_range(serve(f, 20, 400 * MS, MS), 440 * MS, 800 * MS);
 }
 
+/* Keeps the window full of requests that cross a long route. Returns how many are in progress. */
+static unsigned serve_far(struct fixture *f, unsigned times, uint64_t each_us)
+{
+    unsigned count = 0;
+
+    while (times-- > 0) {
+        count = (unsigned)f->window.used;
+        succeed(f, count, 250 * MS + count * each_us);
+        count = fill(f);
+        window_tick(&f->window, &f->env);
+    }
+    return count;
+}
+
+static void test_a_longer_route_does_not_keep_the_window_small(void **state)
+{
+    struct fixture *f = *state;
+
+    (void)serve(f, 300, MS, MS);
+    f->env.router_queues_until_us = f->env.now_us + 60000 * MS;
+    assert_true(serve_far(f, 12, 0) > 300);
+}
+
+static void test_a_longer_route_of_a_peer_does_not_keep_a_new_window_small(void **state)
+{
+    struct fixture *f = *state;
+
+    f->env.peer_queues_until_us = f->env.now_us + 60000 * MS;
+    assert_true(serve_far(f, 12, 0) > 300);
+}
+
+static void test_the_window_stops_growing_when_a_longer_route_is_full(void **state)
+{
+    struct fixture *f = *state;
+
+    f->env.router_queues_until_us = f->env.now_us + 600000 * MS;
+    (void)serve_far(f, 5, 0);
+    for (unsigned round = 0; round < 30; round++)
+        assert_true(serve_far(f, 1, 5 * MS) < 150);
+}
+
+static void test_a_steady_latency_does_not_open_the_window_of_a_busy_loop(void **state)
+{
+    (void)serve(*state, 10, 250 * MS, 0);
+    assert_int_equal(fill(*state), WINDOW_MIN);
+}
+
 /* The requests never end, as behind a frozen peer. */
 static void test_after_a_queue_a_full_window_grows_in_steps_and_then_at_once(void **state)
 {
@@ -151,6 +198,10 @@ int main(void)
         TEST(test_nothing_is_held_back_while_nothing_queues),
         TEST(test_a_queue_at_a_peer_holds_work_back),
         TEST(test_a_delay_that_load_does_not_cause_raises_the_target),
+        TEST(test_a_longer_route_does_not_keep_the_window_small),
+        TEST(test_a_longer_route_of_a_peer_does_not_keep_a_new_window_small),
+        TEST(test_the_window_stops_growing_when_a_longer_route_is_full),
+        TEST(test_a_steady_latency_does_not_open_the_window_of_a_busy_loop),
         TEST(test_after_a_queue_a_full_window_grows_in_steps_and_then_at_once),
         TEST(test_rounds_without_a_success_shrink_the_window),
         TEST(test_a_pause_leaves_room_for_the_next_burst_but_not_for_ever),
