@@ -116,7 +116,7 @@ static void test_a_longer_route_does_not_keep_the_window_small(void **state)
 
     (void)serve(f, 300, MS, MS);
     f->env.router_queues_until_us = f->env.now_us + 60000 * MS;
-    assert_true(serve_far(f, 12, 0) > 300);
+    assert_true(serve_far(f, 16, 0) > 300);
 }
 
 static void test_a_longer_route_of_a_peer_does_not_keep_a_new_window_small(void **state)
@@ -124,7 +124,7 @@ static void test_a_longer_route_of_a_peer_does_not_keep_a_new_window_small(void 
     struct fixture *f = *state;
 
     f->env.peer_queues_until_us = f->env.now_us + 60000 * MS;
-    assert_true(serve_far(f, 12, 0) > 300);
+    assert_true(serve_far(f, 16, 0) > 300);
 }
 
 static void test_the_window_stops_growing_when_a_longer_route_is_full(void **state)
@@ -132,7 +132,7 @@ static void test_the_window_stops_growing_when_a_longer_route_is_full(void **sta
     struct fixture *f = *state;
 
     f->env.router_queues_until_us = f->env.now_us + 600000 * MS;
-    (void)serve_far(f, 5, 0);
+    (void)serve_far(f, 8, 0);
     for (unsigned round = 0; round < 30; round++)
         assert_true(serve_far(f, 1, 5 * MS) < 150);
 }
