@@ -93,7 +93,9 @@ def address(programs):
 def test_an_interrupted_run_leaves_only_its_log(checkout, tmp_path):
     log, temporary = tmp_path / 'files.log', tmp_path / 'tmp'
     temporary.mkdir()
+    # A script's background jobs ignore SIGINT, and so would their children.
     with subprocess.Popen([checkout / 'deploy/release', tmp_path / 'files'], text=True,
+                          preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
                           stderr=subprocess.PIPE, env={**os.environ, 'TMPDIR': str(temporary)},
                           start_new_session=True) as script:
         try:
