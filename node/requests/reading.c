@@ -453,6 +453,7 @@ static void prefer_first_owners(const struct request *request, uint32_t costs[st
 static void prefer_staying_owners(const struct request *request,
                                   uint32_t costs[static PREFLIST_MAX])
 {
+    assert(request->preflist.list.owner_count <= request->preflist.list.count);
     for (unsigned i = 0; i < request->preflist.list.owner_count; i++) {
         if (!(request->preflist.other_owners >> i & 1))
             costs[i] = MAX(costs[i], (uint32_t)RANK_UNFIT - 1);
