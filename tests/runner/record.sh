@@ -30,10 +30,16 @@ has_passed()
     [[ $commit =~ ^[0-9a-f]+$ && $(last_result "$1") == *" $commit $1 passed "* ]]
 }
 
+warn_if_changed()
+{
+    [[ $commit != *-dirty ]] || echo "no result counts while tracked files have changes; commit them first"
+}
+
 # Leaves out of `suites` those that have passed on this commit.
 leave_out_passed()
 {
     local name left=()
+    warn_if_changed
     for name in "${suites[@]}"; do
         if has_passed "$name"; then echo "$name has passed on $commit already"; else left+=("$name"); fi
     done
@@ -50,5 +56,6 @@ show_record()
             "$when"
         has_passed "$name" || missing+=("$name")
     done
+    warn_if_changed
     ((${#missing[@]} == 0)) || { echo "not passed on $commit: ${missing[*]}" && return 1; }
 }

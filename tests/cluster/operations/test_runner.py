@@ -75,6 +75,15 @@ def test_a_result_counts_only_for_the_whole_suite_on_its_own_commit(checkout, be
     assert checkout.run('tests/run --resume demo', 0)[1] == {'demo'}
 
 
+@pytest.mark.parametrize('command, code, cause', [
+    ('tests/run --resume demoo', 2, "'demoo' is not one"),
+    ('tests/run --record demo', 2, 'takes no other arguments'),
+    ('echo >>tests/bare && tests/run --resume demo', 0, 'commit them first'),
+    ('echo >>tests/bare && tests/run --record', 1, 'commit them first')])
+def test_a_mistake_with_the_record_is_told_its_cause(checkout, command, code, cause):
+    assert cause in checkout.run(f'{command} 2>&1', code)[0]
+
+
 def test_a_linter_that_lacks_its_program_fails_only_in_ci(checkout):
     checkout.let(tidy='exit 77')
     assert checkout.run('tests/run tidy', 0)[0].endswith('1 skipped\n0 passed, 0 failed\n')
