@@ -6,7 +6,7 @@ import re
 import pytest
 
 from harness.admin import metrics, start_with_admin, wait_advice
-from harness.c_programs import run_program
+from harness.c_programs import SANITIZE, run_program
 from harness.cluster import Refused, Skipped, shoald, wait_until, wait_voting, wait_whole
 
 MIB = 1 << 20
@@ -168,6 +168,7 @@ def test_a_node_warns_before_and_when_its_store_has_more_files_than_it_may_open(
 
 
 @pytest.mark.memory
+@pytest.mark.skipif(SANITIZE != 'none', reason='a sanitizer needs more mappings than this test leaves')
 def test_the_segments_leave_mappings_for_the_memory(cluster):
     left = 120
     if int(pathlib.Path('/proc/sys/vm/max_map_count').read_text()) > 1 << 20:
