@@ -68,6 +68,10 @@ fetch_for_cluster_tests()
             @oazapfts/runtime@1.2.0 typescript@5.9.3
     [[ -d build/jest/node_modules/jest ]] ||
         quietly timeout 300 npm install --prefix build/jest --ignore-scripts jest@30.5.2
+    # The package `bun` would fetch four builds. This is the one for any processor of the architecture.
+    [[ -d build/bun/node_modules/bun ]] ||
+        quietly timeout 300 npm install --prefix build/bun --ignore-scripts \
+            "bun@npm:@oven/bun-linux-${HOSTTYPE/x86_64/x64-baseline}@1.3.14"
     quietly unpack promtool prometheus
     quietly unpack nginx nginx
     quietly unpack haproxy haproxy
@@ -79,6 +83,7 @@ install_for_cluster_tests()
 {
     deploy/install-packages cluster || return
     PATH=$PATH:/usr/sbin:$PWD/build/servers/usr/bin:$PWD/build/servers/usr/sbin
+    PATH+=:$PWD/build/bun/node_modules/bun/bin
     fetch_for_cluster_tests &
 }
 

@@ -15,7 +15,7 @@ import pytest
 from harness.certificates import Authority
 from harness.changes import command
 from harness.client_rules import CLIENTS, execute
-from harness.cluster import SHOAL, SLOW_S, environment, free_port, wait_until
+from harness.cluster import SHOAL, SLOW_S, environment, free_port, not_installed, wait_until
 from harness.manual import snippet
 from harness.python_client import shoal
 
@@ -220,7 +220,7 @@ if (!process.versions.bun) assert.equal(await first(plain, own), 'tls');
 @pytest.mark.parametrize('runtime', ['node', 'bun'])
 def test_the_node_js_client_checks_the_name_itself(cluster, node, runtime):
     if not shutil.which(runtime):
-        pytest.skip(f'{runtime} is not installed')
+        raise not_installed(f'{runtime} is not installed')
     root = Authority(cluster.directory)
     own = root.issue()
     secure = cluster.add('s', tls_client_ca_file=root.file, **root.issue('DNS:db.test').settings).start()

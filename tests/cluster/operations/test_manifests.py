@@ -12,7 +12,7 @@ import subprocess
 import pytest
 
 from harness.admin import ask, start_with_admin
-from harness.cluster import SHOAL, SLOW_S, Skipped, shoald, wait_until
+from harness.cluster import SHOAL, SLOW_S, not_installed, shoald, wait_until
 from harness.control_plane import START_S, ApiError, ControlPlane, find_programs
 from harness.engine import Missing
 from harness.soak_absences import FAST, PATIENCE_S, wait_given_up
@@ -37,7 +37,7 @@ def control_plane(cluster):
     try:
         programs = find_programs()
     except Missing as error:
-        raise Skipped(error) from None
+        raise not_installed(error) from None
     with ControlPlane(cluster.directory, programs) as plane:
         plane.call('POST', '/api/v1/namespaces', {'metadata': {
             'name': 'shoal', 'labels': {'pod-security.kubernetes.io/enforce': 'restricted'}}})
@@ -210,7 +210,7 @@ class Site:
 
 def test_one_command_updates_and_drains_without_a_pod_that_was_given_up(cluster):
     if not shutil.which('jq'):
-        raise Skipped('jq not found')
+        raise not_installed('jq not found')
     with control_plane(cluster) as plane:
         site = Site(cluster, plane)
         *others, victim = site.nodes

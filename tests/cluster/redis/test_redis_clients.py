@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from harness.cluster import Skipped
+from harness.cluster import not_installed
 from harness.redis_comparison import compare
 from harness.redis_programs import BUILD, NEW_PYTHON, PROGRAMS, work_under_kills
 
@@ -35,7 +35,7 @@ def test_the_clients_of_debian(cluster):
 
 def test_ioredis_and_connect_redis(cluster):
     if not (BUILD / 'npm/node_modules/connect-redis').exists():
-        raise Skipped('connect-redis is missing; tests/run redis installs it from the npm registry')
+        raise not_installed('connect-redis is missing; tests/run redis installs it from the npm registry')
     (cluster.directory / 'node_modules').symlink_to(BUILD / 'npm/node_modules')
     program = shutil.copy(PROGRAMS / 'client.mjs', cluster.directory)
     work_under_kills(cluster, {'ioredis': ['node', program], 'sessions': ['node', program, 'sessions']})
@@ -43,7 +43,7 @@ def test_ioredis_and_connect_redis(cluster):
 
 def test_django_and_a_recent_redis_py(cluster):
     if not NEW_PYTHON.exists():
-        raise Skipped("Debian's Django has no Redis cache; with micromamba, tests/run redis installs one")
+        raise not_installed("Django's Redis cache is missing; with micromamba, tests/run redis installs it")
     program = [NEW_PYTHON, '-I', PROGRAMS / 'client.py']
     work_under_kills(cluster, {'django': [*program, 'django'], 'resp3': [*program, 'resp3']},
                      '--redis-non-atomic')
@@ -51,5 +51,5 @@ def test_django_and_a_recent_redis_py(cluster):
 
 def test_the_answers_are_those_of_valkey(cluster):
     if not shutil.which('valkey-server'):
-        raise Skipped('valkey-server is missing; with micromamba, tests/run redis installs it')
+        raise not_installed('valkey-server is missing; with micromamba, tests/run redis installs it')
     compare(cluster, 2000)

@@ -14,7 +14,7 @@ import subprocess
 
 import pytest
 
-from harness.cluster import SLOW_S, Skipped, environment
+from harness.cluster import SLOW_S, environment, not_installed
 from harness.redis_port import start
 from harness.redis_programs import BUILD, NEW_PYTHON, PROGRAMS, work_under_kills
 
@@ -37,7 +37,7 @@ def test_redis_py_django_redis_and_flask(cluster, python='/usr/bin/python3'):
 
 def test_recent_versions_of_those(cluster):
     if not NEW_PYTHON.exists():
-        raise Skipped('with micromamba, tests/run redis installs recent versions of the Python libraries')
+        raise not_installed('with micromamba, tests/run redis installs recent Python libraries')
     test_redis_py_django_redis_and_flask(cluster, NEW_PYTHON)
 
 
@@ -53,7 +53,7 @@ def test_rack_attack(cluster):
 
 def test_the_libraries_of_node_js(cluster):
     if not (BUILD / 'npm/node_modules/redlock').exists():
-        raise Skipped('redlock is missing; tests/run redis installs it from the npm registry')
+        raise not_installed('redlock is missing; tests/run redis installs it from the npm registry')
     (cluster.directory / 'node_modules').symlink_to(BUILD / 'npm/node_modules')
     check_counts(cluster, ['node', shutil.copy(PROGRAMS / 'limits.mjs', cluster.directory)],
                  ['limiter:rate-limiter-flexible', 'limiter:rate-limit-redis', 'limiter:fastify-rate-limit',
