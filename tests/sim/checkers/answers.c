@@ -341,10 +341,32 @@ static void check_success(struct checker *checker, struct op *op)
     check_claims(checker, op, &own);
 }
 
+static bool takes_turns(const struct op *op)
+{
+    return op->by_library && op->blind && !op->lww && op->kind != OP_GET;
+}
+
+/* Whether libshoal may have left this overwrite out for a later write of its key
+ * (proto/client/ORDER.md). Both then end in the same moment, but either may be reported first. */
+static bool may_be_left_out(const struct ledger *ledger, const struct op *op)
+{
+    if (op->kind != OP_PUT || !takes_turns(op) || ledger->values[op->value].mint_count > 0)
+        return false;
+    for (const struct op *later = op + 1; later < ledger->ops + ledger->op_count; later++) {
+        if (later->key == op->key && takes_turns(later) &&
+            (later->state == OP_OPEN || (later->state == OP_DONE && later->end_us == op->end_us)))
+            return true;
+    }
+    return false;
+}
+
 void checker_answered(struct checker *checker, unsigned index)
 {
     struct op *op = &checker->ledger.ops[index];
 
+    /* Its value must then never appear, and the later write is checked in its place. */
+    if (op->state == OP_DONE && excused(EXCUSE_LEFT_OUT, may_be_left_out(&checker->ledger, op)))
+        op->state = OP_REFUSED;
     if (op->state == OP_DONE && !op->scans)
         check_success(checker, op);
     ledger_end(&checker->ledger, index);

@@ -49,6 +49,8 @@ static const struct {
     [EXCUSE_REPLACED_BEFORE_ACK] = {"replaced_before_ack", "results", GUARANTEES,
         "A node also counts if it has already stored that the value is replaced, deleted or "
         "expired."},
+    [EXCUSE_LEFT_OUT] = {"left_out", "results", GUARANTEES,
+        "An overwrite that its library leaves out for a later write gets that write's counts."},
     [EXCUSE_LAST_WRITE_WINS] = {"last_write_wins", "results", GUARANTEES,
         "Of two concurrent writes with `lww`, one is lost (3)."},
     [EXCUSE_NOTFOUND_OK] = {"notfound_ok", "results", GUARANTEES,

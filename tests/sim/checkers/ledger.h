@@ -54,10 +54,11 @@ struct op {
     struct request_id id;
     bool blind; /* replaces what it finds: overwrite, lww, a delete without context */
     bool lww, notfound_ok, head;
-    bool scans;     /* a get that stands for a scan, a listing or a drop (scans.h) */
-    bool expires;   /* a put with ttl_ms */
-    bool pinned;    /* its client fixes what it replaces before the first attempt */
-    bool forwarded; /* perhaps: then a node may have made more attempts */
+    bool scans;      /* a get that stands for a scan, a listing or a drop (scans.h) */
+    bool expires;    /* a put with ttl_ms */
+    bool pinned;     /* its client fixes what it replaces before the first attempt */
+    bool forwarded;  /* perhaps: then a node may have made more attempts */
+    bool by_library; /* through the one handle of libshoal, which several clients share */
     bool has_context;
     enum consistency level;
     unsigned attempts;

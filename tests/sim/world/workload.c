@@ -188,6 +188,7 @@ static void submit(struct workload *workload, struct workload_client *client)
     client->attempt++;
     client->sent_us = workload->heap->now_us;
     push(workload, client, WORKLOAD_LATE, op_of(workload, client)->timeout_us + LIBRARY_GRACE_US);
+    op_of(workload, client)->by_library = true;
     library_submit(workload->library, &client->request,
                    (uint64_t)client->index << 32 | client->attempt,
                    draws_batch(workload) && region_clients_may_batch(workload, &client->request));
