@@ -11,6 +11,7 @@
 #include "proto/client/lib/queue.h"
 #include "proto/client/lib/refresh.h"
 #include "proto/client/lib/regions/regions.h"
+#include "proto/client/lib/repeats.h"
 #include "proto/client/lib/timing.h"
 #include "proto/client/lib/types/edits.h"
 #include "proto/client/lib/watch/waits.h"
@@ -331,7 +332,7 @@ static uint64_t divert(struct client_turn *turn, struct pending *pending)
     struct link *link = endpoints_link(endpoints, pending->link, &index);
     uint64_t due_us;
 
-    if (!link || !link->probe_us || !dispatch_may_repeat(turn, pending))
+    if (!link || !link->probe_us || !repeats_allowed(turn, pending))
         return UINT64_MAX;
     due_us = link->probe_us + CLIENT_DIVERT_US + endpoint_far_us(&endpoints->at[index]);
     pending->avoid = (int)index;

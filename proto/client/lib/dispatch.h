@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The part of the client machine that sends requests, and decides what becomes of one whose node
- * failed or refused it. */
+ * The part of the client machine that sends requests, and takes their answers. If a node fails or
+ * refuses a request, repeats.h decides whether it is sent again, and failure.h words the error. */
 #pragma once
 
 #include "proto/client/lib/client.h"
@@ -35,10 +35,11 @@ struct pending *dispatch_claim_request(struct client_turn *turn, struct link *li
 /* Ends a request with what the node answered, or has it repeated. */
 void dispatch_answer(struct client_turn *turn, struct pending *pending, unsigned index,
                      struct link *link, const struct rpc_response *response);
-bool dispatch_may_repeat(const struct client_turn *turn, const struct pending *pending);
 /* Repeats or fails a request whose link has broken. */
 void dispatch_lost(struct client_turn *turn, struct pending *pending, unsigned index,
                    const char *reason);
+/* Ends a request with the reply that it holds. */
+void dispatch_finish(struct client_turn *turn, struct pending *pending);
 /* Ends a request that was never sent, with the reply that the caller has filled in. */
 void dispatch_end_unsent(struct client_turn *turn, struct pending *pending);
 /* Fails a request whose time is over. */

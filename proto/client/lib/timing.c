@@ -162,3 +162,8 @@ bool timing_await_rate_limit(struct client_turn *turn, struct pending *pending)
     dispatch_pause(turn, pending, (uint64_t)MAX(after_ms, INT64_C(1)) * 1000);
     return true;
 }
+
+bool timing_has_deadline(const struct pending *pending)
+{
+    return pending_sends_write(pending) || pending->request.method == RPC_DROP;
+}

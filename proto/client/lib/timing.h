@@ -6,6 +6,9 @@
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
+
+/* Whether the next attempt changes something, and so must not be applied after its deadline. */
+bool timing_has_deadline(const struct pending *pending);
 #include "proto/msgpack/tree.h"
 
 #define TIMING_MSGID (DISPATCH_OWN_MSGID | 1U << 8 | RPC_PING)

@@ -2,6 +2,7 @@
 #include "proto/client/lib/batches/gather.h"
 
 #include "proto/client/lib/health.h"
+#include "proto/client/lib/repeats.h"
 #include "proto/msgpack/tree.h"
 #include "proto/wire/rpc_batch.h"
 #include "proto/wire/rpc_options.h"
@@ -174,7 +175,7 @@ static void take_result(struct client_turn *turn, unsigned index, struct link *l
 
     if (!pending)
         return;
-    if (!response->failed || !had_no_room(response) || !dispatch_may_repeat(turn, pending)) {
+    if (!response->failed || !had_no_room(response) || !repeats_allowed(turn, pending)) {
         dispatch_answer(turn, pending, index, link, response);
         return;
     }
