@@ -263,14 +263,19 @@ static bool is_blind(const struct request *request, const struct rpc_options *op
            !request->operation->needs_read(options);
 }
 
+static void pack_refusal(struct buffer *answer, const struct rpc_request *request,
+                         enum rpc_error error, const char *why)
+{
+    answer_pack_error(answer, request->id, error, why,
+                      &RPC_RETRY_AFTER(retry_after_ms(error), false), request->options.retry);
+}
+
 void request_refuse_client(struct requests *requests, struct request_answer to,
                            const struct rpc_request *request, enum rpc_error error, const char *why)
 {
-    struct rpc_details details = RPC_RETRY_AFTER(retry_after_ms(error), request->options.retry);
     struct buffer *answer = answer_buffer(requests);
 
-    answer_note_outright(error, &details);
-    rpc_error_encode(answer, request->id, error, why, &details);
+    pack_refusal(answer, request, error, why);
     client_note_error(requests->clients, error, why, to.client);
     if (error == RPC_OVERLOADED)
         requests->refused_us = requests->env->now_us;
@@ -369,9 +374,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
     }
     error = check_admission(requests, &decoded, charge, NULL, false, &why);
     if (error != RPC_OK) {
-        struct rpc_details details = RPC_RETRY_AFTER(retry_after_ms(error), decoded.options.retry);
-
-        rpc_error_encode(&answer, decoded.id, error, why.text, &details);
+        pack_refusal(&answer, &decoded, error, why.text);
         reply.payload = buffer_bytes(&answer);
         peers_send(requests->peers, link, &reply, (struct after){0});
         return;

@@ -165,9 +165,10 @@ enum request_next request_fail_for_room(struct requests *requests, struct reques
  * node. */
 enum request_next request_refuse(struct requests *requests, struct request *request,
                                  enum message_outcome outcome);
-/* Adds the detail `outright` to some errors, to say that this attempt has changed nothing. The
- * caller must be certain of that. */
-void answer_note_outright(enum rpc_error error, struct rpc_details *details);
+/* Packs the error of a request for a key. `attempt` has the details of this attempt alone. For a
+ * retry, this adds what the client must know about its earlier attempts. */
+void answer_pack_error(struct buffer *answer, uint32_t id, enum rpc_error error,
+                       const char *message, const struct rpc_details *attempt, bool is_retry);
 /* Fails the request because the member `old` lacks the feature `what`. With `may_refuse`, it calls
  * request_refuse instead. */
 enum request_next request_lack_feature(struct requests *requests, struct request *request,

@@ -8,7 +8,7 @@ import subprocess
 import threading
 import time
 
-from harness.cluster import SLOW_S, TOOL, wait_until
+from harness.cluster import SLOW_S, TOOL, refused, wait_until
 from harness.gateway import METHODS, SPECIFICATION, Gateway, quote, specification, uuid7
 from harness.proxy import Proxy
 
@@ -324,6 +324,15 @@ def test_a_named_write_that_is_refused_outright_cannot_apply(cluster):
                              (409, 'POST', '/v1/sets/b/c', {'add': ['a']})):
         failure = http(status, *request, Idempotency_Key=uuid7()).json
         assert failure['may_apply'] is False and 'idempotency_key' not in failure, (request[:2], failure)
+
+
+def test_a_refusal_is_the_same_whichever_loop_has_the_key(cluster):
+    node, = cluster.start('a', loops=2, value_bytes_max='1 KiB')
+    options = {'retry': True, 'request_id': bytes.fromhex(uuid7().replace('-', ''))}
+    for method in 'put', 'register_put':
+        for number in range(20):
+            error = refused('too_large', '', node.call, method, 'b', f'k{number}', bytes(2000), options)
+            assert error.details == {'may_apply': True, 'outright': 1}
 
 
 def test_a_busy_register_remembers_each_key_whatever_the_clocks_of_others(cluster):
