@@ -9,7 +9,38 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { WALK_LOGGED_MS = 60000, ARGUMENTS_SIZE_MAX = 512, JOB_SIZE_MAX = 64 };
+enum {
+    WALK_LOGGED_MS = 60000,
+    JOB_SIZE_MAX = 64,
+    FIELDS_SIZE = 256, /* the fields of a line before `bucket` */
+    /* With these, a line fits into the log's 2,048 bytes even if all bytes of its names are
+     * escaped. */
+    ARGUMENTS_SIZE_MAX = 512,
+    TOKEN_BUCKETS_SIZE_MAX = 1536,
+};
+
+/* Like effects_escape, but does not cut the name, because names may differ only at their ends. */
+static void append_name(struct buffer *text, struct bytes name)
+{
+    for (size_t i = 0; i < name.size; i++)
+        effects_escape(text, bytes_of(name.data + i, 1));
+}
+
+/* Writes a line, whose last field is called `label` and has the escaped `value`. Such a line may be
+ * too long for effects_log. */
+static void log_audit(struct clients *clients, const char *fields, const char *label,
+                      struct bytes value)
+{
+    CLEANUP(buffer_fini) struct buffer line = {0};
+    const char *const parts[] = {"audit ", fields, " ", label, "=\""};
+
+    for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
+        buffer_append(&line, parts[i], strlen(parts[i]));
+    buffer_append(&line, value.data, value.size);
+    buffer_append_u8(&line, '"');
+    effects_add(clients->env->effects, &(struct effect){.kind = EFFECT_LOG, .to = LOG_INFO},
+                buffer_bytes(&line));
+}
 
 /* Appends the words and numbers of a command's parameter, with spaces between them. */
 static void append_arguments(struct buffer *text, struct bytes packed)
@@ -28,32 +59,32 @@ static void append_arguments(struct buffer *text, struct bytes packed)
             buffer_append(text, "...", strlen("..."));
             return;
         }
-        if (packed_is_bytes(&value))
+        if (packed_is_bytes(&value) && value.bytes.size <= NODE_NAME_SIZE_MAX)
+            append_name(text, value.bytes);
+        else if (packed_is_bytes(&value))
             effects_escape(text, value.bytes);
         else
             buffer_append(text, number, snprintf(number, sizeof(number), "%" PRIu64, value.number));
     }
 }
 
-/* Writes the audit line. Its last field is called `label` and has the value `detail`, which must be
- * escaped already. */
+/* The line's last field is called `label` and has the value `detail`, which must be escaped. */
 static void log_request(struct clients *clients, const struct client *client,
-                        const struct rpc_request *request, const char *label, struct buffer *detail)
+                        const struct rpc_request *request, const char *label,
+                        const struct buffer *detail)
 {
     CLEANUP(buffer_fini) struct buffer bucket = {0};
-    char address[ADDRESS_TEXT_SIZE];
+    char address[ADDRESS_TEXT_SIZE], fields[FIELDS_SIZE + 4 * BUCKET_SIZE_MAX];
 
     address_text(&client->address, address);
-    effects_escape(&bucket, request->bucket);
+    append_name(&bucket, request->bucket);
     buffer_append_u8(&bucket, 0);
-    buffer_append_u8(detail, 0);
-    effects_log(clients->env->effects, LOG_INFO,
-                "audit client=%s token=%s method=%s%s%s%s bucket=\"%s\" %s=\"%s\"", address,
-                client->token_name[0] ? client->token_name : "-", rpc_method_text(request->method),
-                request->options.force ? " force=true" : "",
-                request->options.lost ? " lost=true" : "",
-                request->options.registers ? " registers=true" : "", (const char *)bucket.data,
-                label, (const char *)detail->data);
+    (void)snprintf(fields, sizeof(fields), "client=%s token=%s method=%s%s%s%s bucket=\"%s\"",
+                   address, client->token_name[0] ? client->token_name : "-",
+                   rpc_method_text(request->method), request->options.force ? " force=true" : "",
+                   request->options.lost ? " lost=true" : "",
+                   request->options.registers ? " registers=true" : "", (const char *)bucket.data);
+    log_audit(clients, fields, label, buffer_bytes(detail));
 }
 
 void audit_command(struct clients *clients, const struct client *client,
@@ -119,20 +150,26 @@ static bool is_same_token(const struct auth_token *a, const struct auth_token *b
            bytes_equal(buffer_bytes(&first), buffer_bytes(&second));
 }
 
+/* Buckets for which the line has no room follow in a second one. */
 static void log_token(struct clients *clients, const char *change, const struct auth_token *token)
 {
     CLEANUP(buffer_fini) struct buffer buckets = {0};
+    char fields[FIELDS_SIZE];
 
+    (void)snprintf(fields, sizeof(fields), "%s=%s allow=%s", change, token->name,
+                   auth_role_text(token->role));
     for (unsigned i = 0; i < token->prefix_count; i++) {
-        if (i > 0)
+        if (buckets.size > TOKEN_BUCKETS_SIZE_MAX) {
+            log_audit(clients, fields, "bucket", buffer_bytes(&buckets));
+            buffer_clear(&buckets);
+        }
+        if (buckets.size > 0)
             buffer_append_u8(&buckets, ' ');
-        effects_escape(&buckets, bytes_of_string(token->prefixes[i]));
+        append_name(&buckets, bytes_of_string(token->prefixes[i]));
         if (!(token->exact >> i & 1))
             buffer_append_u8(&buckets, '*');
     }
-    buffer_append_u8(&buckets, 0);
-    effects_log(clients->env->effects, LOG_INFO, "audit %s=%s allow=%s bucket=\"%s\"", change,
-                token->name, auth_role_text(token->role), (const char *)buckets.data);
+    log_audit(clients, fields, "bucket", buffer_bytes(&buckets));
 }
 
 void audit_tokens(struct clients *clients, const struct auth *fresh)

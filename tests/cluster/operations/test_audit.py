@@ -127,6 +127,23 @@ def test_no_line_is_lost_to_the_rate_limit_and_a_walk_is_logged_once(cluster):
     assert audited(node)[LOG_LINES_MAX + 10:] == ['token=- method=list bucket="b" prefix=""']
 
 
+def test_long_names_are_logged_whole_and_push_out_no_other_field(cluster):
+    (node,), tokens = start_with_tokens(cluster, 'a', partitions=16, admin_shows_names='true')
+    for end in b'12':
+        node.call('drop', b'\xff' * 254 + bytes([end]), {'prefix': b'\xfe' * 1000, 'registers': True})
+    refused('refused', '', node.call, 'remove', ['n' * 62 + '1'])
+    bucket, prefix = r'\xff' * 254, r'\xfe' * 48
+    assert [line.split(' ', 1)[1] for line in audited(node)[-3:]] == [
+        *(f'method=drop registers=true bucket="{bucket}{end}" prefix="{prefix}..."' for end in '12'),
+        f'method=remove bucket="" arguments="{"n" * 62}1"']
+    tokens.make('wide', 'read', *('\\' * 62 + str(number) for number in range(8)))
+    tokens.write()
+    os.kill(node.pid, signal.SIGHUP)
+    wait_until('the node has the token', lambda: 'tokens-changed' in node.log())
+    lines = re.findall(r' audit added_token=wide allow=read bucket="(.*)"\n', node.log())
+    assert ' '.join(lines).split() == [r'\x5c' * 62 + f'{number}*' for number in range(8)]
+
+
 def test_a_slow_request_names_no_key_by_default(cluster):
     def logged():
         nodes[0].call('put', 'b', 'secret', 'v', {'dw': 3, 'w': 'all', 'lww': True})
