@@ -89,8 +89,10 @@ static const char *write_at(struct redis_state *state, uint64_t offset, struct b
 {
     struct buffer *room = &state->room;
 
-    if (offset + part.size > SHOAL_VALUE_SIZE_MAX)
+    if (offset + part.size > SHOAL_VALUE_SIZE_MAX) {
+        state->cause = CAUSE_VALUE_SIZE;
         return "LIMIT string exceeds maximum allowed size: " VALUE_LIMIT_TEXT;
+    }
     redis_keep_value(state);
     if (offset + part.size > room->size) {
         const size_t more = offset + part.size - room->size;
@@ -229,6 +231,7 @@ bool redis_apply(const struct redis_action *action, struct redis_state *state, b
         resp_bulk(answer, state->value);
     else if (action->answer == ANSWER_OLD_VALUE || (action->answer == ANSWER_OK && !held))
         resp_null(answer, resp3);
+    state->cause = CAUSE_NONE;
     error = held ? change(action, state, answer) : NULL;
     if (error)
         resp_error(answer, "%s", error);

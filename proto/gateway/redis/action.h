@@ -5,6 +5,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "proto/gateway/redis/refusals.h"
 
 enum redis_change {
     CHANGE_NONE,
@@ -69,6 +70,7 @@ struct redis_state {
     bool has_added;
     int64_t added;
     struct buffer room;
+    enum redis_cause cause; /* why the last action was refused, or CAUSE_NONE */
 };
 
 /* Applies an action to the key's state, and appends the command's answer to `answer`. Returns

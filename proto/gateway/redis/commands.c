@@ -11,7 +11,8 @@ static bool check_key(struct redis_command *command, struct bytes key)
 {
     if (key.size > 0 && key.size <= SHOAL_KEY_SIZE_MAX)
         return true;
-    resp_error(&command->answer, "LIMIT a key must have 1 to %d bytes", SHOAL_KEY_SIZE_MAX);
+    redis_refuse(command, CAUSE_KEY_SIZE, "LIMIT a key must have 1 to %d bytes",
+                 SHOAL_KEY_SIZE_MAX);
     return false;
 }
 
@@ -361,13 +362,12 @@ void redis_refuse_unknown(struct redis_command *command)
     static const char *const probes[] = {"acl",     "cluster",  "command", "config",
                                          "latency", "memory",   "module",  "readonly",
                                          "role",    "sentinel", "slowlog"};
-    const char *code = "UNSUPPORTED";
+    bool is_probe = false;
 
     for (size_t i = 0; i < ARRAY_SIZE(probes); i++)
-        code = text_is(command->arguments[0], probes[i]) ? "ERR" : code;
-    resp_error(&command->answer,
-               "%s unknown command '%.*s': the Shoal gateway has most commands for strings and "
-               "keys, but none for "
-               "hashes, lists, sets or pub/sub",
-               code, RESP_SHOWN(command->arguments[0]));
+        is_probe |= text_is(command->arguments[0], probes[i]);
+    redis_refuse(command, is_probe ? CAUSE_SERVER_COMMAND : CAUSE_UNKNOWN_COMMAND,
+                 "%s unknown command '%.*s': the Shoal gateway has most commands for strings and "
+                 "keys, but none for hashes, lists, sets or pub/sub",
+                 is_probe ? "ERR" : "UNSUPPORTED", RESP_SHOWN(command->arguments[0]));
 }

@@ -38,7 +38,8 @@ void redis_select(struct redis_command *command)
     } else if (database < 0 || database >= REDIS_DATABASES) {
         resp_error(&command->answer, "ERR DB index is out of range");
     } else if (database >= redis_database_count(command->session)) {
-        resp_error(&command->answer, "LIMIT the name in --redis-bucket is too long for databases");
+        redis_refuse(command, CAUSE_LIMIT,
+                     "LIMIT the name in --redis-bucket is too long for databases");
     } else {
         command->session->database = (unsigned)database;
         resp_status(&command->answer, "OK");
@@ -74,7 +75,8 @@ static bool check_name(struct redis_command *command, struct bytes name)
             resp_error(&command->answer,
                        "ERR Client names cannot contain spaces, newlines or special characters.");
         } else if (i == NAME_SIZE_MAX) {
-            resp_error(&command->answer, "LIMIT a client's name may have %d bytes", NAME_SIZE_MAX);
+            redis_refuse(command, CAUSE_LIMIT, "LIMIT a client's name may have %d bytes",
+                         NAME_SIZE_MAX);
         }
     }
     return command->answer.size == 0;
@@ -100,10 +102,10 @@ void redis_client(struct redis_command *command)
     } else if (text_is(what, "setinfo") && command->count == 4) {
         resp_status(&command->answer, "OK");
     } else {
-        resp_error(&command->answer,
-                   "ERR unknown subcommand or wrong number of arguments for '%.*s': the Shoal "
-                   "gateway has CLIENT SETNAME, GETNAME, ID and SETINFO",
-                   RESP_SHOWN(what));
+        redis_refuse(command, CAUSE_UNKNOWN_SUBCOMMAND,
+                     "ERR unknown subcommand or wrong number of arguments for '%.*s': the Shoal "
+                     "gateway has CLIENT SETNAME, GETNAME, ID and SETINFO",
+                     RESP_SHOWN(what));
     }
 }
 

@@ -278,7 +278,8 @@ static void begin(struct redis_command *command, struct redis_listing listing)
     struct redis_session *session = command->session;
 
     if (listing.pattern.size > PATTERN_SIZE_MAX) {
-        resp_error(&command->answer, "LIMIT a pattern may have at most %d bytes", PATTERN_SIZE_MAX);
+        redis_refuse(command, CAUSE_LIMIT, "LIMIT a pattern may have at most %d bytes",
+                     PATTERN_SIZE_MAX);
         return;
     }
     if (listing.last_database == 0)

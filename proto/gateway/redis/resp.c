@@ -2,7 +2,6 @@
 #include "proto/gateway/redis/resp.h"
 
 #include <ctype.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -260,12 +259,18 @@ void resp_null_array(struct buffer *answer, bool resp3)
 
 void resp_error(struct buffer *answer, const char *format, ...)
 {
-    char text[ERROR_SIZE];
     va_list arguments;
 
     va_start(arguments, format);
-    (void)vsnprintf(text, sizeof(text), format, arguments);
+    resp_error_list(answer, format, arguments);
     va_end(arguments);
+}
+
+void resp_error_list(struct buffer *answer, const char *format, va_list arguments)
+{
+    char text[ERROR_SIZE];
+
+    (void)vsnprintf(text, sizeof(text), format, arguments);
     text_make_readable(text, strlen(text));
     write_line(answer, '-', bytes_of_string(text));
 }

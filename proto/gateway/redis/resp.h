@@ -6,6 +6,8 @@
 
 #include "proto/gateway/text.h"
 
+#include <stdarg.h>
+
 enum { RESP_ARGUMENTS_MAX = 1 << 17, RESP_LINE_SIZE_MAX = 64 << 10 };
 
 enum resp_outcome { RESP_E_MORE = 1, RESP_E_MALFORMED };
@@ -43,6 +45,8 @@ void resp_null_array(struct buffer *answer, bool resp3);
  * replaced. */
 void resp_error(struct buffer *answer, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+void resp_error_list(struct buffer *answer, const char *format, va_list arguments)
+    __attribute__((format(printf, 2, 0)));
 
 /* Expands to the two arguments of "%.*s" that show the first 128 bytes of a client's argument. */
 #define RESP_SHOWN(argument) (int)MIN((argument).size, (size_t)128), (const char *)(argument).data

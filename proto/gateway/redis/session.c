@@ -147,6 +147,16 @@ bool redis_is_refusal(struct bytes answer)
     return has_code(answer, "-LIMIT ") || has_code(answer, "-UNSUPPORTED ");
 }
 
+/* A request for a key can only be too large because of its value. A listing has no steps. */
+static enum redis_cause cause_of(const struct redis_command *command, const char *code)
+{
+    const bool has_keys = command->step_count > 0 || !TAILQ_EMPTY(&command->queued);
+
+    if (strcmp(code, "too_large") == 0)
+        return has_keys ? CAUSE_VALUE_SIZE : CAUSE_LIMIT;
+    return strcmp(code, "bad_request") == 0 ? CAUSE_UNSUPPORTED : CAUSE_NONE;
+}
+
 void redis_fail(struct redis_command *command, const char *code, const char *message)
 {
     const char *word = redis_error_code(code, command->session->token.size > 0);
@@ -154,8 +164,8 @@ void redis_fail(struct redis_command *command, const char *code, const char *mes
     if (command->answer.size > 0)
         return;
     command->cluster_failed = strcmp(word, "UNAVAILABLE") == 0 || strcmp(word, "OOM") == 0;
-    resp_error(&command->answer, "%s %s", word,
-               strcmp(word, "NOAUTH") == 0 ? "Authentication required." : message);
+    redis_refuse(command, cause_of(command, code), "%s %s", word,
+                 strcmp(word, "NOAUTH") == 0 ? "Authentication required." : message);
 }
 
 /* Combines the answers of the command's steps. Returns false if one of them was dropped, because
@@ -204,7 +214,7 @@ static bool write_transaction(const struct redis_command *exec, struct buffer *o
     return true;
 }
 
-void redis_write_answer(const struct redis_command *command, struct buffer *output)
+void redis_write_answer(struct redis_command *command, struct buffer *output)
 {
     const struct buffer *answer = &command->answer;
     const size_t start = output->size;
@@ -222,6 +232,7 @@ void redis_write_answer(const struct redis_command *command, struct buffer *outp
     } else if (!(command->spec->begin == redis_exec ? write_transaction : write_steps)(command,
                                                                                        output)) {
         output->size = start;
+        command->cause = command->wrote ? CAUSE_NONE : CAUSE_LIMIT;
         resp_error(output, "%s the answer would exceed %zu MiB",
                    command->wrote ? "UNKNOWN the command has taken effect, but" : "LIMIT",
                    gateway_answer_max(command->session->connection->gateway) >> 20);
@@ -257,10 +268,7 @@ static void answer_ready(struct redis_session *session)
         enum gateway_result result = GATEWAY_DONE;
 
         redis_write_answer(command, &connection->output);
-        if (connection->output.data[start] == '-' || !TAILQ_EMPTY(&command->queued)) {
-            redis_refusals_note(command, bytes_of(connection->output.data + start,
-                                                  connection->output.size - start));
-        }
+        redis_refusals_note(command);
         if (connection->output.data[start] == '-') {
             result = command->cluster_failed ? GATEWAY_SERVER_ERROR : GATEWAY_CLIENT_ERROR;
             repeat_error_per_command(command, &connection->output, start);
@@ -287,9 +295,10 @@ static struct redis_command *expect_answer(struct redis_command *command)
     return command;
 }
 
-static struct buffer *new_answer(struct redis_session *session)
+/* Returns a command that only carries an answer. */
+static struct redis_command *new_answer(struct redis_session *session)
 {
-    return &expect_answer(command_new(session, bytes_of(NULL, 0), 0))->answer;
+    return expect_answer(command_new(session, bytes_of(NULL, 0), 0));
 }
 
 bool redis_has_arity(const struct redis_command *command)
@@ -308,9 +317,11 @@ static bool is_refused(struct redis_command *command)
     } else if (!redis_has_arity(command)) {
         resp_error(&command->answer, "ERR wrong number of arguments for '%s' command", spec->name);
     } else if (command->session->in_multi && !(spec->traits & (REDIS_QUEUED | REDIS_NOT_QUEUED))) {
-        resp_error(&command->answer, "%s Command '%s' not allowed inside a transaction",
-                   spec->begin == redis_multi || spec->begin == redis_watch ? "ERR" : "UNSUPPORTED",
-                   spec->name);
+        const bool redis_too = spec->begin == redis_multi || spec->begin == redis_watch;
+
+        redis_refuse(command, redis_too ? CAUSE_NONE : CAUSE_IN_TRANSACTION,
+                     "%s Command '%s' not allowed inside a transaction",
+                     redis_too ? "ERR" : "UNSUPPORTED", spec->name);
     }
     return command->answer.size > 0;
 }
@@ -336,7 +347,7 @@ static void begin(struct redis_command *command)
             redis_transaction_refuse(session, &command->answer);
         (void)expect_answer(command);
     } else if (session->in_multi && !(command->spec->traits & REDIS_NOT_QUEUED)) {
-        redis_transaction_add(command, new_answer(session));
+        redis_transaction_add(command, &new_answer(session)->answer);
     } else {
         command->spec->begin(expect_answer(command));
         for (unsigned i = 0; i < command->step_count && command->spec->begin != redis_exec; i++)
@@ -344,16 +355,27 @@ static void begin(struct redis_command *command)
     }
 }
 
-/* Why a request of this size is not received, or NULL. */
-static const char *size_problem(const struct redis_session *session, size_t size)
+struct problem {
+    const char *error; /* NULL: there is none */
+    enum redis_cause cause;
+};
+
+/* Why a request of this size is not received. */
+static struct problem size_problem(const struct redis_session *session, size_t size)
 {
     if (size > TOKENLESS_REQUEST_SIZE_MAX && redis_lacks_token(session))
-        return REDIS_NO_AUTH;
-    if (size > GATEWAY_REQUEST_SIZE_MAX)
-        return "LIMIT Protocol error: a request may have at most 16 MiB, and " VALUE_LIMIT_TEXT;
-    if (redis_request_memory(&session->scanner) > gateway_room_max(session->connection->gateway))
-        return "OOM a request of this size needs a gateway with a higher --max-memory-mib";
-    return NULL;
+        return (struct problem){REDIS_NO_AUTH, CAUSE_NONE};
+    if (size > GATEWAY_REQUEST_SIZE_MAX) {
+        return (struct problem){
+            "LIMIT Protocol error: a request may have at most 16 MiB, and " VALUE_LIMIT_TEXT,
+            CAUSE_VALUE_SIZE};
+    }
+    if (redis_request_memory(&session->scanner) > gateway_room_max(session->connection->gateway)) {
+        return (struct problem){
+            "OOM a request of this size needs a gateway with a higher --max-memory-mib",
+            CAUSE_GATEWAY_MEMORY};
+    }
+    return (struct problem){NULL, CAUSE_NONE};
 }
 
 enum parsed { PARSED_WHOLE, PARSED_PART, PARSED_NO_ROOM };
@@ -364,20 +386,22 @@ static enum parsed parse(struct redis_session *session, struct reader *input)
     struct resp_scanner *scanner = &session->scanner;
     const int r = resp_scan(scanner, input->rest);
     const char *code = scanner->is_too_long ? "LIMIT" : "ERR";
-    const char *problem = size_problem(session, MAX(scanner->needed, scanner->size));
+    struct problem problem = size_problem(session, MAX(scanner->needed, scanner->size));
 
-    if (r != RESP_E_MALFORMED && !problem &&
+    if (r != RESP_E_MALFORMED && !problem.error &&
         !redis_reserve_request(session, redis_request_memory(scanner))) {
         if (session->load > 0 || !gateway_has_waited_too_long(session->connection))
             return PARSED_NO_ROOM;
-        problem = "OOM other large requests and answers fill the gateway's memory";
+        problem.error = "OOM other large requests and answers fill the gateway's memory";
     }
-    if (r == RESP_E_MALFORMED)
-        resp_error(new_answer(session), "%s Protocol error: %s", code, scanner->problem);
-    else if (problem)
-        resp_error(new_answer(session), "%s", problem);
-    session->closing = r == RESP_E_MALFORMED || problem;
-    if (r || problem)
+    if (r == RESP_E_MALFORMED) {
+        redis_refuse(new_answer(session), scanner->is_too_long ? CAUSE_LIMIT : CAUSE_NONE,
+                     "%s Protocol error: %s", code, scanner->problem);
+    } else if (problem.error) {
+        redis_refuse(new_answer(session), problem.cause, "%s", problem.error);
+    }
+    session->closing = r == RESP_E_MALFORMED || problem.error;
+    if (r || problem.error)
         return PARSED_PART;
     const struct bytes request = reader_bytes(input, scanner->size);
 

@@ -69,6 +69,7 @@ struct redis_step {
     bool taken;    /* the key's current turn includes this step */
     bool held;     /* its conditions held */
     bool saw_value;
+    bool refused;        /* it has been counted as a refusal */
     bool postponed;      /* it has left the queue until there is room for its answer */
     uint64_t give_up_us; /* when it stops retrying after conflicts; 0 until its first conflict */
     struct buffer answer;
@@ -89,6 +90,7 @@ struct redis_command {
     unsigned waiting; /* steps or calls that have not ended */
     /* An error or other direct answer. If it is not empty, it replaces the answers of the steps. */
     struct buffer answer;
+    enum redis_cause cause; /* of the refusal in `answer` */
     bool cluster_failed;
     bool wrote, may_have_written;
     bool aborted;                 /* EXEC: the watched key has changed */
@@ -158,7 +160,7 @@ unsigned redis_database_count(const struct redis_session *session);
 bool redis_has_arity(const struct redis_command *command);
 /* Whether the session has no token although the nodes require one. */
 bool redis_lacks_token(const struct redis_session *session);
-void redis_write_answer(const struct redis_command *command, struct buffer *output);
+void redis_write_answer(struct redis_command *command, struct buffer *output);
 /* Whether the answer is LIMIT or UNSUPPORTED, with which the gateway refuses a command that Redis
  * would have carried out. */
 bool redis_is_refusal(struct bytes answer);

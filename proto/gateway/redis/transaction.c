@@ -32,8 +32,8 @@ void redis_watch(struct redis_command *command)
     for (unsigned i = 1; i < command->count; i++) {
         if (is_first ? !bytes_equal(command->arguments[1], command->arguments[i])
                      : !is_watched(session, command->arguments[i])) {
-            resp_error(&command->answer,
-                       "UNSUPPORTED the Shoal gateway can watch only one key at a time");
+            redis_refuse(command, CAUSE_WATCHED_KEYS,
+                         "UNSUPPORTED the Shoal gateway can watch only one key at a time");
             session->watch.broken = true;
             return;
         }
@@ -74,8 +74,15 @@ void redis_multi(struct redis_command *command)
     resp_status(&command->answer, "OK");
 }
 
-/* Why the command cannot join the transaction, or NULL. */
-static const char *check_keys(const struct redis_command *command)
+/* Refuses a command that the transaction cannot take, even if it has an error already. */
+static bool keep_out(struct redis_command *command, enum redis_cause cause, const char *error)
+{
+    buffer_clear(&command->answer);
+    redis_refuse(command, cause, "%s", error);
+    return false;
+}
+
+static bool check_keys(struct redis_command *command)
 {
     struct redis_session *session = command->session;
     struct gateway *gateway = session->connection->gateway;
@@ -87,40 +94,35 @@ static const char *check_keys(const struct redis_command *command)
             continue;
         if (session->queued_key.size == 0)
             session->queued_key = key;
-        if (session->watch.key.size > 0 && !is_watched(session, key))
-            return "UNSUPPORTED after WATCH, a transaction may use only the watched key";
+        if (session->watch.key.size > 0 && !is_watched(session, key)) {
+            return keep_out(command, CAUSE_WATCHED_KEYS,
+                            "UNSUPPORTED after WATCH, a transaction may use only the watched key");
+        }
         if (!bytes_equal(key, session->queued_key) && !gateway->settings->redis_non_atomic) {
-            return "UNSUPPORTED a transaction over several keys would not be atomic; `shoal "
-                   "gateway "
-                   "--redis-non-atomic` accepts it";
+            return keep_out(command, CAUSE_SEVERAL_KEYS,
+                            "UNSUPPORTED a transaction over several keys would not be atomic; "
+                            "`shoal gateway --redis-non-atomic` accepts it");
         }
     }
-    return NULL;
+    return true;
 }
 
-/* Parses a command, and checks that it may join the transaction. If it may not, this writes the
- * refusal to `answer` and returns false. */
-static bool admit(struct redis_command *command, struct buffer *answer)
+/* Parses a command, and returns whether it may join the transaction. If it may not, its answer is
+ * the refusal. */
+static bool admit(struct redis_command *command)
 {
     struct redis_session *session = command->session;
-    const char *problem;
 
-    if (redis_lacks_token(session)) {
-        resp_error(answer, REDIS_NO_AUTH);
-        return false;
-    }
+    if (redis_lacks_token(session))
+        return keep_out(command, CAUSE_NONE, REDIS_NO_AUTH);
     command->spec->begin(command);
-    if (redis_is_refusal(buffer_bytes(&command->answer))) {
-        buffer_append(answer, command->answer.data, command->answer.size);
+    if (redis_is_refusal(buffer_bytes(&command->answer)))
         return false;
+    if (session->queued_size + command->size > TRANSACTION_SIZE_MAX) {
+        return keep_out(command, CAUSE_LIMIT,
+                        "LIMIT a transaction may take at most 32 MiB of memory");
     }
-    if (session->queued_size + command->size > TRANSACTION_SIZE_MAX)
-        problem = "LIMIT a transaction may take at most 32 MiB of memory";
-    else
-        problem = check_keys(command);
-    if (problem)
-        resp_error(answer, "%s", problem);
-    return !problem;
+    return check_keys(command);
 }
 
 /* phpredis throws at once for our own refusals, so its caller never sends EXEC or DISCARD. The
@@ -144,8 +146,11 @@ void redis_transaction_add(struct redis_command *command, struct buffer *answer)
 {
     struct redis_session *session = command->session;
     const struct bytes queued_key = session->queued_key;
+    const bool joins = admit(command);
 
-    if (!admit(command, answer)) {
+    redis_refusals_note(command);
+    if (!joins) {
+        buffer_append(answer, command->answer.data, command->answer.size);
         redis_transaction_refuse(session, answer);
         session->queued_key = queued_key;
         redis_command_free(command);

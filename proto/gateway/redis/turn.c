@@ -212,10 +212,13 @@ static void apply_step(struct redis_turn *turn, struct redis_step *step)
     if (step->action.change == CHANGE_NONE && step->action.answer == ANSWER_OLD_VALUE &&
         root->answer_size + turn->state.value.size > gateway_answer_max(turn->key->keys->gateway))
         return;
-    if (step->action.answer == ANSWER_SCRIPT)
+    if (step->action.answer == ANSWER_SCRIPT) {
         step->held = script_apply(step, &turn->state, &turn->script_us);
-    else
+    } else {
         step->held = redis_apply(&step->action, &turn->state, root->session->resp3, &step->answer);
+        if (turn->state.cause != CAUSE_NONE)
+            redis_refusals_note_step(step, turn->state.cause, step->command->arguments[0]);
+    }
     step->saw_value |= turn->state.exists;
     if (root->answer_size + step->answer.size > gateway_answer_max(turn->key->keys->gateway) ||
         root->session->connection->gone)

@@ -40,6 +40,12 @@ REFUSALS = [
     ('set', 'value_size', [['set', 'secret', LARGE]]),
     ('mset', 'value_size', [['mset', 'secret', 1, 'secret2', LARGE]]),
     ('keys', 'limit', [['keys', 'secret' * 1000]]),
+    ('eval', 'limit', [script('--' + 'secret' * 12000)]),
+    ('script', 'in_transaction', ['multi', 'script flush', 'exec']),
+    ('strlen', 'key_size', ['multi', ['strlen', 'secret' * 200], 'exec']),
+    ('setrange', 'value_size', ['setrange secret 9000000 v']),
+    ('eval', 'value_size', [script('return redis.call("setrange", KEYS[1], 9000000, "v")')]),
+    ('exec', 'value_size', ['multi', ['set', 'secret', LARGE], 'exec']),
 ]
 
 
@@ -59,6 +65,7 @@ def test_each_command_and_cause_is_logged_once_and_counted_without_its_arguments
     _, gateway = start(cluster, '--http', f'127.0.0.1:{port}', names='a', partitions=16)
     redis = gateway.connect()
     redis.pipeline('set k v', 'incr k', 'get', 'multi', 'get k', 'exec')  # Redis has these errors too.
+    redis.pipeline(script('return redis.error_reply("LIMIT of this script")'))  # not the gateway's refusal
     for _, _, commands in REFUSALS:
         redis.pipeline(*commands)
         for command in commands:  # A client that waits gets the refusals of a transaction from EXEC.

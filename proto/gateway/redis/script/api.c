@@ -10,12 +10,12 @@
 static void refuse_key(struct script_run *run, struct bytes key)
 {
     if (run->step->key.size == 0) {
-        script_refuse(run,
+        script_refuse(run, CAUSE_SCRIPT_KEYS,
                       "UNSUPPORTED a script must get its key as KEYS[1], but this one has no keys "
                       "and uses '%.*s'",
                       RESP_SHOWN(key));
     } else {
-        script_refuse(run,
+        script_refuse(run, CAUSE_SCRIPT_KEYS,
                       "UNSUPPORTED a script may use only KEYS[1], because Shoal cannot change "
                       "several keys atomically; this one also uses '%.*s'",
                       RESP_SHOWN(key));
@@ -36,10 +36,12 @@ static void apply_steps(struct script_run *run, struct redis_command *command)
             return;
         }
         step->held = redis_apply(&step->action, draft, false, &step->answer);
+        if (draft->cause != CAUSE_NONE)
+            command->cause = draft->cause;
         size += step->answer.size;
         if (size > SCRIPT_VALUE_SIZE_MAX ||
             (draft->changed && draft->value.size > SCRIPT_VALUE_SIZE_MAX)) {
-            script_refuse(run,
+            script_refuse(run, CAUSE_VALUE_SIZE,
                           "LIMIT a command in a script may read or write at most %d MiB, "
                           "and " VALUE_LIMIT_TEXT,
                           SCRIPT_VALUE_SIZE_MAX >> 20);
@@ -55,7 +57,9 @@ static void call_command(struct script_run *run, const struct bytes *arguments, 
     const struct redis_spec *spec = command->spec;
 
     if (!spec || !(spec->traits & REDIS_SCRIPTED)) {
-        script_refuse(run,
+        run->called_size = MIN(arguments[0].size, sizeof(run->called));
+        memcpy(run->called, arguments[0].data, run->called_size);
+        script_refuse(run, CAUSE_IN_SCRIPT,
                       "UNSUPPORTED a script cannot call '%.*s': Shoal's scripts have the commands "
                       "for strings, on one key",
                       RESP_SHOWN(arguments[0]));
@@ -70,8 +74,10 @@ static void call_command(struct script_run *run, const struct bytes *arguments, 
     buffer_clear(&run->reply);
     if (!run->refusal[0])
         redis_write_answer(command, &run->reply);
-    if (redis_is_refusal(buffer_bytes(&run->reply)))
-        script_refuse(run, "%.*s", (int)run->reply.size - 3, (const char *)run->reply.data + 1);
+    if (redis_is_refusal(buffer_bytes(&run->reply))) {
+        script_refuse(run, command->cause, "%.*s", (int)run->reply.size - 3,
+                      (const char *)run->reply.data + 1);
+    }
     redis_command_free(command);
 }
 

@@ -180,8 +180,8 @@ static const struct cached_script *load(struct redis_command *command, struct by
     struct cached_script head = {0}, *script;
 
     if (source.size > SCRIPT_SOURCE_SIZE_MAX) {
-        resp_error(&command->answer, "LIMIT a script may have at most %d KiB",
-                   SCRIPT_SOURCE_SIZE_MAX >> 10);
+        redis_refuse(command, CAUSE_LIMIT, "LIMIT a script may have at most %d KiB",
+                     SCRIPT_SOURCE_SIZE_MAX >> 10);
         return NULL;
     }
     script_sha(source, head.sha);
@@ -208,8 +208,8 @@ static bool check_access(struct redis_command *command)
     if (redis_lacks_token(command->session))
         resp_error(&command->answer, REDIS_NO_AUTH);
     else if (command->session->connection->gateway->settings->redis_no_scripts)
-        resp_error(&command->answer,
-                   "UNSUPPORTED this gateway was started with --redis-no-scripts");
+        redis_refuse(command, CAUSE_NO_SCRIPTS,
+                     "UNSUPPORTED this gateway was started with --redis-no-scripts");
     return command->answer.size == 0;
 }
 
@@ -268,8 +268,8 @@ void redis_evalsha(struct redis_command *command)
 static void answer_exists(struct redis_command *command)
 {
     if (command->count - 2 > CACHE_COUNT_MAX) {
-        resp_error(&command->answer, "LIMIT SCRIPT EXISTS takes at most %d hashes",
-                   CACHE_COUNT_MAX);
+        redis_refuse(command, CAUSE_LIMIT, "LIMIT SCRIPT EXISTS takes at most %d hashes",
+                     CACHE_COUNT_MAX);
         return;
     }
     resp_array(&command->answer, command->count - 2);
@@ -292,16 +292,17 @@ void redis_script(struct redis_command *command)
         answer_exists(command);
     } else if (text_is(what, "flush") && command->session->in_multi) {
         /* It would take effect now, even if the transaction is discarded. */
-        resp_error(&command->answer, "UNSUPPORTED a transaction cannot contain SCRIPT FLUSH");
+        redis_refuse(command, CAUSE_IN_TRANSACTION,
+                     "UNSUPPORTED a transaction cannot contain SCRIPT FLUSH");
     } else if (text_is(what, "flush") && redis_has_flush_options(command, 2)) {
         forget_all(scripts_of(command->session->connection->gateway), command->session);
         resp_status(&command->answer, "OK");
     } else if (text_is(what, "kill") && command->count == 2) {
         resp_error(&command->answer, "NOTBUSY No scripts in execution right now.");
     } else {
-        resp_error(&command->answer,
-                   "ERR unknown subcommand or wrong number of arguments for '%.*s': the Shoal "
-                   "gateway has SCRIPT LOAD, EXISTS and FLUSH",
-                   RESP_SHOWN(what));
+        redis_refuse(command, CAUSE_UNKNOWN_SUBCOMMAND,
+                     "ERR unknown subcommand or wrong number of arguments for '%.*s': the Shoal "
+                     "gateway has SCRIPT LOAD, EXISTS and FLUSH",
+                     RESP_SHOWN(what));
     }
 }

@@ -28,6 +28,10 @@ struct script_run {
     /* The error with which the gateway has stopped the script, or "". It replaces the script's
      * answer, and `draft` is discarded. */
     char refusal[256];
+    enum redis_cause cause;
+    /* With CAUSE_IN_SCRIPT: the name of the command, as far as it fits. */
+    uint8_t called[REFUSAL_NAME_SIZE];
+    size_t called_size;
 };
 
 struct script_cache {
@@ -62,8 +66,8 @@ bool script_compiles(struct redis_command *command, struct bytes source);
 struct script_run *script_run_of(lua_State *lua);
 void script_shield(const struct script_run *run, bool on);
 /* Notes the first reason for which the whole script fails. A script cannot undo it with pcall. */
-void script_refuse(struct script_run *run, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+void script_refuse(struct script_run *run, enum redis_cause cause, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 int script_raise(lua_State *lua, const char *text); /* raises {err = text} */
 
 /* api.c */

@@ -30,8 +30,8 @@ static void *allocate(void *context, void *block, size_t size, size_t new_size)
     void *moved = script_heap_resize(scripts->heap, block, size, new_size);
 
     if (!moved && new_size > 0) {
-        script_refuse(scripts->run, "LIMIT a script may use at most %d MiB of memory",
-                      SCRIPT_HEAP_SIZE >> 20);
+        script_refuse(scripts->run, CAUSE_SCRIPT_LIMIT,
+                      "LIMIT a script may use at most %d MiB of memory", SCRIPT_HEAP_SIZE >> 20);
     }
     return moved;
 }
@@ -77,13 +77,15 @@ void script_shield(const struct script_run *run, bool on)
     run->session->connection->gateway->driver->shield(on);
 }
 
-void script_refuse(struct script_run *run, const char *format, ...)
+void script_refuse(struct script_run *run, enum redis_cause cause, const char *format, ...)
 {
     va_list arguments;
 
+    if (run->refusal[0])
+        return;
+    run->cause = cause;
     va_start(arguments, format);
-    if (!run->refusal[0])
-        (void)vsnprintf(run->refusal, sizeof(run->refusal), format, arguments);
+    (void)vsnprintf(run->refusal, sizeof(run->refusal), format, arguments);
     va_end(arguments);
 }
 
@@ -177,7 +179,7 @@ static void work(void *context)
     struct script_run *run = context;
 
     if (lua_cpcall(run->scripts->lua, compile_and_execute, NULL) != 0)
-        script_refuse(run, "LIMIT the script has exhausted Lua's stack");
+        script_refuse(run, CAUSE_SCRIPT_LIMIT, "LIMIT the script has exhausted Lua's stack");
 }
 
 /* --- limits and pace --- */
@@ -242,7 +244,8 @@ static uint64_t run_within(struct script_run *run, uint64_t limit_us)
         used_us = gateway->driver->run_limited(work, run, limit_us);
     }
     if (used_us >= limit_us) {
-        script_refuse(run, "LIMIT a script or a transaction may compute for at most %d ms",
+        script_refuse(run, CAUSE_SCRIPT_LIMIT,
+                      "LIMIT a script or a transaction may compute for at most %d ms",
                       SCRIPT_TIME_US / 1000);
     }
     scripts->run = NULL;
@@ -261,6 +264,7 @@ bool script_compiles(struct redis_command *command, struct bytes source)
 
     (void)run_within(&run, SCRIPT_TIME_US);
     buffer_append(&command->answer, run.answer.data, run.answer.size);
+    command->cause = run.cause;
     buffer_fini(&run.answer);
     return command->answer.size == 0;
 }
@@ -280,6 +284,9 @@ bool script_apply(struct redis_step *step, struct redis_state *state, uint64_t *
     *spent_us += run_within(&run, SCRIPT_TIME_US - MIN(*spent_us, (uint64_t)SCRIPT_TIME_US));
     buffer_fini(&step->answer);
     step->answer = run.answer;
+    redis_refusals_note_step(step, run.cause,
+                             run.cause == CAUSE_IN_SCRIPT ? bytes_of(run.called, run.called_size)
+                                                          : step->command->arguments[0]);
     session->script_size -= session->script_size / 64;
     session->script_size = MAX(session->script_size, run.answer.size + run.draft.room.size);
     if (run.refusal[0] || !run.draft.changed) {

@@ -45,7 +45,8 @@ static int read_unknown_global(lua_State *lua)
     const char *name = luaL_checkstring(lua, 2);
 
     if (is_among(lua, 2, missing_globals, ARRAY_SIZE(missing_globals)))
-        script_refuse(script_run_of(lua), "UNSUPPORTED Shoal's scripts have no '%s'", name);
+        script_refuse(script_run_of(lua), CAUSE_SCRIPT_LIBRARY,
+                      "UNSUPPORTED Shoal's scripts have no '%s'", name);
     return luaL_error(lua, "Script attempted to access nonexistent global variable '%s'", name);
 }
 
@@ -68,7 +69,8 @@ static int checked_match(lua_State *lua)
 
     if (lua_type(lua, 2) != LUA_TSTRING || lua_objlen(lua, 2) <= PATTERN_SIZE_MAX)
         return call_original(lua);
-    script_refuse(run, "LIMIT a pattern in a script may have at most %d bytes", PATTERN_SIZE_MAX);
+    script_refuse(run, CAUSE_LIMIT, "LIMIT a pattern in a script may have at most %d bytes",
+                  PATTERN_SIZE_MAX);
     return script_raise(lua, run->refusal);
 }
 
