@@ -44,7 +44,7 @@ const (
 // A window is a line whose width follows the answers. line.mu guards it.
 type window struct {
 	line
-	answered    moment        // when the newest call was made that has been answered in time
+	answered    moment        // when the last of the calls was sent that were answered in time
 	usual       time.Duration // what the last call took that had hardly any others before it
 	slowAnswers int
 }
@@ -57,8 +57,8 @@ func (w *window) noteEnd(p passage, end ending, now moment) (wasCut bool) {
 		}
 		return false
 	}
-	if end != endRefused && w.answered > p.submitted {
-		return false // A later call was in time, so the connection is not what has held this one up.
+	if end != endRefused && w.answered > p.sentAt {
+		return false // A call that was sent later was in time, so the connection has not held this one up.
 	}
 	if w.width == windowMax {
 		w.usual = never // A full window learns nothing.
@@ -75,7 +75,7 @@ func (w *window) widen(p passage, took time.Duration) {
 	if w.slowAnswers += oneIf(isSlow); !isSlow || w.slowAnswers%slowAnswersPerCall == 0 {
 		w.width++
 	}
-	w.answered = most(w.answered, p.submitted)
+	w.answered = most(w.answered, p.sentAt)
 }
 
 // newestFirst reports whether the newest of the waiting calls goes next, instead of the oldest. served

@@ -12,7 +12,7 @@ static void widen(struct pacing_window *window, struct pacing_call call, uint64_
     if (took_us - MIN(took_us, window->usual_us) <= (call.deadline_us - call.made_us) / 8 ||
         ++window->slow_answers % SLOW_ANSWERS == 0)
         window->size++;
-    window->answered_us = MAX(window->answered_us, call.made_us);
+    window->answered_us = MAX(window->answered_us, call.sent_us);
 }
 
 /* The cut starts from what is under way, because the window may be far larger than that. */
@@ -29,8 +29,8 @@ bool pacing_note_end(struct pacing_window *window, struct pacing_call call, enum
     if (end == PACING_ANSWERED && now_us < call.deadline_us) {
         if (window->size < PACING_CALLS_MAX)
             widen(window, call, now_us - call.sent_us);
-    } else if (end == PACING_REFUSED || window->answered_us <= call.made_us) {
-        /* If a later call was in time, the connection is not what has held this one up. */
+    } else if (end == PACING_REFUSED || window->answered_us <= call.sent_us) {
+        /* If a call that was sent later was in time, the connection has not held this one up. */
         cut(window, under_way);
         return true;
     }

@@ -21,7 +21,7 @@ struct pacing_window {
     /* What the last call took that had hardly any others before it. A full window learns nothing,
      * so this is UINT64_MAX after the first cut, and no answer counts as slow. */
     uint64_t usual_us;
-    uint64_t answered_us; /* when the newest call was made that has been answered in time */
+    uint64_t answered_us; /* when the last of the calls was sent that were answered in time */
 };
 
 struct pacing_call {

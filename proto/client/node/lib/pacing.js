@@ -9,7 +9,7 @@ const SLOW_ANSWERS = 32; // so many widen a window by one call
 
 export class Window {
   size = CALLS_MAX;
-  #answered = -Infinity; // when the newest call was made that has been answered in time
+  #answered = -Infinity; // when the last of the calls was sent that were answered in time
   #usualMs = Infinity; // what the last call took that had hardly any others before it
   #slowAnswers = 0;
 
@@ -33,11 +33,11 @@ export class Window {
       const tookMs = time - sentAt;
       if (load <= CALLS_MIN) this.#usualMs = tookMs;
       if (tookMs - this.#usualMs <= (deadline - submitted) / 8 || ++this.#slowAnswers % SLOW_ANSWERS === 0) this.size++;
-      this.#answered = Math.max(this.#answered, submitted);
+      this.#answered = Math.max(this.#answered, sentAt);
       return false;
     }
-    // If a later call was in time, the connection is not what has held this one up.
-    if (end !== 'refused' && this.#answered > submitted) return false;
+    // If a call that was sent later was in time, the connection has not held this one up.
+    if (end !== 'refused' && this.#answered > sentAt) return false;
     if (!this.narrow) this.#usualMs = Infinity; // a full window learns nothing
     this.size = Math.max(Math.min(this.size, underWay) - CUT, CALLS_MIN);
     return true;

@@ -29,7 +29,7 @@ _Call = TypeVar('_Call', bound=Paced)
 
 class Window:
     def __init__(self) -> None:
-        self._answered = -math.inf  # when the newest call was made that has been answered in time
+        self._answered = -math.inf  # when the last of the calls was sent that were answered in time
         self._usual = math.inf  # what the last call took that had hardly any others before it
         self._slow_answers = 0
         self.open()
@@ -44,8 +44,8 @@ class Window:
             if self.narrow:
                 self._widen(call, now - call.sent_at)
             return False
-        if end != 'refused' and self._answered > call.submitted:
-            return False  # a later call was in time, so the connection is not what has held this one up
+        if end != 'refused' and self._answered > call.sent_at:
+            return False  # a call that was sent later was in time, so the connection has not held this one up
         if not self.narrow:
             self._usual = math.inf  # a full window learns nothing
         self.size, self.narrow = max(min(self.size, under_way) - _CUT, _CALLS_MIN), True
@@ -59,7 +59,7 @@ class Window:
         if not is_slow or self._slow_answers % _SLOW_ANSWERS == 0:
             self.size += 1
             self.narrow = self.size < CALLS_MAX
-        self._answered = max(self._answered, call.submitted)
+        self._answered = max(self._answered, call.sent_at)
 
 
 class Line(deque[_Call]):

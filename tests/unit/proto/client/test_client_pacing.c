@@ -52,6 +52,22 @@ static void test_a_timeout_does_not_count_if_a_later_call_was_in_time(void **sta
     assert_int_equal(size_after(PACING_REFUSED, 1, 11), 48);
 }
 
+/* When the newest calls go first, the older ones lie behind them in a narrow link. */
+static void test_a_timeout_counts_if_only_calls_ahead_of_it_were_in_time(void **state)
+{
+    const struct pacing_call newest = {.made_us = 20, .sent_us = 20, .deadline_us = 20 + TIMEOUT};
+
+    (void)state;
+    for (uint64_t sent_us = 19; sent_us <= 21; sent_us++) {
+        const struct pacing_call older = {.sent_us = sent_us, .deadline_us = TIMEOUT};
+        struct pacing_window window = {.size = 100};
+
+        pacing_note_end(&window, newest, PACING_ANSWERED, 100, TIMEOUT - 1);
+        assert_int_equal(pacing_note_end(&window, older, PACING_TIMED_OUT, 100, TIMEOUT),
+                         sent_us >= newest.sent_us);
+    }
+}
+
 static void test_the_newest_goes_first_when_the_queue_cannot_be_cleared_in_time(void **state)
 {
     const struct pacing_call oldest = {.deadline_us = TIMEOUT};
@@ -177,6 +193,7 @@ int main(void)
         cmocka_unit_test(test_an_answer_is_slow_only_beside_the_time_of_a_lone_call),
         cmocka_unit_test(test_a_refusal_or_timeout_cuts_from_what_is_under_way),
         cmocka_unit_test(test_a_timeout_does_not_count_if_a_later_call_was_in_time),
+        cmocka_unit_test(test_a_timeout_counts_if_only_calls_ahead_of_it_were_in_time),
         cmocka_unit_test(test_the_newest_goes_first_when_the_queue_cannot_be_cleared_in_time),
         cmocka_unit_test(test_the_vectors_follow_the_rules),
     };
