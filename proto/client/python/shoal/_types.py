@@ -251,7 +251,8 @@ class Read:
 @dataclass(frozen=True, slots=True)
 class Written:
     """`siblings` is the number of values that the key has now. After a put, `context` is empty if
-    the key has values that this writer has not read."""
+    the key has values that this writer has not read. If a later overwrite was sent in its place, `context`
+    is read-only: a get with it shows at least that overwrite, and a write with it replaces nothing."""
     siblings: int
     context: bytes
     # With `return_body`.
