@@ -32,5 +32,5 @@ unit_tests += {
   'proto/client/client_register': client_dep, 'proto/client/client_repeat': client_dep,
   'proto/client/client_reply': client_dep, 'proto/client/client_route': client_dep,
   'proto/client/client_types': client_dep, 'proto/client/client_write': client_dep,
-  'proto/client/client_queue': client_dep,
+  'proto/client/client_queue': client_dep, 'proto/client/client_order': [client_dep, vectors_dep],
   'proto/client/client_pacing': [client_dep, vectors_dep]}

@@ -87,8 +87,10 @@
  *
  * ORDER. Overwrites and deletes of one key take effect in the order of their submission, unless
  * they have a context, `lww` or SHOAL_OPTION_NODE_READS. One that waits for its turn may be left
- * out for a later one (manual/reference/client-retries.md). It then gets that one's reply, without
- * a context or a request id, and with 0 attempts.
+ * out for a later one of the same method (manual/reference/client-retries.md). It then gets that
+ * one's reply, with 0 attempts and no request id. Its context is read-only: a get with it shows
+ * nothing older than the later write, but a put with it adds a sibling, and a delete with it
+ * removes nothing. Nodes, and libraries and gateways before 0.11, refuse such a context.
  *
  * OVERLOAD. Requests wait in the handle until a node has room for them. If that queue grows too
  * old, the newest go first (manual/operate/overload.md), but the puts and deletes of one key are
@@ -402,7 +404,7 @@ struct shoal_options {
     /* The context from an earlier get or put of the same bucket and key. A put or delete replaces
      * the values that it covers. A get returns nothing older than it, or fails as `stale`. Without
      * a context, a put adds a sibling, and a delete reads first and removes all that it finds. A
-     * context of size 0 counts as none. */
+     * context of size 0 counts as none. A read-only one (see ORDER) covers nothing for a write. */
     struct shoal_bytes context;
     /* A unique id of a put or delete, which must not be all zeros. It has the Unix time in
      * milliseconds as 48 big-endian bits, followed by random bits. The library generates one if
@@ -461,7 +463,7 @@ struct shoal_reply {
     /* The context for the next put or delete of this key. A get that found nothing has one too,
      * except from a node before 0.3. After a put, a size of 0 means that the key has values that
      * you have not seen. Get the key first then, because a delete with an empty context would
-     * remove them. */
+     * remove them. A write that was left out gets a read-only context (see ORDER). */
     struct shoal_bytes context;
     /* The number of live values after a put, a delete or a get with `head`. It is -1 if the answer
      * does not say. */

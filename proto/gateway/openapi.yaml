@@ -408,7 +408,9 @@ components:
     context:
       name: Shoal-Context
       in: header
-      description: From a read of this key. A write replaces what that read showed, and a read shows nothing older.
+      description: >-
+        From an earlier answer for this key. A write replaces what that answer stood for, and a read shows nothing
+        older. With the context of a write that was left out for a later one, a write replaces nothing.
       schema: {type: string}
     idempotencyKey:
       name: Idempotency-Key
@@ -425,6 +427,8 @@ components:
       description: >-
         For the next write. A put omits it if the key has values that its client has not seen. A context of more
         than 2,560 characters is replaced by `too-large`, which no write accepts; JSON answers have all of it.
+        If the gateway has left the write out for a later one, the context is read-only: it is good for a read, but
+        lets a write replace nothing. Gateways before 0.11 refuse it.
       schema: {type: string}
     Explain: {description: "With `explain`, a line for each node.", schema: {type: string}}
     Owners:

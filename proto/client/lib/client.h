@@ -134,6 +134,7 @@ struct client {
     /* Counts the writes to registers that are under way. The index is a hash of the register's
      * name. */
     uint8_t gates[CLIENT_GATES];
+    uint64_t value_bytes_max; /* as the last greeting has told it; 0: not known */
     /* Maps the hash of a key to the last request in its line, as 1 + the request's slot
      * (write_order.h). */
     struct map lines;

@@ -4,7 +4,9 @@
  * them out. An attempt that arrives late would then remove newer values. So the client reads the
  * context itself, and every attempt carries that context. The caller gets the results
  * that the node's own read would give. The read has the write's consistency level, and unless that
- * is `any`, the write fails if the read does. */
+ * is `any`, the write fails if the read does.
+ *
+ * A delete with a read-only context (pending.h) makes the same read, and ends with it. */
 #pragma once
 
 #include "proto/client/lib/endpoint.h"
@@ -12,6 +14,13 @@
 
 /* Decides before the first attempt, which goes to `link`, whether this request reads first. */
 void read_first_decide(struct pending *pending, const struct link *link);
+/* Whether the read before this write asks only for the sizes of the values. */
+static inline bool read_first_is_head(const struct rpc_request *write)
+{
+    return !(request_deletes_nothing(write) && (write->options.set & RPC_OPTION_RETURN_BODY) &&
+             write->options.return_body);
+}
+
 /* Returns the get that is sent before the write, to read the key's context. */
 struct rpc_request read_first_request(const struct pending *pending);
 /* Handles the outcome of that get, which is in `pending->reply`. Returns true if the request must

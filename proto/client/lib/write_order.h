@@ -20,6 +20,9 @@ static inline bool write_order_applies(const struct rpc_request *write)
 
 /* Adds a new request to its key's line, and pauses it until it has the turn. */
 void write_order_join(struct client_turn *turn, struct pending *pending);
+/* Whether a write whose caller has left must be sent all the same. It must if it covers an
+ * overtaken write whose caller still waits, because that one would fail without it. */
+bool write_order_is_needed(struct client *client, const struct pending *pending);
 /* Call it when a request in a line has ended, or has been sent and does not keep the turn. It may
  * end other requests of that line. */
 void write_order_leave(struct client_turn *turn, struct pending *pending);
