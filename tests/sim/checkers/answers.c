@@ -200,7 +200,9 @@ static void check_acks(struct checker *checker, const struct op *op)
                        op->needed_durable);
         return;
     }
-    if (op->kind == OP_PUT)
+    if (op->kind == OP_PUT &&
+        !excused(EXCUSE_LEFT_OUT,
+                 op->left_out && checker->ledger.values[op->value].mint_count == 0))
         check_acks_on_disks(checker, op);
 }
 
@@ -330,6 +332,10 @@ static void check_success(struct checker *checker, struct op *op)
         check_read(checker, op);
     else
         check_acks(checker, op);
+    if (op->kind == OP_PUT && op->left_out) {
+        op->state = OP_REFUSED; /* so its value must never appear */
+        return;
+    }
     if (op->kind != OP_GET)
         ledger_add_due(&checker->ledger, op, checker->n_max);
     if (!op->told || op->head || op->kind == OP_DELETE || ledger_class(op->key) != KEY_STRICT)
@@ -346,16 +352,17 @@ static bool takes_turns(const struct op *op)
     return op->by_library && op->blind && !op->lww && op->kind != OP_GET;
 }
 
-/* Whether libshoal may have left this overwrite out for a later write of its key
- * (proto/client/ORDER.md). Both then end in the same moment, but either may be reported first. */
-static bool may_be_left_out(const struct ledger *ledger, const struct op *op)
+/* Whether libshoal has left this write out for a later one of its kind, which it has sent and just
+ * reported as a success (proto/client/ORDER.md). The two must have the same counts and context. */
+static bool has_cover(const struct ledger *ledger, const struct op *op)
 {
-    if (op->kind != OP_PUT || !takes_turns(op) || ledger->values[op->value].mint_count > 0)
-        return false;
     for (const struct op *later = op + 1; later < ledger->ops + ledger->op_count; later++) {
-        if (later->key == op->key && takes_turns(later) &&
-            (later->state == OP_OPEN || (later->state == OP_DONE && later->end_us == op->end_us)))
-            return true;
+        if (later->key == op->key && later->kind == op->kind && later->level == op->level &&
+            takes_turns(later) && !later->left_out && later->state == OP_DONE &&
+            later->end_us == op->end_us && later->owners == op->owners &&
+            later->fallbacks == op->fallbacks && later->durable == op->durable &&
+            version_vector_descends(&op->covers.clock, &later->covers.clock))
+            return takes_turns(op);
     }
     return false;
 }
@@ -364,9 +371,10 @@ void checker_answered(struct checker *checker, unsigned index)
 {
     struct op *op = &checker->ledger.ops[index];
 
-    /* Its value must then never appear, and the later write is checked in its place. */
-    if (op->state == OP_DONE && excused(EXCUSE_LEFT_OUT, may_be_left_out(&checker->ledger, op)))
-        op->state = OP_REFUSED;
+    if (op->left_out && !has_cover(&checker->ledger, op))
+        checker_broken(checker, 7, (int)op->key,
+                       "client %u's write succeeds unsent, and no later one stands in for it",
+                       op->client);
     if (op->state == OP_DONE && !op->scans)
         check_success(checker, op);
     ledger_end(&checker->ledger, index);

@@ -59,6 +59,7 @@ struct op {
     bool pinned;     /* its client fixes what it replaces before the first attempt */
     bool forwarded;  /* perhaps: then a node may have made more attempts */
     bool by_library; /* through the one handle of libshoal, which several clients share */
+    bool left_out;   /* libshoal has reported a success without sending it */
     bool has_context;
     enum consistency level;
     unsigned attempts;

@@ -248,6 +248,35 @@ static bool lost_second_forward(struct sim_cluster *cluster)
     return true;
 }
 
+/* All clients overwrite at once through one handle of libshoal, and every second one needs all
+ * owners to sync. After the first, only the last write of each kind is sent. */
+static bool busy_key(struct sim_cluster *cluster)
+{
+    const struct op *ops;
+    unsigned first = 0, left_out = 0;
+
+    for (unsigned i = 0; i < WORKLOAD_CLIENTS; i++) {
+        struct workload_order order = order_of(0, RPC_PUT);
+        struct rpc_options *options = &order.request.options;
+
+        order.client = i;
+        options->overwrite = true;
+        options->dw = i % 2 ? 0 : 3;
+        options->set |= RPC_OPTION_OVERWRITE | RPC_OPTION_DW;
+        cluster->workload.clients[i].shares = true;
+        first = workload_issue(&cluster->workload, &order) - i;
+    }
+    if (!rest(cluster, 2 * SECOND_US))
+        return false;
+    ops = cluster->checker.ledger.ops + first;
+    for (unsigned i = 0; i < WORKLOAD_CLIENTS; i++) {
+        left_out += ops[i].left_out;
+        cluster->workload.clients[i].shares = i == WORKLOAD_CLIENTS - 1;
+    }
+    return expect(cluster, left_out == WORKLOAD_CLIENTS - 3, "overwrites are left out") &&
+           get(cluster, 0, ops[WORKLOAD_CLIENTS - 1].value);
+}
+
 const struct scenario scenarios_basic[] = {
     {.name = "put_here_get_there", .run = put_here_get_there},
     {.name = "delete", .run = delete_it},
@@ -260,5 +289,6 @@ const struct scenario scenarios_basic[] = {
     {.name = "hop", .run = hop, .loops = 3},
     {.name = "other_loops", .run = other_loops, .loops = 2},
     {.name = "lost_second_forward", .run = lost_second_forward},
+    {.name = "busy_key", .run = busy_key},
     {0},
 };

@@ -2,6 +2,7 @@
 #include "tests/sim/world/workload.h"
 
 #include "proto/base/memory.h"
+#include "proto/client/lib/pending.h"
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/model/context_token.h"
@@ -341,6 +342,19 @@ static void doubt(struct workload *workload, struct workload_client *client)
     send_later(workload, client, AGAIN_US_MAX);
 }
 
+/* The client goes on with its older context, which it can also use for writes. */
+static void note_read_only_context(struct workload *workload, struct workload_client *client,
+                                   struct bytes context)
+{
+    struct op *op = op_of(workload, client);
+
+    if (!context_is_read_only(context) ||
+        context_token_decode(&workload->checker->keys, client->request.bucket, client->request.key,
+                             bytes_of(context.data + 1, context.size - 1), &op->covers) != 0)
+        checker_broken(workload->checker, 5, (int)op->key,
+                       "a write that was left out gets no read-only context");
+}
+
 static void keep_context(struct workload *workload, struct workload_client *client,
                          const struct shoal_reply *reply)
 {
@@ -351,6 +365,11 @@ static void keep_context(struct workload *workload, struct workload_client *clie
         checker_broken(workload->checker, 3, (int)op->key, "a get gives no context to delete with");
     if (!reply->context.data)
         return; /* not all is known: the older one stays usable */
+    if (op->left_out) {
+        note_read_only_context(workload, client,
+                               bytes_of(reply->context.data, reply->context.size));
+        return;
+    }
     buffer_clear(context);
     buffer_append(context, reply->context.data, reply->context.size);
     op->told = context_token_decode(&workload->checker->keys, client->request.bucket,
@@ -458,6 +477,7 @@ static void take_replies(struct workload *workload)
         } else {
             if (reply.attempts > 1 && !reply.failed)
                 op_of(workload, client)->attempts++;
+            op_of(workload, client)->left_out = reply.attempts == 0 && !reply.failed;
             op_of(workload, client)->node = workload->library_node;
             take_reply(workload, client, &reply, (struct bytes){0});
         }
