@@ -55,28 +55,45 @@ static int submit(struct shoal *shoal, const struct many *many, size_t index, ui
     return shoal_batch_submit(shoal, &request, ret_id);
 }
 
-/* Whether the put has `lww`, by its own option or by its bucket's default. Nodes report such
- * defaults in their greeting, so a handle without a connection pings a node first. A failure of
- * that ping is ignored, because the puts will report it too. */
-static bool is_lww(struct many *many, const struct shoal_request *put)
+/* Nodes report their limits and the defaults of buckets in their greeting, so a handle without a
+ * connection pings a node first. A failure of that ping is ignored, because the puts will report it
+ * too. */
+static const struct link *greeted_link(struct many *many, const struct shoal_request *put)
 {
     const struct shoal_request ping = {
         .method = SHOAL_PING,
         .options = {.set = put->options.set & SHOAL_OPTION_TIMEOUT_MS,
                     .timeout_ms = put->options.timeout_ms}};
-    const struct link *link;
     struct shoal_reply reply;
 
-    if (put->options.set & SHOAL_OPTION_LWW)
-        return put->options.lww;
     if (!many->has_pinged && !greeting_any_link(&many->shoal->client)) {
         many->has_pinged = true;
         if (shoal_call(many->shoal, &ping, &reply) == 0)
             shoal_reply_fini(&reply);
     }
-    link = greeting_any_link(&many->shoal->client);
+    return greeting_any_link(&many->shoal->client);
+}
+
+/* Whether the put has `lww`, by its own option or by its bucket's default. */
+static bool is_lww(struct many *many, const struct shoal_request *put)
+{
+    const struct link *link;
+
+    if (put->options.set & SHOAL_OPTION_LWW)
+        return put->options.lww;
+    link = greeted_link(many, put);
     return link &&
            greeting_bucket_has(link, bytes_of(put->bucket.data, put->bucket.size), BUCKET_LWW);
+}
+
+/* Whether the nodes may refuse this put for its size or its expiry, although they take the later
+ * one. */
+static bool may_be_refused(struct many *many, const struct shoal_request *put,
+                           const struct shoal_request *later)
+{
+    return put->options.ttl_ms > TTL_MS_MAX ||
+           (put->value.size > later->value.size && greeted_link(many, put) &&
+            put->value.size > many->shoal->client.value_bytes_max);
 }
 
 static bool replaces_all(struct many *many, const struct shoal_request *request)
@@ -103,21 +120,27 @@ static bool needs_own_turn(const struct shoal_options *put, const struct shoal_o
 }
 
 /* Marks the puts of one key that a later put replaces entirely, so that they are not sent. Sent
- * concurrently, they would leave siblings. */
+ * concurrently, they would leave siblings. A put that the nodes may refuse is sent for its error,
+ * and ends before the later one begins. */
 static void order(struct many *many, const size_t *indexes, size_t count)
 {
-    struct shoal_options of_winner = {0};
-    size_t winner = MANY_NONE;
+    struct shoal_request later = {0};
+    size_t winner = MANY_NONE, next_sent = MANY_NONE;
 
     for (size_t i = count; i-- > 0;) {
         const struct shoal_request request = request_at(many, indexes[i]);
 
-        if (request.method == SHOAL_PUT && winner != MANY_NONE &&
-            !needs_own_turn(&request.options, &of_winner)) {
+        if (winner == MANY_NONE && replaces_all(many, &request)) {
+            winner = next_sent = indexes[i];
+            later = request;
+        } else if (winner == MANY_NONE || request.method != SHOAL_PUT ||
+                   needs_own_turn(&request.options, &later.options)) {
+            continue;
+        } else if (may_be_refused(many, &request, &later)) {
+            many->rows[next_sent].earlier = indexes[i];
+            next_sent = indexes[i];
+        } else {
             many->rows[indexes[i]].replaced_by = winner;
-        } else if (winner == MANY_NONE && replaces_all(many, &request)) {
-            winner = indexes[i];
-            of_winner = request.options;
         }
     }
 }

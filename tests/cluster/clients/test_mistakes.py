@@ -51,7 +51,7 @@ def output_of(process):
 def test_repeated_keys_listed_versions_and_cancelled_watches_in_c(cluster):
     node, tool = one_node(cluster)
     reload(node, '[bucket latest]\nlww = true\n')
-    for part in 'repeats', 'default', 'listed', 'cancel':
+    for part in 'repeats', 'refused', 'default', 'listed', 'cancel':
         with running(PROGRAM, part, node.address) as process:
             output_of(process)
     listed = json.loads(tool('list', 'listed', '--registers', '--json').stdout)
