@@ -20,6 +20,7 @@ x-settings: &settings ${SHOAL_SETTINGS_DIR:-key}:/settings:ro
 services:
   node1:
     <<: *node
+    hostname: node1
     environment:
       SHOAL_NAME: node1
       SHOAL_ZONE: a
@@ -33,6 +34,7 @@ services:
 
   node2:
     <<: *node
+    hostname: node2
     environment:
       SHOAL_NAME: node2
       SHOAL_ZONE: b
@@ -44,6 +46,7 @@ services:
 
   node3:
     <<: *node
+    hostname: node3
     environment:
       SHOAL_NAME: node3
       SHOAL_ZONE: c
@@ -55,6 +58,7 @@ services:
 
   node4:
     <<: *node
+    hostname: node4
     environment:
       SHOAL_NAME: node4
       SHOAL_ZONE: a
@@ -66,6 +70,7 @@ services:
 
   node5:
     <<: *node
+    hostname: node5
     environment:
       SHOAL_NAME: node5
       SHOAL_ZONE: b
@@ -77,6 +82,7 @@ services:
 
   node6:
     <<: *node
+    hostname: node6
     environment:
       SHOAL_NAME: node6
       SHOAL_ZONE: c
@@ -92,6 +98,7 @@ services:
   # and add data8 to `volumes` below. Before you delete a node, run `shoal remove node7 --wait`.
   node7:
     <<: *node
+    hostname: node7
     profiles: [grow]
     environment:
       SHOAL_NAME: node7

@@ -11,6 +11,7 @@ x-west: &west {SHOAL_REGION: west, SHOAL_EXPECT: "", SHOAL_JOIN: "false"}
 services:
   west1:
     extends: {file: node.yaml, service: node}
+    hostname: west1
     environment:
       <<: *west
       SHOAL_NAME: west1
@@ -23,6 +24,7 @@ services:
 
   west2:
     extends: {file: node.yaml, service: node}
+    hostname: west2
     environment:
       <<: *west
       SHOAL_NAME: west2
@@ -35,6 +37,7 @@ services:
 
   west3:
     extends: {file: node.yaml, service: node}
+    hostname: west3
     environment:
       <<: *west
       SHOAL_NAME: west3
