@@ -18,12 +18,12 @@ def go(directory, *words, **variables):
     return execute(directory, 'go', *words, **VARIABLES, **variables)
 
 
-def build(directory, name, *words):
+def build(directory, name, *words, **variables):
     """Several test programs may call this at once. Go leaves a program alone if it is up to date."""
     program = BUILD / 'tests/cluster' / name
     with open(program.with_suffix('.lock'), 'w') as turn:
         fcntl.flock(turn, fcntl.LOCK_EX)
-        go(directory, *words, '-o', program, '.')
+        go(directory, *words, '-o', program, '.', **variables)
     return program
 
 

@@ -12,6 +12,7 @@ import pathlib
 import subprocess
 import sys
 
+V0_10 = '00e2aa6dc3ed7613b6a464eb50ec556e42644b83'
 V0_9 = '4fc13061271aad6f2c2346ecce8e9b2dd74aed63'
 V0_8 = 'e7dbcc79599b2d3c7b462f007531c6357a1f6e6b'
 V0_7 = '4287676547e577903bac24fee60cd57ce607dcdb'
@@ -36,16 +37,25 @@ def run(*command: str | pathlib.Path, stdin: bytes = b'') -> bytes:
     return done.stdout
 
 
+def is_in_history(commit: str) -> bool:
+    return not subprocess.run([*GIT, 'cat-file', '-e', commit], capture_output=True, check=False).returncode
+
+
+def unpack(commit: str, tree: pathlib.Path, *paths: str) -> None:
+    tree.mkdir(exist_ok=True)
+    run('tar', '-x', '-C', tree, stdin=run(*GIT, 'archive', commit, *paths))
+
+
 def built(build: str, commit: str) -> pathlib.Path | None:
     """The tree, with the programs in its folder `build`. None in a tarball or a shallow clone."""
-    if subprocess.run([*GIT, 'cat-file', '-e', commit], capture_output=True, check=False).returncode:
+    if not is_in_history(commit):
         return None
     tree = pathlib.Path(build).resolve() / f'release-{commit[:7]}'
     tree.mkdir(exist_ok=True)
     with open(tree / 'building', 'w') as turn:
         fcntl.flock(turn, fcntl.LOCK_EX)
         if not (tree / 'build/build.ninja').exists():
-            run('tar', '-x', '-C', tree, stdin=run(*GIT, 'archive', commit))
+            unpack(commit, tree)
             # Without optimisation, gcc compiles faster than clang.
             run('env', 'CC=gcc', 'meson', 'setup', '--buildtype=plain', '--auto-features=disabled',
                 tree / 'build', tree)
