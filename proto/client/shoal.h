@@ -133,8 +133,10 @@
  * connection is closed. Only if the system denies even a few kilobytes does the library call
  * abort().
  *
- * VERSIONS. Structs may grow in later versions of the library, which then have a new soname.
- * Initialise them with {0} (in C++ with {}), so that members unknown to your program stay unset. */
+ * VERSIONS. The soname stays libshoal.so.0.1, so a program runs with every later release of the
+ * library. Releases add functions and constants, but no struct changes its size or its layout
+ * (manual/reference/stability.md). Initialise structs with {0} (in C++ with {}), so that the
+ * members which you do not use stay unset. */
 #pragma once
 
 #include <stdbool.h>
@@ -344,13 +346,6 @@ enum shoal_option {
     SHOAL_OPTION_NODE_READS = 1 << 30
 };
 
-/* How the options grow. Programs allocate this struct and struct shoal_request themselves, so
- * neither can ever change its size, and enum shoal_option has no free bit. Further options will
- * therefore go into a new struct, which new functions take beside the request. Its first member
- * will be its own size, as the program was compiled. Members will only be appended, and zero will
- * mean "not given". The library treats members beyond that size as not given, and refuses a request
- * that sets a member which it does not know, so that no option is dropped in silence. The present
- * functions, bits and members keep their meaning, and no further options share a member. */
 struct shoal_options {
     uint32_t set; /* enum shoal_option */
 
