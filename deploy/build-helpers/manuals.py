@@ -2,7 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Writes man pages and bash completion from the programs' --help and the sample configuration.
 
-    deploy/build-helpers/manuals.py SHOAL SHOALD DIRECTORY      for example /usr/local/share
+    deploy/build-helpers/manuals.py SHOAL SHOALD DIRECTORY [MAN_DIRECTORY]
+
+`meson install` runs this. DIRECTORY is one such as /usr/local/share, and the man pages go into its folder
+`man`, unless you name another. If DESTDIR is set, it goes before both.
 """
 import os
 import pathlib
@@ -46,7 +49,8 @@ complete -o default -F _@NAME@ @NAME@
 
 
 def output(*command: str) -> str:
-    return subprocess.check_output(command, text=True, env={})
+    return subprocess.check_output(command, text=True,
+                                   env={'LD_LIBRARY_PATH': os.environ.get('LD_LIBRARY_PATH', '')})
 
 
 def escape(text: str) -> str:
@@ -134,28 +138,29 @@ def completion(program: str, overview: str, commands: dict[str, str]) -> str:
     return script
 
 
-def main(shoal: str, shoald: str, directory: str) -> None:
+def main(shoal: str, shoald: str, directory: str, man_directory: str = '') -> None:
     tool, daemon = output(shoal, '--help'), output(shoald, '--help')
     commands = {name: output(shoal, name, '--help') for name, _ in COMMAND.findall(tool)}
     version = output(shoal, '--version').split()[1]
     date = time.strftime('%F', time.gmtime(int(os.environ.get('SOURCE_DATE_EPOCH', time.time()))))
-    files = {'bash-completion/completions/shoal': completion('shoal', tool, commands),
-             'bash-completion/completions/shoald': completion('shoald', daemon, {})}
+    files = {f'{directory}/bash-completion/completions/shoal': completion('shoal', tool, commands),
+             f'{directory}/bash-completion/completions/shoald': completion('shoald', daemon, {})}
     for file, (summary, sections) in pages(tool, commands, daemon).items():
         name, _, number = file.rpartition('.')
         others = [page for page in ('shoal(1)', 'shoald.conf(5)', 'shoald(8)') if page != f'{name}({number})']
         sections = {'NAME': f'{name} \\- {escape(summary)}\n', **sections,
                     'SEE ALSO': ', '.join(others) + '\n'}
-        files[f'man/man{number}/{file}'] = (
+        files[f'{man_directory or directory + "/man"}/man{number}/{file}'] = (
             f'.TH {name.upper()} {number} {date} "Shoal {version}"\n.nh\n.ad l\n'
             + ''.join(f'.SH "{title}"\n{text}' for title, text in sections.items()))
+    os.umask(0o022)  # as for the files that meson installs itself
     for file, text in files.items():
-        path = pathlib.Path(directory, file)
+        path = pathlib.Path(os.environ.get('DESTDIR', '') + os.path.abspath(file))
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
 
 
 if __name__ == '__main__':
-    if len(sys.argv) != 4:
+    if len(sys.argv) not in (4, 5):
         sys.exit(__doc__)
     main(*sys.argv[1:])

@@ -44,6 +44,7 @@ class Installed:
         self.libraries = self.pc.parent.parent
         self.header = next(destination.rglob('shoal.h'))
         self.programs = [path.name for path in destination.rglob('bin/*')]
+        self.files = {'/'.join(path.parts[-3:]) for path in destination.rglob('*')}
         self.sysroot = {'PKG_CONFIG_PATH': str(self.pc.parent),
                         'PKG_CONFIG_SYSROOT_DIR': str(destination)}
 
@@ -106,6 +107,8 @@ def test_the_library_has_no_state_of_its_own():
 
 def test_what_is_installed_is_complete():
     assert {'shoal', 'shoald'} <= set(installed().programs), installed().programs
+    assert {'man/man1/shoal.1', 'man/man1/shoal-get.1', 'man/man5/shoald.conf.5', 'man/man8/shoald.8',
+            'bash-completion/completions/shoal', 'bash-completion/completions/shoald'} <= installed().files
     version = run_program('pkg-config', '--modversion', 'shoal', variables=installed().sysroot).stdout
     assert re.fullmatch(r'\d+\.\d+\.\d+\n', version), version
     assert not re.search(r'#\s*include\s*"', installed().header.read_text())
