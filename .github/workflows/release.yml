@@ -37,6 +37,16 @@ jobs:
           dockerd --host "$DOCKER_HOST" --data-root /tmp/docker >/tmp/dockerd.log 2>&1 &
           timeout 60 sh -c 'until docker version >/dev/null 2>&1; do sleep 1; done' || cat /tmp/dockerd.log
           deploy/release --tag "$GITHUB_REF_NAME" build/downloads
+      - run: |
+          deploy/build-helpers/release-notes "${GITHUB_REF_NAME#v}" \
+              "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/deploy" >build/notes.md
+          printf '\n%s\n' 'deploy/manual/operate/install.md says which file you need, and how to check it.' \
+              >>build/notes.md
+      - uses: actions/upload-artifact@v7
+        with:
+          name: notes
+          path: build/notes.md
+          if-no-files-found: error
       - uses: actions/upload-artifact@v7
         with:
           name: downloads
@@ -57,7 +67,11 @@ jobs:
       - uses: actions/download-artifact@v8
         with:
           name: downloads
+      - uses: actions/download-artifact@v8
+        with:
+          name: notes
+          path: ${{ runner.temp }}
       - run: sha256sum --check --strict SHA256SUMS
       - run: |
           gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "Shoal ${GITHUB_REF_NAME#v}" \
-              --notes 'deploy/manual/operate/install.md says which file you need, and how to check it.' ./*
+              --notes-file "$RUNNER_TEMP/notes.md" ./*

@@ -98,7 +98,8 @@ def test_installing_starts_nothing(shell):
         dpkg-query --show shoal-server | grep -F ".$commit"
         cd /usr/share
         ls man/man1/shoal-get.1.gz man/man8/shoald.8.gz bash-completion/completions/shoal
-        ls -L doc/shoal-server/INSTALL.md doc/shoal-server/manual/README.md''')
+        ls -L doc/shoal-server/INSTALL.md doc/shoal-server/manual/README.md doc/shoal-tools/CHANGELOG.md
+        zgrep -q 'What you will notice' doc/shoal-server/changelog.gz''')
 
 
 def test_three_nodes_form_a_cluster(shell, root):

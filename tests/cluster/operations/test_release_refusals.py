@@ -13,6 +13,7 @@ pytestmark = pytest.mark.quick
 VERSION = re.search(r"version: '(.*?)'", read('meson.build'))[1]
 PACKAGES = ['proto/client/python/pyproject.toml', 'proto/client/python/shoal/__init__.py',
             'proto/client/node/package.json']
+NOTES = ['deploy/CHANGELOG.md', 'deploy/build-helpers/release-notes']
 TAGGED = f'deploy/release --tag v{VERSION}'
 COMMIT = 'git commit -q --allow-empty -a -m next'
 # What a maintainer types, and what the refusal must say.
@@ -26,6 +27,7 @@ CASES = [
     (f'echo >>meson.build && {TAGGED}', 'changes that are not committed'),
     (f'BUILD_PGO=no {TAGGED}', 'unset BUILD_PGO and BUILD_TYPE'),
     (f'BUILD_TYPE=plain {TAGGED}', 'unset BUILD_PGO and BUILD_TYPE'),
+    (f': >{NOTES[0]} && {COMMIT} && git tag -f v{VERSION} && {TAGGED}', 'CHANGELOG.md has no section'),
     ('mkdir ../old && touch ../old/a.deb && deploy/release ../old', 'old exists already'),
     ('rm -rf .git && deploy/release', 'is no git checkout'),
     ('deploy/release --tag', 'deploy/release [--tag TAG] [DIRECTORY]'),
@@ -36,7 +38,7 @@ CASES = [
 @pytest.mark.parametrize('command, reason', CASES)
 def test_a_wrong_start_is_refused(tmp_path, command, reason):
     tree, docker = tmp_path / 'a tree', tmp_path / 'bin/docker'
-    for name in 'deploy/release', 'proto/commit.sh', 'meson.build', *PACKAGES:
+    for name in 'deploy/release', 'proto/commit.sh', 'meson.build', *NOTES, *PACKAGES:
         (tree / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tree / name)
     docker.parent.mkdir()
