@@ -78,7 +78,7 @@ stop.abort();
 
 
 def test_the_node_js_cache_survives_a_write_during_its_fill_and_an_expiry(cluster, node):
-    recipe = snippet(PAGE, 'js', CACHE).replace('shoal-client', str(NODE_JS))
+    recipe = (CLIENTS / 'examples/cache.mjs').read_text().replace('shoal-client', str(NODE_JS))
     (cluster.directory / 'cache.mjs').write_text(recipe.replace('stop.abort();', TRIAL_OF_THE_CACHE))
     execute(cluster.directory, 'node', 'cache.mjs', SHOAL_NODES=node.address)
 
