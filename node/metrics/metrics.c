@@ -257,7 +257,8 @@ static void counters_text(const struct counters *c, struct buffer *text)
             "Rounds that proposed a register's next state, each for a group of requests.",
             c->register_rounds[2]);
     counter(text, "shoal_register_retries_total",
-            "Times a group was tried again, because of another proposer or missing owners.",
+            "Times a group of requests for a register was tried again, because of another proposer "
+            "or missing owners.",
             c->register_retries);
     counter(text, "shoal_batched_increments_total",
             "Increments of counters that shared the write of an earlier one.",
@@ -349,7 +350,7 @@ static void load_text(const struct loop_status *l, struct buffer *text)
 {
     gauge(text, "shoal_requests_in_flight", "Requests under way.", l->requests);
     gauge(text, "shoal_requests_in_flight_bytes",
-          "What they hold in memory; inflight_bytes_max is the limit.", l->request_bytes);
+          "Memory of the requests under way; inflight_bytes_max is the limit.", l->request_bytes);
     gauge(text, "shoal_requests_queued", "Requests not begun for want of room.",
           l->requests_queued);
     gauge(text, "shoal_peer_calls_in_flight", "Calls to peers without an answer yet.", l->calls);
@@ -365,13 +366,15 @@ static void load_text(const struct loop_status *l, struct buffer *text)
     gauge(text, "shoal_sorted_indexes",
           "Sorted indexes for scans: one for each bucket, kind of key and loop.",
           l->sorted_indexes);
-    gauge(text, "shoal_sorted_index_bytes", "Their part of shoal_memory_bytes.", l->sorted_bytes);
+    gauge(text, "shoal_sorted_index_bytes",
+          "The part of shoal_memory_bytes that the sorted indexes take.", l->sorted_bytes);
     gauge(text, "shoal_fullest_group_percent",
           "The share of its limits that the fullest group has reached; 0 below 80.",
           l->group_percent);
     gauge(text, "shoal_store_keys", "Live keys of this node's own partitions.", l->keys);
     gauge(text, "shoal_store_live_bytes", "Log bytes of records that are current.", l->live_bytes);
-    gauge(text, "shoal_store_uncompressed_bytes", "What those would take without compression.",
+    gauge(text, "shoal_store_uncompressed_bytes",
+          "What the current records would take without compression.",
           l->live_bytes + l->saved_bytes);
     gauge(text, "shoal_store_log_bytes", "Size of the log.", l->log_bytes);
     gauge(text, "shoal_store_segments", "Files of the log.", l->segments);
@@ -395,7 +398,8 @@ static void load_text(const struct loop_status *l, struct buffer *text)
             "Live bytes that compaction has rewritten only to bring them into ring order.",
             l->reordered_bytes);
     gauge(text, "shoal_hints_pending", "Copies kept for owners that are down.", l->hints);
-    gauge(text, "shoal_hints_pending_bytes", "Their size; hint_bytes_max is the limit.",
+    gauge(text, "shoal_hints_pending_bytes",
+          "Size of the copies kept for owners that are down; hint_bytes_max is the limit.",
           l->hint_bytes);
 }
 
@@ -454,7 +458,8 @@ static void state_text(const struct metrics *metrics, struct buffer *text)
     exposition_family(text, "shoal_build_info", EXPOSITION_GAUGE, "1, with version and commit.");
     exposition_sample(text, "shoal_build_info", build, metrics->commit ? 2 : 1, 1,
                       EXPOSITION_NUMBER);
-    exposition_family(text, "shoal_node_state", EXPOSITION_GAUGE, "1 for the state it is in.");
+    exposition_family(text, "shoal_node_state", EXPOSITION_GAUGE,
+                      "1 for the state that this node is in.");
     for (unsigned i = 0; i < ARRAY_SIZE(states); i++) {
         exposition_sample(text, "shoal_node_state", LABEL("state", states[i]), 1,
                           i == phase && !metrics->removed, EXPOSITION_NUMBER);
@@ -543,8 +548,8 @@ static void whole_text(const struct metrics *m, struct buffer *text)
           "1 if the last reload could not use the configuration file, so a start would fail.",
           m->settings_stale);
     gauge(text, "shoal_disk_floor",
-          "Free space of the disk: 0 enough, 1 no puts of clients, 2 nor hints, 3 only what makes "
-          "room.",
+          "Free space of the disk: 0 enough, 1 too little for puts of clients, 2 also for the "
+          "repair of missing keys, 3 for all but writes that make room. Hints stop before 1.",
           m->load.space_limit);
     gauge(text, "shoal_layout_version", "Version of the layout; 0: none yet.", m->layout_version);
     gauge(text, "shoal_epoch", "Number of the present epoch; 0: none.", m->epoch.number);
@@ -605,14 +610,17 @@ static void peers_text(const struct metrics *metrics, struct buffer *text)
     } families[] = {
         {"shoal_peer_routed_around", "1 while this node believes the peer down.",
          EXPOSITION_NUMBER},
-        {"shoal_peer_latency_mean_seconds", "What its answers to reads have taken lately.",
+        {"shoal_peer_latency_mean_seconds", "What the peer's answers to reads have taken lately.",
          EXPOSITION_MICROSECONDS},
         {"shoal_peer_latency_p95_seconds",
-         "95th percentile of the same, after which a read is hedged.", EXPOSITION_MICROSECONDS},
+         "95th percentile of the time that the peer's answers to reads take, after which a read is "
+         "hedged.",
+         EXPOSITION_MICROSECONDS},
         {"shoal_peer_outstanding", "Calls to the peer without an answer yet.", EXPOSITION_NUMBER},
-        {"shoal_peer_outstanding_bytes", "Their size.", EXPOSITION_NUMBER},
+        {"shoal_peer_outstanding_bytes", "Size of the calls to the peer without an answer yet.",
+         EXPOSITION_NUMBER},
         {"shoal_peer_clock_difference_seconds",
-         "How far its wall clock is ahead of or behind this node's; 0 if unknown.",
+         "How far the peer's wall clock is ahead of or behind this node's; 0 if unknown.",
          EXPOSITION_MICROSECONDS},
         {"shoal_peer_hints_pending", "Hints that this node keeps for the peer.", EXPOSITION_NUMBER},
         {"shoal_peer_hints_age_seconds",

@@ -23,7 +23,8 @@ static void traffic_text(const struct counters *c, struct buffer *text)
                    "Writes and reads that this node sent to an owner in another region.",
                    c->relays);
     exposition_one(text, "shoal_relay_bytes_total", EXPOSITION_COUNTER,
-                   "Bytes of the objects in those writes.", c->relay_bytes);
+                   "Bytes of the objects in the writes that this node sent to other regions.",
+                   c->relay_bytes);
     exposition_one(text, "shoal_relays_dropped_total", EXPOSITION_COUNTER,
                    "Times that an owner in another region did not confirm a write, or none was "
                    "left to ask. One write can count several times, even if it arrives.",

@@ -35,11 +35,13 @@ void metrics_tokens_text(const struct metrics_tokens *tokens, struct buffer *tex
         {"shoal_token_requests_total", EXPOSITION_COUNTER,
          "Requests that came with the token; a batch counts its keys."},
         {"shoal_token_errors_total", EXPOSITION_COUNTER,
-         "Those that failed, other than for the token's rates."},
+         "Requests with the token that failed, other than for its rates."},
         {"shoal_token_limited_total", EXPOSITION_COUNTER,
-         "Those that were refused for the token's rates."},
-        {"shoal_token_received_bytes_total", EXPOSITION_COUNTER, "The size of its requests."},
-        {"shoal_token_sent_bytes_total", EXPOSITION_COUNTER, "The size of their answers."},
+         "Requests with the token that were refused for its rates."},
+        {"shoal_token_received_bytes_total", EXPOSITION_COUNTER,
+         "Size of the requests that came with the token."},
+        {"shoal_token_sent_bytes_total", EXPOSITION_COUNTER,
+         "Size of the answers to the requests with the token."},
         {"shoal_token_connections", EXPOSITION_GAUGE, "Connections that have shown the token."},
     };
 

@@ -84,6 +84,7 @@ void gateway_metrics(const struct gateway *gateway, struct buffer *text)
         return;
     add_gauge(text, NAME("certificate_expiry_seconds"),
               "Unix time at which the certificate expires.", gateway->certificate_until_s);
-    add_gauge(text, NAME("certificate_unusable"), "1: its files have changed and cannot be used.",
+    add_gauge(text, NAME("certificate_unusable"),
+              "1: the certificate's files have changed and cannot be used.",
               gateway->certificate_unusable);
 }

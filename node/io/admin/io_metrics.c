@@ -223,7 +223,8 @@ static void stat_text(struct buffer *text)
     }
     if (stat_field(stat, 22, &start) && boot_time(&boot)) {
         append_metric(text, "process_start_time_seconds", EXPOSITION_GAUGE,
-                      "Unix time of its start.", boot * SECOND_US + start * SECOND_US / ticks);
+                      "Unix time of the process's start.",
+                      boot * SECOND_US + start * SECOND_US / ticks);
     }
     if (stat_field(stat, 23, &virtual_bytes)) {
         exposition_one(text, "process_virtual_memory_bytes", EXPOSITION_GAUGE, "Virtual memory.",

@@ -224,7 +224,7 @@ void certificates_metrics_text(struct certificates *certificates, struct buffer 
         "Time until the first certificate of the chain in use expires; 0: it has expired.",
         left_ms / 1000);
     exposition_one(text, "shoal_tls_certificate_lifetime_seconds", EXPOSITION_GAUGE,
-                   "Time from the beginning to the end of that certificate.",
+                   "Whole lifetime of the certificate of the chain in use that expires first.",
                    report.lifetime_ms / 1000);
     exposition_family(text, days, EXPOSITION_GAUGE,
                       "shoal_tls_certificate_remaining_seconds in days, for older dashboards.");
