@@ -541,7 +541,7 @@ static enum request_next fail_forgotten(struct requests *requests, struct reques
     return request_fail(
         requests, request, RPC_UNKNOWN, &RPC_NOT_APPLIED,
         "the key's owners cannot say whether this was done, because since the time in "
-        "its id they have restarted, lost a record or run short of room for ids; %s",
+        "its id they have restarted, changed, lost a record or run short of room for ids; %s",
         advice);
 }
 

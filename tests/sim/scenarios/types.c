@@ -273,6 +273,28 @@ static bool forwarded_once(struct sim_cluster *cluster)
     return restart(cluster, first) && reunite(cluster);
 }
 
+/* An add begins while D is still copying, and is repeated when D has taken the place of A. Other
+ * writes have filled the key's traces meanwhile. So with a `w` of 1, all three owners must know
+ * that they have not applied the add. */
+static bool retry_across_a_move(struct sim_cluster *cluster)
+{
+    enum { D = 3, BUSY_WRITES = 9 };
+    struct types_order order;
+
+    if (!script_run(cluster,
+                    "D start; wait 500; D cut A B C; B add D; B drain A; B copying; wait 1000;"))
+        return false;
+    order = adding(cluster, D, ELEMENT);
+    order.op.attempts = 1; /* the first has reached no node */
+    if (!script_run(cluster, "wait 100; heal; A stable;") ||
+        !expect(cluster, types_owners(cluster, 0) >> D & 1, "D has become an owner"))
+        return false;
+    for (unsigned i = 0; i < BUSY_WRITES; i++)
+        if (!add(cluster, D, PLAIN) || !look(cluster, D) || !take(cluster, D, COUNTER))
+            return false;
+    return ends_with(cluster, order, RPC_OK);
+}
+
 const struct scenario scenarios_types[] = {
     {.name = "types_busy_counter", .run = busy_counter, .nodes = 3, .loops = 1},
     {.name = "types_context_has_no_resets", .run = context_has_no_resets, .nodes = 3},
@@ -287,5 +309,6 @@ const struct scenario scenarios_types[] = {
     {.name = "types_forgotten_twin", .run = forgotten_twin, .nodes = 3},
     {.name = "types_collision", .run = collision, .nodes = 3},
     {.name = "types_forwarded_once", .run = forwarded_once, .nodes = 4},
+    {.name = "types_retry_across_a_move", .run = retry_across_a_move, .nodes = 3},
     {0},
 };
