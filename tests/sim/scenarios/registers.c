@@ -132,6 +132,10 @@ const struct verb register_verbs[REGISTER_VERBS] = {
 #define B_READS_EARLY                                                                              \
     "A hold_joins C; A B hold_repair C; A begin_write; wait 15; B read; A B sync_ms 2;" ALL_READ
 
+#define A_RENEWS_LATE                                                                              \
+    "A write 300; B scan_registers 3; A hold_accepts B C; A hold_repair B C; A begin_touch;"       \
+    "wait 400; A freeze_ms 300;"
+
 #define LIST_AND_SCAN(who) who " list_registers;" who " scan_registers;"
 
 const struct scenario scenarios_registers[] = {
@@ -250,6 +254,13 @@ const struct scenario scenarios_registers[] = {
      .script =
          "A write; A scan_registers 3; A B C sync_ms 1000; A begin_write; wait 15;" LIST_AND_SCAN(
              "B") "A B C sync_ms 2;" ALL_READ},
+    /* The value expires while its renewal is on the way from A, which is too slow to be asked. */
+    {"registers_listed_beside_renewal", .script = A_RENEWS_LATE "B list_registers;" ALL_READ},
+    {"registers_scanned_beside_renewal", .script = A_RENEWS_LATE "B scan_registers;" ALL_READ},
+    /* After the listing, the time goes back to before the expiry. */
+    {"registers_listed_before_the_clocks_go_back",
+     .script = "A B C clock_ms 900; wait 3000; A write 100; wait 200; A list_registers;"
+               "A B C clock_ms 0; wait 300; A begin_touch; wait 100;" ALL_READ},
     /* B has forgotten the write, and agrees with C, which has missed it. */
     {"registers_listed_at_restored_owner",
      .script = "A write; B scan_registers 3; B back_up;" C_LAGS

@@ -478,6 +478,7 @@ static const struct verb verbs[] = {
     {"begin_write", use_register, RPC_REGISTER_PUT | BEGIN},
     {"begin_write_without_id", use_register, RPC_REGISTER_PUT | BEGIN | NO_ID},
     {"begin_create", use_register, RPC_REGISTER_PUT | BEGIN | IF_ABSENT},
+    {"begin_touch", use_register, RPC_REGISTER_TOUCH | BEGIN},
     {"begin_read", use_register, RPC_REGISTER_GET | BEGIN},
     {"abandon", abandon, 0}, /* the first request that was begun */
     {"repeat", repeat, 0},
