@@ -104,7 +104,13 @@ export interface RepeatOptions {
 }
 
 export interface PutOptions extends UpdateOptions, RepeatOptions {
+  /** Replace the values that this covers. An empty or read-only context covers none. */
   context?: Uint8Array;
+  /**
+   * Read the key first, and replace what is found. Without `lww`, the overwrites and deletes of one key through one
+   * client take effect in the order of the calls. One that waits for its turn may be left out for a later one of its
+   * kind, and then succeeds with a read-only context.
+   */
   overwrite?: boolean;
 }
 
@@ -257,7 +263,10 @@ export interface Read<Value = Buffer> extends Counts {
 export interface Written<Value = Buffer> extends Counts {
   /** The number of values that the key has now. */
   siblings: number;
-  /** After a put, empty if the key has values that this writer has not read. */
+  /**
+   * After a put, empty if the key has values that this writer has not read. It is read-only if the write was left out
+   * for a later one: a get with it returns nothing older than that write, but a put or delete with it replaces nothing.
+   */
   context: Buffer;
   /** With `returnBody`. */
   values?: Value[];

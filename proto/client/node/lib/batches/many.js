@@ -11,8 +11,8 @@ import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options
 /** @import { Data } from '../../index.js' */
 /** @import { Options } from '../options.js' */
 /** @import { Request } from '../request.js' */
-/** @import { Place } from '../write_order.js' */
-/** @typedef {{key: Buffer, value?: Buffer, own: Options, place?: Place, running?: Promise<unknown>}} Item */
+/** @import { Claim, WriteOrder } from '../write_order.js' */
+/** @typedef {{key: Buffer, value?: Buffer, own: Options, claim?: Claim, running?: Promise<unknown>}} Item */
 
 const SLICE_KEYS = 1000; // the most keys under way; this many failures in a row end the call
 const SLICE_BYTES = 8 << 20;
@@ -88,14 +88,17 @@ export async function settle(items, run) {
 /**
  * Ends the writes that the call has not reached. A later call may have pulled some of them forward, or have taken
  * their places, and those get their real results.
- * @param {Item[]} rows @param {Item[]} items @param {any[]} results @param {(item: Item) => Promise<unknown>} run
+ * @param {WriteOrder} order @param {Item[]} rows @param {Item[]} items @param {any[]} results
+ * @param {(item: Item) => Promise<unknown>} run
  */
-async function settleDormant(rows, items, results, run) {
-  for (const { place, running } of rows) {
-    if (!running) place?.leave();
+async function settleDormant(order, rows, items, results, run) {
+  for (const row of rows) {
+    const place = row.claim && order.placeOf(row.claim);
+    place?.leave();
+    if (!place?.result) row.claim = undefined;
   }
   for (const [index, item] of items.entries()) {
-    if (results[index].code === 'not_sent' && (item.running || item.place?.result)) results[index] = await run(item);
+    if (results[index].code === 'not_sent' && (item.running || item.claim)) results[index] = await run(item);
   }
 }
 
@@ -126,26 +129,29 @@ export async function many(newRequest, method, bucket, given, options) {
   if (rows.length === 0) return [];
   const optionsOf = (/** @type {Item} */ { own }) => 'context' in own ? { ...withContext, ...own } : { ...shared };
   const batch = batcher(rows.length);
+  const first = newRequest([name, rows[0].key], { ...shared });
+  const { order } = first;
   const begin = (/** @type {Item} */ item) => {
-    const { key, value, place } = item;
+    const { key, value, claim } = item;
+    const place = claim && order.placeOf(claim);
+    item.claim = undefined; // so that the place is freed when the write has ended
     const request = newRequest([name, key], optionsOf(item));
     batch(request, key.length + (value?.length ?? 0));
     return (value ? request.put(value, place) : method === 'get' ? request.get() : request.delete(place)).catch((error) => error);
   };
   const run = (/** @type {Item} */ item) => item.running ??= begin(item);
-  const first = newRequest([name, rows[0].key], { ...shared });
   const repeats = method === 'put' && new Set(rows.map(({ key }) => key.toString('latin1'))).size < rows.length;
   let winners = repeats ? winnersOf(rows, { overwrite: shared.overwrite }) : rows;
-  // All keys join their lines at once, so that no later call can overtake those of the later slices.
-  for (const [index, row] of method === 'get' ? [] : rows.entries()) {
-    if (row === winners[index] && !('context' in row.own)) row.place = first.order.join(/** @type {any} */ (method), [name, row.key], shared);
-    if (row.place) row.place.pull = () => void run(row);
+  // All keys are claimed at once, so that no later call can overtake those of the later slices.
+  const call = order.callOf(method, name, shared, run);
+  for (const [index, row] of rows.entries()) {
+    if (call && row === winners[index] && !('context' in row.own)) row.claim = order.claim(call, name, row);
   }
   // The bucket's default needs a connection. If there is none, the puts fail for themselves.
   if (repeats && await first.isLww().catch(() => false)) winners = winnersOf(rows, { lww: true });
   const items = rows.filter((row, index) => row === winners[index]);
   let results = await settle(items, run);
-  await settleDormant(rows, items, results, run);
+  await settleDormant(order, rows, items, results, run);
   if (items.length < rows.length) {
     const byItem = new Map(items.map((item, index) => [item, results[index]]));
     // Each row gets a copy, because a bucket handle decodes results in place.
