@@ -95,7 +95,6 @@ type member struct {
 	alone    bool
 	index    int         // among the items of the call
 	place    *writePlace // nil if it takes no turn
-	waits    bool        // it did not get its turn at once
 	answer   value
 	unfit    string
 	err      *Error
@@ -103,7 +102,7 @@ type member struct {
 
 func (m *member) context() []byte {
 	if m.Option.id == optContext {
-		return m.Option.bytes
+		return usable(m.Option.bytes, false)
 	}
 	return m.seen
 }
@@ -144,39 +143,31 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 	if err != nil {
 		return nil, first.finish(err)
 	}
+	call := manyCall[T]{m, read, single}
 	results, failures := make([]T, len(items)), &BatchError{make([]error, len(items))}
-	sendAlone := func(running *sync.WaitGroup, r request, each *member) {
-		running.Add(1)
-		go func() {
-			defer running.Done()
-			got, err := single(&r, each.place)
-			results[each.index], failures.Errors[each.index] = got, err.orNil()
-		}()
+	note := func(each *member, got T, err *Error) {
+		results[each.index], failures.Errors[each.index] = got, err.orNil()
 	}
 	var pulled sync.WaitGroup
-	places := first.joinAll(m, items, func(index int, p *writePlace) {
-		each := newMember(m, items, index, p)
-		sendAlone(&pulled, first.anew().forMember(each), each)
+	claims := first.claimAll(m, items, func(p *writePlace) {
+		call.sendAlone(&pulled, first.anew(), newMember(m, items, p.index, p), note)
 	})
 	var outage *Error
 	for begin := 0; begin < len(items); begin += batchKeysMax {
 		whole := first.anew()
-		members := whole.reach(m, items[:least(begin+batchKeysMax, len(items))], begin, places, outage)
-		if outage == nil {
-			outage = whole.sendBatches(m, members)
-		}
+		s := whole.reach(m, items[:least(begin+batchKeysMax, len(items))], begin, claims, outage)
 		var running sync.WaitGroup
-		for _, each := range members {
-			if r := whole.forMember(each); each.alone {
-				sendAlone(&running, r, each)
-			} else {
-				got, err := parse(&r, each.answer, each.err, read)
-				if written, ok := any(&got).(*Written); ok && each.place != nil {
-					*written, err = each.place.endInBatch(*written, err)
-				}
-				results[each.index], failures.Errors[each.index] = got, err.orNil()
-			}
+		for _, each := range s.waiting { // They begin first, so that no turn lies idle while the batches run.
+			call.sendAlone(&running, whole, each, note)
 		}
+		if len(s.standIns) > 0 {
+			running.Add(1)
+			go func(r request) {
+				defer running.Done()
+				call.sendBeside(&r, s.standIns, note)
+			}(*whole)
+		}
+		outage = call.sendTogether(whole, s.ready, s.outage, note)
 		running.Wait()
 		// The caller was held until now, because a later id from it would have made the shared id too
 		// old.
@@ -189,6 +180,68 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 	return results, first.report(nil)
 }
 
+// A manyCall sends the members of a call, and passes the outcome of each to a function note.
+type manyCall[T any] struct {
+	method *method
+	read   func(*parser, *request, value) T
+	single func(*request, *writePlace) (T, *Error)
+}
+
+func (c manyCall[T]) sendAlone(running *sync.WaitGroup, whole *request, each *member, note func(*member, T, *Error)) {
+	r := whole.forMember(each)
+	running.Add(1)
+	go func() {
+		defer running.Done()
+		got, err := c.single(&r, each.place)
+		note(each, got, err)
+	}()
+}
+
+// sendTogether sends nothing during an outage. It returns that, or one that has just begun.
+func (c manyCall[T]) sendTogether(whole *request, members []*member, outage *Error,
+	note func(*member, T, *Error)) *Error {
+	if outage == nil {
+		outage = whole.sendBatches(c.method, members)
+	}
+	var running sync.WaitGroup
+	for _, each := range members {
+		if each.alone {
+			c.sendAlone(&running, whole, each, note)
+			continue
+		}
+		r := whole.forMember(each)
+		got, err := parse(&r, each.answer, each.err, c.read)
+		if written, ok := any(&got).(*Written); ok && each.place != nil {
+			*written, err = each.place.endInBatch(*written, err)
+		}
+		note(each, got, err)
+	}
+	running.Wait()
+	return outage
+}
+
+// sendBeside sends members that other callers rely on. After a cancellation, their outcomes must not reach
+// the results, which belong to the caller by then.
+func (c manyCall[T]) sendBeside(whole *request, members []*member, note func(*member, T, *Error)) {
+	position := map[*member]int{}
+	for i, each := range members {
+		position[each], each.Value = i, append([]byte(nil), each.Value...)
+	}
+	results, failures := make([]T, len(members)), make([]*Error, len(members))
+	ended := whole.runBeside(func(beside *request) {
+		c.sendTogether(beside, members, nil, func(each *member, got T, err *Error) {
+			results[position[each]], failures[position[each]] = got, err
+		})
+	})
+	for i, each := range members {
+		if ended {
+			note(each, results[i], whole.adopt(failures[i]))
+		} else {
+			note(each, *new(T), contextError(whole.ctx).applying(true))
+		}
+	}
+}
+
 func newMember(m *method, items []Item, index int, p *writePlace) *member {
 	each := &member{Item: items[index], index: index, place: p}
 	if !m.hasValue {
@@ -197,39 +250,61 @@ func newMember(m *method, items []Item, index int, p *writePlace) *member {
 	return each
 }
 
-// joinAll puts all keys into their lines at once, so that no later call can overtake those of the later
-// slices. It returns the place of each item, or nil if the call takes no turns.
-func (r *request) joinAll(m *method, items []Item, pull func(int, *writePlace)) []*writePlace {
+// claimAll claims all keys at once, so that no later call can overtake those of the later slices. It returns
+// the claim of each item, which is empty if the item takes no turn, or nil if none does.
+func (r *request) claimAll(m *method, items []Item, pull func(*writePlace)) []claim {
 	if !r.takesTurn(m) {
 		return nil
 	}
-	places, terms := make([]*writePlace, len(items)), r.options.terms()
+	claims, call := make([]claim, len(items)), &writeCall{m == methodDelete, r.options.terms(), pull}
 	for i, item := range items {
 		if item.Option.id != optContext {
-			index, p := i, &writePlace{deletes: m == methodDelete, terms: terms}
-			p.pull, places[i] = func() { pull(index, p) }, p
-			r.client.order.join(keyName{r.bucket, item.Key}, p)
+			if claims[i].keyWrite = (keyWrite{writeCall: call, index: i}); m.hasValue {
+				claims[i].size = len(item.Value)
+			}
+			r.client.order.addClaim(keyName{r.bucket, item.Key}, &claims[i])
 		}
 	}
-	return places
+	return claims
+}
+
+// A slice has the members that share one timeout.
+type slice struct {
+	ready    []*member // they have their turns, or need none
+	standIns []*member // they have their turns, and must go on if the call is canceled
+	waiting  []*member // they did not get their turns at once, so each goes alone
+	outage   *Error    // if it is set, all members are ready and fail with it
 }
 
 // reach returns the members for the items from begin on, except those that a later call has pulled
-// forward. A key that has to wait for its turn goes alone.
-func (r *request) reach(m *method, items []Item, begin int, places []*writePlace, outage *Error) []*member {
-	members := make([]*member, 0, len(items)-begin)
-	for index := begin; index < len(items); index++ {
-		each := newMember(m, items, index, nil)
-		if each.err = outage; places != nil && places[index] != nil {
-			hasTurn, wasDormant := places[index].awaken(r)
-			if !wasDormant {
-				continue
-			}
-			each.place, each.waits = places[index], !hasTurn
+// forward.
+func (r *request) reach(m *method, items []Item, begin int, claims []claim, outage *Error) slice {
+	order, s := &r.client.order, slice{ready: make([]*member, 0, len(items)-begin), outage: outage}
+	if claims != nil {
+		order.mu.Lock()
+		defer order.mu.Unlock()
+		if r.ctx.Err() != nil { // They must not be sent in the place of other writes.
+			s.outage = contextError(r.ctx)
 		}
-		members = append(members, each)
 	}
-	return members
+	for index := begin; index < len(items); index++ {
+		each, group := newMember(m, items, index, nil), &s.ready
+		if each.err = s.outage; claims != nil && claims[index].writeCall != nil {
+			each.place = order.placeOf(keyName{r.bucket, each.Key}, &claims[index])
+			switch p := each.place; {
+			case p.awake:
+				continue
+			case s.outage != nil:
+				p.line.leave(p, Written{}, s.outage)
+			case !p.awaken(r.term):
+				group = &s.waiting
+			case p.standsIn && r.mayBeCanceled():
+				group = &s.standIns
+			}
+		}
+		*group = append(*group, each)
+	}
+	return s
 }
 
 // forMember returns the request for one key alone.
@@ -270,7 +345,7 @@ func (r *request) sendBatches(m *method, members []*member) *Error {
 	var blind, rest []*member
 	for _, each := range members {
 		hasContext := each.Option.id == optContext
-		if each.size() > elementBytesMax || hasContext && len(each.context()) == 0 || each.waits {
+		if each.size() > elementBytesMax || hasContext && len(each.context()) == 0 {
 			each.alone = true
 		} else if reads && !hasContext {
 			blind = append(blind, each)

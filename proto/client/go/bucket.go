@@ -57,7 +57,8 @@ type Written struct {
 	// Siblings is the number of values that the key has now.
 	Siblings int
 	// Context is for your next write of the key. It is empty if the key has values that you have
-	// not seen; get the key first in that case.
+	// not seen, and read-only if the write was left out (see [Overwrite]). Get the key before you
+	// write in these cases.
 	Context CausalContext
 	// Values has the key's present values, with the option [ReturnValues].
 	Values  [][]byte

@@ -89,6 +89,7 @@ func New(config Config) (*Client, error) {
 	c := &Client{token: func() string { return token }, noToken: config.tokenProblem,
 		onRequest: config.OnRequest, errands: map[*errand]bool{},
 		zone: config.Zone, clusterID: config.ClusterID,
+		order:    writeOrder{clock: now},
 		underWay: line{width: windowMax}, wakeMonitor: make(chan struct{}, 1),
 		failure: newError("unreachable", "none has answered"), roundTrip: roundTripMax,
 		refreshAt: never, pingAt: never,
@@ -116,6 +117,7 @@ func New(config Config) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("shoal: %w", err)
 	}
+	c.order.valueBytes.Store(valueBytesDefault)
 	c.chance.Store(binary.BigEndian.Uint64(seed[:]))
 	c.reads = uint(c.random() & 0xffff)
 	c.setHosts(config.Nodes, nil)

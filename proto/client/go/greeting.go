@@ -79,6 +79,9 @@ func (k *conn) greet() *Error {
 	hello.get("defaults").get("buckets").pairs(func(name []byte, v value) {
 		c.buckets[string(name)] = bucketSettings{v.get("lww").bool(), Level(v.get("consistency").text())}
 	})
+	if limit := hello.get("limits").get("value_bytes").int(); limit > 0 {
+		c.order.valueBytes.Store(limit)
+	}
 	if n.failures > 0 {
 		c.logf("connected to %s", n.label)
 	}

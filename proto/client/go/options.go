@@ -61,14 +61,31 @@ func Timeout(d time.Duration) Option { return duration(optTimeout, d) }
 
 // Seen passes the causal context of an earlier read or write of the same key. A write then replaces
 // or removes exactly the values that the context covers, and a read returns nothing older. An empty
-// context covers nothing.
+// context covers nothing. For a write, neither does a read-only one (see [Overwrite]).
 func Seen(c CausalContext) Option { return Option{id: optContext, bytes: c} }
+
+// readOnlyMark is the byte before a context that only reads may use. No context of a node begins with it.
+const readOnlyMark = 0x80
+
+// usable returns what a read or a write may send of a context.
+func usable(context []byte, reads bool) []byte {
+	if len(context) < 2 || context[0] != readOnlyMark {
+		return context
+	} else if reads {
+		return context[1:]
+	}
+	return nil
+}
 
 // Overwrite makes a put read the key first, and replace the values that it finds. It excludes
 // [Seen]. A value that another client writes at the same time still survives as a sibling. Without
 // [LWW], the overwrites and deletes of one key through one client take effect in the order of the calls,
-// alone or in a batch. One that waits for its turn may be left out for a later one, and then succeeds
-// with that one, but without a context.
+// alone or in a batch.
+//
+// One that waits for its turn may be left out for a later one of its kind, and succeeds with that one. Its
+// causal context is then read-only: a get with it returns nothing older than the later write, but a put or
+// delete with it replaces nothing. The later write is sent even if its own call is canceled meanwhile. That
+// call returns at once, with an error that matches [ErrMayApply].
 func Overwrite() Option { return flag(optOverwrite, true) }
 
 // Head makes a get return the sizes of the values instead of the values.
@@ -311,6 +328,7 @@ func (o *options) apply(call string, given []Option, allowed optionSet) (own opt
 			return 0, badRequest("Overwrite and Seen exclude each other")
 		}
 		o.remove(optOverwrite)
+		o.context = usable(o.context, allowed&ofWrite == 0)
 	}
 	if own&(1<<optExpires|1<<optKeepTTL) != 0 && own&(1<<optTTL) == 0 {
 		o.remove(optTTL)

@@ -75,6 +75,7 @@ type request struct {
 	following  bool
 	urgent     bool // it keeps or frees a lock, so it does not queue
 	increments bool // it is an increment, which has no id, so a repeat would count twice
+	isBeside   bool // it goes on if its call is canceled
 	halved     bool // it is the read before a write, and leaves half of the time for that write
 
 	mayApply    bool // some attempt may have been stored
