@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -46,10 +47,7 @@ func rows(lines *bufio.Scanner) {
 			go func(i int, words []string) {
 				defer calls.Done()
 				defer tell()
-				written, err := callOfRow(telling{ctx, tell}, db.Bucket("b", shoal.Overwrite()), words)
-				if outcomes[i] = wordsFor([]error{err}); err == nil && len(written.Context) > 0 {
-					outcomes[i] = "own"
-				}
+				outcomes[i] = outcomeOfCall(telling{ctx, tell}, db.Bucket("b", shoal.Overwrite()), words)
 			}(i, words)
 			<-inLine.Done()
 		}
@@ -62,8 +60,10 @@ func rows(lines *bufio.Scanner) {
 
 func optionsOfRow(timeoutMS, word string) []shoal.Option {
 	level, option := shoal.Quorum, shoal.Option{}
-	switch word {
+	switch name, _, _ := strings.Cut(word, "="); name {
 	case "none":
+	case "context":
+		option = shoal.Seen(must(hex.DecodeString(word[len("context="):])))
 	case "all":
 		level = shoal.All
 	case "dw":
@@ -78,7 +78,22 @@ func optionsOfRow(timeoutMS, word string) []shoal.Option {
 	return []shoal.Option{shoal.Consistency(level), option, shoal.Timeout(must(time.ParseDuration(timeoutMS + "ms")))}
 }
 
-func callOfRow(ctx context.Context, bucket *shoal.Bucket, words []string) (shoal.Written, error) {
+func outcomeOfCall(ctx context.Context, bucket *shoal.Bucket, words []string) string {
+	if words[1] == "get" {
+		object, err := bucket.Get(ctx, words[3], optionsOfRow(words[5], words[6])...)
+		if err != nil {
+			return wordsFor([]error{err})
+		}
+		return "values:" + string(bytes.Join(object.Values, []byte(",")))
+	}
+	written, err := writeOfRow(ctx, bucket, words)
+	if err != nil {
+		return wordsFor([]error{err})
+	}
+	return "done:" + hex.EncodeToString(written.Context)
+}
+
+func writeOfRow(ctx context.Context, bucket *shoal.Bucket, words []string) (shoal.Written, error) {
 	puts, count, key, value := words[1] == "put", must(strconv.Atoi(words[2])), words[3], []byte(words[4])
 	options := optionsOfRow(words[5], words[6])
 	if count == 0 && puts {
@@ -92,6 +107,9 @@ func callOfRow(ctx context.Context, bucket *shoal.Bucket, words []string) (shoal
 	}
 	if items[count-1].Key = key; puts {
 		many = bucket.PutMany
+	}
+	if strings.HasPrefix(words[6], "context=") {
+		items[count-1].Option, options[1] = options[1], shoal.Option{}
 	}
 	results, err := many(ctx, items, options...)
 	var failed *shoal.BatchError

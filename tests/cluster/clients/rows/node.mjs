@@ -7,10 +7,18 @@ import { Client } from '../../../../proto/client/node/lib/client.js';
 const OPTIONS = { none: {}, all: { consistency: 'all' }, dw: { dw: 1 }, ttl: { ttlMs: 3600000 }, body: { returnBody: true } };
 const db = new Client(process.argv[2], { logger: { warn() {}, info() {} } });
 
+async function callWithContext(method, batch, key, value, context, options) {
+  if (method === 'get') return `values:${(await db.get('b', key, { ...options, context })).values.join()}`;
+  if (method === 'put') return batch ? db.putMany('b', [[key, value, context]], options) : db.put('b', key, value, { ...options, context });
+  return batch ? db.deleteMany('b', [[key, context]], options) : db.delete('b', key, { ...options, context });
+}
+
 function call([, method, batch, key, value, timeoutMs, option]) {
-  const options = {
-    consistency: 'quorum', timeoutMs: Number(timeoutMs), ...OPTIONS[option] ?? { requestId: Buffer.from(option, 'hex') },
-  };
+  const options = { consistency: 'quorum', timeoutMs: Number(timeoutMs) };
+  if (option.startsWith('context=')) {
+    return callWithContext(method, Number(batch), key, value, Buffer.from(option.split('=')[1], 'hex'), options);
+  }
+  Object.assign(options, OPTIONS[option] ?? { requestId: Buffer.from(option, 'hex') });
   const keys = Array.from({ length: batch }, (_, index) => index + 1 < batch ? `${key}.${index + 1}` : key);
   if (method === 'delete') return keys.length > 0 ? db.deleteMany('b', keys, options) : db.delete('b', key, options);
   options.overwrite = true;
@@ -18,9 +26,10 @@ function call([, method, batch, key, value, timeoutMs, option]) {
 }
 
 function wordFor(result) {
+  if (typeof result === 'string') return result;
   const last = [result.results ?? result].flat().at(-1);
   if (last instanceof Error) return last.code + (last.mayApply ? '?' : '');
-  return last.context.length > 0 ? 'own' : 'ok';
+  return `done:${last.context.toString('hex')}`;
 }
 
 const row = [];
