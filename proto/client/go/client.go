@@ -27,6 +27,7 @@ type Client struct {
 	token     func() string // a function, so that fmt can never print it
 	onRequest func(context.Context, Report)
 	noToken   string // why a file with a token could not be used
+	unnamed   bool   // it has only the default address, because nobody has named its nodes
 	zone      string
 	tls       *tlsSettings
 	life      context.Context // ends with Close
@@ -122,6 +123,7 @@ func New(config Config) (*Client, error) {
 	c.reads = uint(c.random() & 0xffff)
 	c.setHosts(config.Nodes, nil)
 	c.seeds = c.hostList
+	c.unnamed = config.unnamed && len(config.Nodes) == 1 && config.Nodes[0] == defaultAddress
 	c.life, c.end = context.WithCancel(context.Background())
 	if config.Logf != nil {
 		c.messages = make(chan string, 64)

@@ -265,6 +265,9 @@ func (c *Client) noNode() *Error {
 	switch g := &c.regions; {
 	case g.problem != "":
 		err.Message = "no node can be used: " + err.Message + "; " + g.problem
+	case !elsewhere && c.unnamed && err.Code == "unreachable":
+		err.Message = "no node can be used: " + err.Message +
+			"; does a node run at the default address? Name others with SHOAL_NODES"
 	case !elsewhere || g.active == "" || err.Code != "unreachable":
 		err.Message = "no node can be used: " + err.Message
 	case len(g.failover) == 0:

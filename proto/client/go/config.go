@@ -63,7 +63,10 @@ type Config struct {
 	OnRequest func(context.Context, Report)
 
 	tokenProblem string // why LoadConfig could not use SHOAL_TOKEN_FILE
+	unnamed      bool   // LoadConfig has found no nodes, and has taken defaultAddress
 }
+
+const defaultAddress = "127.0.0.1:7401"
 
 // String shows the settings without the token, so that you can log them.
 func (config Config) String() string { return config.format("%+v") }
@@ -115,7 +118,7 @@ func LoadConfig(url string) (Config, error) {
 	if url = strings.TrimSpace(url); url != "" {
 		err = config.takeURL(url)
 	} else if nodes := variable("NODES"); nodes == "" {
-		config.Nodes = []string{"127.0.0.1:7401"}
+		config.Nodes, config.unnamed = []string{defaultAddress}, true
 	} else if err = config.takeNodes(nodes); err != nil {
 		err = fmt.Errorf("SHOAL_NODES: %w", err)
 	}

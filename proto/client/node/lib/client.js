@@ -16,7 +16,9 @@ import { checkTimeout, exact, given, protocolOptions, splitOptions, toBytes } fr
 import { Registers } from './registers.js';
 import { Request, readOf } from './request.js';
 import { scan } from './scan.js';
-import { asksForTls, defaultLevel, defaultNodes, defaultToken, parseNodes, parseRegions, parseUrl, parseZone } from './settings.js';
+import {
+  asksForTls, defaultLevel, defaultNodes, defaultToken, environmentNamesNodes, parseNodes, parseRegions, parseUrl, parseZone,
+} from './settings.js';
 import { Tls } from './tls.js';
 import { FIRST_TURN_MS, Turn } from './turns.js';
 import { changes, waiting } from './watch.js';
@@ -73,6 +75,7 @@ export class Client {
     const tls = secure ? new Tls(checked) : undefined;
     this.#cluster = new Cluster(seeds, token, checked.cluster_id, checked.logger, tls,
       parseRegions(checked.region, checked.failover), parseZone(checked.zone));
+    this.#cluster.hasDefaultAddress = !named && !environmentNamesNodes();
     this.#cluster.level = checked.consistency ?? defaultLevel();
     this.#timeoutMs = checked.timeout_ms ?? 5000;
     this.#onRequest = checked.on_request;

@@ -21,6 +21,7 @@ const READS_IN_A_TURN = 1024;
 const SMALL_BYTES = 4096;
 const SMALL_IN_A_ROW = 64;
 const SHUN_MS = 5000;
+const DEFAULT_ADDRESS_ADVICE = 'does a node run at the default address? Name others with SHOAL_NODES';
 const REFRESH_MS = 30_000;
 const REFRESH_SOON_MS = 250;
 const NAME_AGE_MAX_MS = 30_000;
@@ -68,6 +69,7 @@ export class Cluster {
   expiredCalls = new ExpiredCalls(() => this.#nodes.values());
   /** The level of the calls that have no other. @type {string | undefined} */
   level;
+  hasDefaultAddress = false; // nobody has named its nodes
   #zone;
   #seeds;
   order = new WriteOrder();
@@ -335,7 +337,8 @@ export class Cluster {
       const advice = hasFailover ? '' : ' (the setting `failover` allows another region)';
       return errorOf(code, `no node of region ${active} answers${advice}: ${reason}`, details);
     }
-    return errorOf(code, `no node can be used: ${reason}${problem && '; '}${problem}`, details);
+    const advice = problem || (code === 'unreachable' && this.hasDefaultAddress ? DEFAULT_ADDRESS_ADVICE : '');
+    return errorOf(code, `no node can be used: ${reason}${advice && '; '}${advice}`, details);
   }
 
   /** Waits until a dial or a lookup has ended. @param {number} ms @returns {Promise<void>} */

@@ -61,6 +61,10 @@ export function parseUrl(url) {
   return { nodes: withPorts(decodeURIComponent(match[2])), options, tls: SECURE.test(match[0]) };
 }
 
+export function environmentNamesNodes() {
+  return Boolean(process.env.SHOAL_NODES?.trim());
+}
+
 export function defaultNodes() {
   try {
     return withPorts(process.env.SHOAL_NODES?.trim() || '127.0.0.1');

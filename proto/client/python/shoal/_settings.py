@@ -66,6 +66,10 @@ def parse_url(url: str) -> tuple[list[str], dict[str, Any]]:
     return _with_ports(unquote(match[2])), given
 
 
+def environment_names_nodes() -> bool:
+    return bool(os.environ.get('SHOAL_NODES', '').strip())
+
+
 def default_nodes() -> tuple[list[str], bool]:
     nodes = os.environ.get('SHOAL_NODES', '').strip() or '127.0.0.1'
     try:
