@@ -14,6 +14,8 @@ import (
 const (
 	batchKeysMax                   = 1000
 	batchBytesMax, elementBytesMax = 256 << 10, 64 << 10
+	batchKeyBytes                  = 10000 // one key may keep a node as busy as this many bytes do
+	bulkKeys                       = 100   // a call with so many waits longer for its owners
 )
 
 // An Item is one key of a write of many keys. A delete ignores its Value.
@@ -143,6 +145,7 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 	if err != nil {
 		return nil, first.finish(err)
 	}
+	first.isBulk = len(items) >= bulkKeys
 	call := manyCall[T]{m, read, single}
 	results, failures := make([]T, len(items)), &BatchError{make([]error, len(items))}
 	note := func(each *member, got T, err *Error) {
@@ -474,7 +477,7 @@ func (r *request) runBatches(l *layout, single *method, members []*member) {
 	var running sync.WaitGroup
 	for _, b := range r.group(l, single, members) {
 		part := *r
-		part.preferred, part.caller = b.owners, nil
+		part.preferred, part.keys, part.caller = b.owners, len(b.members), nil
 		part.more, part.moreCount = appendMembers(single, b.members), 1
 		running.Add(1)
 		go func(members []*member) {
