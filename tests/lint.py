@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs clang-format and clang-tidy over the C files, flake8 and shellcheck over the scripts.
+"""Runs clang-format and clang-tidy over the C files, flake8 and shellcheck over the scripts, and
+the checks of lint_languages.py over Python, JavaScript and Go.
 
     tests/lint.py BUILD [--changed | --analyse-all]
 
@@ -62,7 +63,8 @@ def script_checks(only: set[str] | None) -> list[list[str]]:
                    for path in (ROOT / folder).rglob('*')
                    if path.is_file() and 'node_modules' not in path.parts
                    and (only is None or str(path.relative_to(ROOT)) in only))
-    python = [str(path) for path in files if path.suffix == '.py' or path.match('deploy/build')]
+    python = [str(path) for path in files
+              if path.suffix == '.py' or re.match(rb'#!.*\bpython3\b', path.read_bytes())]
     shell = [str(path) for path in files
              if path.suffix == '.sh' or re.match(rb'#!.*\b(ba)?sh\b', path.read_bytes())]
     checks = ((['flake8', '--max-line-length=110'], python),
@@ -73,6 +75,15 @@ def script_checks(only: set[str] | None) -> list[list[str]]:
 def check_script(command: list[str]) -> tuple[bool, str]:
     result = run(command)
     return result.returncode == 0, result.stdout or result.stderr
+
+
+def check_other_languages(build: pathlib.Path, only: set[str] | None) -> int:
+    """Returns the exit code of lint_languages.py."""
+    if only is not None and not only:
+        return 0
+    result = run([sys.executable, ROOT / 'tests/lint_languages.py', build, *(only or [])])
+    print(result.stdout + result.stderr, end='')
+    return result.returncode
 
 
 @functools.cache
@@ -179,6 +190,7 @@ def main():
     for path in unformatted:
         print(f'{path}: differs from what clang-format-14 -i makes of it')
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
+        others = pool.submit(check_other_languages, build, only)
         checks = [pool.submit(check_tidy, build, stamps, flags) for stamps, flags in runs]
         checks += [pool.submit(check_script, command) for command in script_checks(only)]
         for check in checks:
@@ -187,8 +199,8 @@ def main():
                 failed += 1
                 print('\n'.join(output.splitlines()[:LINES_SHOWN]))
     print(f'lint has checked the format of {len(files)} C files, run clang-tidy on {len(linted)} of them, '
-          'and run flake8 and shellcheck on the scripts')
-    return failed != 0
+          'and run the linters of the other languages')
+    return 1 if failed else others.result()
 
 
 if __name__ == '__main__':

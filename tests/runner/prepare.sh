@@ -94,7 +94,7 @@ install_packages()
     (($# == 0)) || deploy/install-packages unit || return
     for list; do
         case $list in
-        lint) deploy/install-packages lint ;;
+        lint) deploy/install-packages lint && { [[ -n $quick ]] || deploy/install-packages checkers; } ;;
         pytest) deploy/install-packages quick ;;
         cluster) if [[ -n $quick ]]; then deploy/install-packages quick; else install_for_cluster_tests; fi ;;
         esac || return

@@ -5,4 +5,6 @@ export default [
   js.configs.recommended,
   // tsc finds undefined names, and knows the globals of Node.js.
   { rules: { 'no-undef': 'off', eqeqeq: 'error', 'prefer-const': 'error' } },
+  // Express knows an error handler by its four parameters, so some must stay unused.
+  { rules: { 'no-unused-vars': ['error', { argsIgnorePattern: '^_' }] } },
 ];

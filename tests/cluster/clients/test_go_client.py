@@ -12,11 +12,10 @@ import time
 
 import pytest
 
-from harness.calling import CALLERS
 from harness.certificates import Authority, replace, use_tls
 from harness.client_rules import LICENCE, execute
 from harness.cluster import SLOW_S, environment, wait_delivered, wait_whole
-from harness.go_client import DRIVER, PACKAGE, driver, go, run_own_tests
+from harness.go_client import PACKAGE, driver, go, run_own_tests
 from harness.tokens import start_with_tokens
 from harness.ways import Go
 
@@ -37,9 +36,7 @@ def test_its_own_tests_pass_without_a_race_or_a_leak(folder):
     assert run_own_tests(folder=folder).endswith('PASS\n')
 
 
-def test_it_is_formatted_and_vetted():
-    assert execute(PACKAGE, 'gofmt', '-l', '.', DRIVER, CALLERS) == ''
-    go(PACKAGE, 'vet', './...')
+def test_it_has_the_licence():
     assert (PACKAGE / 'LICENSE').read_text() == LICENCE
 
 

@@ -74,14 +74,6 @@ def test_typescript_finds_its_types_in_commonjs_and_in_modules(tmp_path):
             '--skipDefaultLibCheck', 'app.cts', 'app.mts')
 
 
-@pytest.mark.slow
-def test_the_dashboard_passes_the_same_linters():
-    source = CLIENTS.parents[1] / 'node/io/admin/dashboard'
-    (PACKAGE / 'dashboard.js').write_text(''.join(path.read_text() for path in sorted(source.glob('*.js'))))
-    execute(PACKAGE, 'node_modules/.bin/eslint', 'dashboard.js')
-    execute(PACKAGE, 'node_modules/.bin/tsc', '--project', source)
-
-
 PIPELINE = """
 import { deepEqual } from 'node:assert/strict';
 import { Client } from 'shoal-client';
