@@ -4,6 +4,7 @@ import base64
 import csv
 import gzip
 import json
+import pickle
 import re
 import subprocess
 import time
@@ -158,7 +159,8 @@ def test_a_backfill_replaces_no_newer_value_and_undoes_no_delete(cluster):
 @pytest.mark.parametrize('line, cause', [
     (r'"CORP\\tom",1,0x01,', 'two meanings'), (r'"two\nlines",1,0x01,', 'two meanings'),
     (r'a\"b,"1,\\\\2",0x01,', 'two meanings'), ('ann,2,,', 'NULL'), ('ann,2,0x01', 'one field for each'),
-    ('ann,2,0x01,tomorrow', 'tomorrow'), ('"say ""hi"" twice",2,0x01,', 'doubled quotes')])
+    (',2,0x01,', 'key is empty'), ('ann,2,0x01,tomorrow', 'tomorrow'),
+    ('"say ""hi"" twice",2,0x01,', 'doubled quotes')])
 def test_a_row_without_one_clear_meaning_stops_the_conversion(cluster, line, cause):
     project = Project(cluster, [cluster.add('a')])
     (cluster.directory / 'orders.csv').write_text(f'customer,number,data,expires\nann,1,0x01,\n{line}\n')
@@ -184,6 +186,40 @@ def test_a_file_that_is_no_export_is_refused(cluster):
         done = project.attempt('convert.py', name)
         assert done.returncode == 1 and cause in done.stderr and done.stderr.count('\n') == 1, done
         assert '"end"' not in done.stdout
+
+
+def test_numbers_in_the_keys_of_cassandra_keep_their_digits(cluster):
+    project = Project(cluster, [cluster.add('a')])
+    keys = [('17', '1'), ('-9223372036854775807', '1E+3'),
+            *(('"ann"', number) for number in ('19.90', '1700000000.123456789', '1700000000.123456799'))]
+    (cluster.directory / 'orders.json').write_text(''.join(
+        '{"customer": %s, "number": %s, "data": "0x01", "expires": null}\n' % key for key in keys))
+    _, *lines, _ = map(json.loads, project.attempt('convert.py', 'orders.json').stdout.splitlines())
+    assert [base64.b64decode(line['key_base64']).decode() for line in lines] == \
+        ['/'.join(key).replace('"', '') for key in keys]
+
+
+def test_a_row_without_a_key_stops_the_conversion(cluster):
+    project = Project(cluster, [cluster.add('a')])
+    row = {'customer': 'ann', 'number': 1, 'data': '0x01', 'expires': None}
+    for wrong, cause in [
+            (row | {'customer': None}, 'customer is NULL'), (row | {'number': None}, 'number is NULL'),
+            (row | {'customer': ''}, 'partition key is empty'), ({'data': '0x', 'expires': None}, 'customer'),
+            ({'Item': item('ann', 1) | {'number': {'NULL': True}}}, 'no key, because number'),
+            ({'Item': item('ann', 1) | {'customer': {}}}, 'no key, because customer'),
+            ({'Item': item('', 1)}, 'partition key is empty'), ({'Item': None}, 'unexpected type')]:
+        (cluster.directory / 'orders.json').write_text(f'{json.dumps(row)}\n{json.dumps(wrong)}\n')
+        done = project.attempt('convert.py', 'orders.json')
+        assert done.returncode == 1 and done.stderr.startswith('orders.json, row 2: '), done
+        assert cause in done.stderr and '"end"' not in done.stdout, done
+
+
+def test_a_row_that_expires_beyond_the_limit_is_mirrored_without_an_expiry(cluster):
+    project = Project(cluster, cluster.start('a', partitions=16))
+    end_of_9999_ms = 253402300799000
+    (cluster.directory / 'table').write_bytes(pickle.dumps({b'ann/1': (b'v', end_of_9999_ms)}))
+    assert project.python('mirror.py', '--mend').startswith('1 keys copied, 0 deleted, 0 failed')
+    assert project.contents() == {b'ann/1': [(b'v', None)]}
 
 
 def test_the_count_of_expiries_shows_a_wrong_name_of_their_attribute(cluster):
