@@ -78,7 +78,7 @@ SECTION = r'([\w./-]+\.md)(?:#([\w-]+)|,[\s*#/]+"([^"]+)")'
 PAGE_NAME = r'([\w./-]*\w\.md)\b(?:#([\w-]+))?'
 # These are named, and are not in the tree: the reader or a build makes them, or the system has them.
 MADE = {'program.c', 'deploy/.env', 'node/io/shoald', 'proto/client/shoal', 'tests/sim/sim_cluster',
-        'sys/queue.h', 'convert.py', 'mirror.py', 'old_store.py'}
+        'sys/queue.h', 'old_store.py'}
 
 
 def explanations():

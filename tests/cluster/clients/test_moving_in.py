@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The programs and commands of use/moving-in.md, as they are printed there."""
+"""The programs for moving in, and the commands of use/moving-in.md as they are printed there."""
 import base64
 import csv
 import gzip
 import json
 import pickle
 import re
+import shutil
 import subprocess
 import time
 
@@ -59,9 +60,9 @@ class Project:
         self.directory, self.node = cluster.directory, nodes[0]
         self.variables = {'SHOAL_NODES': ','.join(node.address for node in nodes),
                           'PYTHONPATH': str(CLIENTS / 'python'), 'PYTHONDONTWRITEBYTECODE': '1'}
-        for name, text in [('convert', snippet(PAGE, 'python', '## Converting an export')),
-                           ('mirror', snippet(PAGE, 'python', '## Moving while the application writes')),
-                           ('leave', snippet(PAGE, 'python', '## Leaving again')), ('old_store', OLD_STORE)]:
+        for name in 'convert.py', 'mirror.py':
+            shutil.copy(CLIENTS / 'examples/moving_in' / name, self.directory)
+        for name, text in [('leave', snippet(PAGE, 'python', '## Leaving again')), ('old_store', OLD_STORE)]:
             (self.directory / f'{name}.py').write_text(text)
 
     def python(self, *words, **variables):

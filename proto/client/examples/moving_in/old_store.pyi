@@ -1,0 +1,6 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The types of the module that you write for your old store, which mirror.py calls."""
+from collections.abc import Iterable
+
+def read_old(key: bytes) -> tuple[bytes, int | None] | None: ...
+def old_keys() -> Iterable[bytes]: ...
