@@ -163,7 +163,7 @@ paths:
         default: *failure
     post:
       operationId: changeCounter
-      summary: Adds to a counter, and returns `count`. An increment cannot be repeated safely.
+      summary: Adds to a counter, and returns `count`. An increment counts again if an HTTP library repeats it.
       parameters: &changes [*base64, *timeout, *level, *n, *r, *pr, *sloppy, *explain, *context, *w, *pw, *dw, *ttl, *force, *once,
                             {$ref: "#/components/parameters/key_ttl_ms"}, {$ref: "#/components/parameters/expires_ms"}]
       requestBody:
@@ -448,7 +448,8 @@ components:
         400: the request is wrong. 401: the token is missing or unknown. 403: the token does not allow it, or a web
         page has sent it. 404, 405, 415, 421, 431, 505: HTTP's own faults. 409: the key's state does not allow it.
         413: too large. 422: the time in the Idempotency-Key is too far from the present.
-        501: a node is too old. 502: a node's answer is not understood. 503: not available now, and nothing was written.
+        501: a node is too old. 502: a node's answer is not understood. 503: not available now. Nothing was written
+        if the body has `may_apply: false`, which a proxy's own 503 lacks.
         504: no answer in time, or a write has failed but may have taken effect. 507: the cluster is full.
       headers:
         Retry-After: {description: "Seconds; with 503, 504 and 507.", schema: {type: integer}}

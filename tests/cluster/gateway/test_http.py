@@ -8,6 +8,8 @@ import subprocess
 import threading
 import time
 
+import pytest
+
 from harness.cluster import SLOW_S, TOOL, refused, wait_until
 from harness.gateway import METHODS, SPECIFICATION, Gateway, quote, specification, uuid7
 from harness.proxy import Proxy
@@ -369,14 +371,19 @@ def test_the_file_names_exactly_the_parameters_that_are_accepted(cluster):
         path.split('/')[2] for path in specification()['paths'] if path.startswith('/v1')}
 
 
-def test_the_examples_of_the_manual_print_what_it_shows(cluster):
+@pytest.mark.parametrize('repeats', [False, True])
+def test_the_examples_of_the_manual_print_what_it_shows(cluster, repeats):
+    """Also if a library sends each request twice. Only for increments does the page say that this counts."""
     _, gateway, _ = start(cluster)
     text = (SPECIFICATION.parents[2] / 'deploy/manual/use/http.md').read_text()
     steps = [step for block in re.findall(r'```console\n(.*?)```', text, re.S)
              for step in re.findall(r'^\$ (curl .*)\n((?:[^$].*\n)*)', block, re.M)]
     assert len(steps) > 8, steps
+    functions = '\n'.join(re.findall(r'^new_key.*', text, re.M))
     for command, shown in steps:
-        done = subprocess.run(['bash', '-c', command], capture_output=True, text=True, timeout=SLOW_S,
-                              env={'S': f'http://127.0.0.1:{gateway.port}/v1'})
+        twice = repeats and not re.search('/counters/|"amount"', command)
+        curl = 'curl() { command curl "$@" >/dev/null; command curl "$@"; }' if twice else ''
+        done = subprocess.run(['bash', '-c', f'{functions}\n{curl}\n{command}'], capture_output=True,
+                              text=True, timeout=SLOW_S, env={'S': f'http://127.0.0.1:{gateway.port}/v1'})
         pattern = re.escape(shown.strip()).replace(r'\.\.\.', '.*')
         assert re.fullmatch(pattern, done.stdout.strip()), (command, done)
