@@ -71,10 +71,15 @@ static void eval(struct redis_session *session, const char *name, struct bytes s
     redis_command_free(command);
 }
 
+static void ignore_line(const char *line)
+{
+    (void)line;
+}
+
 static void run_scripts(struct bytes source)
 {
-    static const struct gateway_driver driver = {.run_limited = watchdog_run,
-                                                 .shield = watchdog_shield};
+    static const struct gateway_driver driver = {
+        .run_limited = watchdog_run, .shield = watchdog_shield, .log = ignore_line};
     static const char probe[] = "local n = 0 for _ in pairs(_G) do n = n + 1 end "
                                 "return ('%d %d'):format(n, redis.call('incr', KEYS[1]))";
     static const struct gateway_settings settings;
