@@ -37,7 +37,8 @@ def files(*suffixes: str) -> list[pathlib.Path]:
 
 
 def check_python(_: pathlib.Path) -> Iterator[str]:
-    yield findings_of(CLIENTS / 'python', 'mypy', '--cache-dir', CACHE / 'mypy-lint', 'shoal')
+    yield findings_of(CLIENTS / 'python', 'mypy', '--cache-dir', CACHE / 'mypy-lint', 'shoal',
+                      *sorted(CLIENTS.glob('examples/moving_in/*.py*')))
 
 
 def check_go(_: pathlib.Path) -> Iterator[str]:
