@@ -1,4 +1,9 @@
-/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The gateway uses llhttp, because it needs bodies, chunks and keep-alive. This port needs none of
+ * them, and asks for no token. So it has a parser of its own, which refuses all that, and keeps
+ * llhttp out of the process that holds the data. On Debian 12, llhttp is compiled into the program,
+ * where the system's security updates do not reach it. tests/fuzz/fuzz_http.c fuzzes this file. */
 #include "node/io/admin/http.h"
 
 #include <stdio.h>
