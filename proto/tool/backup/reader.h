@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads a directory of backups (manual/reference/backup-format.md), without a cluster.
+ * Reads a directory of backups (BACKUP_FORMAT.md), without a cluster.
  *
  *     dir = backup_dir_open(path, key_file, BACKUP_READ, error);
  *     backup_info(dir, index, &info);

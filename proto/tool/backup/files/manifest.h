@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A manifest describes one backup, and names all the files that it needs
- * (manual/reference/backup-format.md). */
+ * (BACKUP_FORMAT.md). */
 #pragma once
 
 #include "proto/tool/backup/files/stream.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Every file of a backup is a stream of bytes in frames, each compressed, and then encrypted or
- * given a checksum (manual/reference/backup-format.md). A frame is bound to its file and its place
+ * given a checksum (BACKUP_FORMAT.md). A frame is bound to its file and its place
  * there, and the last one is marked. So damage, a swap of files and a cut are all detected. */
 #pragma once
 
