@@ -18,8 +18,10 @@ struct pacing_window {
      * whenever it is idle and no call waits. */
     unsigned size;
     unsigned slow_answers;
-    /* What the last call took that had hardly any others before it. A full window learns nothing,
-     * so this is UINT64_MAX after the first cut, and no answer counts as slow. */
+    /* The node's latency without a queue: how long the last call took that was sent while hardly
+     * any others were under way. An answer is slow if it takes much longer. The latency is not
+     * measured at the largest size, so the first cut sets this to UINT64_MAX, and no answer counts
+     * as slow until such a call has been answered. */
     uint64_t usual_us;
     uint64_t answered_us; /* when the last of the calls was sent that were answered in time */
 };

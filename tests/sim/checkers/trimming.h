@@ -15,8 +15,8 @@ struct sim_cluster;
 /* An actor belongs to one record, so one list serves for all keys. */
 struct trimming_checker {
     struct map marked;              /* the entry (struct dot) that each mark names */
-    struct version_vector obsolete; /* by a final mark, or in an old context */
-    unsigned trimmed;               /* how many those are */
+    struct version_vector obsolete; /* the entries that some node has found obsolete */
+    unsigned trimmed;               /* how often an entry was added to `obsolete` */
     unsigned longest;               /* the most entries that a stored version vector has had */
 };
 

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A manifest is named NUMBER.GENERATION. Up to 0.4 the generation only counted how often thinning
- * had rewritten the manifest, so two directories used the same names for different backups, and one
- * overwrote the other in a copy. Now it has these fields, from the highest bit down:
+ * A manifest is named NUMBER.GENERATION. Two directories may be copied to one place, so different
+ * backups must not get the same name. The generation therefore has these fields, from the highest
+ * bit down:
  *
  *     10 bits   rewrites; each removes at least one of the manifest's 640 layers, so they fit
  *     20 bits   series: drawn for the first backup of a directory
  *      1 bit    the backup is far smaller than the one before
  *     22 bits   drawn for each file
  *
- * The name has kept its syntax on purpose. A tool of 0.4 that did not recognize the manifests would
- * remove their layers as unused. */
+ * They share one number, because a tool of 0.4 knows no other form of name, and would remove the
+ * layers of such a manifest as unused. */
 #pragma once
 
 #include "proto/base/base.h"
