@@ -123,7 +123,7 @@ def warm_up(case: Case, sides: list[Side]) -> None:
     calls = [Call(0, stream, client, 'k0') for stream in range(len(case.streams))
              for client in range(case.clients)]
 
-    def all_succeed() -> bool:
+    def send_all_and_check() -> bool:
         for side in sides:
             for number, call in enumerate(calls):
                 side.send(number, call, WARM_UP_MS)
@@ -134,7 +134,7 @@ def warm_up(case: Case, sides: list[Side]) -> None:
 
     failures: set[str] = set()
     try:
-        wait_until('the first calls succeed', all_succeed)
+        wait_until('the first calls succeed', send_all_and_check)
     except AssertionError as error:
         raise AssertionError(f'{error}; their outcomes were {sorted(failures)}') from None
     for side in sides:

@@ -36,7 +36,7 @@ static bool belongs(const struct client_turn *turn, const struct pending *pendin
 }
 
 /* The last request was the oldest or the newest, so its neighbour is now at that end. */
-struct pending *together_next(struct client_turn *turn, struct link **ret_link)
+struct pending *together_find_batch_mate(struct client_turn *turn, struct link **ret_link)
 {
     struct pending_table *table = &turn->client->pending;
     struct pending *oldest = pending_at(table, table->waiting.first);

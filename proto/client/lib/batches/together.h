@@ -14,4 +14,4 @@ void together_note_sent(struct client_turn *turn, const struct pending *pending,
                         const struct link *link);
 /* Returns a waiting request that belongs into the batch of the last one, whatever its owner and the
  * link's window are. `ret_link` gets that batch's link. Returns NULL if there is none. */
-struct pending *together_next(struct client_turn *turn, struct link **ret_link);
+struct pending *together_find_batch_mate(struct client_turn *turn, struct link **ret_link);

@@ -118,7 +118,8 @@ static void test_a_grown_key_shrinks_while_it_is_busy(void **state)
     assert_int_equal(replica(f, 0)->env->counters.stripped, 0);
 }
 
-static bool loses_purges(void *context, unsigned from, unsigned to, const struct message *message)
+static bool passes_all_but_purges(void *context, unsigned from, unsigned to,
+                                  const struct message *message)
 {
     (void)context;
     (void)from;
@@ -131,7 +132,7 @@ static void test_nothing_is_marked_until_all_members_have_said_that_they_trim(vo
 {
     struct fixture *f = begin(state, GROWN, text("old"));
 
-    f->rig.filter = loses_purges;
+    f->rig.filter = passes_all_but_purges;
     assert_false(version_vector_may_have_marks(&rewrite(f, 0)->clock));
 }
 
