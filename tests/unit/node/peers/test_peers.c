@@ -80,12 +80,8 @@ static unsigned receive(struct message message)
     return take_arrivals();
 }
 
-static unsigned greet(const char *expect)
+static unsigned receive_hello(const char *expect)
 {
-    run_for(5000); /* longer than any pause between two dials */
-    assert_int_equal(take_effects(&env, EFFECT_LINK_OPEN), 1);
-    peers_link_up(&peers, &(struct event){.kind = EVENT_LINK_UP, .from = LINK, .peer = PEER});
-    run_for(hello_takes_ms);
     return receive((struct message){.kind = MESSAGE_HELLO,
                                     .version_min = LINK_VERSION,
                                     .version_max = LINK_VERSION,
@@ -97,6 +93,15 @@ static unsigned greet(const char *expect)
                                     .partitions = PARTITIONS,
                                     .n_max = 3,
                                     .expect = bytes_of_string(expect)});
+}
+
+static unsigned greet(const char *expect)
+{
+    run_for(5000); /* longer than any pause between two dials */
+    assert_int_equal(take_effects(&env, EFFECT_LINK_OPEN), 1);
+    peers_link_up(&peers, &(struct event){.kind = EVENT_LINK_UP, .from = LINK, .peer = PEER});
+    run_for(hello_takes_ms);
+    return receive_hello(expect);
 }
 
 static struct call *greet_and_call(void)
@@ -161,6 +166,29 @@ static void test_first_dials_take_turns_but_silent_peers_block_nobody(void **sta
     assert_int_equal(take_effects(&env, EFFECT_LINK_OPEN), 8);
     run_for(1000);
     assert_int_equal(take_effects(&env, EFFECT_LINK_OPEN), 4);
+}
+
+static void refuse_next_dial(void)
+{
+    while (take_effects(&env, EFFECT_LINK_OPEN) == 0)
+        run_for(TICK_MS);
+    peers_link_down(&peers, &(struct event){.kind = EVENT_LINK_DOWN, .peer = PEER});
+}
+
+static void test_a_hello_from_the_peer_ends_one_pause_between_dials(void **state)
+{
+    uint64_t hello_ms;
+
+    (void)state;
+    for (unsigned i = 0; i < 6; i++)
+        refuse_next_dial();
+    peers_link_up(&peers, &(struct event){.kind = EVENT_LINK_UP, .from = LINK});
+    assert_int_equal(receive_hello("a\nb\nd\n"), 1U << ARRIVAL_GREETED);
+    hello_ms = env.now_ms;
+    refuse_next_dial();
+    assert_int_equal(env.now_ms - hello_ms, TICK_MS);
+    refuse_next_dial();
+    assert_in_range(env.now_ms - hello_ms, 1000, 3100);
 }
 
 static void answer_ping_after(unsigned ms)
@@ -320,6 +348,7 @@ int main(void)
         MODULE_TEST(test_a_late_hello_costs_no_second_handshake),
         MODULE_TEST(test_a_late_hello_of_a_read_only_run_casts_no_doubt_on_its_successor),
         MODULE_TEST(test_first_dials_take_turns_but_silent_peers_block_nobody),
+        MODULE_TEST(test_a_hello_from_the_peer_ends_one_pause_between_dials),
         MODULE_TEST(test_a_busy_peer_does_not_count_as_far),
         MODULE_TEST(test_a_stall_of_this_loop_is_no_silence_of_the_peer),
         MODULE_TEST(test_a_reply_of_the_wrong_kind_ends_the_link_and_its_calls),
