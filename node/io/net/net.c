@@ -222,13 +222,16 @@ size_t net_unread(int fd)
     return ioctl(fd, FIONREAD, &size) == 0 ? (size_t)size : 0;
 }
 
+/* gVisor leaves most fields at 0, which would make old data look new. Linux never has a segment
+ * size of 0, so that field tells the two apart. */
 uint64_t net_silent_ms(int fd)
 {
     struct tcp_info info = {0};
     socklen_t size = sizeof(info);
 
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_last_data_recv
-                                                                    : UINT64_MAX;
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 || info.tcpi_snd_mss == 0)
+        return UINT64_MAX;
+    return info.tcpi_last_data_recv;
 }
 
 bool net_peer_has_closed(int fd)

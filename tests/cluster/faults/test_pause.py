@@ -111,6 +111,23 @@ def test_writes_that_timed_out_while_their_node_was_paused_are_not_applied(clust
         assert other.call('get', BUCKET, key)['values'] == [b'new']
 
 
+def test_a_write_that_timed_out_during_a_pause_is_not_applied_if_the_kernel_hides_its_age(cluster):
+    node = cluster.add('a')
+    Faults(node).gvisor = 1
+    wait_until('it serves', node.start().serves)
+    node.call('put', BUCKET, 'k', b'new')
+    with node.connect() as client:
+        client.call('ping')
+        node.pause()
+        client.send('delete', BUCKET, 'k', {'timeout_ms': 500})
+        sent = time.monotonic()
+        wait_until('its time is long over', lambda: time.monotonic() > sent + 1.5)
+        node.resume()
+        error = client.receive()[1]
+    assert isinstance(error, Refused) and error.code == 'timeout', error
+    assert node.call('get', BUCKET, 'k')['values'] == [b'new']
+
+
 def test_writes_that_timed_out_while_their_machine_was_suspended_are_not_applied(cluster):
     node = cluster.add('a')
     faults = Faults(node)

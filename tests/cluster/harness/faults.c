@@ -7,12 +7,16 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdarg.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -44,6 +48,7 @@ static struct controls {
     int64_t
         no_space; /* not 0: the errno of each mkdirat and each write to a file, as on a full ZFS */
     int64_t read_ms; /* each read that may wait takes so much longer */
+    int64_t gvisor;  /* not 0: TCP sockets tell as little as those of gVisor */
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -277,5 +282,41 @@ int clock_gettime(clockid_t clock, struct timespec *time)
         time->tv_sec += __atomic_load_n(&controls->clock_s, __ATOMIC_RELAXED);
     if (r == 0 && clock == CLOCK_BOOTTIME && controls)
         time->tv_sec += __atomic_load_n(&controls->suspended_s, __ATOMIC_RELAXED);
+    return r;
+}
+
+/* The socket also gets gVisor's send buffer of 1 MiB, if the node runs as root. */
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int ioctl(int fd, unsigned long request, ...)
+{
+    const int half_size = 512 << 10; /* Linux doubles it */
+    va_list arguments;
+    void *argument;
+
+    va_start(arguments, request);
+    argument = va_arg(arguments, void *);
+    va_end(arguments);
+    if (request != SIOCOUTQNSD || !controls || !controls->gvisor)
+        return (int)syscall(SYS_ioctl, fd, request, argument);
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &half_size, sizeof(half_size));
+    errno = ENOTTY;
+    return -1;
+}
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int getsockopt(int fd, int level, int name, void *value, socklen_t *size)
+{
+    const int r = (int)syscall(SYS_getsockopt, fd, level, name, value, size);
+    struct tcp_info *info = value;
+
+    if (r == 0 && level == IPPROTO_TCP && name == TCP_INFO && controls && controls->gvisor) {
+        *info = (struct tcp_info){.tcpi_state = info->tcpi_state,
+                                  .tcpi_ca_state = info->tcpi_ca_state,
+                                  .tcpi_rto = info->tcpi_rto,
+                                  .tcpi_rtt = info->tcpi_rtt,
+                                  .tcpi_rttvar = info->tcpi_rttvar,
+                                  .tcpi_snd_ssthresh = info->tcpi_snd_ssthresh,
+                                  .tcpi_snd_cwnd = info->tcpi_snd_cwnd};
+    }
     return r;
 }
