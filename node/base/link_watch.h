@@ -14,6 +14,7 @@ enum {
     LINK_LOOK_US = 50000,     /* between two looks at a link that is in use */
     LINK_QUEUE_US = 30000,    /* A round trip that is so far above the baseline has met a queue. */
     LINK_NARROW_US = 3000000, /* for how long after a queue the round trip counts */
+    LINK_LOSS_US = 1000000,   /* for how long a lost packet counts, if unsent bytes are hidden */
     /* At each look the baseline rises by this part of the difference, so that it follows a new
      * route. On a link with a queue it must not follow as fast. */
     LINK_BASELINE_LOOKS = 32,
@@ -21,7 +22,7 @@ enum {
 };
 
 struct link_watch { /* all zeroes before the first look */
-    uint64_t baseline_us, narrow_until_us;
+    uint64_t baseline_us, narrow_until_us, lossy_until_us;
     bool was_unsent;
 };
 
@@ -43,4 +44,19 @@ static inline bool link_watch_sees_queue(struct link_watch *watch, bool unsent,
     if (queues)
         watch->narrow_until_us = now_us + LINK_NARROW_US;
     return queues;
+}
+
+/* The same for a kernel that cannot tell a socket's unsent bytes, such as gVisor. A full socket
+ * proves a queue too, but it may hold a megabyte by then, which is seconds of a narrow link. So the
+ * signs of a router count on every link: a long round trip if its buffer is large, and lost packets
+ * if it is small. `is_recovering` says that TCP is slowing down for such a loss. */
+static inline bool link_watch_infers_queue(struct link_watch *watch, bool is_full,
+                                           bool is_recovering, uint64_t round_trip_us,
+                                           uint64_t now_us)
+{
+    watch->narrow_until_us = now_us + LINK_NARROW_US;
+    if (is_recovering)
+        watch->lossy_until_us = now_us + LINK_LOSS_US;
+    return link_watch_sees_queue(watch, is_full, round_trip_us, now_us) ||
+           now_us < watch->lossy_until_us;
 }

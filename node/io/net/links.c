@@ -440,6 +440,17 @@ void links_send(struct links *links, uint64_t id, struct bytes content)
     connection_send_frame(connection, content);
 }
 
+static void log_hidden_once(struct links *links, int error)
+{
+    if (links->logged_hidden)
+        return;
+    links->logged_hidden = true;
+    log_write(LOG_INFO,
+              "unsent-bytes-hidden reason=\"SIOCOUTQNSD: %s\" hint=\"this kernel does not tell "
+              "whether a link is full, so the node judges that by delays and lost packets\"",
+              strerror(error));
+}
+
 static bool look_at_socket(struct link *link, uint64_t now_us)
 {
     struct tcp_info info = {0};
@@ -447,9 +458,13 @@ static bool look_at_socket(struct link *link, uint64_t now_us)
     int unsent = 0;
 
     link->has_sent = false;
-    return ioctl(link->connection.fd, SIOCOUTQNSD, &unsent) == 0 &&
-           getsockopt(link->connection.fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
-           link_watch_sees_queue(&link->watch, unsent > 0, info.tcpi_rtt, now_us);
+    if (getsockopt(link->connection.fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0)
+        return false;
+    if (ioctl(link->connection.fd, SIOCOUTQNSD, &unsent) == 0)
+        return link_watch_sees_queue(&link->watch, unsent > 0, info.tcpi_rtt, now_us);
+    log_hidden_once(links_of(&link->connection), errno);
+    return link_watch_infers_queue(&link->watch, output_pending(&link->connection.output).size > 0,
+                                   info.tcpi_ca_state >= TCP_CA_CWR, info.tcpi_rtt, now_us);
 }
 
 void links_feed_queue_events(struct links *links, uint64_t now_us)

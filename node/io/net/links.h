@@ -25,6 +25,7 @@ struct links {
     uint64_t shakes;               /* how many handshakes have begun */
     uint64_t looked_us;            /* when it last looked at the sockets */
     bool telling;                  /* the core is waiting for an EVENT_LINK_SENT from some link */
+    bool logged_hidden;            /* the log says that the kernel hides unsent bytes */
 };
 
 /* Binds the port and listens. Connections are accepted only after links_start. If this fails, do

@@ -10,6 +10,7 @@ from harness.admin import give_admin_port, metrics
 from harness.cluster import Refused, wait_until
 from harness.control_groups import processor_group
 from harness.faults import Faults
+from harness.paced import Paced, answered, puts, share
 from harness.regions import delaying, found
 
 PATIENT_ALL = {'w': 'all', 'timeout_ms': 60000}
@@ -46,6 +47,22 @@ def test_a_narrow_link_is_a_queue(cluster):
         found([nodes])
         wan.limit(200000)
         put_until_some_wait(nodes[0], bytes(20000), at_once=2)
+
+
+def test_a_full_link_keeps_serving_if_the_kernel_hides_unsent_bytes(cluster):
+    """The link carries half of the puts. Its socket takes the surplus of five seconds, so only the router
+    can give the sign in time."""
+    with delaying(cluster, 0) as wan, contextlib.ExitStack() as stack:
+        nodes = add_three(wan)
+        for node in nodes:
+            Faults(node).gvisor = 1
+        found([nodes])
+        stack.callback(lambda: [node.kill() for node in nodes])
+        wan.limit(200000, queue_ms=200)
+        with Paced(nodes[:1], 40, puts(10000, timeout_ms=1000)) as load:
+            load.send_for(3)
+            assert any(share(answered(load.send_for(1)), 'ok') > 0.2 for _ in range(6))
+        assert nodes[0].log().count('unsent-bytes-hidden') == 1
 
 
 @pytest.mark.parametrize('slow', [0, 2], ids=['own', 'of_another_owner'])
