@@ -371,10 +371,11 @@ void checker_answered(struct checker *checker, unsigned index)
 {
     struct op *op = &checker->ledger.ops[index];
 
-    if (op->left_out && !has_cover(&checker->ledger, op))
+    if (op->left_out && !has_cover(&checker->ledger, op)) {
         checker_broken(checker, 7, (int)op->key,
                        "client %u's write succeeds unsent, and no later one stands in for it",
                        op->client);
+    }
     if (op->state == OP_DONE && !op->scans)
         check_success(checker, op);
     ledger_end(&checker->ledger, index);

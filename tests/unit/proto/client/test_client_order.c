@@ -205,6 +205,16 @@ static void replay(struct row *row, char *event)
     }
 }
 
+static void check_line(struct row *row, char *line, unsigned number)
+{
+    const char *arrow = strstr(line, " -> "), *wanted = arrow ? arrow + 4 : "", *found;
+
+    replay(row, line);
+    found = effects_of(row);
+    if (strcmp(found, wanted) != 0)
+        fail_msg("order.txt:%u: wanted '%s', found '%s'", number, wanted, found);
+}
+
 /* libshoal has no dormant writes and no cancellation, so it runs only the rows marked `plain`. */
 static void test_the_vectors_hold(void **state)
 {
@@ -226,12 +236,7 @@ static void test_the_vectors_hold(void **state)
                 begin_row(&row);
             rows += runs;
         } else if (runs && line[0]) {
-            const char *arrow = strstr(line, " -> "), *wanted = arrow ? arrow + 4 : "", *found;
-
-            replay(&row, line);
-            found = effects_of(&row);
-            if (strcmp(found, wanted) != 0)
-                fail_msg("order.txt:%u: wanted '%s', found '%s'", number, wanted, found);
+            check_line(&row, line, number);
         }
     }
     if (runs)
