@@ -14,7 +14,6 @@
 /* The log gets only `advice`, because the error itself may quote a key. */
 static const struct {
     const char *label, *advice;
-    const char *blamed; /* the command that the log names, if it is not the refused one */
 } causes[REDIS_CAUSES] = {
     [CAUSE_UNKNOWN_COMMAND] = {"unknown_command",
                                "the gateway has most commands for strings and keys, but none for "
@@ -31,10 +30,9 @@ static const struct {
     [CAUSE_SEVERAL_KEYS] = {"several_keys",
                             "a transaction over several keys would not be atomic. Libraries often "
                             "send MULTI around independent writes; if yours does, start the "
-                            "gateway with --redis-non-atomic",
-                            "multi"},
+                            "gateway with --redis-non-atomic"},
     [CAUSE_WATCHED_KEYS] = {"watched_keys",
-                            "WATCH takes one key, and its transaction may use no other", "multi"},
+                            "WATCH takes one key, and its transaction may use no other"},
     [CAUSE_IN_TRANSACTION] = {"in_transaction", "a transaction cannot contain it"},
     [CAUSE_UNSUPPORTED] = {"unsupported", "the gateway cannot carry it out in this form"},
     [CAUSE_KEY_SIZE] = {"key_size", "the key is empty or too long"},
@@ -77,8 +75,8 @@ static const char *name_of(const struct redis_session *session, enum redis_cause
 {
     if (redis_lacks_token(session)) /* a stranger must not use up the rows */
         return OTHER;
-    if (causes[cause].blamed)
-        return causes[cause].blamed;
+    if (cause == CAUSE_SEVERAL_KEYS || cause == CAUSE_WATCHED_KEYS)
+        return "multi"; /* the transaction is at fault, and not one of its commands */
     return read_name(text, room) ? room : OTHER;
 }
 
