@@ -46,6 +46,15 @@ for (const options of [{ ttlMs: -1 }, { ttlMs: 0.5 }, { ttlMs: 4e12 }, { ttlMs: 
 }
 """
 
+REPLACED_ROW = """
+for (const options of [{}, { overwrite: false, lww: true }]) {
+  const { results } = await b.putMany([['k', Buffer.alloc(2 << 20)], ['k', 'longer'], ['k', 'last']], options)
+    .catch((error) => error);
+  deepEqual(results?.map(({ code }) => code), ['too_large', undefined, undefined]);
+  deepEqual((await b.get('k')).values.map(String), ['last']);
+}
+"""
+
 MEMORY = """
 const rows = Array.from({ length: 30000 }, (_, index) => [`k${index}`, 'value']);
 const heap = () => (gc(), process.memoryUsage().heapUsed);
@@ -64,8 +73,9 @@ def test_it_follows_the_vectors():
     assert int(execute(HERE, 'node', 'node_order_vectors.mjs')) > 0
 
 
-@pytest.mark.parametrize('program', [CONTEXTS, WRONG_OPTIONS, MEMORY],
+@pytest.mark.parametrize('program', [CONTEXTS, WRONG_OPTIONS, REPLACED_ROW, MEMORY],
                          ids=['only_reads_use_a_read_only_context', 'wrong_options_never_succeed',
+                              'a_replaced_row_that_is_too_large_fails',
                               'an_unsent_key_of_a_batch_needs_little_memory'])
 def test_with_a_node(cluster, program):
     node, = cluster.start('a', loops=1)

@@ -58,6 +58,17 @@ function winnersOf(rows, { overwrite, lww }) {
   }).reverse();
 }
 
+/**
+ * The outcome of a row, given that of its winner. A result is copied, because a bucket handle decodes it in place.
+ * @param {Item} row @param {Item} winner @param {any} outcome @param {number} valueBytesMax
+ */
+function shareOf(row, winner, outcome, valueBytesMax) {
+  if (outcome instanceof Error) return outcome;
+  const size = row.value?.length ?? 0;
+  if (size <= Math.max(valueBytesMax, winner.value?.length ?? 0)) return withCounts({ ...outcome }, outcome);
+  return errorOf('too_large', `value has ${size} bytes, but the nodes' setting value_bytes_max allows ${valueBytesMax}`);
+}
+
 /** @param {Item[]} items */
 function* slices(items) {
   for (let first = 0, end = 0; first < items.length; first = end) {
@@ -154,9 +165,7 @@ export async function many(newRequest, method, bucket, given, options) {
   await settleDormant(order, rows, items, results, run);
   if (items.length < rows.length) {
     const byItem = new Map(items.map((item, index) => [item, results[index]]));
-    // Each row gets a copy, because a bucket handle decodes results in place.
-    results = winners.map((item) => byItem.get(item))
-      .map((each) => each instanceof Error ? each : withCounts({ ...each }, each));
+    results = winners.map((winner, index) => shareOf(rows[index], winner, byItem.get(winner), order.valueBytesMax));
   }
   throwIfFailed(rows, results, method !== 'get');
   return results;
