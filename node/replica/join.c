@@ -32,7 +32,7 @@ bool replica_no_room_for_register(const struct replica *replica, const struct st
 }
 
 int replica_write_register(struct replica *replica, const struct store_key *key,
-                           struct bytes encoded)
+                           struct bytes encoded, bool for_delete)
 {
     struct store_record stored = {.key = *key, .object = encoded};
     struct register_record record;
@@ -40,7 +40,9 @@ int replica_write_register(struct replica *replica, const struct store_key *key,
     assert(key->space == STORE_OWN);
     if (!register_decode(encoded, &record))
         return STORE_E_UNREADABLE;
-    stored.essential = !register_has_value(&record);
+    stored.essential =
+        !register_has_value(&record) ||
+        (for_delete && store_borrow_reserve(replica->store, key->key.size + encoded.size));
     return replica_write(replica, &stored);
 }
 
@@ -62,10 +64,12 @@ static struct bytes encode(struct replica *replica, const struct register_record
     return buffer_bytes(&replica->env->scratch);
 }
 
-static int join_record(struct replica *replica, const struct replica_op *op, struct bytes encoded,
-                       const struct store_record *found, struct message *reply)
+static int join_record(struct replica *replica, const struct replica_op *op,
+                       struct join_request join, const struct store_record *found,
+                       struct message *reply)
 {
     struct register_record own = {0}, sent;
+    struct bytes encoded = join.record;
     bool changes;
 
     if (!register_decode(encoded, &sent) || (found && !register_decode(found->object, &own)))
@@ -80,7 +84,7 @@ static int join_record(struct replica *replica, const struct replica_op *op, str
     changes = register_join(&own, &sent);
     if (sent.step == 0) /* a Paxos prepare */
         encoded = reply->object = encode(replica, &own);
-    return changes ? replica_write_register(replica, &op->key, encoded) : 0;
+    return changes ? replica_write_register(replica, &op->key, encoded, join.for_delete) : 0;
 }
 
 /* Replaces the delta by the record that it describes, in env->scratch. False: this owner lacks the
@@ -109,7 +113,7 @@ struct after join_serve(struct replica *replica, const struct replica_op *op, in
         return (struct after){0};
     }
     if (r == 0 && join.record.size > 0)
-        r = join_record(replica, op, join.record, found, reply);
+        r = join_record(replica, op, join, found, reply);
     else if (r == 0 && absent == (join.predecessor == 0) && op->item_hash == join.predecessor)
         reply->flags |= MESSAGE_AGREED;
     reply->outcome = replica_outcome(replica, r);

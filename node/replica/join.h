@@ -10,8 +10,10 @@
  * round, with or without a record. */
 int replica_register_outcome(const struct replica *replica, const struct replica_op *op,
                              int outcome);
+/* On a full disk, it takes only records without a value, and with `for_delete` the promise that
+ * precedes a delete. */
 MUST_CHECK int replica_write_register(struct replica *replica, const struct store_key *key,
-                                      struct bytes encoded);
+                                      struct bytes encoded, bool for_delete);
 /* Returns the `run` field for this loop's Paxos ballots. It changes whenever the loop may have lost
  * data, so that the loop never proposes two states under the same ballot and step. */
 uint64_t replica_ballot_run(const struct replica *replica);

@@ -43,6 +43,7 @@ void serve_free_ops(struct replica_op *op);
 struct join_request {
     uint64_t predecessor;
     struct bytes record; /* the proposer's record or a delta of it; empty for a read */
+    bool for_delete;     /* MESSAGE_FOR_DELETE */
 };
 
 /* join.c. join_skips_read says whether the index alone can answer the request. join_serve fills in

@@ -94,8 +94,13 @@ struct store {
      * known. */
     uint64_t measured_live;
     uint64_t allocated_bytes; /* see store_set_allocated */
-    uint64_t stalled_write;   /* the write that found no space; 0: none */
-    uint64_t retry_ms;        /* when the stalled write is tried again */
+    struct {
+        uint64_t bytes;      /* what store_borrow_reserve has lent, and has not come back yet */
+        uint64_t unmeasured; /* the part of `bytes` that the last measurement has not seen */
+        uint64_t share;      /* store_space_share at that measurement */
+    } borrowed;
+    uint64_t stalled_write; /* the write that found no space; 0: none */
+    uint64_t retry_ms;      /* when the stalled write is tried again */
     /* The damage that recovery found. It is listed only if the store is `read_only`. */
     struct store_damage *damage;
     unsigned damage_count, damage_capacity;

@@ -320,6 +320,9 @@ void store_note_ended(struct store *store, const struct store_record *record);
  * Such work must not outrun the compaction that frees the old copies, or it would fill the disk
  * completely. */
 bool store_may_rewrite(const struct store *store);
+/* Asks for room in the disk's reserve, for a record that a delete is about to replace. If it
+ * returns true, the caller may put the record as `essential`. */
+MUST_CHECK bool store_borrow_reserve(struct store *store, uint64_t size);
 /* Returns whether the disk has room to rewrite a record without its expired values. `size` is the
  * size of the new object. */
 bool store_has_room_to_reclaim(const struct store *store, uint64_t size);

@@ -64,10 +64,11 @@ enum {
     /* The payloads are a query and a slice of node/listing/slice.h. */                            \
     ROW(list, BULK_IF_UP, 1 << 4,                                                                  \
         (LIST, 17, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
-        (LISTED, 18, F(id) | F(outcome), F(timeout_ms) | F(payload)))                              \
+        (LISTED, 18, F(id) | F(outcome), F(flags) | F(timeout_ms) | F(payload) | F(text)))         \
     /* A round of a register. The objects are records (proto/model/register.h) or deltas. */       \
     ROW(join, INTERACTIVE, MESSAGE_FEATURE_REGISTERS,                                              \
-        (JOIN, 19, F(id) | F(cluster_id) | F(key), F(object) | F(predecessor) | F(epoch)),         \
+        (JOIN, 19, F(id) | F(cluster_id) | F(key),                                                 \
+         F(flags) | F(object) | F(predecessor) | F(epoch)),                                        \
         (JOINED, 20, F(id) | F(outcome),                                                           \
          F(flags) | F(cluster_id) | F(store_id) | F(object) | F(incarnation)))                     \
     /* A subscription, whose id is a ring position. It is no call: the reply comes only if a       \
@@ -87,12 +88,12 @@ enum {
     /* The payloads are a query and a part of node/listing/scan_query.h. */                        \
     ROW(scan, INTERACTIVE, 1 << 8,                                                                 \
         (SCAN, 27, F(id) | F(cluster_id) | F(payload), F(epoch) | F(flags) | F(timeout_ms)),       \
-        (SCANNED, 28, F(id) | F(outcome), F(flags) | F(payload)))                                  \
+        (SCANNED, 28, F(id) | F(outcome), F(flags) | F(payload) | F(text)))                        \
     /* The payloads are a query and an answer of node/listing/changes.h. */                        \
     ROW(find_changes, BULK_IF_UP, 1 << 9,                                                          \
         (FIND_CHANGES, 29, F(id) | F(cluster_id) | F(payload),                                     \
          F(epoch) | F(flags) | F(timeout_ms)),                                                     \
-        (CHANGES_FOUND, 30, F(id) | F(outcome), F(payload)))                                       \
+        (CHANGES_FOUND, 30, F(id) | F(outcome), F(flags) | F(payload) | F(text)))                  \
     /* The payload names the buckets for which the peer has a sorted index. */                     \
     ROW(indexes_get, INTERACTIVE, 1 << 10,                                                         \
         (INDEXES_GET, 31, F(id), 0),                                                               \
@@ -169,6 +170,9 @@ enum message_flag {
     MESSAGE_PARTIAL = 1 << 12,   /* READ_REPLY: the sender has a second record of the key */
     MESSAGE_HORIZON = 1 << 13,   /* READ: the reply should have the sender's horizon in `epoch` */
     MESSAGE_SLOW = 1 << 14, /* PING: the receiver answers far later than its distance explains */
+    MESSAGE_FOR_DELETE = 1 << 15, /* JOIN, a prepare: the promise may use the disk's reserve */
+    MESSAGE_UNTRUSTED =
+        1 << 15, /* LISTED, SCANNED, CHANGES_FOUND: the sender does not vote on these registers */
     MESSAGE_UNPURGED = 1 << 16,  /* READ_REPLY: the key was not purged since request_id was drawn */
     MESSAGE_READ_ONLY = 1 << 17, /* HELLO: the sender saves nothing, and repeats its incarnation */
     MESSAGE_UNTRACKED = 1 << 18, /* READ_REPLY: the sender's memory of ids began after request_id */
@@ -236,7 +240,9 @@ struct message {
     struct bytes payload;
     struct hash128 digest;
     struct request_id request_id;
-    struct bytes text; /* REFUSED: the reason, in one sentence */
+    /* REFUSED: the reason, in one sentence. The result of a gather (node/listing/gather.h): why it
+     * may lack registers. */
+    struct bytes text;
     /* HELLO */
     uint32_t version_min, version_max;
     uint64_t features;

@@ -44,7 +44,7 @@ int register_records_merge(struct replica *replica, struct replica_merge *merge,
         register_encode(&joined, &replica->env->scratch);
         encoded = buffer_bytes(&replica->env->scratch);
     }
-    r = replica_write_register(replica, merge->key, encoded);
+    r = replica_write_register(replica, merge->key, encoded, false);
     merge->changed = r == 0;
     return r;
 }
@@ -62,5 +62,5 @@ int register_records_drop_expired(struct replica *replica, const struct store_re
         return STORE_E_ABSENT;
     if (!store_has_room_to_reclaim(replica->store, emptied->size))
         return STORE_E_FULL;
-    return replica_write_register(replica, &found->key, buffer_bytes(emptied));
+    return replica_write_register(replica, &found->key, buffer_bytes(emptied), false);
 }

@@ -270,6 +270,14 @@ static enum request_next fail_unreachable(struct requests *requests, struct requ
         request->forwarding.refusal = MESSAGE_DONE;
         return request_pause(requests, request, again_ms);
     }
+    if (why == MESSAGE_DISK_FULL && request->method == RPC_REGISTER_DELETE &&
+        !requests->env->config.read_only) {
+        return request_fail(requests, request, RPC_DISK_FULL,
+                            &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
+                            "the disks are too full to delete this register now, because its "
+                            "owners must first store a copy of it; try again when they have "
+                            "compacted their logs, or free some space");
+    }
     if (why == MESSAGE_OVERLOADED || why == MESSAGE_MEMORY_FULL || why == MESSAGE_DISK_FULL)
         return forwarding_fail(requests, request);
     return register_fail_missing(requests, request, RPC_UNAVAILABLE, 0);

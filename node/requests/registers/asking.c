@@ -14,8 +14,10 @@ static struct peer *peer_of_voter(const struct requests *requests, const struct 
 static void ask(struct requests *requests, struct proposer *proposer, owner_bits owners,
                 struct bytes record)
 {
-    struct message join = {
-        .kind = MESSAGE_JOIN, .key = proposer->op.key.key, .predecessor = proposer->predecessor};
+    struct message join = {.kind = MESSAGE_JOIN,
+                           .flags = proposer->prepares_delete ? MESSAGE_FOR_DELETE : 0,
+                           .key = proposer->op.key.key,
+                           .predecessor = proposer->predecessor};
     /* An accept waits until the own record is written, or this node could crash and forget a
      * proposal that others have. */
     const struct after written = proposer->round.kind == ROUND_ACCEPT
@@ -176,6 +178,7 @@ void asking_end(struct requests *requests, struct proposer *proposer)
     buffer_fini(&proposer->delta);
     buffer_fini(&proposer->whole);
     proposer->got_delta = 0;
+    proposer->prepares_delete = false;
     for (unsigned i = 0; i < proposer->voters.count; i++) {
         if (proposer->calls[i])
             call_abandon(TAKE(proposer->calls[i]));

@@ -149,6 +149,23 @@ bool cohort_apply(struct requests *requests, struct proposer *proposer,
     return requests->proposers.state.changed;
 }
 
+/* A delete counts even if `record` has no value, because other owners may have one. */
+bool cohort_removes_value(const struct requests *requests, const struct proposer *proposer,
+                          const struct register_record *record)
+{
+    const struct request *request;
+    bool removes = register_has_value(record);
+
+    TAILQ_FOREACH(request, &proposer->cohort, proposing.in_queue)
+    {
+        struct register_request asked;
+
+        register_request_of(request, &asked);
+        removes |= asked.action == REGISTER_DELETE;
+    }
+    return removes && !requests->proposers.state.has_value;
+}
+
 void cohort_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer)
 {
     const struct register_rules rules = rules_of(requests, proposer);

@@ -70,6 +70,7 @@ struct proposer {
     uint64_t began_ms;
     uint64_t vote_losses; /* replica->votes.losses when the turn began */
     struct ballot ballot;
+    bool prepares_delete;   /* the promise that is being asked for may use the disks' reserve */
     struct buffer promised; /* the newest record among the replies to a prepare */
     struct buffer shown;    /* the packed value for the answers to gets */
     uint64_t held;          /* bytes counted in env->request_bytes for these two buffers */
@@ -106,6 +107,10 @@ bool cohort_apply(struct requests *requests, struct proposer *proposer,
 /* After cohort_apply: whether the register is busy, and all requests are writes with an outdated
  * `if_match`. */
 bool cohort_has_only_losers(const struct requests *requests, const struct proposer *proposer);
+/* After cohort_apply to `record`: whether the turn is meant to remove the value, by a delete or
+ * because it has expired. */
+bool cohort_removes_value(const struct requests *requests, const struct proposer *proposer,
+                          const struct register_record *record);
 /* Appends the state that cohort_apply has made. */
 void cohort_save(struct requests *requests, const struct proposer *proposer, struct buffer *buffer);
 void cohort_mark_proposed(struct proposer *proposer);

@@ -230,7 +230,8 @@ static struct buffer *encode_proposal(struct requests *requests,
  * requests were declined. */
 static bool write_own(struct requests *requests, struct proposer *proposer, struct bytes record)
 {
-    const int r = replica_write_register(requests->replica, &proposer->op.key, record);
+    const int r = replica_write_register(requests->replica, &proposer->op.key, record,
+                                         proposer->prepares_delete);
 
     if (r != 0)
         decline_turn(requests, proposer, replica_outcome(requests->replica, r));
@@ -282,6 +283,7 @@ static void prepare(struct requests *requests, struct proposer *proposer,
                                        .round = count * SENIORITIES + seniority(requests, proposer),
                                        .run = replica_ballot_run(requests->replica)};
     proposer->outbid = false;
+    proposer->prepares_delete = cohort_removes_value(requests, proposer, own);
     promise = (struct register_record){.promised = proposer->ballot};
     if (!register_join(own, &promise)) { /* the record's promise is from a later epoch */
         fail_turn(requests, proposer);
@@ -480,7 +482,9 @@ static void end_round(struct requests *requests, struct proposer *proposer,
     }
     asking_end(requests, proposer);
     proposer->turn_ms = requests->env->now_ms - proposer->began_ms;
-    if (result != ROUND_NO_QUORUM)
+    /* An owner with a full disk answers reads, so a failed read says nothing about the quorum for
+     * the write that follows. */
+    if (result == ROUND_AGREED || (result == ROUND_REJECTED && kind != ROUND_READ))
         proposer->no_quorum_ms = 0;
     if (has_lost_vote(requests, proposer))
         end_turn(requests, proposer, 0);

@@ -23,7 +23,14 @@ void store_set_space(struct store *store, uint64_t free_bytes, uint64_t total_by
 
 void store_set_allocated(struct store *store, uint64_t bytes)
 {
+    const uint64_t unmeasured = store->borrowed.unmeasured;
+    const uint64_t expected = store->borrowed.share - MIN(store->borrowed.share, unmeasured);
+    uint64_t share;
+
     store->allocated_bytes = bytes;
+    share = store->borrowed.share = store_space_share(store);
+    store->borrowed.bytes -= MIN(store->borrowed.bytes, share - MIN(share, expected));
+    store->borrowed.unmeasured = MIN(unmeasured, store_writer_unsynced(&store->writer));
 }
 
 uint64_t store_space_share(const struct store *store)
@@ -126,6 +133,23 @@ bool store_may_rewrite(const struct store *store)
     return store->free_bytes + store->writer.segment_bytes >= reserve_of(store) ||
            (store->compaction.state == COMPACTION_IDLE &&
             store->checkpoint.state == CHECKPOINT_IDLE);
+}
+
+/* The space comes back only through compaction, which needs up to a segment for its copies. So that
+ * much must stay free. If the disk has less than two segments left, such records get half of the
+ * rest, so that some deletes still work. */
+bool store_borrow_reserve(struct store *store, uint64_t size)
+{
+    const uint64_t segment = store->writer.segment_bytes;
+    const uint64_t kept = MIN(store->borrowed.bytes + size + segment / 64, segment);
+
+    if (store_space_limit(store) != SPACE_LIMIT_RESERVE)
+        return true;
+    if (store_space_share(store) < store->borrowed.unmeasured + size + kept)
+        return false;
+    store->borrowed.bytes += size;
+    store->borrowed.unmeasured += size;
+    return true;
 }
 
 bool store_space_allows_growth(const struct store *store, uint64_t bytes)

@@ -433,6 +433,83 @@ static void test_a_node_before_0_8_gets_whole_records(void **state)
     assert_true(accepts[second].is_delta && !accepts[third].is_delta);
 }
 
+static void set_free_bytes(struct fixture *f, unsigned machine, uint64_t bytes)
+{
+    node_rig_feed(
+        &f->rig, machine,
+        &(struct event){.kind = EVENT_DISK_SPACE, .free_bytes = bytes, .total_bytes = 1 << 30});
+}
+
+/* After a restart, no proposer holds a ballot. */
+static void restart_on_full_disks(struct fixture *f, uint64_t free_bytes)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        node_rig_kill(&f->rig, i);
+        node_rig_start(&f->rig, i);
+        node_rig_run(&f->rig, 3000);
+    }
+    for (unsigned i = 0; i < 3; i++)
+        set_free_bytes(f, i, free_bytes);
+}
+
+static const char *outcome_of(struct fixture *f, enum rpc_method method,
+                              const struct rpc_options *options)
+{
+    const uint32_t request = node_rig_ask(&f->rig, first, method, options);
+
+    node_rig_run(&f->rig, 1000);
+    return code(f, request);
+}
+
+static void test_only_the_promise_for_a_delete_uses_the_reserve(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    const struct rpc_options outdated = {.set = RPC_OPTION_IF_MATCH, .if_match = 1};
+    const struct rpc_options renewal = {.set = RPC_OPTION_TTL_MS, .ttl_ms = 100000};
+
+    put(f, first, "k", text("v"));
+    restart_on_full_disks(f, 1 << 20);
+    assert_string_equal(outcome_of(f, RPC_REGISTER_TOUCH, &renewal), "disk_full");
+    assert_string_equal(outcome_of(f, RPC_REGISTER_DELETE, &outdated), "conflict");
+    assert_string_equal(outcome_of(f, RPC_REGISTER_GET, NULL), ""); /* no promise was left */
+    node_rig_kill(&f->rig, third);
+    assert_string_equal(outcome_of(f, RPC_REGISTER_DELETE, NULL), "");
+}
+
+static void test_a_register_expires_on_full_disks(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    const struct rpc_options expiring = {.set = RPC_OPTION_TTL_MS, .ttl_ms = 11000};
+
+    put(f, first, "k", text("v"));
+    assert_string_equal(outcome_of(f, RPC_REGISTER_TOUCH, &expiring), "");
+    restart_on_full_disks(f, 1 << 20);
+    node_rig_run(&f->rig, 1001);
+    assert_string_equal(outcome_of(f, RPC_REGISTER_TOUCH, &expiring), "conflict");
+}
+
+static void test_a_large_delete_waits_for_room(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+
+    put(f, first, "k", bytes_of(large, LARGE));
+    restart_on_full_disks(f, UINT64_C(2) * LARGE);
+    assert_string_equal(outcome_of(f, RPC_REGISTER_DELETE, NULL), "disk_full");
+    for (unsigned i = 0; i < 3; i++)
+        set_free_bytes(f, i, UINT64_C(3) * LARGE);
+    assert_string_equal(outcome_of(f, RPC_REGISTER_DELETE, NULL), "");
+}
+
+static void test_a_get_beside_a_full_and_an_absent_owner_fails_early(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+
+    set_free_bytes(f, second, 1);
+    put(f, first, "k", text("v"));
+    node_rig_kill(&f->rig, third);
+    assert_string_equal(outcome_of(f, RPC_REGISTER_GET, NULL), "unavailable");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -455,6 +532,10 @@ int main(void)
         TEST(test_an_owner_that_no_round_waits_for_catches_up_with_the_next_write),
         TEST(test_an_owner_that_falls_behind_gets_whole_records_for_a_while),
         TEST(test_a_node_before_0_8_gets_whole_records),
+        TEST(test_only_the_promise_for_a_delete_uses_the_reserve),
+        TEST(test_a_register_expires_on_full_disks),
+        TEST(test_a_large_delete_waits_for_room),
+        TEST(test_a_get_beside_a_full_and_an_absent_owner_fails_early),
     };
 
     if (hash_start() < 0)

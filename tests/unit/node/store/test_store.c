@@ -300,6 +300,35 @@ static void test_alone_a_record_may_pass_the_limit(void **state)
     rig_fini(&rig);
 }
 
+/* Reports this much free space, and returns how much of it the store then lends. */
+static uint64_t borrow_all(struct rig *rig, uint64_t free_bytes)
+{
+    uint64_t lent = 0;
+
+    store_set_space(rig->store, free_bytes, 1000000);
+    store_set_allocated(rig->store, 0);
+    while (lent <= free_bytes && store_borrow_reserve(rig->store, 10))
+        lent += 10;
+    return lent;
+}
+
+static void test_deletes_leave_room_for_compaction(void **state)
+{
+    struct rig rig;
+    uint64_t lent;
+
+    (void)state;
+    rig_init(&rig, SEGMENT);
+    rig_open(&rig);
+    rig_settle(&rig, 10);
+    lent = borrow_all(&rig, SEGMENT);
+    assert_in_range(lent, SEGMENT / 3, SEGMENT / 2);
+    assert_int_equal(borrow_all(&rig, SEGMENT - lent), 0);
+    assert_int_equal(borrow_all(&rig, SEGMENT), lent); /* compaction has given it back */
+    assert_in_range(borrow_all(&rig, 3 * SEGMENT), 2 * SEGMENT - 10, 2 * SEGMENT);
+    rig_fini(&rig);
+}
+
 static void test_free_space_limits(void **state)
 {
     struct rig rig;
@@ -589,6 +618,7 @@ int main(void)
         cmocka_unit_test(test_limits_refuse),
         cmocka_unit_test(test_alone_a_record_may_pass_the_limit),
         cmocka_unit_test(test_free_space_limits),
+        cmocka_unit_test(test_deletes_leave_room_for_compaction),
         cmocka_unit_test(test_objects_larger_than_a_read_and_a_segment),
         cmocka_unit_test(test_a_read_follows_a_record_that_moves),
         cmocka_unit_test(test_compaction_writes_in_ring_order_what_several_segments_held),
