@@ -262,6 +262,8 @@ static void pack_result(struct listing *listing, struct page *page, struct bytes
 
     pack_entry_uint(result, "layout", listing->cluster->layout->digest);
     pack_entry_uint(result, "pause_ms", MAX(bytes_load32(answer.data + 8), own_pause_ms));
+    if (page->incomplete[0])
+        pack_entry_str(result, "incomplete", page->incomplete);
     if (query->prefixes)
         pack_entry_bin(result, "prefixes", query->names);
     if (query->sums.size > 0) {

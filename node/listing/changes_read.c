@@ -154,8 +154,12 @@ static void end_read(struct listing *listing, struct owner_read *read)
         buffer_append_u8(&read->slice, work->differences[i] != 0);
     if (reply.outcome == MESSAGE_DONE)
         reply.outcome = vote_for(listing, &work->query);
-    if (reply.outcome == MESSAGE_DONE)
+    if (reply.outcome == MESSAGE_DONE) {
+        owner_read_check_trust(
+            listing, read,
+            layout_partition(listing->cluster->layout, first_position(&work->query)));
         reply.payload = buffer_bytes(&read->slice);
+    }
     owner_read_end(listing, read, reply);
 }
 
@@ -235,6 +239,7 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
         plan_reading(listing, &work->query, plan);
     read = owner_read_new(listing, &listing->list_reads, link, message, plan->count);
     read->changes = work;
+    owner_read_check_trust(listing, read, partition);
     read->trouble = plan->stuck ? MESSAGE_OVERLOADED : MESSAGE_DONE;
     slice_shorten(&read->slice, plan->last);
     buffer_append_u32(&read->slice, spend(env, plan));

@@ -14,7 +14,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { POLL_MS_MIN = 2, TROUBLE_SIZE = 96 };
+enum {
+    POLL_MS_MIN = 2,
+    TROUBLE_SIZE = 96,
+    TRUSTED_WAIT_MS = 1000, /* the longest wait for an owner that can replace an untrusted one */
+};
 
 enum ask_state {
     ASK_UNSENT,
@@ -39,6 +43,7 @@ struct ask {
     struct scan_part part;
     char trouble[TROUBLE_SIZE];   /* why the owner gave no vote for some partitions */
     enum message_outcome outcome; /* the same reason as a code, if the owner has given one */
+    bool untrusted;
 };
 
 /* Which asks count toward `r`. COUNT_VOTES takes only those that have brought a vote.
@@ -48,9 +53,11 @@ enum counting { COUNT_VOTES, COUNT_EXPECTED, COUNT_POSSIBLE };
 struct gather {
     struct timer timer;
     uint64_t link, call, deadline_ms, hedge_ms, poll_ms;
-    uint32_t pause_ms; /* the longest pause that an owner has asked for */
-    bool impatient;    /* It ends as soon as an owner is building its sorted index. */
-    uint64_t charged;  /* the bytes that this gather has added to env->request_bytes */
+    uint32_t pause_ms;         /* the longest pause that an owner has asked for */
+    bool impatient;            /* It ends as soon as an owner is building its sorted index. */
+    bool takes_untrusted;      /* Too few trusted owners answer, so the untrusted ones count too. */
+    uint64_t trusted_until_ms; /* the end of the wait for trusted owners */
+    uint64_t charged;          /* the bytes that this gather has added to env->request_bytes */
     /* The gather holds a reference, so that the epoch cannot end before the gather does. */
     struct epoch *epoch;
     const struct layout *layout;
@@ -80,6 +87,17 @@ static uint8_t *set_at(struct gather *gather, unsigned number)
 static unsigned region_of(const struct gather *gather, unsigned member)
 {
     return gather->layout->members[member].region;
+}
+
+/* The partitions for which the owner's answer counts. */
+static struct bytes votes_of(const struct gather *gather, const struct ask *ask)
+{
+    return ask->untrusted && !gather->takes_untrusted ? bytes_of(NULL, 0) : ask->part.partitions;
+}
+
+static unsigned majority_in(const struct gather *gather, unsigned region)
+{
+    return gather->layout->regions[region].owner_count / 2 + 1;
 }
 
 static void count_answer(struct gather *gather, unsigned region, struct bytes partitions)
@@ -116,7 +134,7 @@ static unsigned first_lacking(struct gather *gather, unsigned region, enum count
         if (region_of(gather, ask->member) != region)
             continue;
         if (ask->state == ASK_ENDED)
-            count_answer(gather, region, ask->part.partitions);
+            count_answer(gather, region, votes_of(gather, ask));
         else if (counting == COUNT_POSSIBLE ||
                  (counting == COUNT_EXPECTED && ask->state <= ASK_SENT))
             count_answer(gather, region, buffer_bytes(&ask->partitions));
@@ -327,15 +345,11 @@ static void gather_free(struct listing *listing, struct gather *gather)
     mem_free(gather);
 }
 
-static void finish_gather(struct listing *listing, struct gather *gather,
-                          enum message_outcome outcome, struct bytes payload)
+static void finish_gather(struct listing *listing, struct gather *gather, struct message reply)
 {
-    const struct message reply = {.kind = gather->kind->answer,
-                                  .id = gather->call,
-                                  .outcome = outcome,
-                                  .timeout_ms = gather->pause_ms,
-                                  .payload = payload};
-
+    reply.kind = gather->kind->answer;
+    reply.id = gather->call;
+    reply.timeout_ms = gather->pause_ms;
     assert(gather->link & LOCAL_LINK);
     peers_send(listing->peers, gather->link, &reply, (struct after){0});
     gather_free(listing, gather);
@@ -345,12 +359,15 @@ static void fail_gather(struct listing *listing, struct gather *gather,
                         const struct gather_failure *failure)
 {
     assert(failure->why.error != RPC_OK);
-    finish_gather(listing, gather, MESSAGE_NOT_READY, bytes_of(failure, sizeof(*failure)));
+    finish_gather(listing, gather,
+                  (struct message){.outcome = MESSAGE_NOT_READY,
+                                   .payload = bytes_of(failure, sizeof(*failure))});
 }
 
-/* Fails the gather: with `late` because the time is over, and otherwise because too many owners
- * have refused. The error names one of the regions in `failed`, preferably this node's. */
-static void fail_quorum(struct listing *listing, struct gather *gather, unsigned failed, bool late)
+/* Says why the quorum is missing: with `late` because the time is over, and otherwise because too
+ * many owners have refused. The error names one of the regions in `failed`, preferably this node's.
+ */
+static struct gather_failure explain_quorum(struct gather *gather, unsigned failed, bool late)
 {
     const unsigned region =
         failed >> gather->home & 1 ? gather->home : (unsigned)__builtin_ctz(failed);
@@ -368,7 +385,7 @@ static void fail_quorum(struct listing *listing, struct gather *gather, unsigned
 
         if (region_of(gather, ask->member) != region ||
             !partitions_have(buffer_bytes(&ask->partitions), partition) ||
-            partitions_have(ask->part.partitions, partition) || (!late && ask->state != ASK_ENDED))
+            partitions_have(votes_of(gather, ask), partition) || (!late && ask->state != ASK_ENDED))
             continue;
         (void)snprintf(why->message + size, sizeof(why->message) - size, "%c %s %s",
                        strchr(why->message, ':') ? ',' : ':',
@@ -381,7 +398,26 @@ static void fail_quorum(struct listing *listing, struct gather *gather, unsigned
         else if (ask->outcome == MESSAGE_UNREADABLE)
             why->reason = REASON_DAMAGED;
     }
-    fail_gather(listing, gather, &failure);
+    return failure;
+}
+
+/* Says why the result may lack registers, or leaves `ret_why` empty if a majority of trusted owners
+ * has answered. It changes the quorums, so the gather must end afterwards. */
+static void explain_missing_trust(struct gather *gather, struct rpc_refusal *ret_why)
+{
+    unsigned met;
+
+    if (!gather->takes_untrusted)
+        return;
+    gather->takes_untrusted = false;
+    for (unsigned i = 0; i < gather->layout->region_count; i++)
+        gather->needed[i] = MIN(gather->needed[i], majority_in(gather, i));
+    met = regions_met(gather, COUNT_VOTES);
+    if (are_enough(gather, met))
+        return;
+    (void)rpc_refuse(ret_why, RPC_UNAVAILABLE, "too few owners vote on the registers of %s",
+                     explain_quorum(gather, gather->regions & ~met, true).why.message);
+    text_make_readable(ret_why->message, strlen(ret_why->message)); /* a name may be cut off */
 }
 
 static void send_merged(struct listing *listing, struct gather *gather)
@@ -394,12 +430,16 @@ static void send_merged(struct listing *listing, struct gather *gather)
     struct gather_failure failure = {0};
 
     for (unsigned i = 0; i < gather->ask_count; i++)
-        if (gather->asks[i].part.partitions.size > 0)
+        if (votes_of(gather, &gather->asks[i]).size > 0)
             parts[all.count++] = gather->asks[i].part;
-    if (gather->kind->merge(buffer_bytes(&gather->question), all, &merged, &failure.why))
-        finish_gather(listing, gather, MESSAGE_DONE, buffer_bytes(&merged));
-    else
+    if (!gather->kind->merge(buffer_bytes(&gather->question), all, &merged, &failure.why)) {
         fail_gather(listing, gather, &failure);
+        return;
+    }
+    explain_missing_trust(gather, &failure.why);
+    finish_gather(listing, gather,
+                  (struct message){.payload = buffer_bytes(&merged),
+                                   .text = bytes_of_string(failure.why.message)});
 }
 
 /* An owner that builds its index is asked again soon, and then less and less often. */
@@ -436,7 +476,28 @@ static void advance_probe(struct listing *listing, struct gather *gather)
         for (size_t i = 0; i < gather->size; i++)
             empty[i] &= voted[i];
     }
-    finish_gather(listing, gather, MESSAGE_DONE, bytes_of(empty, gather->size));
+    finish_gather(listing, gather, (struct message){.payload = bytes_of(empty, gather->size)});
+}
+
+static bool has_untrusted(const struct gather *gather)
+{
+    for (unsigned i = 0; i < gather->ask_count; i++)
+        if (gather->asks[i].untrusted)
+            return true;
+    return false;
+}
+
+/* Asks further owners in place of the untrusted ones, or gives that up. */
+static void seek_trusted(struct listing *listing, struct gather *gather)
+{
+    const bool waits = listing->env->now_ms < gather->trusted_until_ms;
+
+    if (gather->takes_untrusted || !has_untrusted(gather) ||
+        are_enough(gather, regions_met(gather, COUNT_VOTES)))
+        return;
+    if (waits)
+        ask_owners(listing, gather);
+    gather->takes_untrusted = !waits || !are_enough(gather, regions_met(gather, COUNT_POSSIBLE));
 }
 
 static void advance_gather(struct listing *listing, struct gather *gather)
@@ -448,6 +509,7 @@ static void advance_gather(struct listing *listing, struct gather *gather)
         advance_probe(listing, gather);
         return;
     }
+    seek_trusted(listing, gather);
     if (are_enough(gather, regions_met(gather, COUNT_VOTES))) {
         send_merged(listing, gather);
         return;
@@ -455,10 +517,14 @@ static void advance_gather(struct listing *listing, struct gather *gather)
     if (!late)
         ask_owners(listing, gather);
     possible = regions_met(gather, late ? COUNT_VOTES : COUNT_POSSIBLE);
-    if (!are_enough(gather, possible))
-        fail_quorum(listing, gather, gather->regions & ~possible, late);
-    else
+    if (are_enough(gather, possible)) {
         timers_set(&listing->gathers, &gather->timer, next_wake_ms(listing, gather));
+    } else {
+        const struct gather_failure failure =
+            explain_quorum(gather, gather->regions & ~possible, late);
+
+        fail_gather(listing, gather, &failure);
+    }
 }
 
 static void leave_out_others(const struct node_config *config, struct gather *gather, int partition)
@@ -546,6 +612,21 @@ static void take_part(struct listing *listing, struct gather *gather, struct ask
     ask->state = ASK_ENDED;
 }
 
+/* A gather that asks less than a majority promises nothing about registers. */
+static void take_distrust(const struct listing *listing, struct gather *gather, struct ask *ask)
+{
+    const unsigned region = region_of(gather, ask->member);
+    const uint64_t now_ms = listing->env->now_ms,
+                   left_ms = gather->deadline_ms - MIN(now_ms, gather->deadline_ms);
+
+    if (gather->needed[region] < majority_in(gather, region))
+        return;
+    if (!has_untrusted(gather))
+        gather->trusted_until_ms = now_ms + MIN(left_ms / 2, (uint64_t)TRUSTED_WAIT_MS);
+    ask->untrusted = true;
+    note_trouble(ask, "must first compare its data with all other owners");
+}
+
 void gather_reply(struct listing *listing, const struct call_for *call, const struct message *reply)
 {
     struct gather *gather = call->owner;
@@ -559,13 +640,15 @@ void gather_reply(struct listing *listing, const struct call_for *call, const st
         refuse_ask(ask, "is down");
     } else if (reply->outcome == MESSAGE_DONE) {
         gather->pause_ms = MAX(gather->pause_ms, reply->timeout_ms);
+        if (reply->flags & MESSAGE_UNTRUSTED)
+            take_distrust(listing, gather, ask);
         take_part(listing, gather, ask, reply->payload);
     } else if (reply->outcome == MESSAGE_ABSENT && reply->kind == MESSAGE_SCANNED) {
         (void)snprintf(ask->trouble, sizeof(ask->trouble),
                        "is building the bucket's sorted index (%" PRIu64 " %% done)", number);
         ask->state = ASK_BUILDING;
         if (gather->impatient) {
-            finish_gather(listing, gather, MESSAGE_ABSENT, bytes_of(NULL, 0));
+            finish_gather(listing, gather, (struct message){.outcome = MESSAGE_ABSENT});
             return;
         }
     } else if (reply->outcome == MESSAGE_MEMORY_FULL) {

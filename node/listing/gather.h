@@ -6,7 +6,11 @@
  * error messages. Everything that depends on the kind of question is in a `struct gather_kind`.
  *
  * If `r` spans regions, the gather asks the owners in every region, and counts each region
- * separately. It needs the quorum in this region, and in as many others as a get would. */
+ * separately. It needs the quorum in this region, and in as many others as a get would.
+ *
+ * An *untrusted* owner votes on plain keys but not on registers, so it may lack some. A gather that
+ * covers registers asks further owners in its place. If there are too few, it uses that owner's
+ * answer after all, and the `text` of its reply says why the result may lack registers. */
 #pragma once
 
 #include "node/listing/merge.h"

@@ -12,6 +12,13 @@ static enum message_outcome check_position(struct listing *listing, uint64_t pos
                   : MESSAGE_NOT_READY;
 }
 
+static void check_trust(const struct listing *listing, struct owner_read *read)
+{
+    if (read->query.registers)
+        owner_read_check_trust(listing, read,
+                               layout_partition(listing->cluster->layout, read->query.first));
+}
+
 /* Sends the slice. It checks the partition's vote again, because the partition may have lost it, or
  * moved, while the disk was reading. */
 static void read_end(struct listing *listing, struct owner_read *read)
@@ -21,8 +28,10 @@ static void read_end(struct listing *listing, struct owner_read *read)
 
     if (reply.outcome == MESSAGE_DONE)
         reply.outcome = check_position(listing, read->query.first);
-    if (reply.outcome == MESSAGE_DONE)
+    if (reply.outcome == MESSAGE_DONE) {
+        check_trust(listing, read);
         reply.payload = buffer_bytes(&read->slice);
+    }
     owner_read_end(listing, read, reply);
 }
 
@@ -101,6 +110,7 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
     read->query = *query;
     read->query.bucket = bytes_copy_to(&names, query->bucket);
     read->query.prefix = bytes_copy_to(&names, query->prefix);
+    check_trust(listing, read);
     if (count == 0 && found > 0 && query->bytes_max > 0 && items[0].position > query->first)
         slice_shorten(&read->slice, slice_end_between(query->first, items[0].position));
     else if (count == 0 && found > 0)

@@ -60,6 +60,7 @@ void listing_reply(struct listing *listing, const struct call_for *call,
         return;
     }
     assert(reply); /* links within a node do not break */
+    page_note_incomplete(call->owner, reply->text);
     if (call->kind == CALL_SCAN_PAGE)
         scan_page_take(listing, call, reply);
     else if (call->kind == CALL_PROBE)

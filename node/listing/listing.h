@@ -17,7 +17,8 @@
  * The method `changes`, for backups, takes the same steps: see changes.h.
  * The method `follow` has steps of its own: see follow/follow.h.
  *
- * The steps always talk by messages, also within one loop. Nothing is kept between two pages. */
+ * The steps always talk by messages, also within one loop. Nothing is kept between two pages,
+ * except which owners could not settle a register just now. */
 #pragma once
 
 #include "node/base/timers.h"
@@ -33,6 +34,16 @@ struct ownership {
     struct buffer members, held;
 };
 
+enum { OWNERS_NOTES = 256 };
+
+/* How the last gets have fared for the registers that have one set of owners (settle.c). */
+struct owners_note {
+    uint64_t owners;    /* a hash of that set */
+    uint64_t worked_us; /* when a get has last succeeded */
+    uint64_t until_ms;  /* a get has failed, so pages make no further ones before this time */
+    uint64_t walk;      /* `walks` at that failure */
+};
+
 struct listing {
     struct env *env;
     const struct cluster *cluster;
@@ -46,6 +57,8 @@ struct listing {
     struct timers pages, gathers, rounds;
     unsigned begun_pages[2]; /* those that have a share: other pages, and scans */
     unsigned settling_gets;  /* the gets that pages have under way (settle.c) */
+    uint64_t walks; /* counts the listings of registers whose first page came to this loop */
+    struct owners_note notes[OWNERS_NOTES];
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
     struct ownership ownership;
     /* The survey for the method `buckets` that is under way or recent enough to reuse, or NULL. */

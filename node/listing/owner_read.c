@@ -151,10 +151,17 @@ static void read_free(struct listing *listing, struct owner_read *read)
     mem_free(read);
 }
 
+void owner_read_check_trust(const struct listing *listing, struct owner_read *read,
+                            unsigned partition)
+{
+    read->untrusted |= !listing_is_trusted(listing, partition);
+}
+
 void owner_read_end(struct listing *listing, struct owner_read *read, struct message reply)
 {
     assert(read->waiting == 0);
     reply.id = read->call;
+    reply.flags |= read->untrusted ? MESSAGE_UNTRUSTED : 0;
     peers_send(listing->peers, read->link, &reply,
                reply.outcome == MESSAGE_DONE ? replica_after(listing->replica, false)
                                              : (struct after){0});

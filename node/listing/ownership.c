@@ -59,6 +59,12 @@ enum message_outcome listing_check_vote(struct listing *listing, unsigned partit
     return replica_votes(listing->replica, &key) ? MESSAGE_DONE : MESSAGE_ABSENT;
 }
 
+bool listing_is_trusted(const struct listing *listing, unsigned partition)
+{
+    return replica_votes_on_registers(
+        listing->replica, &(struct store_key){.space = STORE_OWN, .partition = partition});
+}
+
 bool listing_votes_in_all(struct listing *listing, struct bytes partitions)
 {
     const unsigned first = partitions_next(partitions, 0);

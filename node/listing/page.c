@@ -74,6 +74,8 @@ static void pack_result(const struct listing *listing, const struct page *page,
                   page->ended ? 1000000 : (page->query.first >> 32) * 1000000 >> 32);
     }
     pack_uint(pack_key(&map, "layout"), listing->cluster->layout->digest);
+    if (page->incomplete[0])
+        pack_text(pack_key(&map, "incomplete"), page->incomplete);
     if (page->request.method == RPC_DROP) {
         pack_uint(pack_key(&map, "dropped"), page->keys);
         pack_bool(pack_key(&map, "uncounted"),
@@ -194,6 +196,14 @@ void page_finish_late(struct listing *listing, struct page *page)
 }
 
 /* --- slices --- */
+
+void page_note_incomplete(struct page *page, struct bytes why)
+{
+    if (why.size == 0 || page->incomplete[0])
+        return;
+    assert(why.size < sizeof(page->incomplete));
+    memcpy(page->incomplete, why.data, why.size);
+}
 
 /* Sends the message to the loop of this node that has the partition. That loop gets less time than
  * is left, so that its error, which names the cause, comes before the page's own timeout. */
@@ -656,6 +666,8 @@ void listing_begin(struct listing *listing, struct client *client,
         return;
     }
     page->records_left = PAGE_SLICES_MAX * slice_records_for(options->limit);
+    listing->walks += page->settles && options->cursor.size == 0;
+    page->walk = listing->walks;
     page->half_ms = (listing->env->now_ms + page->deadline_ms) / 2;
     client_check_limits(listing->clients, client);
     timers_set(&listing->pages, &page->timer, page->deadline_ms);

@@ -36,6 +36,8 @@ struct page {
     /* The name of the region that has caused `failure`, or "" if it is this one. */
     char failed_region[REGION_NAME_SIZE_MAX + 1];
 
+    char incomplete[RPC_MESSAGE_SIZE_MAX]; /* why the page may lack registers, or "" */
+
     /* For `drop`: the deletes of the keys in the present slice. */
     unsigned delete_count, deletes_waiting;
     /* The number of deletes that may have taken effect. Those that were refused before anything was
@@ -50,6 +52,8 @@ struct page {
     } * deletes;
 
     bool settles;              /* gets decide the registers whose copies differ */
+    bool skips_gets;           /* those registers are marked as unsettled instead */
+    uint64_t walk;             /* listing->walks when the page began */
     struct settling *settling; /* NULL unless the present slice waits for such gets */
 
     bool slice_empty;
@@ -86,8 +90,8 @@ bool page_goes_on(const struct listing *listing, struct page *page);
 void page_finish(struct listing *listing, struct page *page);
 void page_finish_late(struct listing *listing, struct page *page);
 
-/* Sets `query.r`, `settles` and `confirms_tombstones` from the request's quorums (page_quorums.c).
- * Unless it returns 0, `page->failure` says why the quorums are refused. */
+/* Sets `query.r`, `settles`, `skips_gets` and `confirms_tombstones` from the request's quorums
+ * (page_quorums.c). Unless it returns 0, `page->failure` says why the quorums are refused. */
 MUST_CHECK int page_resolve_quorums(const struct listing *listing, struct page *page);
 /* Sets the page's failure from the reply of a gather that has failed. */
 void page_take_refusal(struct page *page, const struct message *reply);

@@ -23,6 +23,8 @@ struct gather_failure {
 
 struct page;
 
+/* Keeps the first reason that a gather has given why its result may lack registers. */
+void page_note_incomplete(struct page *page, struct bytes why);
 void page_take_slice(struct listing *listing, const struct call_for *call,
                      const struct message *reply);
 void page_take_delete(struct listing *listing, const struct call_for *call, struct bytes answer);
@@ -51,6 +53,9 @@ struct bytes ownership_held(struct listing *listing);
 /* Returns MESSAGE_DONE if this loop has the partition and its answer counts toward a quorum. Any
  * other outcome says why it does not. */
 enum message_outcome listing_check_vote(struct listing *listing, unsigned partition);
+/* Whether this loop votes on the partition's registers too. An owner that may have been restored
+ * from a copy does not, although its answers count for plain keys. */
+bool listing_is_trusted(const struct listing *listing, unsigned partition);
 /* A quick check that this loop votes in all these partitions. If it returns false, some may still
  * vote, so the caller must ask listing_check_vote for each. */
 bool listing_votes_in_all(struct listing *listing, struct bytes partitions);
@@ -68,6 +73,7 @@ struct owner_read {
     struct buffer names, slice;
     struct buffer partitions, last; /* only for a scan; see struct scan_part */
     uint8_t trouble;                /* an enum message_outcome */
+    bool untrusted;                 /* the reply gets the flag MESSAGE_UNTRUSTED */
     struct changes_work *changes;   /* only for `changes`; freed with one mem_free */
     struct reporting *reporting;    /* only for `follow`; freed with one mem_free */
     uint32_t pause_ms;              /* how long the asker of a `list` should pause */
@@ -87,6 +93,9 @@ void owner_read_fetch(struct listing *listing, struct owner_read *read, struct r
  * malformed, or too large to send. */
 MUST_CHECK bool owner_read_add(struct listing *listing, const struct replica_op *op,
                                struct slice_record record);
+/* Call it for each partition whose registers the read covers, both before and after the reading. */
+void owner_read_check_trust(const struct listing *listing, struct owner_read *read,
+                            unsigned partition);
 /* Sends the reply, and frees the read. */
 void owner_read_end(struct listing *listing, struct owner_read *read, struct message reply);
 void owner_reads_fini(struct listing *listing, struct owner_reads *queue);

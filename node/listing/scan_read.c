@@ -39,6 +39,14 @@ static void check_partitions(struct listing *listing, struct owner_read *read,
     }
 }
 
+static void check_trust(const struct listing *listing, struct owner_read *read)
+{
+    if (!read->query.registers)
+        return;
+    PARTITIONS_FOR_EACH (p, buffer_bytes(&read->partitions))
+        owner_read_check_trust(listing, read, p);
+}
+
 /* Sends the part. It checks the votes again, because partitions may have lost them, or moved, while
  * the disk was reading. */
 static void read_end(struct listing *listing, struct owner_read *read)
@@ -46,6 +54,7 @@ static void read_end(struct listing *listing, struct owner_read *read)
     CLEANUP(buffer_fini) struct buffer part = {0};
 
     check_partitions(listing, read, NULL);
+    check_trust(listing, read);
     scan_part_encode(&(struct scan_part){buffer_bytes(&read->partitions), read->trouble,
                                          buffer_bytes(&read->last), buffer_bytes(&read->slice)},
                      &part);
@@ -217,6 +226,7 @@ static void answer_probe(struct listing *listing, uint64_t link, struct message 
     partitions_init(&empty, listing->env->config.partitions);
     PARTITIONS_FOR_EACH (p, query->partitions) {
         if (p >= first && listing_check_vote(listing, p) == MESSAGE_DONE &&
+            (!query->registers || listing_is_trusted(listing, p)) &&
             is_empty(listing, &selection, p))
             partitions_add(&empty, p);
     }
@@ -254,6 +264,7 @@ void scan_read_begin(struct listing *listing, uint64_t link, const struct messag
     read->query.registers = query.registers;
     buffer_append(&read->partitions, query.partitions.data, query.partitions.size);
     check_partitions(listing, read, index);
+    check_trust(listing, read);
     begin_ops(listing, read, index, &query);
     if (query.values) /* `charged` includes the size of the records */
         buffer_reserve(&read->slice, read->charged);

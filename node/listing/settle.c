@@ -8,6 +8,10 @@
  * A get may have to write, so it can fail where a listing works: on full disks, or in a region that
  * is cut off. The register is then *unsettled*, and keeps the state that merge.c has chosen.
  *
+ * A get can take long to fail, and the next registers of the same owners would fail in the same
+ * way. So the loop notes those owners, and for a while its pages mark their registers without a
+ * get.
+ *
  * Load is no such reason, because it passes. A get that is refused for it is repeated after a
  * pause. If the page runs out of time meanwhile, it ends before that register. */
 #include "node/listing/page.h"
@@ -19,12 +23,16 @@ enum {
     /* The gets of one loop's pages that may be under way. Beyond that, each page has only one. */
     GETS_MAX = 64,
     PAUSE_MS_MIN = 5, /* the first pause after a refusal; it doubles each time */
+    /* A note lasts this many times as long as its get took, which bounds the share of a listing's
+       time that goes into hopeless gets. */
+    NOTE_LIFETIMES = 4,
 };
 
 struct doubtful {
     struct slice_record record; /* points into the settling's `slice`, or into `settled` */
     uint64_t version;           /* the highest that an owner has */
     struct call *call;
+    uint64_t asked_us;
     bool has_time; /* its get was given so much time that a timeout is no accident */
     struct buffer settled;
 };
@@ -69,6 +77,52 @@ void settling_free(struct listing *listing, struct settling *settling)
     mem_free(settling);
 }
 
+/* Returns the note on the register's owners. It replaces any other that has the same slot. */
+static struct owners_note *note_for(struct listing *listing, const struct doubtful *doubtful)
+{
+    const struct layout *layout = listing->cluster->layout;
+    const size_t partition = layout_partition(layout, doubtful->record.position);
+    const uint16_t *row = layout->owners + partition * layout->owner_count;
+    struct owners_note *note;
+    uint64_t owners = 0;
+
+    for (unsigned i = 0; i < layout->owner_count; i++)
+        owners += digest64(bytes_of(&row[i], sizeof(*row))); /* their order does not matter */
+    note = &listing->notes[owners % OWNERS_NOTES];
+    if (note->owners != owners)
+        *note = (struct owners_note){.owners = owners};
+    return note;
+}
+
+/* If these owners have settled another register meanwhile, the failure is not theirs. */
+static void note_failure(struct listing *listing, const struct doubtful *doubtful)
+{
+    struct owners_note *note = note_for(listing, doubtful);
+    const uint64_t took_ms = (listing->env->now_us - doubtful->asked_us) / 1000;
+
+    if (note->worked_us >= doubtful->asked_us)
+        return;
+    note->until_ms = listing->env->now_ms + NOTE_LIFETIMES * took_ms;
+    note->walk = listing->walks;
+}
+
+static void note_success(struct listing *listing, const struct doubtful *doubtful)
+{
+    struct owners_note *note = note_for(listing, doubtful);
+
+    note->worked_us = listing->env->now_us;
+    note->until_ms = 0;
+}
+
+/* A new listing ignores older notes, because the operator may just have removed their cause. */
+static bool is_hopeless(struct listing *listing, const struct page *page,
+                        const struct doubtful *doubtful)
+{
+    const struct owners_note *note = note_for(listing, doubtful);
+
+    return listing->env->now_ms < note->until_ms && note->walk >= page->walk;
+}
+
 /* The get has half of the time that is left, so that a drop can still delete after a timeout. */
 static void begin_get(struct listing *listing, struct page *page, unsigned number)
 {
@@ -89,6 +143,7 @@ static void begin_get(struct listing *listing, struct page *page, unsigned numbe
     rpc_request_encode(&get, &env->scratch);
     message.payload = buffer_bytes(&env->scratch);
     cluster_stamp(listing->cluster->epoch, &message);
+    doubtful->asked_us = env->now_us;
     doubtful->has_time = env->now_ms < page->half_ms;
     doubtful->call =
         peers_call(listing->peers, loop_for(listing->peers, partition),
@@ -104,9 +159,15 @@ static void begin_gets(struct listing *listing, struct page *page)
     struct settling *settling = page->settling;
 
     for (; settling->next < settling->count && !settling->refused; settling->next++) {
+        struct doubtful *doubtful = &settling->registers[settling->next];
+
         if (settling->waiting > 0 && (settling->pause_ms > 0 || listing->settling_gets >= GETS_MAX))
             return;
-        if (settle_is_due(page, &settling->registers[settling->next].record))
+        if (!settle_is_due(page, &doubtful->record))
+            continue;
+        if (page->skips_gets || is_hopeless(listing, page, doubtful))
+            doubtful->record.unsettled = true;
+        else
             begin_get(listing, page, settling->next);
     }
 }
@@ -249,6 +310,7 @@ void settle_take_get(struct listing *listing, const struct call_for *call, struc
     listing->settling_gets--;
     if (decoded && !response.failed && read_state(response.result, &state)) {
         take_state(listing, page, doubtful, state);
+        note_success(listing, doubtful);
     } else if (decoded && response.failed && may_succeed_later(doubtful, &response)) {
         page->settling->refused = true;
         (void)rpc_refuse(&page->settling->refusal, rpc_error_of(response.code),
@@ -256,6 +318,7 @@ void settle_take_get(struct listing *listing, const struct call_for *call, struc
                          (const char *)response.message.data);
     } else {
         doubtful->record.unsettled = true;
+        note_failure(listing, doubtful);
     }
     advance(listing, page);
 }
@@ -297,7 +360,9 @@ bool settle_begin(struct listing *listing, struct page *page, struct bytes slice
     (void)rpc_refuse(&settling->refusal, RPC_OVERLOADED,
                      "this node has too much under way (" PEER_LIMITS_TEXT ")");
     begin_gets(listing, page);
-    if (settling->waiting == 0)
+    if (settling->waiting == 0 && settling->refused)
         begin_pause(listing, page);
+    else if (settling->waiting == 0) /* No get is needed, but the caller expects to wait. */
+        timers_set(&listing->pages, &page->timer, listing->env->now_ms);
     return true;
 }

@@ -35,7 +35,7 @@ struct slice_record {
      * owner sets it for a register whose copy cannot prove that its state has taken effect. */
     bool differs;
     struct bytes bucket, key, object;
-    bool unsettled; /* the copies of this register differ, and a get has failed (settle.c) */
+    bool unsettled; /* the copies of this register differ, and no get decides (settle.c) */
 };
 
 /* Replaces the content of `bytes`. */

@@ -107,8 +107,8 @@ static const struct {
         "The register is then shown if any of the owners that answered has a value, and is left "
         "out otherwise."},
     [EXCUSE_REGISTER_UNLISTED] = {"register_unlisted", "reads", REGISTERS,
-        "Until then, a listing or a scan can miss a register that was created after the copy, if "
-        "the other owner that it asks has missed that write, too."},
+        "A page with `incomplete` can miss a register that one owner has lost, if the other "
+        "owners that answered have missed it too."},
     [EXCUSE_TYPED_SILENT_LOSS] = {"typed_silent_loss", "overlaps", GUARANTEES,
         "It fetches them from the other owners when it returns, and its answers count while it "
         "does so."},

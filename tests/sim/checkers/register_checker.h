@@ -10,6 +10,7 @@
  *  - one stamp names two states, or an owner empties a state that has not expired
  *  - a client is shown a version that no majority has synced
  *  - some quorum could show a state that was replaced
+ *  - a listing leaves it unsettled without a cause, or then shows what no owner has
  *  - after the faults it is not usable, its copies differ, it keeps the bytes of an expired value,
  *    or it stays although it is deleted
  *  - without other faults, a request fails although its region reaches most regions
@@ -120,6 +121,14 @@ void register_checker_purged(struct sim_cluster *cluster, unsigned machine,
 /* The machine has lost its power, or, if `wiped`, any of its data. */
 void register_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wiped);
 void register_checker_shown(struct sim_cluster *cluster, unsigned key, uint64_t rank);
+
+/* For registers that a listing has left unsettled (register_settling.c). */
+void register_settling_init(struct sim_cluster *cluster);
+void register_settling_begin(void); /* a listing begins */
+void register_settling_note_copy(unsigned key, unsigned machine, const struct register_view *view);
+/* `shown` is NULL if the listing has left the register out. `warned`: it has said that it may lack
+ * registers. */
+void register_settling_check(unsigned key, const struct register_answer *shown, bool warned);
 
 /* Uses each register of a quiet cluster, and waits until the dead ones are gone (register_end.c).
  */

@@ -379,6 +379,7 @@ void register_checker_stored(struct sim_cluster *cluster, unsigned machine,
     buffer_append_u64(&held->copies[machine].unsynced, write);
     buffer_append_u64(&held->copies[machine].unsynced, rank_of(held, &view));
     check_stamp(cluster, machine, key, &record, &view);
+    register_settling_note_copy(key, machine, &view);
     registers_notice_stored(cluster);
 }
 
@@ -497,8 +498,11 @@ void register_checker_stepped(struct sim_cluster *cluster, const struct driver_p
 
         if (driver_part_of(part->machine, held->at.partition) != part)
             continue;
-        if (update_copy(cluster, held, part))
+        if (update_copy(cluster, held, part)) {
+            register_settling_note_copy(key, part->machine->index,
+                                        &held->copies[part->machine->index].view);
             try_proposers(cluster, key);
+        }
         if (held->losers)
             forgive_losses(cluster, key);
     }

@@ -265,10 +265,15 @@ const struct scenario scenarios_registers[] = {
     {"registers_listed_at_restored_owner",
      .script = "A write; B scan_registers 3; B back_up;" C_LAGS
                "B restore; wait 3000;" LIST_AND_SCAN("B") "A start; let_go; wait 3000;" ALL_READ},
-    /* The same, but neither has any copy that could raise a doubt, so the miss is excused. */
+    /* The same, but neither has any copy that could raise a doubt, so the page must warn. */
     {"registers_listed_at_owner_restored_without_it",
      .script = "B scan_registers 3; B back_up;" C_LAGS
                "B restore; wait 3000;" LIST_AND_SCAN("B") "A start; let_go; wait 3000;" ALL_READ},
+    /* The same, but A is there, and must be asked in B's place. */
+    {"registers_listed_around_restored_owner",
+     .script = "A B C scan_registers 3; B back_up; A hold_joins C; A B hold_repair C; A write; A C "
+               "hold_repair B; B restore; wait 3000;"
+               "B C list_registers; B C scan_registers; let_go; wait 3000;" ALL_READ},
     /* A and B have a write that misses the new owners, and C is too slow to be asked. */
     {"registers_listed_during_a_move",
      .script = "A write; A B C hold_repair E; A drain A B; A copying; wait 3000; A write;"

@@ -121,6 +121,8 @@ void register_listings_issue(struct sim_cluster *cluster, const struct rpc_reque
     lister->node = node;
     lister->failures = lister->awaited = lister->unsettled = lister->lost = 0;
     lister->former = bytes_of(NULL, 0);
+    lister->warned = false;
+    register_settling_begin();
     for (unsigned key = 0; key < cluster->registers.style.keys; key++) {
         if (!request_names_key(request, register_names[key]))
             continue;
@@ -177,11 +179,10 @@ static void end_get(struct sim_cluster *cluster, unsigned key, const struct regi
     }
 }
 
-static void end_unsettled(struct sim_cluster *cluster, unsigned key)
+static void end_unsettled(struct sim_cluster *cluster, unsigned key,
+                          const struct register_answer *shown)
 {
-    if (cluster->workload.faultless && cluster->checker.sites.count == 0)
-        register_broken(cluster, key, "a listing cannot settle it, although nothing has failed");
-    excuse_count(EXCUSE_REGISTER_UNSETTLED);
+    register_settling_check(key, shown, cluster->registers.lister.warned);
     end_get(cluster, key, NULL);
 }
 
@@ -194,8 +195,9 @@ static void end_listing(struct sim_cluster *cluster, bool complete)
         if (!(lister->awaited >> key & 1))
             continue;
         if (complete && lister->unsettled >> key & 1)
-            end_unsettled(cluster, key);
-        else if (!complete || excused(EXCUSE_REGISTER_UNLISTED, lister->lost >> key & 1))
+            end_unsettled(cluster, key, NULL);
+        else if (!complete ||
+                 excused(EXCUSE_REGISTER_UNLISTED, lister->warned && lister->lost >> key & 1))
             end_get(cluster, key, NULL);
         else
             end_get(cluster, key, &(struct register_answer){.outcome = HISTORY_DONE});
@@ -237,7 +239,7 @@ static bool take_entry(struct sim_cluster *cluster, const msgpack_object *entry)
         return false;
     lister->former = ledger_key_bytes(register_names[key]);
     if (unpack_find(state, "unsettled"))
-        end_unsettled(cluster, key);
+        end_unsettled(cluster, key, &answer);
     else
         end_get(cluster, key, &answer);
     return true;
@@ -252,6 +254,7 @@ static void take_page(struct sim_cluster *cluster, struct bytes result)
     bool fits = entries && entries->via.array.size <= lister->request.options.limit;
     struct bytes cursor;
 
+    lister->warned |= fits && unpack_find(&page.root, "incomplete");
     for (unsigned i = 0; fits && i < entries->via.array.size; i++)
         fits = take_entry(cluster, &entries->via.array.ptr[i]);
     if (!fits) {
@@ -300,5 +303,6 @@ void register_listings_event(struct sim_cluster *cluster, const struct heap_even
 void register_listings_init(struct sim_cluster *cluster)
 {
     running = NULL;
+    register_settling_init(cluster);
     cluster->registers.lister.prng.state = cluster->options.seed * 31 + 7;
 }

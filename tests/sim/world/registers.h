@@ -77,6 +77,7 @@ struct register_lister {
     unsigned awaited;            /* by bit: the registers that it covers and has not shown yet */
     unsigned unsettled;          /* by bit: those that a node could not settle */
     unsigned lost;               /* by bit: those of which an owner had lost data meanwhile */
+    bool warned;                 /* a page has said that it may lack registers */
     unsigned checked;            /* how many of its gets were judged in this run */
 };
 

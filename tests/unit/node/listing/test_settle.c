@@ -14,6 +14,7 @@ struct walk {
     struct rpc_options options;
     /* For each letter: its value or "-", followed by "?" if it is unsettled. */
     char seen[LETTERS][3];
+    bool incomplete; /* a page has said so */
 };
 
 static const char *await(struct fixture *f, uint32_t request)
@@ -77,13 +78,15 @@ static bool take_page(struct fixture *f, uint32_t request, struct walk *walk)
     const msgpack_object *entries;
 
     open_page(f, request, &page);
+    walk->incomplete |= unpack_find(&page.root, "incomplete") != NULL;
     entries = unpack_find(&page.root, "entries");
     for (unsigned i = 0; i < entries->via.array.size; i++)
         take_entry(walk, &entries->via.array.ptr[i]);
     return unpack_bytes(unpack_find(&page.root, "cursor"), &walk->options.cursor);
 }
 
-/* Returns all entries in the order of their keys, as in "a1b2?". */
+/* Returns all entries in the order of their keys, as in "a1b2?". A "!" follows if the listing may
+ * lack registers. */
 static const char *text_of(const struct walk *walk)
 {
     static char shown[SHOWN_SIZE];
@@ -96,6 +99,7 @@ static const char *text_of(const struct walk *walk)
                 (size_t)snprintf(shown + size, SHOWN_SIZE - size, "%c%s", 'a' + i, walk->seen[i]);
         }
     }
+    (void)snprintf(shown + size, SHOWN_SIZE - size, "%s", walk->incomplete ? "!" : "");
     return shown;
 }
 
@@ -292,6 +296,186 @@ static void test_a_page_of_one_owner_makes_no_gets(void **state)
     assert_string_equal(shown(f, owner(f, 0), (struct rpc_options){.r = 1}), "k2");
 }
 
+#define ALPHABET "abcdefghijklmnopqrstuvwxyz"
+
+static unsigned count_marks(const char *entries)
+{
+    unsigned count = 0;
+
+    for (; *entries; entries++)
+        count += *entries == '?';
+    return count;
+}
+
+static void set_free_bytes(struct fixture *f, unsigned machine, uint64_t bytes)
+{
+    node_rig_feed(
+        &f->rig, machine,
+        &(struct event){.kind = EVENT_DISK_SPACE, .free_bytes = bytes, .total_bytes = 1 << 30});
+}
+
+/* The machine 2 has a full disk and has missed the last writes, and the machine 1 is down. */
+static struct fixture *with_full_and_absent_owner(void **state, unsigned machines)
+{
+    struct fixture *f = *state;
+
+    form(f, machines, 3);
+    node_rig_run(&f->rig, 3000);
+    f->rig.no_exchange = true;
+    put(f, 0, ALPHABET, "1");
+    set_free_bytes(f, 2, 1);
+    node_rig_run(&f->rig, 3000);
+    put(f, 0, ALPHABET, "2");
+    node_rig_kill(&f->rig, 1);
+    node_rig_run(&f->rig, 100);
+    return f;
+}
+
+static void test_full_and_absent_owners_delay_a_listing_only_once(void **state)
+{
+    struct fixture *f = with_full_and_absent_owner(state, 3);
+    const uint64_t begun_ms = f->rig.now_ms;
+    const char *entries = shown(f, 0, (struct rpc_options){.limit = 1});
+
+    assert_true(count_marks(entries) == LETTERS && !strchr(entries, '1'));
+    assert_in_range(f->rig.now_ms - begun_ms, 0, 1000);
+    set_free_bytes(f, 2, 1 << 29);
+    assert_int_equal(count_marks(shown(f, 0, usual)), 0); /* a new listing tries again */
+}
+
+static void test_silent_owners_delay_a_listing_only_once(void **state)
+{
+    struct fixture *f = formed(state);
+    unsigned stale = 2;
+    uint64_t begun_ms;
+
+    f->rig.filter = lose_joins;
+    f->rig.filter_context = &stale;
+    for (const char *letter = ALPHABET; *letter; letter++)
+        (void)node_rig_put_register(&f->rig, 0, (char[]){*letter, 0}, text("1"));
+    node_rig_run(&f->rig, 100);
+    f->rig.filter_context = NULL;
+    begun_ms = f->rig.now_ms;
+    assert_in_range(count_marks(shown(f, 0, (struct rpc_options){.r = 3, .limit = 1})), LETTERS / 2,
+                    LETTERS);
+    assert_in_range(f->rig.now_ms - begun_ms, 0, TIMEOUT_MS_DEFAULT);
+}
+
+static void test_owners_that_cannot_settle_do_not_stop_the_others(void **state)
+{
+    struct fixture *f = with_full_and_absent_owner(state, 5);
+    const struct cluster *cluster = &node_of(f, 2)->cluster;
+    unsigned hopeless = 0, stale = 0;
+
+    for (const char *letter = ALPHABET; *letter; letter++) {
+        struct key_preflist preflist;
+        unsigned owners = 0;
+
+        cluster_register_preflist(cluster, cluster->epoch, text("b"), bytes_of(letter, 1),
+                                  &preflist);
+        for (unsigned i = 0; i < 3; i++)
+            owners |= 1U << (preflist_member(&preflist, i)->id - node_rig_id(0));
+        hopeless += (owners & 6) == 6;
+        stale += (owners & 6) == 4;
+    }
+    assert_true(hopeless > 0 && stale > 0);
+    assert_int_equal(count_marks(shown(f, 2, (struct rpc_options){.limit = 1})), hopeless);
+}
+
+static void set_region(struct node_config *config)
+{
+    config->region[0] = (char)('a' + (config->node_id - node_rig_id(0)) / 3);
+}
+
+static void test_a_local_listing_without_values_makes_no_get_across_regions(void **state)
+{
+    struct fixture *f = *state;
+    struct rpc_options local = {
+        .set = RPC_OPTION_REGISTERS | RPC_OPTION_R | RPC_OPTION_CURSOR, .registers = true, .r = 3};
+    struct walk walk = {.options.deleted = true}; /* take_entry then needs no value */
+    unsigned third;
+    uint64_t before;
+
+    node_rig_init(&f->rig, 6, 3);
+    f->rig.configure = set_region;
+    node_rig_form(&f->rig);
+    node_rig_run(&f->rig, 3000);
+    third = owner(f, 2);
+    f->rig.no_exchange = true;
+    f->rig.filter = lose_joins;
+    f->rig.filter_context = &third;
+    put(f, 0, "k", "1");
+    before = rounds(f);
+    while (take_page(f, node_rig_ask(&f->rig, 0, page_method, &local), &walk))
+        local.cursor = walk.options.cursor;
+    assert_string_equal(text_of(&walk), "k-?");
+    assert_int_equal(rounds(f), before);
+    assert_string_equal(shown(f, 0, at_all), "k1");
+}
+
+/* As after a start from a copy of its disk. */
+static void distrust(struct fixture *f, unsigned machine)
+{
+    struct repair_effects none;
+
+    repair_step(node_of(f, machine)->replica.votes.repair,
+                &(struct repair_event){.kind = REPAIR_DISTRUST, .now_ms = f->rig.now_ms}, &none);
+}
+
+static void test_a_listing_warns_only_if_too_few_owners_vote(void **state)
+{
+    struct fixture *f = formed(state);
+
+    put(f, 0, "k", "1");
+    distrust(f, 1);
+    assert_string_equal(shown(f, 1, usual), "k1");
+    assert_string_equal(shown(f, 1, at_all), "k1");
+    node_rig_kill(&f->rig, 2);
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(shown(f, 1, usual), "k1?!");
+    assert_string_equal(shown(f, 1, (struct rpc_options){.r = 1}), "k1");
+}
+
+/* The first partition has only healthy owners, so the listing probes the others. */
+static void test_an_owner_that_does_not_vote_makes_no_partition_empty(void **state)
+{
+    struct fixture *f = *state;
+    const struct layout *layout;
+    unsigned others = 0x1f, untrusted;
+
+    form(f, 5, 3);
+    node_rig_run(&f->rig, 3000);
+    f->rig.no_exchange = true;
+    layout = node_of(f, 0)->cluster.layout;
+    for (unsigned i = 0; i < 3; i++)
+        others &= ~(1U << (layout->members[layout->owners[i]].id - node_rig_id(0)));
+    untrusted = (unsigned)__builtin_ctz(others);
+    distrust(f, untrusted);
+    node_rig_kill(&f->rig, (unsigned)__builtin_ctz(others & (others - 1)));
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(shown(f, untrusted, usual), "!");
+}
+
+static void test_a_listing_waits_only_briefly_for_an_owner_that_votes(void **state)
+{
+    struct fixture *f = formed(state);
+    struct walk walk = {0};
+    uint32_t page;
+
+    assert_string_equal(shown(f, 1, at_all), "");
+    distrust(f, 1);
+    f->rig.machines[2].frozen = true;
+    page = ask_page(f, 1, &walk);
+    node_rig_run(&f->rig, 500);
+    f->rig.machines[2].frozen = false;
+    node_rig_release(&f->rig);
+    while (take_page(f, page, &walk))
+        page = ask_page(f, 1, &walk);
+    assert_string_equal(text_of(&walk), "");
+    f->rig.machines[2].frozen = true;
+    assert_string_equal(shown(f, 1, usual), "!");
+}
+
 /* Begins a page, and then fills the memory for requests, so that the node refuses every get. */
 static uint32_t ask_overloaded(struct fixture *f, struct walk *walk)
 {
@@ -476,6 +660,13 @@ int main(void)
         TEST(test_an_acknowledged_delete_stays_behind_a_stale_owner),
         TEST(test_a_register_that_was_never_written_is_not_listed_as_deleted),
         TEST(test_a_page_of_one_owner_makes_no_gets),
+        TEST(test_full_and_absent_owners_delay_a_listing_only_once),
+        TEST(test_silent_owners_delay_a_listing_only_once),
+        TEST(test_owners_that_cannot_settle_do_not_stop_the_others),
+        TEST(test_a_local_listing_without_values_makes_no_get_across_regions),
+        TEST(test_a_listing_warns_only_if_too_few_owners_vote),
+        TEST(test_an_owner_that_does_not_vote_makes_no_partition_empty),
+        TEST(test_a_listing_waits_only_briefly_for_an_owner_that_votes),
         TEST(test_a_short_overload_only_delays_a_page),
         TEST(test_a_slow_page_shows_a_register_that_was_renewed_meanwhile),
         TEST(test_a_long_overload_leaves_no_register_unsettled),
