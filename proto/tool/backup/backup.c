@@ -325,6 +325,7 @@ static bool take_backup(struct run *run)
         run_save_progress(run);
         return false;
     }
+    run->manifest.parts[MARKED_PART].damaged += run->patience.incomplete;
     manifest_count(&run->manifest);
     if (!draw_generation(run) || !dir_add(run->dir, &run->manifest))
         return false;
@@ -389,6 +390,21 @@ static void report_scope(const struct run *run)
     }
 }
 
+static void report_incomplete(const struct run *run)
+{
+    const uint64_t count = run->manifest.info.damaged - run->patience.incomplete;
+
+    if (count > 0) {
+        tool_complain("this backup lacks %" PRIu64 " %s key%s; earlier backups may have them",
+                      count, run->lacks_registers ? "unreadable" : "damaged",
+                      count == 1 ? "" : "s");
+    }
+    if (run->patience.incomplete) {
+        tool_complain("this backup may lack registers, so it is recorded as incomplete; take "
+                      "another when their owners vote (see 'shoal status')");
+    }
+}
+
 static void report_success(struct run *run)
 {
     const struct backup_info *info = &run->manifest.info;
@@ -405,8 +421,9 @@ static void report_success(struct run *run)
         json_t *json = backup_json(&run->manifest);
 
         (void)json_object_update_new(
-            json, json_pack("{s:I, s:I, s:f, s:O}", "changed", (json_int_t)changed, "bytes_added",
-                            (json_int_t)added, "seconds", seconds, "damaged_keys", run->damaged));
+            json, json_pack("{s:I, s:I, s:f, s:O, s:b}", "changed", (json_int_t)changed,
+                            "bytes_added", (json_int_t)added, "seconds", seconds, "damaged_keys",
+                            run->damaged, "may_lack_registers", run->patience.incomplete));
         json_print(json);
     } else {
         printf("backup %" PRIu64 ": %" PRIu64 " key%s, %" PRIu64 " changed, %s added, %.1f s\n",
@@ -415,9 +432,7 @@ static void report_success(struct run *run)
     }
     report_scope(run);
     if (info->damaged > 0) {
-        tool_complain("this backup lacks %" PRIu64 " %s key%s; earlier backups may have them",
-                      info->damaged, run->lacks_registers ? "unreadable" : "damaged",
-                      info->damaged == 1 ? "" : "s");
+        report_incomplete(run);
     } else if (info->generation & GENERATION_SHRUNK) {
         tool_complain("warning: backup %" PRIu64 " had %" PRIu64 " keys, so this one is marked as "
                       "shrunk, and raises the alert; if the keys were deleted on purpose, take one "

@@ -5,6 +5,7 @@
 #include "proto/base/memory.h"
 #include "proto/tool/backup/copy.h"
 #include "proto/tool/backup/dates.h"
+#include "proto/tool/backup/files/layer.h"
 #include "proto/tool/backup/report.h"
 #include "proto/tool/backup/sizes.h"
 #include "proto/tool/backup/upkeep.h"
@@ -61,10 +62,12 @@ static void print_names(const struct backup_name *names, unsigned count, const c
     }
 }
 
-static void print_row(const struct manifest *manifest, uint64_t date_ms, bool shrunk, bool removed)
+static void print_row(struct backup_dir *dir, const struct manifest *manifest, uint64_t date_ms,
+                      bool shrunk, bool removed)
 {
     const struct backup_info *info = &manifest->info;
     char time[UTC_TEXT_SIZE], size[SIZE_TEXT_SIZE];
+    uint64_t damaged = info->damaged;
 
     printf("%6" PRIu64 "  %s  %11" PRIu64 "  %10s ", info->number, utc_text(info->ended_ms, time),
            info->keys, size_text(manifest_bytes(manifest), size));
@@ -72,8 +75,12 @@ static void print_row(const struct manifest *manifest, uint64_t date_ms, bool sh
     print_names(info->scope.prefixes, info->scope.prefix_count, "*");
     if (info->scope.bucket_count + info->scope.prefix_count == 0)
         printf(" *");
-    if (info->damaged > 0)
-        printf("  (lacks %" PRIu64 " damaged key%s)", info->damaged, info->damaged == 1 ? "" : "s");
+    if (manifest_may_lack_registers(dir, manifest)) {
+        printf("  (may lack registers)");
+        damaged--;
+    }
+    if (damaged > 0)
+        printf("  (lacks %" PRIu64 " damaged key%s)", damaged, damaged == 1 ? "" : "s");
     if (shrunk)
         printf("  (shrunk)");
     if (date_ms != info->ended_ms)
@@ -112,7 +119,7 @@ static bool list(struct survey *survey)
             printf("%s", printed > 0 ? "," : "");
             (void)json_dumpf(row, stdout, JSON_COMPACT);
         } else {
-            print_row(&survey->manifest, dates_ms[i], sizes[i].shrunk, removed);
+            print_row(survey->dir, &survey->manifest, dates_ms[i], sizes[i].shrunk, removed);
         }
         printed++;
     }

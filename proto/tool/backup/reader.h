@@ -130,6 +130,8 @@ void backup_release_entry(struct backup_reader *reader);
  * (files/salvage.h). Returns false if reading cannot go on because the failure was not damage, but
  * for example a missing permission. */
 MUST_CHECK bool backup_skip_damage(struct backup_reader *reader);
+/* Whether too few owners of some registers voted while the backup was taken. */
+bool backup_may_lack_registers(const struct backup_reader *reader);
 struct backup_doubts backup_doubts(const struct backup_reader *reader);
 /* Restricts the next reads to the part (a sixteenth of the ring) that contains this position. */
 void backup_reader_limit(struct backup_reader *reader, uint64_t position);

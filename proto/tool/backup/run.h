@@ -44,7 +44,8 @@ enum backup_outcome {
     BACKUP_GOOD,
     /* The backup has far fewer keys than an earlier one, or the named buckets are empty. */
     BACKUP_SUSPECT,
-    BACKUP_INCOMPLETE, /* The backup lacks keys that the cluster could not read. */
+    BACKUP_INCOMPLETE, /* The backup lacks keys that the cluster could not read, or may lack
+                          registers. */
     BACKUP_DISK_FULL,  /* This and BACKUP_FAILED mean that there is no new backup. */
     BACKUP_FAILED,
 };

@@ -178,7 +178,7 @@ COMMAND(BACKUP, tool_backup, ROUTES, "backup", "DIR [BUCKET...]", 1, MANY,
     "To encrypt, make a key before the first backup, and keep a copy elsewhere:\n"
     "  (umask 077; head -c 32 /dev/urandom | base64 >FILE)\n"
     "Exit code 0: done; 2: the backup or a later step has failed; 3: done, but without\n"
-    "the damaged keys that it has named.\n")
+    "the damaged keys that it has named, or it may lack registers.\n")
 COMMAND(BACKUPS, tool_backups, OFFLINE, "backups", "DIR", 1, 1,
     "verify keep delete plan copy copy-seconds encryption-key-file",
     "lists, checks, thins out and copies backups",
@@ -208,7 +208,8 @@ COMMAND(RESTORE, tool_restore, ROUTES, "restore", "DIR", 1, 1,
     "It needs a write token, also for --plan and --diff. To look into a backup, use\n"
     "shoal list, get or export with --backup DIR.\n"
     "Exit code 0: done; 2: error, keys were refused, or files are damaged; 3: done, but\n"
-    "the backup lacks the damaged keys that were named, or a newer one was unusable.\n")
+    "the backup lacks the damaged keys that were named or may lack registers, or a\n"
+    "newer one was unusable.\n")
 COMMAND(EXPORT, tool_export, ROUTES, "export", "[BUCKET]", 0, 1,
     "consistency r prefix retry-seconds backup at encryption-key-file",
     "prints all keys and values, for import",

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/cli/retry.h"
 
+#include "proto/client/lib/answers/wanted.h"
 #include "proto/tool/io/interrupt.h"
 #include "proto/tool/io/terminal.h"
 #include "proto/tool/io/wait.h"
 
-enum { TELL_US = 10 * 1000 * 1000 };
+enum { TELL_US = 10 * 1000 * 1000, INCOMPLETE_SECONDS = 3 };
 
 /* A full disk is worth waiting for too. A long job can write faster than the nodes compress or
  * compact, and then they make room by themselves. */
@@ -14,6 +15,33 @@ bool retry_is_worth_waiting(const struct shoal_reply *reply)
     if (strcmp(shoal_reason_of(reply), REPLY_UNCONFIRMED) == 0)
         return false;
     return reply_may_pass(reply) || strcmp(reply->code, "disk_full") == 0;
+}
+
+/* Owners that have just started need a moment to compare their data, so a page that may lack
+ * registers is worth a short wait. A drop does not wait, because its page has deleted keys that
+ * must be counted. */
+static bool repeats_page(struct patience *patience, const struct tool *tool,
+                         const struct shoal_reply *reply)
+{
+    const uint64_t seconds = MIN(tool->arguments.retry_seconds, (uint64_t)INCOMPLETE_SECONDS);
+    const bool reads = reply->method == SHOAL_LIST || reply->method == SHOAL_SCAN ||
+                       reply->method == SHOAL_CHANGES;
+    struct wanted why = {.name = "incomplete", .type = PACKED_STR};
+    struct shoal_bytes result = reply->result;
+
+    if (patience->incomplete || !(reads || reply->method == SHOAL_DROP) ||
+        !wanted_read(&result, &why, 1) || !why.found)
+        return false;
+    if (patience->incomplete_us == 0)
+        patience->incomplete_us = shoal_now_us();
+    if (reads && !interrupted() && shoal_now_us() < patience->incomplete_us + seconds * 1000000)
+        return true;
+    patience->incomplete = true;
+    if (terminal_is(stderr))
+        terminal_erase_line();
+    tool_complain("warning: registers may be missed, because %.*s", (int)why.value.bytes.size,
+                  (const char *)why.value.bytes.data);
+    return false;
 }
 
 bool retry_repeats(struct patience *patience, const struct tool *tool,
@@ -25,7 +53,7 @@ bool retry_repeats(struct patience *patience, const struct tool *tool,
     patience->reached |= reply->attempts > 0;
     if (!reply->failed) {
         *failing_us = 0;
-        return false;
+        return repeats_page(patience, tool, reply);
     }
     now_us = shoal_now_us();
     if (*failing_us == 0)

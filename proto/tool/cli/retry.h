@@ -14,14 +14,18 @@ enum { RETRY_PAUSE_US = 200 * 1000 }; /* the pause before each repetition */
 struct patience {          /* The state that all requests of one job share. It begins as zeroes. */
     bool reached;          /* some node has answered */
     bool may_have_applied; /* a request of retry_call failed, and may have changed keys */
+    bool incomplete; /* a page was taken that may lack registers, and the cause has been printed */
     uint64_t told_us;
+    uint64_t incomplete_us; /* when the first such page arrived */
 };
 
 /* Whether the cause of this failure may pass, so that a later attempt can succeed. */
 bool retry_is_worth_waiting(const struct shoal_reply *reply);
 /* Returns whether to repeat the request. Call it with each reply. The caller keeps one
  * `*failing_us` for each request, initially 0, in which this function notes when the failures
- * began. */
+ * began.
+ *
+ * A page that may lack registers is repeated too, but only for a few seconds in the whole job. */
 bool retry_repeats(struct patience *patience, const struct tool *tool,
                    const struct shoal_reply *reply, uint64_t *failing_us);
 

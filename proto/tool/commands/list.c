@@ -240,6 +240,8 @@ enum exit_code tool_drop(struct tool *tool)
         return TOOL_ERROR;
     interrupt_defer();
     code = walk_pages(&walk);
+    if (code == TOOL_OK && walk.patience.incomplete)
+        code = tool_complain("some registers may be left; drop again when their owners vote");
     if (report) {
         (void)json_object_set_new(report, "dropped", json_integer((json_int_t)walk.count));
         if (walk.uncounted)
@@ -285,14 +287,17 @@ enum exit_code tool_export(struct tool *tool)
         !retry_ask_layout(&walk.patience, tool, &layout) || walk_pages(&walk) != TOOL_OK)
         return TOOL_ERROR;
     export_write_end(stdout, &walk.exported);
-    if (walk.count == 0 && tool->arguments.positional_count > 0) {
+    if (walk.patience.incomplete)
+        tool_complain("the export may lack registers; export again when their owners vote");
+    else if (walk.count == 0 && tool->arguments.positional_count > 0) {
         tool_complain("found no keys in the bucket '%s'; 'shoal export >FILE' exports all buckets",
                       tool->arguments.positional[0]);
     }
     if (walk.unsettled == 0)
-        return TOOL_OK;
-    return tool_complain("the export has all keys, but may be wrong about the %" PRIu64
+        return walk.patience.incomplete ? TOOL_ERROR : TOOL_OK;
+    return tool_complain("the export %s be wrong about the %" PRIu64
                          " %s named above; export again when 'shoal register get' can read %s",
+                         walk.patience.incomplete ? "may also" : "has all keys, but may",
                          walk.unsettled, walk.unsettled == 1 ? "register" : "registers",
                          walk.unsettled == 1 ? "it" : "them");
 }

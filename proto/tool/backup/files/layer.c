@@ -322,3 +322,20 @@ uint64_t layers_weight(struct layer_span span)
         weight += span.layers[i].weight;
     return weight;
 }
+
+bool manifest_may_lack_registers(struct backup_dir *dir, const struct manifest *manifest)
+{
+    const struct part *part = &manifest->parts[MARKED_PART];
+    CLEANUP(stack_close) struct stack stack = {0};
+    uint64_t damaged = 0;
+
+    if (part->damaged == 0)
+        return false;
+    if (stack_open(&stack, dir, (struct layer_span){MARKED_PART, part->layer_count, part->layers},
+                   false)) {
+        for (const struct layer_item *item; (item = stack_next(&stack));)
+            damaged += item->damaged;
+    }
+    dir_forget_error(dir);
+    return damaged < part->damaged;
+}

@@ -75,6 +75,10 @@ MUST_CHECK bool layer_is_there(struct backup_dir *dir, const struct layer *layer
 MUST_CHECK bool manifest_has_files(struct backup_dir *dir, const struct manifest *manifest,
                                    struct map *found);
 
+/* Whether the backup has the mark that MARKED_PART describes. If that part counts damaged keys,
+ * this reads its indexes, and takes a failure for the mark. */
+bool manifest_may_lack_registers(struct backup_dir *dir, const struct manifest *manifest);
+
 /* Opens the index or the data file of a layer by itself, as salvage.h needs it. A failure is
  * recorded in `stream->outcome`. */
 void layer_open_stream(struct backup_dir *dir, const struct layer *layer, enum stream_kind kind,

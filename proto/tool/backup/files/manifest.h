@@ -19,6 +19,10 @@ struct layer {
 
 /* A part is a sixteenth of the ring. The newest layer that has a key's position decides the key's
  * state. */
+/* A backup that may lack registers counts one more damaged key in this part than its layers have.
+ * So tools before 0.11 also take it for incomplete, and keep the last complete backup. */
+enum { MARKED_PART = 0 };
+
 struct part {
     uint64_t keys, damaged;
     unsigned layer_count;

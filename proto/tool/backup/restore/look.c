@@ -143,6 +143,7 @@ static enum exit_code print_chosen(struct look *look)
     enum exit_code code;
 
     backup_describe("reading", &look->chosen.info);
+    records_warn_if_incomplete(&look->records);
     if (command == COMMAND_GET)
         code = print_get(look);
     else
@@ -150,7 +151,9 @@ static enum exit_code print_chosen(struct look *look)
     records_print_damage(&look->records);
     if (look->records.stopped || look->records.met_damage)
         return TOOL_ERROR;
-    return code == TOOL_OK && command != COMMAND_GET && look->damaged > 0 ? TOOL_INCOMPLETE : code;
+    if (code != TOOL_OK || command == COMMAND_GET)
+        return code;
+    return look->damaged > 0 || look->records.may_lack_registers ? TOOL_INCOMPLETE : TOOL_OK;
 }
 
 enum exit_code look_into_backup(struct tool *tool)

@@ -66,6 +66,13 @@ static bool go_past_error(struct records *records)
     return !records->stopped;
 }
 
+void records_warn_if_incomplete(struct records *records)
+{
+    records->may_lack_registers = backup_may_lack_registers(records->reader);
+    if (records->may_lack_registers)
+        tool_complain("warning: this backup may lack registers; an earlier one may have them");
+}
+
 bool records_next(struct records *records, struct backup_record *ret_record)
 {
     for (;;) {

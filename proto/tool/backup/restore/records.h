@@ -25,6 +25,7 @@ struct records {
     struct selection selection;
     bool omits_doubtful; /* Treat keys with BACKUP_KEY_IN_DOUBT as missing. */
 
+    bool may_lack_registers; /* set by records_warn_if_incomplete */
     bool met_damage;
     bool stopped; /* A file cannot be read, and the cause has been printed. */
     /* `missing` counts the keys that were lost in damaged files. `nameless` counts those among them
@@ -34,6 +35,7 @@ struct records {
     json_t *named;
 };
 
+void records_warn_if_incomplete(struct records *records);
 /* Reads the next key, which the caller frees. Returns false at the end, or after a failure, which
  * sets `stopped`. */
 MUST_CHECK bool records_next(struct records *records, struct backup_record *ret_record);

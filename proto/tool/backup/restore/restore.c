@@ -269,6 +269,8 @@ static bool run(struct restore *restore)
     const struct arguments *arguments = &restore->tool->arguments;
     const bool exact = restore->import.mode == IMPORT_EXACT;
 
+    records_warn_if_incomplete(&restore->records);
+    restore->sweep.keeps_registers = restore->records.may_lack_registers;
     if (!store_keys(restore))
         return false;
     if (arguments->bucket && restore->in_buckets == 0) {
@@ -386,7 +388,10 @@ static enum exit_code restore_chosen(struct restore *restore)
     report(restore, complete);
     if (!complete || fates[FATE_REFUSED] + fates[FATE_UNCERTAIN] > 0)
         return TOOL_ERROR;
-    return restore->damaged > 0 || restore->chosen.passed_over ? TOOL_INCOMPLETE : TOOL_OK;
+    return restore->damaged > 0 || restore->records.may_lack_registers ||
+                   restore->chosen.passed_over
+               ? TOOL_INCOMPLETE
+               : TOOL_OK;
 }
 
 enum exit_code tool_restore(struct tool *tool)

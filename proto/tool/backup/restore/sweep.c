@@ -175,9 +175,11 @@ static bool walk(struct sweep *sweep, struct import *import, bool registers)
 bool sweep_run(struct sweep *sweep, struct import *import)
 {
     const uint64_t expired = import->counts.fates[FATE_EXPIRED] - import->counts.deleted;
-    const bool complete =
-        may_go_on(sweep) && walk(sweep, import, false) && walk(sweep, import, true);
+    const bool complete = may_go_on(sweep) && walk(sweep, import, false) &&
+                          (sweep->keeps_registers || walk(sweep, import, true));
 
+    if (complete && sweep->keeps_registers)
+        tool_complain("new registers stay, because the backup may have missed them");
     /* A listed key that was gone before its delete is not one of the backup's expired keys. */
     import->counts.fates[FATE_EXPIRED] = expired + import->counts.deleted;
     return complete;
