@@ -5,10 +5,7 @@
 
 #include <stdlib.h>
 
-enum {
-    RECORDS_USUAL = 64, /* the usual number of records in all parts of a small page */
-    RENEWAL_MS = 1000,  /* for so long after its expiry, a register may still turn out renewed */
-};
+enum { RECORDS_USUAL = 64 }; /* the usual number of records in all parts of a small page */
 
 static bool is_register_with_state(struct bytes bytes)
 {
@@ -111,19 +108,6 @@ static struct bytes guess_register(const struct slice_record *copies, size_t cou
     return buffer_bytes(scratch);
 }
 
-/* Whether the copy is a register that has only just expired. A renewal may be on its way to these
- * owners, or a proposer's clock may be behind, so only a get can say that the value is gone. Older
- * expiries are trusted, because each such get costs a write. */
-static bool may_be_renewed(struct merge_parts parts, struct bytes copy)
-{
-    struct register_record record;
-    struct register_view view;
-
-    return parts.registers && register_decode(copy, &record) &&
-           register_view_of(record.state, &view) && view.expires_ms != 0 &&
-           view.expires_ms <= parts.wall_ms && view.expires_ms + RENEWAL_MS > parts.wall_ms;
-}
-
 static struct bytes merge_copies(struct merge_parts parts, const struct slice_record *copies,
                                  size_t count, struct buffer *scratch)
 {
@@ -150,7 +134,7 @@ bool merge_slices(struct merge_parts parts, struct buffer *ret_slice,
             equal += bytes_equal(record.object, all[end].object);
             record.differs |= all[end].differs;
         }
-        record.differs |= equal < parts.count || may_be_renewed(parts, record.object);
+        record.differs |= equal < parts.count;
         if (equal < end - at)
             record.object = merge_copies(parts, &all[at], end - at, &scratch);
         if (at > 0 && all[at - 1].position < record.position &&
@@ -261,7 +245,7 @@ bool merge_parts(struct merge_parts parts, struct buffer *ret_part,
             same &= bytes_equal(record.object, all[end].object);
             record.differs |= all[end].differs;
         }
-        record.differs |= parts.registers && (!same || may_be_renewed(parts, record.object));
+        record.differs |= parts.registers && !same;
         record.differs |= end - at < count_voters(parts, record.position);
         if (!same)
             record.object = merge_copies(parts, &all[at], end - at, &scratch);

@@ -343,6 +343,21 @@ static void test_full_and_absent_owners_delay_a_listing_only_once(void **state)
     assert_int_equal(count_marks(shown(f, 0, usual)), 0); /* a new listing tries again */
 }
 
+/* The page tries a get, but an export must not fail for a register on which all copies agree. */
+static void test_a_fresh_expiry_counts_if_its_get_fails(void **state)
+{
+    struct fixture *f = formed(state);
+    const struct rpc_options lease = {.set = RPC_OPTION_TTL_MS, .ttl_ms = 200};
+
+    assert_string_equal(shown(f, 0, at_all), "");
+    assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_PUT, &lease)), "");
+    node_rig_run(&f->rig, 300);
+    f->rig.filter = lose_joins;
+    f->rig.filter_context = NULL;
+    assert_string_equal(shown(f, 0, (struct rpc_options){.deleted = page_method == RPC_LIST}),
+                        page_method == RPC_LIST ? "k-" : "");
+}
+
 static void test_silent_owners_delay_a_listing_only_once(void **state)
 {
     struct fixture *f = formed(state);
@@ -661,6 +676,7 @@ int main(void)
         TEST(test_a_register_that_was_never_written_is_not_listed_as_deleted),
         TEST(test_a_page_of_one_owner_makes_no_gets),
         TEST(test_full_and_absent_owners_delay_a_listing_only_once),
+        TEST(test_a_fresh_expiry_counts_if_its_get_fails),
         TEST(test_silent_owners_delay_a_listing_only_once),
         TEST(test_owners_that_cannot_settle_do_not_stop_the_others),
         TEST(test_a_local_listing_without_values_makes_no_get_across_regions),
