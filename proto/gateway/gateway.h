@@ -70,12 +70,16 @@ struct gateway_counters {
 };
 
 /* Protocols may read the first group of fields, and draw from `prng`. */
+#define GATEWAY_OTHER_CLUSTER                                                                      \
+    "the nodes belong to another cluster than before; restart the gateway to serve that one"
+
 struct gateway {
     const struct gateway_settings *settings;
     uint64_t now_us; /* shoal_now_us at the start of this turn */
     char date[32];   /* the time, as HTTP writes it */
     struct prng prng;
     bool stopping;
+    bool other_cluster;           /* No node answers, because the cluster was formed anew. */
     bool nodes_answer;            /* some node has answered lately */
     bool guarded;                 /* the nodes that answered last require tokens */
     uint64_t certificate_until_s; /* Unix time; 0: no TLS */

@@ -206,7 +206,9 @@ static bool serve_monitoring(struct http_request *request, struct bytes path)
         http_answer(request, 200, "text/plain", shoal_text("ok\n"));
     } else if (is(path, "readyz")) {
         http_refuse(request, 503, "not_ready",
-                    gateway->stopping ? "the gateway stops" : "no node answers");
+                    gateway->stopping        ? "the gateway stops"
+                    : gateway->other_cluster ? GATEWAY_OTHER_CLUSTER
+                                             : "no node answers");
     }
     return request->answered;
 }

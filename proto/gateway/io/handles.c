@@ -39,13 +39,36 @@ static void handle_free(struct server *server, struct handle *handle)
     mem_free(handle);
 }
 
+/* Returns the id of the cluster that the probes have met, or "" if they have met none or several.
+ */
+static const char *probed_cluster(const struct server *server)
+{
+    const struct handle *handle;
+    const char *found = "";
+
+    LIST_FOREACH(handle, &server->handles, link)
+    {
+        const char *id = handle->tenant ? "" : shoal_cluster_id(handle->shoal);
+
+        if (id[0] && found[0] && strcmp(id, found) != 0)
+            return "";
+        found = id[0] ? id : found;
+    }
+    return found;
+}
+
+/* A new handle is bound to the probes' cluster. Otherwise some tenants would write to a cluster
+ * that was formed anew, while the others and /readyz refuse it. */
 bool handles_open(struct gateway *gateway, struct gateway_tenant *tenant, const char *token)
 {
     struct server *server = server_of(gateway);
     struct handle *handle;
+    int r;
 
     if (server->program->open_as(server->program->context, token, &tenant->shoal) != 0)
         return false;
+    r = shoal_expect_cluster(tenant->shoal, probed_cluster(server));
+    assert(r == 0);
     handle = tenant->watcher = handle_new(server, tenant->shoal);
     handle->tenant = tenant;
     tenant->shoal->client.pending.timeout_ms = gateway->settings->timeout_ms;
@@ -115,6 +138,10 @@ static void end_round(struct server *server)
         server->probe.complained = !gateway->nodes_answer;
         server_log("%s", gateway->nodes_answer ? "a node answers again" : server->probe.failure);
     }
+    if (!gateway->nodes_answer && server->probe.other_cluster && !gateway->other_cluster)
+        server_log("warning: " GATEWAY_OTHER_CLUSTER);
+    gateway->other_cluster =
+        !gateway->nodes_answer && (gateway->other_cluster || server->probe.other_cluster);
     if (gateway->needs_guard && server->probe.open > 0) {
         server->failed = true;
         server_log(
@@ -133,6 +160,8 @@ static void take_probe(struct server *server, struct shoal *shoal)
             server->probe.open++;
         else if (strcmp(reply.code, "unauthorized") == 0 && !*shoal_reason_of(&reply))
             server->probe.guarded++;
+        else if (strcmp(shoal_reason_of(&reply), "other_cluster") == 0)
+            server->probe.other_cluster = true;
         server->gateway.nodes_answer |= server->probe.open + server->probe.guarded > 0;
         (void)snprintf(server->probe.failure, sizeof(server->probe.failure), "warning: %s: %s",
                        reply.code, reply.message);
@@ -195,6 +224,7 @@ void probes_send(struct server *server)
         server->gateway.stopping)
         return;
     server->probe.open = server->probe.guarded = 0;
+    server->probe.other_cluster = false;
     LIST_FOREACH(handle, &server->handles, link)
     {
         if (!handle->tenant && shoal_submit(handle->shoal, &ping, NULL) == 0)

@@ -52,6 +52,7 @@ struct server {
         uint64_t next_us;
         char failure[SHOAL_ERROR_SIZE];
         bool complained;
+        bool other_cluster; /* a node of this round belongs to another cluster than before */
     } probe;
 
     struct tls_served certificate; /* its `context` is NULL if the gateway serves without TLS */

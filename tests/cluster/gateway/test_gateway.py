@@ -6,6 +6,7 @@ import pathlib
 import random
 import re
 import select
+import shutil
 import signal
 import socket
 import ssl
@@ -84,6 +85,17 @@ def test_beyond_loopback_it_needs_tokens_or_a_flag(cluster):
     assert gateway.wait_ended() == 2 and '--insecure' in gateway.log(), gateway.log()
     wait_until('it serves', node.serves)
     Gateway(cluster, [node], '--insecure', host='0.0.0.0').start().http()(404, 'GET', KEY)
+
+
+def test_a_cluster_that_is_formed_anew_is_refused_and_named(cluster):
+    node, = cluster.start('a')
+    gateway = Gateway(cluster, [node]).start()
+    node.kill()
+    shutil.rmtree(node.data)
+    node.start()
+    wait_until('it says why', lambda: b'another cluster' in gateway.http()(None, 'GET', '/readyz').body)
+    assert 'restart the gateway' in gateway.log()
+    assert b'another cluster' in gateway.http()(503, 'PUT', KEY, 'x').body
 
 
 def test_web_pages_can_neither_read_nor_write(cluster):
