@@ -208,6 +208,7 @@ static void answer_ping(struct node *node, struct client_call *call)
 static void answer_status(struct node *node, struct client_call *call)
 {
     status_pack(node, call->client, result_of(call));
+    repair_status_refresh(&node->background);
 }
 
 static void answer_top(struct node *node, struct client_call *call)

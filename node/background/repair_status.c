@@ -4,8 +4,8 @@
  *
  * Each loop surveys its partitions and tells the other local loops the result in its loop_status.
  * Peers get the sum in pongs, so gossip carries none of it, and a healthy cluster sends no extra
- * message. The pongs also bring the members' findings, and while a dashboard is open their
- * figures. */
+ * message. The pongs also bring the members' findings and tallies, and while a dashboard is open
+ * their figures. */
 #include "node/background/private.h"
 #include "proto/base/memory.h"
 
@@ -24,6 +24,8 @@ struct report_peer {
     struct repair_report report; /* of its whole node */
     struct buffer behind;        /* the partitions in which that loop is behind */
     struct buffer findings;      /* of its whole node */
+    struct repair_tally tally;   /* of its whole node */
+    bool has_tally;
     uint64_t at_ms;
     struct member_figures figures;
     uint64_t figures_due_ms; /* the figures are not asked for again until then */
@@ -344,6 +346,32 @@ bool repair_status_of_node(const struct background *background, struct repair_re
     return true;
 }
 
+struct repair_tally repair_status_own_tally(const struct background *background)
+{
+    const struct counters *counters = &background->env->counters;
+    struct repair_tally tally = {.of = {[TALLY_HINTS_DELIVERED] = counters->handed_off,
+                                        [TALLY_READ_REPAIRS] = counters->repairs,
+                                        [TALLY_RECORDS_FETCHED] = counters->repair_records}};
+
+    if (background->replica->store) {
+        struct store_status store;
+
+        store_status(background->replica->store, &store);
+        tally.of[TALLY_HINTS_PENDING] = store.hints;
+    }
+    for (unsigned loop = 0; loop < background->env->config.loops; loop++) {
+        const struct loop_status *other = &background->loops[loop];
+
+        if (loop == background->env->config.loop)
+            continue;
+        tally.of[TALLY_HINTS_PENDING] += other->hints;
+        tally.of[TALLY_HINTS_DELIVERED] += other->handed_off;
+        tally.of[TALLY_READ_REPAIRS] += other->repairs;
+        tally.of[TALLY_RECORDS_FETCHED] += other->repair_records;
+    }
+    return tally;
+}
+
 /* --- other members --- */
 
 void repair_start_on_all_members(struct background *background, bool gives_up)
@@ -432,6 +460,17 @@ static void ask_for_report(struct background *background, struct peer *peer)
             (struct repair_status_demand){.stage = REPORT_SENT, .link = peer->interactive.link};
 }
 
+void repair_status_refresh(struct background *background)
+{
+    MAP_FOR_EACH (struct peer, peer, &background->peers->table) {
+        const struct report_peer *told = told_by(background, peer);
+
+        if (told && background->env->now_ms > told->at_ms + ASK_MS && compares(peer) &&
+            background->env->phase == NODE_SERVING && peer == peer_of(background->peers, peer->id))
+            ask_for_report(background, peer);
+    }
+}
+
 void repair_status_resume_peers(struct background *background)
 {
     background->reporting.resume_until_ms = background->env->now_ms + BUDGET_PAUSE_MS_MAX;
@@ -493,6 +532,18 @@ struct bytes repair_status_findings(const struct background *background, uint64_
     return told ? buffer_bytes(&told->findings) : bytes_of(NULL, 0);
 }
 
+enum tally_source repair_status_tally(const struct background *background, uint64_t id,
+                                      struct repair_tally *ret_tally, uint64_t *ret_age_ms)
+{
+    const struct report_peer *told = told_by(background, peer_of(background->peers, id));
+
+    if (!told)
+        return TALLY_UNREPORTED;
+    *ret_tally = told->tally;
+    *ret_age_ms = background->env->now_ms - told->at_ms;
+    return told->has_tally ? TALLY_COUNTED : TALLY_UNCOUNTED;
+}
+
 struct bytes repair_status_answer(struct background *background, const struct message *ping)
 {
     const struct reporting *reporting = &background->reporting;
@@ -500,7 +551,8 @@ struct bytes repair_status_answer(struct background *background, const struct me
                                        .figures = ping->flags & MESSAGE_FIGURES
                                                       ? buffer_bytes(&reporting->figures)
                                                       : bytes_of(NULL, 0),
-                                       .findings = buffer_bytes(&reporting->findings)};
+                                       .findings = buffer_bytes(&reporting->findings),
+                                       .tally = repair_status_own_tally(background)};
     struct repair_report report;
 
     assert(ping->kind == MESSAGE_PING);
@@ -537,6 +589,8 @@ void repair_status_pong(struct background *background, struct peer *peer,
     if (first || !bytes_equal(parts.behind, buffer_bytes(&told->behind)))
         background->reporting.outdated = true;
     told->at_ms = background->env->now_ms;
+    told->tally = parts.tally;
+    told->has_tally = parts.has_tally;
     buffer_clear(&told->behind);
     buffer_append(&told->behind, parts.behind.data, parts.behind.size);
     buffer_clear(&told->findings);

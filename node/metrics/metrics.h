@@ -42,8 +42,8 @@ struct dropped_index {
  */
 struct loop_status {
     /* The fields before `space_limit` are summed over the loops, word by word. */
-    uint64_t gets, puts, deletes, forwarded, errors, hedges, repairs,
-        handed_off; /* copied from struct counters */
+    uint64_t gets, puts, deletes, forwarded, errors, hedges, repairs, handed_off,
+        repair_records; /* copied from struct counters */
     uint64_t clients, requests, request_bytes, requests_queued, calls, operation_bytes;
     uint64_t reads, locked_keys, unwritten, unsynced, memory_bytes, memory_max;
     uint64_t keys, live_bytes, log_bytes, segments, unreadable_keys, corrupt_bytes, compactions;

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/metrics/repair_report.h"
 
+#include "proto/base/varint.h"
+
 static_assert(REPORT_DAMAGED == 16, "those before it have a bit of the mask each");
-static_assert(REPORT_FIELDS == 19, "a new field must follow the findings on the wire");
+static_assert(REPORT_FIELDS == 19, "a new field must follow the tally on the wire");
 
 void repair_report_add(struct repair_report *sum, const struct repair_report *part)
 {
@@ -28,8 +30,6 @@ static void append_sized(struct buffer *buffer, struct bytes bytes)
 void repair_report_encode(const struct repair_report *report, struct report_parts parts,
                           struct buffer *buffer)
 {
-    const bool copies = report->of[REPORT_COPIED_BYTES] || report->of[REPORT_BYTES_PER_S] ||
-                        parts.findings.size > 0;
     unsigned mask = 0;
 
     for (unsigned i = 0; i < REPORT_DAMAGED; i++)
@@ -39,14 +39,13 @@ void repair_report_encode(const struct repair_report *report, struct report_part
         buffer_append_u64(buffer, report->of[__builtin_ctz(mask)]);
     buffer_append_u16(buffer, (uint16_t)parts.behind.size);
     buffer_append(buffer, parts.behind.data, parts.behind.size);
-    if (report->of[REPORT_DAMAGED] || parts.figures.size > 0 || copies)
-        buffer_append_u64(buffer, report->of[REPORT_DAMAGED]);
-    if (parts.figures.size > 0 || copies)
-        append_sized(buffer, parts.figures);
-    for (unsigned i = REPORT_COPIED_BYTES; copies && i < REPORT_FIELDS; i++)
+    buffer_append_u64(buffer, report->of[REPORT_DAMAGED]);
+    append_sized(buffer, parts.figures);
+    for (unsigned i = REPORT_COPIED_BYTES; i < REPORT_FIELDS; i++)
         buffer_append_u64(buffer, report->of[i]);
-    if (parts.findings.size > 0)
-        append_sized(buffer, parts.findings);
+    append_sized(buffer, parts.findings);
+    for (unsigned i = 0; i < TALLY_FIELDS; i++)
+        buffer_append_varint(buffer, parts.tally.of[i]);
 }
 
 static struct bytes read_sized(struct reader *reader)
@@ -70,5 +69,8 @@ bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
          i < REPORT_FIELDS && reader.rest.size >= sizeof(uint64_t); i++)
         ret_report->of[i] = reader_u64(&reader);
     ret_parts->findings = read_sized(&reader);
+    ret_parts->has_tally = reader.rest.size >= TALLY_FIELDS;
+    for (unsigned i = 0; i < TALLY_FIELDS; i++)
+        ret_parts->tally.of[i] = ret_parts->has_tally ? reader_varint(&reader) : 0;
     return !reader.failed;
 }

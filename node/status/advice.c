@@ -15,6 +15,8 @@
 enum { TEXT_SIZE = 512 };
 
 #define ONLY_THE_PLAN " --force --plan"
+/* In place of a command: there is none, and the advice only follows from members being away. */
+#define OF_ABSENCE    NULL
 
 struct adviser {
     const struct node *node;
@@ -67,7 +69,8 @@ __attribute__((format(printf, 4, 5))) static void advise(struct adviser *adviser
                (struct advice_topic){.level = subject.alarm ? VERDICT_ALARM : VERDICT_ATTENTION,
                                      .about = subject.about,
                                      .name = subject.name,
-                                     .command = command},
+                                     .command = command,
+                                     .of_absence = command == OF_ABSENCE},
                "%s", text);
 }
 
@@ -97,8 +100,7 @@ static void survey(struct adviser *adviser, const struct loop_status *sum)
     for (unsigned i = 0; i < adviser->layout->member_count; i++) {
         const struct layout_member *member = &adviser->layout->members[i];
 
-        adviser->doubts.silent[i] =
-            !is_in_state(adviser, i, "alive") || status_routed_around(node, sum, member->id);
+        adviser->doubts.silent[i] = status_is_silent(node, sum, member->id);
         adviser->doubts.unsure[i] = flags_of(adviser, i) & (MEMBER_CATCHING_UP | MEMBER_UNCOMPARED);
         adviser->member_away |= adviser->doubts.silent[i] && !member->removed;
         adviser->region_up[member->region] += !adviser->doubts.silent[i];
@@ -139,7 +141,8 @@ static void advise_on_registers(struct adviser *adviser, const struct loop_statu
                        adviser->layout->regions[member->region].name,
                        is_joining(adviser, (unsigned)index) ? ", which is being added," : "");
     }
-    advise(adviser, (struct subject){"registers", member->name, true}, "",
+    advise(adviser, (struct subject){"registers", member->name, true},
+           adviser->doubts.silent[index] && !member->removed ? OF_ABSENCE : "",
            "registers have no majority in %llu partitions: %s%s %s",
            (unsigned long long)sum->copies.registers_stopped, member->name, region,
            member->removed                 ? "was given up, and its copies are being restored"
@@ -341,7 +344,10 @@ static void advise_on_fitness(struct adviser *adviser, unsigned index)
             advise(adviser,
                    (struct subject){text->about, member->name,
                                     owns_data && reason & UNFIT_MISSES_WRITES},
-                   "", "%s%s%s. %s", text->before_name, member->name, text->after_name, text->cure);
+                   reason == UNFIT_CUT_OFF && member->id == adviser->node->env.config.node_id
+                       ? OF_ABSENCE
+                       : "",
+                   "%s%s%s. %s", text->before_name, member->name, text->after_name, text->cure);
         }
     }
 }
@@ -402,7 +408,7 @@ static void advise_on_member(struct adviser *adviser, unsigned index)
         return;
     }
     if (runs || loss_is_of_minority(&adviser->loss)) {
-        advise(adviser, subject, "", START_IT, member->name);
+        advise(adviser, subject, OF_ABSENCE, START_IT, member->name);
         return;
     }
     if (is_joining(adviser, index) && !held) {
@@ -439,8 +445,9 @@ static void advise_on_absence(struct adviser *adviser)
             "fill a node",
             outlook->name, outlook->ailment);
     } else if (outlook->state == GIVE_UP_BLOCKED) {
-        advise(adviser, subject, "", "%s %s, and cannot be given up automatically: %s",
-               outlook->name, outlook->ailment, outlook->obstacle);
+        advise(adviser, subject, loss_is_of_minority(&adviser->loss) ? OF_ABSENCE : "",
+               "%s %s, and cannot be given up automatically: %s", outlook->name, outlook->ailment,
+               outlook->obstacle);
     }
 }
 
@@ -610,7 +617,7 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
 
     survey(adviser, sum);
     if (loss_is_of_minority(&adviser->loss)) {
-        advise(adviser, (struct subject){"majority", "", true}, "",
+        advise(adviser, (struct subject){"majority", "", true}, OF_ABSENCE,
                "only %u of %u members answer, which is no majority: this side may be cut off while "
                "the others serve; check the network first",
                adviser->loss.answering, adviser->loss.members);

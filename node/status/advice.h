@@ -10,7 +10,7 @@
  * A node sends its *findings* to the other members in its pongs, so every status shows those of all
  * members. A list has the same form in memory and on the wire. Each piece consists of:
  *
- *     level u8                             enum verdict
+ *     level u8                             enum verdict; plus 128 for `of_absence`
  *     about, name, bucket, command, text   each a size u16 and so many bytes
  *
  * The name of a token follows the command in its field, after a zero byte. A node before 0.10 shows
@@ -40,6 +40,8 @@ struct advice_topic {
     const char *command;      /* the command that the text recommends, without "shoal", or NULL */
     struct bytes bucket;      /* Only the clients that may see this bucket are told its name. */
     struct bytes token;       /* a token's name, which only operators are told */
+    /* It only follows from members being away, and offers no command. Findings never set this. */
+    bool of_absence;
 };
 
 /* advice_list.c */
@@ -51,9 +53,13 @@ void advice_merge(struct buffer *list, struct bytes findings);
 enum verdict advice_gravest(struct bytes list);
 /* Whether the list has an alarm whose field `about` is this word. */
 bool advice_has_alarm(struct bytes list, const char *about);
+/* Appends the texts of the alarms that are `of_absence`, each as a further sentence. Returns false
+ * if there are none. */
+bool advice_append_absence(struct bytes list, struct buffer *text);
 /* Appends the map entry `advice`. It names only the buckets and tokens that `top` would show to
- * this viewer. */
-void advice_pack(struct bytes list, struct top_viewer viewer, struct buffer *buffer);
+ * this viewer. `has_absence` says whether the verdict covers the pieces that are `of_absence`. */
+void advice_pack(struct bytes list, struct top_viewer viewer, bool has_absence,
+                 struct buffer *buffer);
 
 struct rough_time {
     char text[32];

@@ -3,11 +3,15 @@
  * Writes, merges and packs lists of advice (advice.h). */
 #include "node/status/advice.h"
 
+#include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
 
+enum { OF_ABSENCE = 128 };
+
 struct piece {
     enum verdict level;
+    bool of_absence;
     struct bytes about, name, bucket, command, text;
 };
 
@@ -30,7 +34,7 @@ static void append_piece(struct buffer *list, const struct piece *piece)
     const struct bytes fields[] = {piece->about, piece->name, piece->bucket, piece->command,
                                    piece->text};
 
-    buffer_append_u8(list, (uint8_t)piece->level);
+    buffer_append_u8(list, (uint8_t)(piece->level | (piece->of_absence ? OF_ABSENCE : 0)));
     for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
         assert(fields[i].size <= UINT16_MAX);
         buffer_append_u16(list, (uint16_t)fields[i].size);
@@ -45,7 +49,8 @@ static bool read_piece(struct reader *reader, struct piece *ret_piece)
                               &ret_piece->command, &ret_piece->text};
     const unsigned level = reader_u8(reader);
 
-    ret_piece->level = (enum verdict)MIN(level, (unsigned)VERDICT_ALARM);
+    ret_piece->level = (enum verdict)MIN(level % OF_ABSENCE, (unsigned)VERDICT_ALARM);
+    ret_piece->of_absence = level >= OF_ABSENCE;
     for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
         *fields[i] = reader_bytes(reader, reader_u16(reader));
     return !reader->failed && ret_piece->text.size > 0;
@@ -68,6 +73,7 @@ void advice_add(struct buffer *list, struct advice_topic topic, const char *form
         buffer_append(&command, topic.token.data, topic.token.size);
     }
     append_piece(list, &(struct piece){.level = topic.level,
+                                       .of_absence = topic.of_absence,
                                        .about = bytes_of_string(topic.about),
                                        .name = bytes_of_string(topic.name),
                                        .bucket = topic.bucket,
@@ -118,6 +124,28 @@ bool advice_has_alarm(struct bytes list, const char *about)
     return false;
 }
 
+static bool begins_with_name(const struct piece *piece)
+{
+    return piece->name.size > 0 && piece->name.size <= piece->text.size &&
+           memcmp(piece->text.data, piece->name.data, piece->name.size) == 0;
+}
+
+bool advice_append_absence(struct bytes list, struct buffer *text)
+{
+    const size_t size_before = text->size;
+    struct reader reader = {.rest = list};
+
+    for (struct piece piece; read_piece(&reader, &piece);) {
+        if (!piece.of_absence || piece.level != VERDICT_ALARM)
+            continue;
+        buffer_append(text, ". ", 2);
+        buffer_append_u8(text, begins_with_name(&piece) ? piece.text.data[0]
+                                                        : (uint8_t)toupper(piece.text.data[0]));
+        buffer_append(text, piece.text.data + 1, piece.text.size - 1);
+    }
+    return text->size > size_before;
+}
+
 /* Another node may have written the text, so it is made readable. */
 static void pack_field(struct buffer *buffer, const char *name, struct bytes text)
 {
@@ -147,7 +175,8 @@ static void append_name(struct buffer *text, const char *lead, struct bytes name
     buffer_append_u8(text, '"');
 }
 
-static void pack_piece(const struct piece *piece, struct top_viewer viewer, struct buffer *buffer)
+static void pack_piece(const struct piece *piece, struct top_viewer viewer, bool has_absence,
+                       struct buffer *buffer)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
 
@@ -156,22 +185,24 @@ static void pack_piece(const struct piece *piece, struct top_viewer viewer, stru
         append_name(&text, ". The bucket is \"", piece->bucket);
     if (viewer.names && top_shows_clients(viewer))
         append_name(&text, ". The token is \"", token_of(piece));
-    pack_map(buffer, 5);
+    pack_map(buffer, 6);
     pack_field(buffer, "about", piece->about);
     pack_field(buffer, "name", piece->name);
     pack_entry_bool(buffer, "alarm", piece->level == VERDICT_ALARM);
     pack_field(buffer, "text", buffer_bytes(&text));
+    pack_entry_bool(buffer, "in_absence", has_absence && piece->of_absence);
     pack_field(buffer, "command", piece->command);
 }
 
-void advice_pack(struct bytes list, struct top_viewer viewer, struct buffer *buffer)
+void advice_pack(struct bytes list, struct top_viewer viewer, bool has_absence,
+                 struct buffer *buffer)
 {
     CLEANUP(buffer_fini) struct buffer pieces = {0};
     struct reader reader = {.rest = list};
     unsigned count = 0;
 
     for (struct piece piece; read_piece(&reader, &piece); count++)
-        pack_piece(&piece, viewer, &pieces);
+        pack_piece(&piece, viewer, has_absence, &pieces);
     pack_entry_array(buffer, "advice", count);
     pack_raw(buffer, buffer_bytes(&pieces));
 }

@@ -26,10 +26,12 @@ void advise_on_quorums(const struct node *node, const struct loop_status *sum, b
     const bool regions = node->cluster.layout->region_count > 1;
     const uint64_t since_ms = node->findings.below_quorum_ms;
     const bool lasts = since_ms > 0 && node->env.now_ms >= since_ms + COMPARISON_MS;
+    struct advice_topic topic = topic_of(VERDICT_ALARM, "quorum", regions_own_name(node));
 
     if (sum->copies.partitions_below_quorum == 0 || !(member_away || lasts))
         return;
-    advice_add(list, topic_of(VERDICT_ALARM, "quorum", regions_own_name(node)),
+    topic.of_absence = member_away;
+    advice_add(list, topic,
                "%" PRIu64 " partitions have good copies on less than a quorum of owners%s%s",
                sum->copies.partitions_below_quorum, regions ? " in the region " : "",
                regions ? regions_own_name(node) : "");

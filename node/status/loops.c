@@ -136,7 +136,8 @@ void loops_own_status(const struct node *node, struct loop_status *status)
                                    .errors = counters->errors,
                                    .hedges = counters->hedges,
                                    .repairs = counters->repairs,
-                                   .handed_off = counters->handed_off};
+                                   .handed_off = counters->handed_off,
+                                   .repair_records = counters->repair_records};
     status->clients = node->clients.connections.count;
     status->plain_clients = node->env.config.tls == TLS_OFF ? status->clients : node->env.tls.plain;
     status->tls_clients = node->env.tls.encrypted;

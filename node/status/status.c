@@ -12,6 +12,7 @@
 #include "proto/wire/rpc_options.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 static void pack_entry_text(struct buffer *buffer, const char *name, const char *value)
 {
@@ -216,6 +217,26 @@ bool status_routed_around(const struct node *node, const struct loop_status *sum
     return sum->routed_around[index / 64] & UINT64_C(1) << (index % 64);
 }
 
+bool status_is_silent(const struct node *node, const struct loop_status *sum, uint64_t id)
+{
+    return strcmp(status_state_of(node, id), "alive") != 0 || status_routed_around(node, sum, id);
+}
+
+static int compare_names(const void *one, const void *other)
+{
+    return strverscmp((*(const struct layout_member *const *)one)->name,
+                      (*(const struct layout_member *const *)other)->name);
+}
+
+unsigned status_sort_members(const struct layout *layout,
+                             const struct layout_member *ret_members[static LAYOUT_MEMBERS_MAX])
+{
+    for (unsigned i = 0; i < layout->member_count; i++)
+        ret_members[i] = &layout->members[i];
+    qsort(ret_members, layout->member_count, sizeof(const struct layout_member *), compare_names);
+    return layout->member_count;
+}
+
 static void pack_wall(struct peer_wall wall, struct buffer *buffer)
 {
     pack_str(buffer, "clock_offset_ms");
@@ -343,7 +364,7 @@ static void pack_refused(const struct node *node, struct buffer *buffer)
 
 static void pack_counters(const struct loop_status *c, struct buffer *buffer)
 {
-    pack_entry_map(buffer, "counters", 8);
+    pack_entry_map(buffer, "counters", 9);
     pack_entry_uint(buffer, "gets", c->gets);
     pack_entry_uint(buffer, "puts", c->puts);
     pack_entry_uint(buffer, "deletes", c->deletes);
@@ -352,6 +373,7 @@ static void pack_counters(const struct loop_status *c, struct buffer *buffer)
     pack_entry_uint(buffer, "hedges", c->hedges);
     pack_entry_uint(buffer, "repairs", c->repairs);
     pack_entry_uint(buffer, "handed_off", c->handed_off);
+    pack_entry_uint(buffer, "fetched", c->repair_records);
 }
 
 static void pack_store(const struct loop_status *sum, struct buffer *buffer)
@@ -480,6 +502,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_entry_str(buffer, "sockets", node->env.config.io_uring ? "io_uring" : "plain");
     pack_purge(node, &sum, buffer);
     pack_counters(&sum, buffer);
+    repairs_pack(node, buffer);
     pack_layout_summary(node, buffer);
     pack_str(buffer, "epoch");
     status_pack_epoch(node, buffer);

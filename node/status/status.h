@@ -46,6 +46,7 @@
  * - `register_partitions_stopped`: partitions of the cluster whose registers have no majority.
  * - `verdict`: the state of the cluster, as a `title` such as Healthy, and a sentence in `text`.
  *   `explained` is true: `advice` has every problem behind it. A node before 0.9 omits that.
+ *   `absence` is nil, or one alarm that names several absent members and what they hold up.
  * - `advice`: an array of what an operator should do; see below.
  * - `partitions_degraded`, `partitions_below_quorum`: partitions of the cluster in which not all
  *   owners, or no majority, are reachable, have a working disk and are not behind.
@@ -58,8 +59,13 @@
  * - `requests`, `inflight_bytes`: under way.
  * - `sockets`, `loops`: io_uring or plain; the number of loops.
  * - `memory_bytes`, `memory_max`: what index and buffers take or reserve, and their limit or 0.
- * - `counters`: `gets`, `puts`, `deletes`, `forwarded`, `errors`, `hedges`, `repairs` and
- *   `handed_off` since the start.
+ * - `counters`: `gets`, `puts`, `deletes`, `forwarded`, `errors`, `hedges`, `repairs`,
+ *   `handed_off` and `fetched` (by anti-entropy) since the start.
+ * - `repairs`: sums over the members of `hints_pending`, and of `hints_delivered`, `read_repairs`
+ *   and `records_fetched` since each member's start. `age_ms` is the age of the oldest part, at
+ *   most about 10 s; each request renews the parts for the next one. `left_out` has the `name`
+ *   and the `reason` (away, starting or old_version) of each member that the sums lack. A node
+ *   before 0.11 omits this entry.
  * - `layout`: nil, or `version`, `digest`, `partitions`, `n_max` and `zones_shared` (some partition
  *   has two owners in one zone).
  * - `epoch`: see below; nil if this node is no member.
@@ -73,6 +79,7 @@
  * - `about`, `name`: a word for the kind of problem, such as member, disk, requests or backup;
  *   and the member or region, or empty. Later releases may add words.
  * - `alarm`, `text`: whether it is urgent; the problem and the safe step.
+ * - `in_absence`: the verdict's `absence` covers it, so a display may leave it out.
  * - `command`: the words after "shoal" that the text leads to, or empty.
  *
  * Each **region** has:
@@ -187,6 +194,11 @@ void status_pack_keys(const uint32_t *ids, unsigned count, struct buffer *buffer
 
 const char *status_state_of(const struct node *node, uint64_t id);
 bool status_routed_around(const struct node *node, const struct loop_status *sum, uint64_t id);
+/* Whether gossip doubts the member, or this node routes around it. */
+bool status_is_silent(const struct node *node, const struct loop_status *sum, uint64_t id);
+/* Gives the layout's members in the order of their names, and returns their number. */
+unsigned status_sort_members(const struct layout *layout,
+                             const struct layout_member *ret_members[static LAYOUT_MEMBERS_MAX]);
 
 /* routing.c: each appends one packed value. */
 void status_pack_layout(const struct node *node, const struct client *client, bool other_regions,
@@ -225,6 +237,9 @@ struct forecast forecast_of(const struct node *node);
 /* summary.c. Appends the map entries `advice` and `verdict`. */
 void verdict_pack(const struct node *node, const struct loop_status *sum, struct top_viewer viewer,
                   struct buffer *buffer);
+
+/* repairs.c. Appends the map entry `repairs`. */
+void repairs_pack(const struct node *node, struct buffer *buffer);
 
 /* findings.c and failures.c */
 void findings_tick(struct node *node);

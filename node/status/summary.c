@@ -46,13 +46,50 @@ static void merge_members_findings(const struct node *node, struct buffer *list)
     }
 }
 
+/* Appends the names of the members that do not answer, and returns their number. */
+static unsigned name_absent(const struct node *node, const struct loop_status *sum,
+                            struct buffer *text)
+{
+    const struct layout_member *members[LAYOUT_MEMBERS_MAX];
+    const unsigned member_count = status_sort_members(node->cluster.layout, members);
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < member_count; i++) {
+        const struct layout_member *member = members[i];
+
+        if (member->removed || !status_is_silent(node, sum, member->id))
+            continue;
+        if (count++ > 0)
+            buffer_append(text, ", ", 2);
+        buffer_append(text, member->name, strlen(member->name));
+    }
+    return count;
+}
+
+/* A network partition causes several alarms, and a line for each absent member. This puts them into
+ * one text, which ends with a zero byte. Returns false if there is nothing to join. */
+static bool word_absence(const struct node *node, const struct loop_status *sum, struct bytes list,
+                         struct buffer *text)
+{
+    static const char advice[] = " do not answer: check that they run, and their network";
+
+    if (name_absent(node, sum, text) < 2)
+        return false;
+    buffer_append(text, advice, strlen(advice));
+    if (!advice_append_absence(list, text))
+        return false;
+    buffer_append_u8(text, 0);
+    return true;
+}
+
 void verdict_pack(const struct node *node, const struct loop_status *sum, struct top_viewer viewer,
                   struct buffer *buffer)
 {
     const bool serves = node->env.phase == NODE_SERVING;
-    CLEANUP(buffer_fini) struct buffer list = {0}, own = {0};
+    CLEANUP(buffer_fini) struct buffer list = {0}, own = {0}, absence = {0};
     const bool member_away = serves && advise_on_members(node, sum, &list);
     struct wording wording;
+    bool has_absence;
 
     if (serves)
         advise_on_cluster(node, sum, member_away, &list);
@@ -60,10 +97,16 @@ void verdict_pack(const struct node *node, const struct loop_status *sum, struct
     advice_merge(&list, buffer_bytes(&own));
     if (serves)
         merge_members_findings(node, &list);
-    advice_pack(buffer_bytes(&list), viewer, buffer);
+    has_absence = member_away && word_absence(node, sum, buffer_bytes(&list), &absence);
+    advice_pack(buffer_bytes(&list), viewer, has_absence, buffer);
     wording = wording_of(node, buffer_bytes(&list), member_away);
-    pack_entry_map(buffer, "verdict", 3);
+    pack_entry_map(buffer, "verdict", 4);
     pack_entry_str(buffer, "title", wording.title);
     pack_entry_str(buffer, "text", wording.text);
     pack_entry_bool(buffer, "explained", true);
+    pack_str(buffer, "absence");
+    if (has_absence)
+        pack_text(buffer, (const char *)absence.data);
+    else
+        pack_nil(buffer);
 }

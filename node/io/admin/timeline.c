@@ -35,7 +35,10 @@ void timeline_add(struct timeline *timeline, const struct counters *counters, ui
                       [COUNT_MOVED_RECORDS] = counters->repair_records + counters->handover_records,
                       [COUNT_MOVE_FAILURES] = counters->repair_failures,
                       [COUNT_HANDED_OVER] = handed_over,
-                      [COUNT_CPU_US] = cpu_us}};
+                      [COUNT_CPU_US] = cpu_us,
+                      [COUNT_HINTS_DELIVERED] = counters->handed_off,
+                      [COUNT_READ_REPAIRS] = counters->repairs,
+                      [COUNT_RECORDS_FETCHED] = counters->repair_records}};
 
     for (enum rpc_method method = RPC_NO_METHOD; method < RPC_METHOD_END; method++)
         add_method(counters, method, point.totals.of);
@@ -109,6 +112,9 @@ void timeline_pack_interval(const struct timeline_interval *interval, uint64_t n
     pack_entry_uint(packed, "unavailable", of[COUNT_UNAVAILABLE]);
     pack_entry_uint(packed, "others", of[COUNT_OTHERS]);
     pack_entry_uint(packed, "cpu_us", of[COUNT_CPU_US]);
+    pack_entry_uint(packed, "hints_delivered", of[COUNT_HINTS_DELIVERED]);
+    pack_entry_uint(packed, "read_repairs", of[COUNT_READ_REPAIRS]);
+    pack_entry_uint(packed, "records_fetched", of[COUNT_RECORDS_FETCHED]);
     pack_entry_uint(packed, "get_p50_us", percentile(&of[COUNT_GET_US], 50));
     pack_entry_uint(packed, "get_p99_us", percentile(&of[COUNT_GET_US], 99));
     pack_entry_uint(packed, "write_p50_us", percentile(&of[COUNT_WRITE_US], 50));

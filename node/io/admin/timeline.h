@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps the history of a node's requests, errors, latencies, CPU time and moved data. A timeline
- * covers either the last five minutes or the last day. So the dashboard can draw its charts as soon
- * as it is opened. This file does no I/O. */
+ * Keeps the history of a node's requests, errors, latencies, CPU time, repairs and moved data. A
+ * timeline covers either the last five minutes or the last day. So the dashboard can draw its
+ * charts as soon as it is opened. This file does no I/O. */
 #pragma once
 
 #include "node/metrics/metrics.h"
@@ -26,6 +26,9 @@ enum timeline_count {
     COUNT_UNAVAILABLE = COUNT_WRITE_US + HISTOGRAM_BOUNDS_MAX + 1,
     COUNT_OTHERS, /* requests that are not for data */
     COUNT_CPU_US,
+    COUNT_HINTS_DELIVERED, /* Nodes before 0.11 send neither this count nor the next two. */
+    COUNT_READ_REPAIRS,
+    COUNT_RECORDS_FETCHED,
     TIMELINE_COUNTS,
 };
 

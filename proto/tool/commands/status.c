@@ -9,6 +9,7 @@
 #include "proto/tool/members/region_view.h"
 
 enum { HEALTH_TIMEOUT_MS = 1000, HEALTH_PAUSE_MS = 100, WATCH_MS = 1000, WEIGHT_DEFAULT = 100 };
+enum { FRESH_MS = 1000, RENEW_MS = 50, RENEW_TRIES = 6 };
 
 static void print_damaged_keys(const json_t *status)
 {
@@ -129,12 +130,20 @@ static void print_labelled(const char *label, const char *text)
 /* A command is never wrapped, so that it can be pasted. */
 static void print_advice(const struct tool *tool, const json_t *status)
 {
+    const char *absence = json_get_string(json_object_get(status, "verdict"), "absence");
+
+    if (absence[0]) {
+        print_labelled("ALARM", absence);
+        (void)putchar('\n');
+    }
     JSON_EACH (each, json_object_get(status, "advice")) {
         const char *command = json_get_string(each, "command");
         /* What the cluster will do by itself is labelled as an outlook, because it asks nothing of
          * the operator. */
         const char *label = json_has_string(each, "about", "give_up") ? "outlook" : "advice";
 
+        if (json_get_bool(each, "in_absence"))
+            continue;
         print_labelled(json_get_bool(each, "alarm") ? "ALARM" : label,
                        json_get_string(each, "text"));
         if (command[0]) {
@@ -308,6 +317,28 @@ static void print_layout(const json_t *status, bool verbose)
     }
 }
 
+/* Nodes before 0.11 give no such sums. */
+static void print_repairs(const json_t *repairs)
+{
+    const json_t *left_out = json_object_get(repairs, "left_out");
+
+    if (!repairs)
+        return;
+    puts("\n  repairs in the whole cluster, since each node's start");
+    printf("  hinted handoff %lld delivered, %lld waiting\n",
+           json_get_number(repairs, "hints_delivered"), json_get_number(repairs, "hints_pending"));
+    printf("  read repair    %lld sent\n", json_get_number(repairs, "read_repairs"));
+    printf("  anti-entropy   %lld fetched\n", json_get_number(repairs, "records_fetched"));
+    JSON_EACH (member, left_out) {
+        printf("%s%s (%s)", member_at ? ", " : "  not counted    ", json_get_string(member, "name"),
+               json_has_string(member, "reason", "old_version")
+                   ? "older version"
+                   : json_get_string(member, "reason"));
+    }
+    if (json_array_size(left_out) > 0)
+        (void)putchar('\n');
+}
+
 static void print_status(const struct tool *tool, const json_t *status)
 {
     const json_t *layout = json_object_get(status, "layout");
@@ -336,7 +367,7 @@ static void print_status(const struct tool *tool, const json_t *status)
         return;
     }
     print_purge(json_object_get(status, "purge"));
-    printf("  hints pending  %lld\n", json_get_number(status, "hints_pending"));
+    printf("  hints pending  %lld on this node\n", json_get_number(status, "hints_pending"));
     if (json_is_object(layout))
         print_layout(status, tool->arguments.verbose);
     region_print_status(status);
@@ -345,6 +376,8 @@ static void print_status(const struct tool *tool, const json_t *status)
     if (!json_get_bool(verdict, "explained"))
         tool_print_old_alarms(status);
     print_conditions(status);
+    if (json_is_object(layout))
+        print_repairs(json_object_get(status, "repairs"));
     printf("\n  %-12s ", "member");
     region_print_cell(regions, NULL);
     printf("%-8s %-8s %-22s %10s  version\n", "zone", "state", "clients", "answers in");
@@ -395,9 +428,34 @@ static json_t *prefer_member(const struct tool *tool, json_t *status)
     return status;
 }
 
+/* An idle node hears from the others only every few seconds, but a request for its status makes it
+ * ask them. So if the sums of repairs are old, this asks the same node again a moment later. */
+static json_t *ask_fresh_status(struct tool *tool)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    json_t *status;
+
+    if (tool_call(tool, &(struct shoal_request){.method = SHOAL_STATUS}, &reply) != TOOL_OK)
+        return NULL;
+    status = json_of_reply(&reply);
+    for (unsigned i = 0; i < RENEW_TRIES &&
+                         json_get_number(json_object_get(status, "repairs"), "age_ms") > FRESH_MS;
+         i++) {
+        /* Nothing is under way, so the step only waits. */
+        json_auto_t *newer =
+            shoal_step(tool->shoal, RENEW_MS) ? NULL : ask_status(tool, reply.node);
+
+        if (!json_equal(json_object_get(newer, "id"), json_object_get(status, "id")))
+            break;
+        json_decref(status);
+        status = json_incref(newer);
+    }
+    return status;
+}
+
 static enum exit_code show_status(struct tool *tool)
 {
-    json_auto_t *status = prefer_member(tool, tool_ask(tool, SHOAL_STATUS));
+    json_auto_t *status = prefer_member(tool, ask_fresh_status(tool));
 
     if (!status)
         return TOOL_ERROR;

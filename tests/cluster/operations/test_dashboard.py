@@ -20,8 +20,8 @@ def use_the_keyboard(page):
     page.wait_for('#charts', '1\xa0d ago')
     page.wait_for('#charts', 'cores')
     page.check('day')
-    page.press(Keys.ENTER, *[Keys.TAB] * 5)  # past the events, the table of nodes and its two links
-    page.wait_for('.chart', '\xa0s ago', lambda: page.press(Keys.LEFT))
+    page.press(Keys.ENTER, *[Keys.TAB] * 6)  # past the events, a chart, the table of nodes and its links
+    page.wait_for('#charts .chart', '\xa0s ago', lambda: page.press(Keys.LEFT))
     assert 's ago · reads' in page.value('document.activeElement.ariaValueText')
     page.press(Keys.END)
 
@@ -38,7 +38,8 @@ def check_changed_answers(page):
           answer.cluster.figures.find((figures) => figures.id === older).counts_levels = false;
           Object.assign(answer.cluster.levels.find(({ level }) => level === 'one'),
             { reads: 900000, sampled: 90000, stale_after_one: 3 });
-          answer.status.hints_pending = 7;
+          Object.assign(answer.status.repairs,
+            { hints_pending: 7, left_out: [{ name: 'b', reason: 'old_version' }] });
           answer.status.regions.push({ ...answer.status.regions[0], name: '<img/src>', lag_ms: 80 });
           Object.assign(answer.status.members.find(({ name }) => name === 'a').repair,
             { behind: 1, left_ms: 79000 });
@@ -54,6 +55,8 @@ def check_changed_answers(page):
     page.wait_for('#levels', '≤\xa00.003% (3 of 90,000)\tnone of 90,000')
     page.wait_for('#movement', '30 records/s · 2\xa0KiB/s · about 1\xa0min 19\xa0s left')
     page.wait_for('#movement', 'All owners answer')
+    page.wait_for('#repairs', 'Hints waiting\n7\n')
+    page.wait_for('#repairs-coverage', 'without b (older version)')
     page.wait_for('#regions', f'{MARKUP}\n80\xa0ms lag\nserving · 3 copies · 3 of 3 nodes up')
     page.wait_for('#links', f'{MARKUP} → default\tno figures')
     page.check('regions')

@@ -349,6 +349,8 @@ def test_each_version_repairs_itself_from_the_other(cluster, release):
         away.start()
         wait_settled([old, new])
         check_reads(away, reads)
+    wait_until('the sums of repairs name the node that they lack',
+               lambda: new.status()['repairs']['left_out'] == [{'name': old.name, 'reason': 'old_version'}])
 
 
 @pytest.mark.old_releases

@@ -198,6 +198,22 @@ static void test_a_report_may_have_later_fields_but_not_be_cut(void **state)
         assert_false(repair_report_decode(bytes_of(later, size), &report, &parts));
 }
 
+static void test_a_report_from_before_0_11_has_no_tally(void **state)
+{
+    const struct report_parts sent = {.findings = text("found"), .tally.of = {1, 0, 3, 4}};
+    CLEANUP(buffer_fini) struct buffer pong = {0};
+    struct repair_report report = {0};
+    struct report_parts parts;
+
+    (void)state;
+    repair_report_encode(&report, sent, &pong);
+    assert_true(repair_report_decode(buffer_bytes(&pong), &report, &parts) && parts.has_tally);
+    assert_memory_equal(&parts.tally, &sent.tally, sizeof(sent.tally));
+    assert_true(
+        repair_report_decode(bytes_of(pong.data, pong.size - TALLY_FIELDS), &report, &parts));
+    assert_true(!parts.has_tally && bytes_equal(parts.findings, sent.findings));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -211,6 +227,7 @@ int main(void)
         TEST(test_the_report_counts_what_an_awaited_member_fetches),
         TEST(test_a_peer_without_shared_partitions_is_not_asked_last_for_ever),
         cmocka_unit_test(test_a_report_may_have_later_fields_but_not_be_cut),
+        cmocka_unit_test(test_a_report_from_before_0_11_has_no_tally),
     };
 
     if (hash_start() < 0)

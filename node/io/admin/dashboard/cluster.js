@@ -64,7 +64,8 @@ const inReadingOrder = (status) => [
 
 /** The node's advice, which `shoal status` shows too.
  * @param {Status} status @param {boolean} urgent @param {Member} [self] @returns {Line[]} */
-const adviceOf = (status, urgent, self) => inReadingOrder(status).filter(({ alarm }) => alarm === urgent)
+const adviceOf = (status, urgent, self) => inReadingOrder(status)
+  .filter(({ alarm, in_absence: covered }) => alarm === urgent && !covered)
   .map(({ name, text, command: words }) => [
     `${name && text.startsWith(`${name} `) ? text : text[0].toUpperCase() + text.slice(1)}`
       + (words ? ':' : '.'),
@@ -75,9 +76,10 @@ const TONES = { Healthy: 'good', Alarm: 'bad' };
 
 /** @param {Answer} answer @returns {[Tone, string, Line[]]} */
 function verdictOf({ status }) {
-  const { title, text } = status.verdict;
+  const { title, text, absence } = status.verdict;
   const self = status.members.find(({ id }) => id === status.id);
   const lines = [...adviceOf(status, true, self), ...adviceOf(status, false, self)];
+  if (absence) lines.unshift([`${absence}.`, command('status', self)]);
   if (status.waiting_for) lines.unshift([`This node is not ready: ${status.waiting_for}.`, command('status', self)]);
   return [TONES[title] ?? 'warn', title, lines.length > 0 ? lines : [[text]]];
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Work in progress: member changes, recovery, hints and purging. And recent events.
+// Work in progress: member changes, recovery, hints and purging. And the sums of repairs, and recent events.
 
 /** @param {string} title @param {string} detail @param {number} [done] a fraction */
 function task(title, detail, done) {
@@ -52,13 +52,13 @@ function memberChange(answer, epoch) {
   return task('Member change: the members agree on the next step', facts(waits));
 }
 
-/** @param {Answer} answer */
+/** Members before 0.11 are not in the status's sum, but their figures have their hints. @param {Answer} answer */
 function hints(answer) {
   const { status } = answer;
   const members = membersOf(status);
   const away = members.filter(isAway).map(({ name }) => name);
-  const count = members.reduce((sum, member) => (
-    sum + (member.id === status.id ? status.hints_pending : figuresOf(answer, member)?.hints ?? 0)), 0);
+  const count = members.filter((member) => status.repairs.left_out.some(({ name }) => name === member.name))
+    .reduce((sum, member) => sum + (figuresOf(answer, member)?.hints ?? 0), status.repairs.hints_pending);
   return count && task(`${counted(count, 'hint')} to deliver`, away.length > 0
     ? `Nodes keep the writes for an owner until it is back. Away: ${away.join(', ')}.`
     : 'All owners answer, so the nodes are passing these writes on.');
@@ -81,6 +81,18 @@ function showMovement(answer) {
         purge.disk_left_ms && `its disk lasts about ${elapsed(purge.disk_left_ms)}`)),
   ].flatMap((each) => each || []);
   show('movement', ...(tasks.length > 0 ? tasks : [element('li.quiet', 'Nothing is in progress.')]));
+}
+
+/** @param {Answer} answer */
+function showRepairs({ status: { repairs } }) {
+  const missing = repairs.left_out.map(({ name, reason }) => `${name} (${reason.replace('old_', 'older ')})`);
+  show('repairs-coverage', facts('all nodes, since each one started',
+    missing.length > 0 && `without ${missing.join(', ')}`));
+  show('repairs',
+    tile('Hints waiting', exact(repairs.hints_pending), 'for an owner', repairs.hints_pending ? 'warn' : ''),
+    tile('Hints delivered', exact(repairs.hints_delivered), 'by hinted handoff'),
+    tile('Read repairs', exact(repairs.read_repairs), 'sent after reads'),
+    tile('Records fetched', exact(repairs.records_fetched), 'by anti-entropy'));
 }
 
 /** @param {Answer} answer */

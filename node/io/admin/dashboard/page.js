@@ -13,6 +13,11 @@ const rate = (field) => (interval) => perSecond(interval, field);
 const latency = (field) => (interval) => interval[field] || NaN;
 
 const charts = [
+  new Chart('repair-chart', 'Repairs per second', frequency, [
+    { name: 'hinted handoff', style: '', value: rate('hints_delivered') },
+    { name: 'read repair', style: 'second', value: rate('read_repairs') },
+    { name: 'anti-entropy', style: 'good', value: rate('records_fetched') },
+  ]),
   new Chart('charts', 'Requests per second', frequency, [
     { name: 'reads', style: '', value: rate('gets') },
     { name: 'writes', style: 'second', value: rate('writes') },
@@ -98,6 +103,7 @@ function showAnswer(answer) {
   showLevels(answer);
   showRing(answer);
   showMovement(answer);
+  showRepairs(answer);
   showEvents(answer);
   showResources(answer);
   showTop(answer);

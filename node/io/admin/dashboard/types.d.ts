@@ -26,6 +26,8 @@ type Epoch = Texts<'stage'>
   & Flags<'changing' | 'needs_force'>
   & { goals: unknown[]; waits_for: (Texts<'name' | 'reason' | 'advice'> & Numbers<'for_ms'> & Flags<'full'>)[] };
 
+type RepairCount = 'hints_delivered' | 'read_repairs' | 'records_fetched';
+
 type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commit'>
   & Numbers<'uptime_ms' | 'keys' | 'bytes' | 'log_bytes' | 'memory_bytes' | 'memory_max' | 'hints_pending'>
   & {
@@ -34,13 +36,14 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
     layout: null | Numbers<'partitions' | 'version'>;
     epoch: Epoch | null;
     purge: Numbers<'waiting' | 'purged' | 'memory_left_ms' | 'disk_left_ms'> & { waits_for: string | null };
-    verdict: Texts<'title' | 'text'>;
-    advice: (Texts<'about' | 'name' | 'text' | 'command'> & Flags<'alarm'>)[];
+    verdict: Texts<'title' | 'text'> & { absence: string | null };
+    repairs: Numbers<RepairCount | 'hints_pending'> & { left_out: Texts<'name' | 'reason'>[] };
+    advice: (Texts<'about' | 'name' | 'text' | 'command'> & Flags<'alarm' | 'in_absence'>)[];
     regions: Region[];
     members: Member[];
   };
 
-type Interval = Numbers<'age_ms' | 'ms' | 'gets' | 'writes' | 'errors' | 'timeouts' | 'overloaded'
+type Interval = Numbers<'age_ms' | 'ms' | 'gets' | 'writes' | 'errors' | 'timeouts' | 'overloaded' | RepairCount
   | 'unavailable' | 'cpu_us' | 'moved_bytes' | 'moved_records' | `${'get' | 'write'}_p${50 | 99}_us`>;
 
 /** What one node says of one region. */

@@ -610,7 +610,7 @@ static void test_a_bucket_is_named_only_to_those_who_may_see_it(void **state)
             "trouble");
     }
     advice_pack(buffer_bytes(&list), (struct top_viewer){&node_of(f, A)->clients.auth.at[0], true},
-                &packed);
+                false, &packed);
     assert_non_null(memmem(packed.data, packed.size, "\"mine\\x0a\"", 10));
     assert_null(memmem(packed.data, packed.size, "theirs", 6));
 }
