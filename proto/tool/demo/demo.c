@@ -197,6 +197,13 @@ static void report(struct demo *demo, bool complete)
     if (demo->refilled_us)
         printf("  the wiped node had its %" PRIu64 " keys back %.1f s after its start\n",
                demo->refilled_keys, (double)demo->refilled_us / 1e6);
+    for (unsigned node = 0; complete && node < DEMO_NODES; node++)
+        demo_count_repairs(demo, node);
+    if (complete) {
+        printf("  repairs: %" PRIu64 " hints delivered, %" PRIu64 " read repairs sent, %" PRIu64
+               " records fetched by anti-entropy\n",
+               demo->hints_delivered, demo->read_repairs, demo->records_fetched);
+    }
     demo_print_ring(demo);
 
     puts("\nIt holds that");

@@ -93,6 +93,7 @@ struct demo {
     uint64_t down_us;    /* how long the two killed nodes were down */
     uint64_t pending;    /* how many hints the nodes held when the verifying began */
     uint64_t drained_us; /* The time from the end of the storm until all hints were delivered. */
+    uint64_t hints_delivered, read_repairs, records_fetched; /* sums over the nodes' runs */
 };
 
 /* Counts a breach of a rule, and prints the first few at once. */
@@ -144,4 +145,7 @@ bool demo_wait_drained(struct demo *demo);
 /* Waits until the zone's two nodes reach each other. */
 bool demo_wait_zone(struct demo *demo, unsigned zone);
 bool demo_watch_refill(struct demo *demo, uint64_t begun_us);
+/* Adds the node's repairs to the demo's sums. A node forgets them when it is killed, so call this
+ * before each kill. The storm does not, because its two nodes have had no failure to repair yet. */
+void demo_count_repairs(struct demo *demo, unsigned node);
 void demo_print_ring(struct demo *demo);

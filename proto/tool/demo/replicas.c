@@ -29,6 +29,8 @@ static bool run_script(struct demo *demo, const char *verb, unsigned node)
 {
     const char number[] = {(char)('1' + node), '\0'};
 
+    if (strcmp(verb, "kill") == 0)
+        demo_count_repairs(demo, node);
     return demo_run(demo, (const char *[]){demo->script, verb, number, NULL});
 }
 

@@ -158,6 +158,16 @@ bool demo_watch_refill(struct demo *demo, uint64_t begun_us)
     return demo->refilled_us > 0 && wait_linked_to_wiped(demo, begun_us);
 }
 
+void demo_count_repairs(struct demo *demo, unsigned node)
+{
+    json_auto_t *status = ask_status(demo, node);
+    const json_t *counters = json_object_get(status, "counters");
+
+    demo->hints_delivered += (uint64_t)json_get_number(counters, "handed_off");
+    demo->read_repairs += (uint64_t)json_get_number(counters, "repairs");
+    demo->records_fetched += (uint64_t)json_get_number(counters, "fetched");
+}
+
 /* Counts the partitions that each member owns, from the layout's packed table of owners. */
 static void count_partitions(const struct shoal_reply *reply, unsigned *counts, unsigned size)
 {
