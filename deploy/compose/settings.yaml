@@ -12,7 +12,7 @@ services:
       SHOAL_TOKEN_FILE: /etc/shoal/compose-health.token
       # These describe the containers, so shoal-check-settings refuses them in the user's file.
       SHOAL_TLS_CERTIFICATE_FILE: /etc/shoal/node.pem
-      SHOAL_CLUSTER_NAME: compose
+      SHOAL_CLUSTER_NAME: ${SHOAL_COMPOSE_CLUSTER:-compose}   # `shoal`, if it has grown from the small file
       SHOAL_CLUSTER_KEY_FILE: /etc/shoal/cluster.key
       SHOAL_EXPECT: node1,node2,node3,node4,node5,node6
       SHOAL_JOIN: "true"

@@ -42,7 +42,7 @@ class LocalReader(Reader):
     def adapt(self, text):
         for with_docker, without in re.findall(r'^\| `(.*)` \| `(.*)` \|$', read(TUTORIAL), re.M):
             text = text.replace(with_docker, without)
-        return moved(text)
+        return moved(re.sub(r'^## Split the network\n.*?(?=^## )', '', text, flags=re.M | re.S))
 
 
 def test_the_examples_work_in_reading_order_on_one_cluster(cluster):

@@ -26,7 +26,7 @@ import yaml
 
 from harness.cluster import (Client, free_port, is_free, refused, shoal, shoald, wait_delivered, wait_until,
                              wait_whole)
-from harness.compose import (FILE, IMAGE, LABEL, NAMES, PROJECT, SECOND_PAGE, TOOL, ComposeReader,
+from harness.compose import (FILE, IMAGE, LABEL, NAMES, PAGE, PROJECT, SECOND_PAGE, TOOL, ComposeReader,
                              Container, compose_project, stamp)
 from harness.engine import ROOT, compose_command, run
 from harness.manual import read, snippet
@@ -88,6 +88,8 @@ def test_the_tutorial_works_as_printed_with_an_image_built_from_source(composed,
         assert reader.follow(TUTORIAL) > 10
     cart.result()
     composed.wait_healthy()
+    repairs = json.loads(composed.tool('status', '--json'))['repairs']  # The reader ignores numbers.
+    assert all(repairs[kind] for kind in ('hints_delivered', 'read_repairs', 'records_fetched')), repairs
 
 
 @pytest.mark.parametrize('system', ['Linux', 'Darwin'])
@@ -382,7 +384,7 @@ def test_settings_that_would_stop_the_nodes_or_have_no_effect_are_refused(compos
         assert check('keygen').returncode != 0
     done = check('shoal-check', SHOAL_SETTINGS_DIR='', SHOAL_MEMORY_MAX='512')
     assert done.returncode == 1 and 'give a unit' in done.stdout, done.stdout
-    save(settings, snippet(SECOND_PAGE, 'ini'))
+    save(settings, snippet(PAGE, 'ini'))
     assert [check(service).returncode for service in ('shoal-check', 'keygen')] == [0, 0]
 
 
@@ -404,7 +406,7 @@ def test_what_was_stored_is_there_after_down_and_up_with_tokens_and_another_port
 def test_the_users_settings_hold_and_are_reloaded(composed, settings, tmp_path):
     node = composed.nodes[0]
     refused('too_large', '1024', node.call, 'put', 'orders', 'k', bytes(2000))
-    save(settings, snippet(SECOND_PAGE, 'ini'))
+    save(settings, snippet(PAGE, 'ini'))
     said = ComposeReader(tmp_path).must(f'{shlex.quote(str(TOOL))} reload')  # with a token, at another port
     assert all(re.search(f'{name}: applied .*siblings_max.*bucket', said) for name in NAMES), said
     node.call('put', 'orders', 'k', bytes(2000))

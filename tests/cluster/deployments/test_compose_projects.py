@@ -13,7 +13,7 @@ import sys
 import pytest
 
 from harness.cluster import environment, shoal, wait_until
-from harness.compose import (IMAGE, LABEL, NAMES, PROJECT, SECOND_PAGE, SHARED_IMAGE, ComposeReader,
+from harness.compose import (IMAGE, LABEL, NAMES, PAGE, PROJECT, SECOND_PAGE, SHARED_IMAGE, ComposeReader,
                              compose_project, own_project)
 from harness.engine import BASE, ROOT, compose_command, last_line, run
 from harness.last_release import GIT, V0_8, V0_9
@@ -22,7 +22,7 @@ from harness.reader import ALIAS
 
 pytestmark = [pytest.mark.compose_projects, pytest.mark.timeout(3600)]
 
-SMALL_PAGE = 'deploy/manual/operate/compose-small.md'
+SMALL_PAGE = 'deploy/manual/operate/install.md'
 RESTORE_PAGE = 'deploy/manual/operate/restore.md'
 # What a user of 0.8 may have added: a node that is removed, and services that wait for ours.
 OVERRIDES = '''services:
@@ -164,7 +164,7 @@ def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_
         clone.parent.mkdir()
         clone.symlink_to(tmp_path / 'old')
         (shop / 'shoal-settings').mkdir()
-        (shop / 'shoal-settings/shoald.conf').write_text(snippet(SECOND_PAGE, 'ini'))
+        (shop / 'shoal-settings/shoald.conf').write_text(snippet(PAGE, 'ini'))
         (shop / 'compose.yaml').write_text('include: [.vendor/shoal/deploy/compose.yaml]\n')
         (shop / '.env').write_text('SHOAL_SETTINGS_DIR=../../../shoal-settings\nSHOAL_PORT_PREFIX=1\n')
         if compose_command() == ['docker-compose']:  # It lacks `include`.

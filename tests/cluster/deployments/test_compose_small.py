@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from harness.cluster import Client, shoal
-from harness.compose import IMAGE, LABEL, PAGE, compose_project, own_project
+from harness.compose import IMAGE, LABEL, PAGE, PROJECT, SECOND_PAGE, compose_project, own_project
 from harness.engine import ROOT, compose_command, run
 from harness.manual import read, snippet
 
@@ -39,15 +39,16 @@ def reader(engine, tmp_path):
         yield reader
 
 
-def write_project(reader, script):
+def write_project(reader, script, included='compose-small.yaml'):
     """Shoal's own image stands for that of the application."""
     project = yaml.safe_load(snippet(TESTING_PAGE, 'yaml'))
     assert project['include'] == yaml.safe_load(snippet(PAGE, 'yaml'))['include']
+    project['include'] = [project['include'][0].replace('compose-small.yaml', included)]
     del project['services']['tests']['build']
     project['services']['tests'].update(image=f'{IMAGE}-small', pull_policy='never',
                                         command=['sh', '-ec', script])
     if compose_command() == ['docker-compose']:  # It lacks `include`.
-        reader.environment['COMPOSE_FILE'] = f'{project.pop("include")[0]}:compose.yaml'
+        reader.must(f'export COMPOSE_FILE={project.pop("include")[0]}:compose.yaml')
     (reader.cwd / 'compose.yaml').write_text(yaml.safe_dump(project))
 
 
@@ -77,6 +78,35 @@ def test_the_host_reaches_everything_and_a_node_starts_after_a_prune(reader):
     assert shoal('health', '--seconds', '60', '--node', '127.0.0.1:17402').returncode == 0
     reader.must('docker compose down && docker compose up -d cluster')
     assert shoal('get', 'fruit', 'apple', '--consistency', 'all', '--node', '127.0.0.1:17402').stdout == 'red'
+
+
+def test_up_fails_with_wrong_settings_and_succeeds_once_they_are_corrected(reader):
+    reader.must('docker compose up -d cluster')
+    settings = reader.cwd / 'shoald.conf'
+    settings.write_text('siblings_max = many\n')
+    up = f'SHOAL_SETTINGS_DIR={reader.cwd} docker compose up -d cluster'
+    assert reader.type(up)[0] != 0
+    assert 'siblings_max' in reader.must('docker compose logs shoal-ready')
+    settings.write_text('siblings_max = 50\n')
+    reader.must(up)
+    assert Client(17403).call('status')['limits']['siblings'] == 50
+
+
+def test_a_node_restarts_after_a_cut_and_the_cluster_grows_into_the_larger_file(reader):
+    reader.must('docker compose up -d cluster && docker compose cp cluster:/host/shoal .')
+    reader.must('alias shoal=./shoal && ./shoal put fruit apple red --consistency all')
+    for step in 'disconnect', 'connect':
+        reader.must(f'docker network {step} {PROJECT}-small_default $(docker compose ps -q node3)')
+    reader.must('docker compose restart node3 && docker compose exec node3 shoal health --seconds 60')
+
+    reader.must('docker compose down')
+    write_project(reader, PASSING, 'compose.yaml')
+    steps = re.search(r'^## Coming from the small file\n(.*?)^## ', read(SECOND_PAGE), re.M | re.S)[1]
+    for step in re.findall(r'^    (.*)', steps, re.M):
+        reader.must(step.replace('up -d', 'up -d cluster'))
+    members = Client(17401).call('status')['members']
+    assert sorted(member['zone'] for member in members if member['partitions']) == list('aabbcc')
+    assert reader.must('shoal get fruit apple --consistency all').strip() == 'red'
 
 
 @pytest.mark.parametrize('variable, value', [('SHOAL_TLS', 'required'),

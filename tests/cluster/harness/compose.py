@@ -80,6 +80,7 @@ class ComposeReader(Reader):
         (self.directory / program).chmod(0o755)
 
     def adapt(self, text):
+        text = text.replace('deploy_default', f'{PROJECT}_default')
         return text.replace(' --build', '') if os.environ.get('TESTS_IMAGE') else text
 
 
@@ -102,7 +103,7 @@ class Composed:
         return run('docker', 'logs', *self.ids_of([name])).stdout
 
     def start_over(self):
-        command = re.search(r'^ +docker compose (.* down)$', read(SECOND_PAGE), re.M)[1]
+        command = re.search(r'^ +docker compose (.* down)$', read(PAGE), re.M)[1]
         self.compose(*shlex.split(command), '-v')
 
     def ids_of(self, names):
