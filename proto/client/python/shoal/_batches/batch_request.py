@@ -10,7 +10,7 @@ from .._cluster import Cluster
 from .._errors import ShoalError, error_of
 from .._options import Options, split_options
 from .._request import REPEATABLE, Call, Plan, Request
-from .._types import Answer
+from .._types import Answer, Written
 
 BATCH_BYTES_MAX, ELEMENT_BYTES_MAX = 256 << 10, 64 << 10
 BULK_KEYS = 100
@@ -34,6 +34,13 @@ class Write:
         if self.context:
             options['context'] = self.context
         return (self.key, options) if self.value is None else (self.key, self.value, options)
+
+    def share(self, winner: 'Write', result: object, cluster: Cluster) -> object:
+        """The result of this row, if `winner` was sent for it. A value that nodes refuse is no success."""
+        size, most = len(self.value or b''), cluster.value_bytes_max
+        if size > most and size > len(winner.value or b'') and isinstance(result, Written):
+            return error_of('too_large', f'the value has {size} bytes, but value_bytes_max is {most}')
+        return result
 
 
 class _Batch(Request):
@@ -120,7 +127,10 @@ class Many(Request):
         winners = [max(index, last.get(write.key, 0)) for index, write in enumerate(writes)]
         sent = [index for index, winner in enumerate(winners) if index == winner]
         results = dict(zip(sent, (yield from self._write_all([writes[index] for index in sent]))))
-        return [results[winner] for winner in winners]
+        if len(sent) == len(writes):
+            return list(results.values())
+        return [write.share(writes[winner], results[winner], self._cluster)
+                for write, winner in zip(writes, winners)]
 
     def _is_lww_bucket(self) -> bool:
         return bool(self._options.get('lww', self._settings_of(self._bucket).get('lww')))
