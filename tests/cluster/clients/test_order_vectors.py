@@ -2,9 +2,12 @@
 """Python replays proto/vectors/order.txt, without a clock or a node. Both of its clients share this code.
 With TESTS_WRITE=1, the test first draws the second part of that file anew."""
 import contextlib
+import itertools
 import os
 import random
+import sys
 import types
+from unittest import mock
 
 import pytest
 
@@ -224,3 +227,57 @@ def test_the_rows_keep_the_guarantee():
                     cover = int(effect[2:])
                     assert cover > int(each) and cover in may_apply, title
                     assert calls[cover] == calls[int(each)] and calls[cover][1] != '0', title
+
+
+class Interrupt(BaseException):
+    pass
+
+
+def interrupt_at(count):
+    """A function for `sys.setprofile`. It raises where a signal handler can: as a function of _order.py
+    begins, or a built-in one returns to it. It passes `count` such points first."""
+    points = itertools.count()
+
+    def profile(frame, event, _):
+        if event in ('call', 'c_return') and frame.f_code.co_filename == shoal._order.__file__ and (
+                next(points) == count):
+            raise Interrupt
+    return profile
+
+
+def play_with_an_interrupt(row, events, count):
+    """Every write that is sent succeeds. Returns the number of the call that was interrupted, if any."""
+    profile, interrupted, effects, resume = interrupt_at(count), [], [], Task.resume
+
+    def resume_in_the_main_thread(task, outcome):
+        sys.setprofile(profile if task.number and not interrupted else None)
+        try:
+            resume(task, outcome)
+        except Interrupt:
+            interrupted.append(task.number)
+            del row.callers[task.number]
+            row.dormant.discard(task.number)
+        finally:
+            sys.setprofile(None)
+
+    with mock.patch.object(Task, 'resume', resume_in_the_main_thread):
+        for event in events:
+            effects += row.play(0, *event).split()
+        while row.under_way or row.dormant:
+            event = ('ok', min(row.under_way)) if row.under_way else ('wake', min(row.dormant))
+            effects += row.play(0, *event).split()
+    sent = [int(word.removesuffix('=send')) for word in effects if word.endswith('=send')]
+    assert sent == sorted(set(sent)) and not any('=timeout' in word for word in effects), (count, effects)
+    assert not (row.callers or row.order.ahead or row.order.callers), count
+    assert not any(line.places or line.holder for line in row.order.lines.values()), count
+    return interrupted
+
+
+@pytest.mark.parametrize('calls', ['put put put', 'delete delete put delete put',
+                                   'put_many delete put_many put'])
+def test_an_interrupt_anywhere_ends_only_its_own_call_in_python(monkeypatch, calls):
+    events = [(method, number, 1, 1, 8000) for number, method in enumerate(calls.split(), 1)]
+    count = 0
+    while play_with_an_interrupt(Row(monkeypatch), events, count):
+        count += 1
+    assert count > 100
