@@ -1,37 +1,63 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Node.js row of clients.py. Prints the microseconds a get of each round: Shoal's, then ioredis's.
+// The Node.js rows of clients.py. Prints the microseconds a call of each round: those of ioredis, and then those of
+// each of Shoal's packages. For `memory`, it prints the bytes that each package holds for a key of a large batch.
 import { ok } from 'node:assert/strict';
 import { json } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import Redis from 'ioredis';
-import { Client } from 'shoal-client';
 
-const [address, port, rounds, atOnce, keys, text] = await json(process.stdin);
-const [db, peer, value] = [new Client(address), new Redis(port, '127.0.0.1'), Buffer.from(text)];
-const PASSES = 4; // over the keys, in a round
+const [kind, packages, address, port, rounds, atOnce, keys, text, batchKeys] = await json(process.stdin);
+const modules = await Promise.all(packages.map((folder) => import(`${folder}/lib/client.js`)));
+const clients = modules.map(({ Client }) => new Client(address));
+const [peer, value] = [new Redis(port, '127.0.0.1'), Buffer.from(text)];
+const PASSES = kind === 'get' ? 4 : 2; // over the keys, in a round
+let newKeys = 0; // a put to an old key would add a sibling
 
-async function ours(first) {
-  for (let i = first; i < PASSES * keys.length; i += atOnce) {
-    ok((await db.get('b', keys[i % keys.length])).values[0].equals(value));
-  }
+function callOf(db) {
+  if (kind === 'get') return async (key) => ok((await db.get('b', key)).values[0].equals(value));
+  return kind === 'put' ? (key) => db.put('b', key, value) : (key) => db.put('b', key, value, { overwrite: true });
 }
 
-async function theirs(first) {
-  for (let i = first; i < PASSES * keys.length; i += atOnce) {
-    ok((await peer.getBuffer(keys[i % keys.length])).equals(value));
-  }
-}
-
-async function measure(task) {
+async function measure(call) {
+  const names = Array.from({ length: PASSES * keys.length },
+    (_, i) => kind === 'put' ? `js${String(newKeys++).padStart(14, '0')}` : keys[i % keys.length]);
   const begun = process.cpuUsage();
-  await Promise.all(Array.from({ length: atOnce }, (_, first) => task(first)));
+  await Promise.all(Array.from({ length: atOnce }, async (_, first) => {
+    for (let i = first; i < names.length; i += atOnce) await call(names[i]);
+  }));
   const { user, system } = process.cpuUsage(begun);
-  return (user + system) / PASSES / keys.length;
+  return (user + system) / names.length;
 }
 
-const times = [[], []];
-for (let round = 0; round <= rounds; round++) {
-  times[0].push(await measure(ours));
-  times[1].push(await measure(theirs));
+async function times() {
+  const calls = [kind === 'get' ? async (key) => ok((await peer.getBuffer(key)).equals(value)) : (key) => peer.set(key, value),
+    ...clients.map(callOf)];
+  const all = calls.map(() => []);
+  for (let round = 0; round <= rounds; round++) {
+    for (const [index, call] of calls.entries()) all[index].push(await measure(call));
+  }
+  return all.map((each) => each.slice(1));
 }
-console.log(JSON.stringify(times.map((each) => each.slice(1))));
+
+function heldBytes() {
+  globalThis.gc();
+  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  return heapUsed + arrayBuffers;
+}
+
+async function batchBytes() {
+  const [rows, all] = [Array.from({ length: batchKeys }, (_, i) => [`row${i}`, value]), []];
+  for (const db of clients) {
+    await db.ping();
+    const before = heldBytes();
+    const batch = db.putMany('batch', rows, { overwrite: true });
+    await nextTurn();
+    all.push((heldBytes() - before) / rows.length);
+    await batch;
+  }
+  return all;
+}
+
+console.log(JSON.stringify(await (kind === 'memory' ? batchBytes() : times())));
 peer.disconnect();
+await Promise.all(clients.map((db) => db.close()));

@@ -1,13 +1,17 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""The CPU time that a client spends on a get, beside redis-py and ioredis: `tests/bench/run clients`.
+"""The CPU time that a client spends on a get, a put and an overwrite, beside redis-py and ioredis:
+`tests/bench/run clients`. For Redis, both kinds of write are a SET.
 
-A second table has the time for batches of registers (register_batches.py).
+A second table has the memory that a large batch of overwrites holds for each key that is not sent yet.
+A third has the time for batches of registers (register_batches.py).
 
-Each pair takes turns in one process, and a row shows the medians of its rounds. Exits with 1 if a
-ratio is above its limit."""
+The clients of a row take turns in one process, and the row shows the medians of its rounds. Exits with 1 if
+a figure is above its limit."""
 import argparse
 import asyncio
+import importlib.util
+import itertools
 import json
 import os
 import pathlib
@@ -16,6 +20,7 @@ import statistics
 import subprocess
 import sys
 import time
+import tracemalloc
 
 import redis
 import redis.asyncio
@@ -33,64 +38,149 @@ IOREDIS = 'ioredis@5.4.1'
 KEYS = [f'key{number:013}' for number in range(6400)]  # more than the Python client remembers
 VALUE = b'v' * 100
 AT_ONCE = 64
+BATCH_KEYS = 100_000
+BATCH_BYTES_MAX = 300  # for each key
+NEW_KEYS = (f'new{number:013}' for number in itertools.count())  # a put to an old key would add a sibling
 
 
-def take_turns(rounds, *runs):
-    """For each run, the microseconds a get of each round. A first round warms up."""
-    def measure(run):
+class Libraries:
+    """The Python and Node.js clients of this tree, or of a commit."""
+
+    def __init__(self, commit=None):
+        self.python, self.node = shoal, pathlib.Path(os.environ['BUILD']) / 'bench-clients'
+        if not commit:
+            shutil.copytree(CLIENTS / 'node', self.node, dirs_exist_ok=True,
+                            ignore=shutil.ignore_patterns('node_modules'))
+            shutil.copy(HERE / 'clients.mjs', self.node)
+            if not (self.node / 'node_modules/ioredis').exists():
+                subprocess.run(['npm', 'install', '--omit=dev', '--no-save', '--prefer-offline', '--no-audit',
+                                '--no-fund', '--ignore-scripts', IOREDIS], cwd=self.node, check=True,
+                               stdout=sys.stderr)
+            return
+        shutil.rmtree(folder := self.node / 'earlier', ignore_errors=True)
+        folder.mkdir()
+        archive = subprocess.check_output(['git', 'archive', commit, 'python', 'node'], cwd=CLIENTS)
+        subprocess.run(['tar', '-x', '-C', folder], input=archive, check=True)
+        spec = importlib.util.spec_from_file_location('earlier', folder / 'python/shoal/__init__.py')
+        self.python = sys.modules['earlier'] = importlib.util.module_from_spec(spec)
+        spec.loader.exec_module(self.python)
+        self.node = folder / 'node'
+
+
+def call_of(kind, client):
+    """A function that takes a key. `client` is one of Shoal or of Redis."""
+    if not hasattr(client, 'put'):
+        return client.get if kind == 'get' else lambda key: client.set(key, VALUE)
+    return {'get': lambda key: client.get('b', key), 'put': lambda key: client.put('b', key, VALUE),
+            'overwrite': lambda key: client.put('b', key, VALUE, overwrite=True)}[kind]
+
+
+def check(result):
+    """Writes fail with an exception, but a get might find nothing."""
+    assert result is not None and getattr(result, 'values', None) != []
+
+
+def take_turns(kind, rounds, run, clients):
+    """For each client, the microseconds a call of each round. A first round warms up."""
+    def measure(client):
+        keys = list(itertools.islice(NEW_KEYS, len(KEYS))) if kind == 'put' else KEYS
         begun = time.process_time()
-        run()
+        run(call_of(kind, client), keys)
         return (time.process_time() - begun) / len(KEYS) * 1e6
-    return list(zip(*[[measure(run) for run in runs] for _ in range(rounds + 1)][1:]))
+    return list(zip(*[[measure(client) for client in clients] for _ in range(rounds + 1)][1:]))
 
 
-def in_sequence(address, port, rounds):
-    def ours():
-        for key in KEYS:
-            assert db.get('b', key).values[0] == VALUE
-
-    def theirs():
-        for key in KEYS:
-            assert peer.get(key) == VALUE
-
-    with shoal.Client(address) as db, redis.Redis('127.0.0.1', port) as peer:
-        return take_turns(rounds, ours, theirs)
-
-
-def in_tasks(address, port, rounds):
-    async def ours(keys):
+def in_sequence(kind, libraries, address, port, rounds):
+    def run(call, keys):
         for key in keys:
-            assert (await db.get('b', key)).values[0] == VALUE
+            result = call(key)
+        check(result)
 
-    async def theirs(keys):
-        for key in keys:
-            assert await peer.get(key) == VALUE
-
-    async def together(task):
-        await asyncio.gather(*(task(KEYS[first::AT_ONCE]) for first in range(AT_ONCE)))
-
-    db, peer = shoal.AsyncClient(address), redis.asyncio.Redis(host='127.0.0.1', port=port)
-    with asyncio.Runner() as runner:
-        times = take_turns(rounds, lambda: runner.run(together(ours)), lambda: runner.run(together(theirs)))
-        runner.run(db.close())
-        runner.run(peer.close())
+    clients = [redis.Redis('127.0.0.1', port), *(each.python.Client(address) for each in libraries)]
+    times = take_turns(kind, rounds, run, clients)
+    for client in clients:
+        client.close()
     return times
 
 
-def in_node(address, port, rounds):
-    package = pathlib.Path(os.environ['BUILD']) / 'bench-clients'
-    shutil.copytree(CLIENTS / 'node', package, dirs_exist_ok=True,
-                    ignore=shutil.ignore_patterns('node_modules'))
-    shutil.copy(HERE / 'clients.mjs', package)
-    if not (package / 'node_modules/ioredis').exists():
-        subprocess.run(['npm', 'install', '--omit=dev', '--no-save', '--prefer-offline', '--no-audit',
-                        '--no-fund', '--ignore-scripts', IOREDIS], cwd=package, check=True, stdout=sys.stderr)
-    given = json.dumps([address, port, rounds, AT_ONCE, KEYS, VALUE.decode()])
-    return json.loads(subprocess.check_output(['node', package / 'clients.mjs'], input=given, text=True))
+def in_tasks(kind, libraries, address, port, rounds):
+    async def task(call, keys):
+        for key in keys:
+            result = await call(key)
+        check(result)
+
+    async def together(call, keys):
+        await asyncio.gather(*(task(call, keys[first::AT_ONCE]) for first in range(AT_ONCE)))
+
+    clients = [redis.asyncio.Redis(host='127.0.0.1', port=port),
+               *(each.python.AsyncClient(address) for each in libraries)]
+    with asyncio.Runner() as runner:
+        times = take_turns(kind, rounds, lambda *given: runner.run(together(*given)), clients)
+        for client in clients:
+            runner.run(client.close())
+    return times
 
 
-ROWS = [('Python, in sequence', in_sequence, 2), (f'Python, {AT_ONCE} asyncio tasks', in_tasks, 1.5),
-        (f'Node.js, {AT_ONCE} at once', in_node, 1.2)]
+def in_node(kind, libraries, address, port, rounds):
+    given = json.dumps([kind, [str(each.node) for each in libraries], address, port, rounds, AT_ONCE, KEYS,
+                        VALUE.decode(), BATCH_KEYS])
+    return json.loads(subprocess.check_output(['node', '--expose-gc', libraries[0].node / 'clients.mjs'],
+                                              input=given, text=True))
+
+
+async def batch_bytes(package, address):
+    """The batch is cancelled when it has begun."""
+    rows = [(f'row{number}', VALUE) for number in range(BATCH_KEYS)]
+    async with package.AsyncClient(address) as db:
+        await db.ping()
+        tracemalloc.start()
+        batch = asyncio.create_task(db.put_many('batch', rows, overwrite=True))
+        await asyncio.sleep(0)
+        held = tracemalloc.get_traced_memory()[0]
+        tracemalloc.stop()
+        batch.cancel()
+        await asyncio.wait([batch])
+    return held / BATCH_KEYS
+
+
+# The limits are ratios to the time of the Redis client.
+ROWS = [('Python, in sequence', in_sequence, {'get': 2, 'put': 2.2, 'overwrite': 4.6}),
+        (f'Python, {AT_ONCE} asyncio tasks', in_tasks, {'get': 1.5, 'put': 1.5, 'overwrite': 2.5}),
+        (f'Node.js, {AT_ONCE} at once', in_node, {'get': 1.2, 'put': 1.6, 'overwrite': 3.7})]
+
+
+def print_row(*cells):
+    print('|', ' | '.join(map(str, cells)), '|', flush=True)
+
+
+def print_head(*cells):
+    print()
+    print_row(*cells)
+    print('|---' * len(cells) + '|')
+
+
+def compare_calls(libraries, address, port, arguments):
+    within = True
+    print_head('CPU a call', 'call', 'Shoal, us', 'redis, us', 'ratio', 'limit',
+               *(f'ratio of {commit}' for commit in arguments.beside))
+    for name, run, limits in ROWS:
+        for kind, limit in limits.items():
+            theirs, ours, *earlier = map(statistics.median,
+                                         run(kind, libraries, address, port, arguments.rounds))
+            print_row(name, kind, f'{ours:.1f}', f'{theirs:.1f}', f'{ours / theirs:.2f}', limit,
+                      *(f'{each / theirs:.2f}' for each in earlier))
+            within &= ours / theirs <= limit
+    return within
+
+
+def compare_memory(libraries, address, port, arguments):
+    in_python = [asyncio.run(batch_bytes(each.python, address)) for each in libraries]
+    in_js = in_node('memory', libraries, address, port, 0)
+    print_head(f'a batch of {BATCH_KEYS:,} keys', 'limit', 'bytes a key', *arguments.beside)
+    print_row('Python', BATCH_BYTES_MAX, *map(round, in_python))
+    print_row('Node.js', BATCH_BYTES_MAX, *map(round, in_js))
+    print()
+    return max(in_python[0], in_js[0]) <= BATCH_BYTES_MAX
 
 
 def fill(node, port):
@@ -110,12 +200,12 @@ def compare(cluster, port, arguments):
     node = cluster.start('abcdef'[:arguments.nodes], loops=1)[0]
     fill(node, port)
     print(f'redis-py {redis.__version__} {"with" if redis.utils.HIREDIS_AVAILABLE else "without"} hiredis, '
-          f'{IOREDIS}\n\n| CPU a get | Shoal, us | redis, us | ratio | limit |\n|---|---|---|---|---|')
+          f'{IOREDIS}')
     within = True
-    for name, run, limit in () if arguments.only_batches else ROWS:
-        ours, theirs = map(statistics.median, run(node.address, port, arguments.rounds))
-        print(f'| {name} | {ours:.1f} | {theirs:.1f} | {ours / theirs:.2f} | {limit} |', flush=True)
-        within &= ours / theirs <= limit
+    if not arguments.only_batches:
+        libraries = [Libraries(), *map(Libraries, arguments.beside)]
+        within = compare_calls(libraries, node.address, port, arguments)
+        within &= compare_memory(libraries, node.address, port, arguments)
     with shoal.Client(node.address) as db:
         return register_batches.compare(db.registers, port, KEYS, VALUE, arguments.rounds) and within
 
@@ -124,6 +214,8 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--nodes', type=int, default=3, choices=range(1, 7))
     parser.add_argument('--rounds', type=int, default=5)
+    parser.add_argument('--beside', nargs=1, default=[], metavar='COMMIT',
+                        help='also measure the clients of this commit, such as those of an earlier release')
     parser.add_argument('--only-batches', action='store_true', help='measure only the batches of registers')
     arguments = parser.parse_args()
     with temporary_cluster() as cluster:
