@@ -314,8 +314,8 @@ static void set_free_bytes(struct fixture *f, unsigned machine, uint64_t bytes)
         &(struct event){.kind = EVENT_DISK_SPACE, .free_bytes = bytes, .total_bytes = 1 << 30});
 }
 
-/* The machine 2 has a full disk and has missed the last writes, and the machine 1 is down. */
-static struct fixture *with_full_and_absent_owner(void **state, unsigned machines)
+/* The machine 2 has a full disk and has missed the last writes. */
+static struct fixture *with_full_owner(void **state, unsigned machines)
 {
     struct fixture *f = *state;
 
@@ -326,17 +326,18 @@ static struct fixture *with_full_and_absent_owner(void **state, unsigned machine
     set_free_bytes(f, 2, 1);
     node_rig_run(&f->rig, 3000);
     put(f, 0, ALPHABET, "2");
-    node_rig_kill(&f->rig, 1);
-    node_rig_run(&f->rig, 100);
     return f;
 }
 
 static void test_full_and_absent_owners_delay_a_listing_only_once(void **state)
 {
-    struct fixture *f = with_full_and_absent_owner(state, 3);
+    struct fixture *f = with_full_owner(state, 3);
     const uint64_t begun_ms = f->rig.now_ms;
-    const char *entries = shown(f, 0, (struct rpc_options){.limit = 1});
+    const char *entries;
 
+    node_rig_kill(&f->rig, 1);
+    node_rig_run(&f->rig, 100);
+    entries = shown(f, 0, (struct rpc_options){.limit = 1});
     assert_true(count_marks(entries) == LETTERS && !strchr(entries, '1'));
     assert_in_range(f->rig.now_ms - begun_ms, 0, 1000);
     set_free_bytes(f, 2, 1 << 29);
@@ -376,11 +377,16 @@ static void test_silent_owners_delay_a_listing_only_once(void **state)
     assert_in_range(f->rig.now_ms - begun_ms, 0, TIMEOUT_MS_DEFAULT);
 }
 
+static bool lose_joins_of(void *machine, unsigned from, unsigned to, const struct message *message)
+{
+    return lose_joins(machine, from, to, message) && lose_joins(machine, to, from, message);
+}
+
 static void test_owners_that_cannot_settle_do_not_stop_the_others(void **state)
 {
-    struct fixture *f = with_full_and_absent_owner(state, 5);
+    struct fixture *f = with_full_owner(state, 5);
     const struct cluster *cluster = &node_of(f, 2)->cluster;
-    unsigned hopeless = 0, stale = 0;
+    unsigned hopeless = 0, stale = 0, silent = 1;
 
     for (const char *letter = ALPHABET; *letter; letter++) {
         struct key_preflist preflist;
@@ -394,7 +400,9 @@ static void test_owners_that_cannot_settle_do_not_stop_the_others(void **state)
         stale += (owners & 6) == 4;
     }
     assert_true(hopeless > 0 && stale > 0);
-    assert_int_equal(count_marks(shown(f, 2, (struct rpc_options){.limit = 1})), hopeless);
+    f->rig.filter = lose_joins_of;
+    f->rig.filter_context = &silent;
+    assert_int_equal(count_marks(shown(f, 0, (struct rpc_options){.r = 3, .limit = 1})), hopeless);
 }
 
 static void set_region(struct node_config *config)
