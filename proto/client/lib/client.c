@@ -433,10 +433,6 @@ static void begin(struct client_turn *turn, struct pending *pending)
     if (turn->now_us >= client->ping_us)
         health_ping_avoided(turn);
     refresh_ask(turn);
-    if (pending_skips_window(pending)) { /* it goes to the front, and is sent in the next step */
-        pending_move(&client->pending, pending, PENDING_WAITING);
-        client->has_room = true;
-    }
     if (pending->urgent ||
         client->pending.waiting.count == 1) /* else others wait for room already */
         dispatch_waiting(turn);

@@ -157,7 +157,7 @@ struct client {
     } expired;
     /* So many nodes are unfit, or slow, that requests do not avoid them (health.h). */
     bool ignores_unfit, ignores_slow;
-    bool has_room;   /* the first waiting request may now find a link (queue.h) */
+    bool has_room;   /* a link's output is no longer full (queue.h) */
     uint32_t served; /* the number of attempts so far; wraps around */
     struct client_together together;
     /* All windows stay open, and the oldest request always goes first. Tests set this to see what

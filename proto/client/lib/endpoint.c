@@ -159,17 +159,6 @@ struct link *endpoint_urgent_link(const struct endpoints *endpoints, unsigned in
     return best;
 }
 
-struct link *endpoint_link_for_wait(const struct endpoints *endpoints, unsigned index)
-{
-    struct link *links = endpoints->at[index].links, *ready = endpoint_ready_link(endpoints, index);
-
-    for (unsigned lane = 0; !ready && links && lane < lock_lane(endpoints); lane++) {
-        if (link_is_responsive(&links[lane]) && !links[lane].retired && !link_is_full(&links[lane]))
-            ready = &links[lane];
-    }
-    return ready;
-}
-
 bool link_has_space(const struct link *link)
 {
     return link_is_responsive(link) && link->under_way - link->waits < link->under_way_max &&

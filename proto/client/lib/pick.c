@@ -52,8 +52,6 @@ static void prepare_for_locks(struct client_turn *turn, const struct link *link,
 static struct link *ready_for(const struct client *client, const struct pending *pending,
                               unsigned index)
 {
-    if (pending_skips_window(pending))
-        return endpoint_link_for_wait(&client->endpoints, index);
     return pending->urgent ? endpoint_urgent_link(&client->endpoints, index)
                            : endpoint_ready_link(&client->endpoints, index);
 }

@@ -385,35 +385,10 @@ static void test_waits_leave_a_link_ready(void **state)
     finish(&f);
 }
 
-static void test_a_wait_passes_the_requests_that_wait_for_the_window(void **state)
-{
-    struct shoal_watch_request request = {.bucket = {"b", 1}, .key = {"k", 1}};
-    struct fixture f;
-    const uint64_t link = start_with_one(&f);
-    uint64_t id;
-
-    (void)state;
-    endpoints_link(&f.client.endpoints, link, &(unsigned){0})->knows_waits = true;
-    for (unsigned i = 0; i < ENDPOINT_PIPELINE_MAX + 1; i++) {
-        (void)submit(&f, SHOAL_GET, "other");
-        assert_int_equal(hear(&f) != NULL, i < ENDPOINT_PIPELINE_MAX);
-    }
-    for (; request.wait_ms <= 9000; request.wait_ms += 9000) {
-        assert_int_equal(client_submit_wait(&f.client, &request, false, f.now_us, &f.effects, &id),
-                         0);
-        wait_us(&f, 0);
-        assert_int_equal(hear(&f) != NULL, request.wait_ms > 0);
-    }
-    assert_int_equal(f.heard.request.options.wait_ms, 9000);
-    assert_null(hear(&f));
-    finish(&f);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_waits_leave_a_link_ready),
-        cmocka_unit_test(test_a_wait_passes_the_requests_that_wait_for_the_window),
         cmocka_unit_test(test_greets_a_node_before_it_trusts_it_with_a_request),
         cmocka_unit_test(test_sends_writes_to_the_best_owner),
         cmocka_unit_test(test_sends_reads_to_the_owners_in_turn),

@@ -123,6 +123,40 @@ static void test_goodput_holds_behind_a_narrow_link(void **state)
     }
 }
 
+/* Sixty programs watch a busy key, so each of their gets is answered at once, and made again. If
+ * those passed the queue, they would keep the narrow link so full that other gets timed out. */
+static void test_watchers_of_a_busy_key_leave_room_for_other_gets(void **state)
+{
+    const struct shoal_watch_request watch = {.bucket = {"b", 1}, .key = {"k", 1}, .wait_ms = 9000};
+    struct busy_node node;
+    struct pending_table *table = &node.f.client.pending;
+    struct shoal_reply reply;
+    unsigned idle = 60;
+    uint64_t id;
+
+    (void)state;
+    start_busy(&node, 10 << 10);
+    endpoints_link(&node.f.client.endpoints, node.link, &(unsigned){0})->knows_waits = true;
+    for (unsigned ms = 0; ms < 20000; ms += 10) {
+        if (ms % 50 == 0)
+            (void)submit_within(&node.f, get, 1000);
+        for (; idle > 0; idle--) { /* hidden, so that work_ms does not count their replies */
+            assert_int_equal(client_submit_wait(&node.f.client, &watch, true, node.f.now_us,
+                                                &node.f.effects, &id),
+                             0);
+        }
+        node.in_time = ms == 10000 ? 0 : node.in_time;
+        work_ms(&node, 10, 1000);
+        for (; table->hidden.count > 0; idle++) {
+            pending_take(table, pending_at(table, table->hidden.first), &reply);
+            assert_false(reply.failed);
+            shoal_reply_fini(&reply);
+        }
+    }
+    assert_in_range(node.in_time, 190, 210); /* of 200 */
+    finish(&node.f);
+}
+
 /* The timeout is 5 s, but only answers within a second count. The node gives 100 in that time. */
 static void test_goodput_holds_for_callers_that_leave_early(void **state)
 {
@@ -457,6 +491,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_goodput_holds_at_any_load),
         cmocka_unit_test(test_goodput_holds_behind_a_narrow_link),
+        cmocka_unit_test(test_watchers_of_a_busy_key_leave_room_for_other_gets),
         cmocka_unit_test(test_goodput_holds_for_callers_that_leave_early),
         cmocka_unit_test(test_refusals_narrow_the_window_until_answers_are_quick),
         cmocka_unit_test(test_timeouts_narrow_the_window_until_the_link_has_been_idle),
