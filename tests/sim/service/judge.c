@@ -9,110 +9,182 @@
 
 enum {
     LOST_MAX = 3, /* calls in a span, besides 1 % */
+    BYSTANDER_DELAY_MS =
+        500, /* by so much, its calls may on average exceed twice their time alone */
+    /* Beyond capacity, the onset lasts until the windows have had time to find their size. The
+     * calls of the last second are left out, because they meet no later ones. */
+    ONSET_US = 4 * SECOND_US,
+    STEADY_UNTIL_US = 7 * SECOND_US,
+    ONSET_PERCENT_MIN = 25,
     GOODPUT_PERCENT_MIN = 50,
-    GOODPUT_MEDIAN_MIN = 60,
-    /* Goodput counts the calls that are made in this time, once the windows have found their size.
-     */
-    GOODPUT_FROM_S = 2,
-    GOODPUT_UNTIL_S = 5,
 };
 
+/* The shares that usually fail in a series of new seeds, in per cent. node/overload/README.md has
+ * the measurement. */
+static const struct usual_shares {
+    unsigned seeds, bystanders;
+} below_capacity = {5, 5}, beyond_capacity = {15, 15};
+enum { GOODPUT_MEDIAN_MIN = 85 };
+
 enum span { BEFORE, DURING, AFTER, SPANS };
-enum verdict { NOT_JUDGED, KEPT, LOSES_CALLS, STARVES };
+enum verdict { KEPT, LOSES_CALLS, STARVES, WAITS };
+static const char *const verdicts[] = {"kept", "LOSES CALLS", "STARVES", "WAITS TOO LONG"};
 
 /* Sums the slots that lie wholly in this time. */
-static struct tally sum(const struct outcome *outcome, uint64_t from_us, uint64_t until_us)
+static struct tally sum(const struct tally slots[static SLOTS], uint64_t from_us, uint64_t until_us)
 {
     struct tally all = {0};
 
     for (uint64_t i = (from_us + SLOT_US - 1) / SLOT_US; i < until_us / SLOT_US; i++) {
-        all.made += outcome->slots[i].made;
-        all.good += outcome->slots[i].good;
-        all.slow += outcome->slots[i].slow;
-        all.work += outcome->slots[i].work;
+        all.made += slots[i].made;
+        all.good += slots[i].good;
+        all.slow += slots[i].slow;
+        all.work += slots[i].work;
+        all.took_ms += slots[i].took_ms;
     }
     return all;
 }
 
-/* A span is judged only if the witness has lost nothing and had time to spare. Otherwise chance
- * decides which calls fail, and two runs of the witness would differ too. A pool that is held back
- * loses no call but makes fewer, so that counts as well. */
-static enum verdict judge_span(struct tally shipped, struct tally witness)
+/* Beyond capacity the first span is the onset, and the second is empty. */
+static struct tally sum_span(const struct plan *plan, const struct tally slots[static SLOTS],
+                             enum span span)
 {
-    if (witness.made == 0 || witness.good < witness.made || witness.slow > witness.made / 100)
-        return NOT_JUDGED;
-    if (shipped.made - shipped.good > LOST_MAX + shipped.made / 100)
-        return LOSES_CALLS;
-    return shipped.good + LOST_MAX < witness.good * 3 / 4 ? STARVES : KEPT;
+    /* A call that is made shortly before the disturbance may still be under way when it begins. */
+    const uint64_t ahead_ms = plan->disturbance == UNDISTURBED ? 0 : MIN(plan->timeout_ms, 2000U);
+    const uint64_t below[] = {0, DISTURBED_US - ahead_ms * MS_US, plan_settled_us(plan),
+                              plan_length_us(plan)};
+    const uint64_t beyond[] = {0, ONSET_US, ONSET_US, STEADY_UNTIL_US};
+    const uint64_t *edges = plan->beyond_capacity ? beyond : below;
+
+    return sum(slots, edges[span], edges[span + 1]);
 }
 
-static void print_good_calls(const char *name, const struct plan *plan,
-                             const struct outcome *outcome)
+/* Where the other play has trouble too, chance decides which calls fail, and how many. So each call
+ * that it has lost excuses two, and each slow one excuses one. */
+static bool loses_calls(struct tally shipped, struct tally other)
 {
+    return shipped.made - shipped.good >
+           LOST_MAX + shipped.made / 100 + 2 * (other.made - other.good) + other.slow;
+}
+
+/* A pool that is held back loses no call, but makes fewer. */
+static enum verdict judge_workload(const struct plan *plan, const struct outcomes *outcomes,
+                                   enum span span)
+{
+    const struct tally shipped = sum_span(plan, outcomes->shipped.slots, span);
+    const struct tally witness = sum_span(plan, outcomes->witness.slots, span);
+
+    if (loses_calls(shipped, witness))
+        return LOSES_CALLS;
+    return plan->workers > 0 && shipped.good + LOST_MAX < witness.good * 3 / 4 ? STARVES : KEPT;
+}
+
+/* The bystander must be served nearly as if it were alone. But the backlog of a disturbance delays
+ * every client under any rules, so the witness is the measure then. */
+static enum verdict judge_bystander(const struct plan *plan, const struct outcomes *outcomes,
+                                    enum span span)
+{
+    const struct outcome *measure = span == DURING ? &outcomes->witness : &outcomes->alone;
+    const struct tally shipped = sum_span(plan, outcomes->shipped.bystander, span);
+    const struct tally other = sum_span(plan, measure->bystander, span);
+
+    if (loses_calls(shipped, other))
+        return LOSES_CALLS;
+    if (shipped.good == 0 || other.good == 0)
+        return KEPT;
+    return shipped.took_ms / shipped.good > 2 * other.took_ms / other.good + BYSTANDER_DELAY_MS
+               ? WAITS
+               : KEPT;
+}
+
+/* In per cent of what the witness gets done. Calls count by the work that they need. Otherwise the
+ * figure would mostly say whether the cheap or the dear ones have got through. */
+static unsigned goodput(const struct plan *plan, const struct outcomes *outcomes, enum span span)
+{
+    /* The first second does not count, because the workers of the pool all begin in it. */
+    const uint64_t capacity = sum(outcomes->witness.slots, SECOND_US, STEADY_UNTIL_US).work /
+                              (STEADY_UNTIL_US / SECOND_US - 1);
+    const uint64_t seconds = (span == BEFORE ? ONSET_US : STEADY_UNTIL_US - ONSET_US) / SECOND_US;
+    const uint64_t work = sum_span(plan, outcomes->shipped.slots, span).work;
+
+    return (unsigned)(100 * work / seconds / MAX(capacity, UINT64_C(1)));
+}
+
+static void print_calls(const char *name, const struct plan *plan,
+                        const struct tally slots[static SLOTS])
+{
+    const struct tally all = sum(slots, 0, plan_length_us(plan));
+
+    if (all.made == 0)
+        return;
     printf("  %s, good calls in each second:", name);
     for (uint64_t us = 0; us < plan_length_us(plan); us += SECOND_US) {
-        const struct tally second = sum(outcome, us, us + SECOND_US);
+        const struct tally second = sum(slots, us, us + SECOND_US);
 
         printf(" %u/%u", second.good, second.made);
     }
-    printf("\n");
+    printf("; mean %u ms\n", all.took_ms / MAX(all.good, 1U));
 }
 
-static void count_seed(struct totals *totals, bool kept, bool has_room)
+static void print_seed(const struct plan *plan, const struct outcomes *outcomes,
+                       const enum verdict workload[static SPANS],
+                       const enum verdict bystander[static SPANS])
 {
-    totals->seeds++;
-    totals->failed += !kept;
-    totals->failed_with_room += !kept && has_room;
+    printf("seed %" PRIu64 ": ", plan->seed);
+    if (plan->beyond_capacity) {
+        printf("goodput is %u %% at the onset and then %u %%, at %u times the capacity; "
+               "the bystander: at the onset %s, then %s\n",
+               goodput(plan, outcomes, BEFORE), goodput(plan, outcomes, AFTER),
+               plan->per_s / plan->capacity, verdicts[bystander[BEFORE]],
+               verdicts[bystander[AFTER]]);
+    } else {
+        printf("before the disturbance %s, during it %s, after it %s; the bystander: %s, %s, %s\n",
+               verdicts[workload[BEFORE]], verdicts[workload[DURING]], verdicts[workload[AFTER]],
+               verdicts[bystander[BEFORE]], verdicts[bystander[DURING]],
+               verdicts[bystander[AFTER]]);
+    }
+    plan_print(plan);
+    print_calls("shipped", plan, outcomes->shipped.slots);
+    print_calls("witness", plan, outcomes->witness.slots);
+    print_calls("bystander", plan, outcomes->shipped.bystander);
+    print_calls("bystander in the witness", plan, outcomes->witness.bystander);
+    print_calls("bystander alone", plan, outcomes->alone.bystander);
 }
 
-bool judge_below_capacity(const struct plan *plan, const struct outcome *shipped,
-                          const struct outcome *witness, bool logs, struct totals *totals)
+static bool keeps_goodput(const struct plan *plan, const struct outcomes *outcomes,
+                          struct totals *totals)
 {
-    static const char *const verdicts[] = {"not judged", "kept", "LOSES CALLS", "STARVES"};
-    /* A call that is made shortly before the disturbance may still be under way when it begins. */
-    const uint64_t calm_us = DISTURBED_US - MIN(plan->timeout_ms, 2000U) * (uint64_t)MS_US;
-    const uint64_t edges[SPANS + 1] = {0, calm_us, plan_settled_us(plan), plan_length_us(plan)};
-    const bool broken = shipped->broken || witness->broken;
-    enum verdict found[SPANS];
-    bool kept = !broken;
+    const unsigned onset = goodput(plan, outcomes, BEFORE), steady = goodput(plan, outcomes, AFTER);
+
+    buffer_append(&totals->onsets, &onset, sizeof(onset));
+    buffer_append(&totals->goodputs, &steady, sizeof(steady));
+    return onset >= ONSET_PERCENT_MIN && steady >= GOODPUT_PERCENT_MIN;
+}
+
+bool judge_seed(const struct plan *plan, const struct outcomes *outcomes, bool logs,
+                struct totals *totals)
+{
+    const bool broken =
+        outcomes->shipped.broken || outcomes->witness.broken || outcomes->alone.broken;
+    enum verdict workload[SPANS] = {KEPT}, bystander[SPANS];
+    bool failed = plan->beyond_capacity && !keeps_goodput(plan, outcomes, totals), harmed = false;
 
     for (enum span span = 0; span < SPANS; span++) {
-        found[span] = judge_span(sum(shipped, edges[span], edges[span + 1]),
-                                 sum(witness, edges[span], edges[span + 1]));
-        kept &= found[span] <= KEPT;
-        totals->calm_spans += span != DURING;
-        totals->judged_spans += span != DURING && found[span] != NOT_JUDGED;
+        if (!plan->beyond_capacity)
+            workload[span] = judge_workload(plan, outcomes, span);
+        bystander[span] = judge_bystander(plan, outcomes, span);
+        failed |= workload[span] != KEPT;
+        harmed |= bystander[span] != KEPT;
     }
-    count_seed(totals, kept, broken || (plan->workers == 0 && 2 * plan->per_s < plan->capacity));
-    if (kept && !logs)
-        return true;
-    printf("seed %" PRIu64 ": before the disturbance %s, during it %s, after it %s\n", plan->seed,
-           verdicts[found[BEFORE]], verdicts[found[DURING]], verdicts[found[AFTER]]);
-    plan_print(plan);
-    print_good_calls("shipped", plan, shipped);
-    print_good_calls("witness", plan, witness);
-    return kept;
-}
-
-/* Calls count by the work that they need. Otherwise the figure would mostly say whether the cheap
- * or the dear ones have got through. */
-bool judge_beyond_capacity(const struct plan *plan, const struct outcome *shipped, bool logs,
-                           struct totals *totals)
-{
-    const struct tally tally =
-        sum(shipped, GOODPUT_FROM_S * (uint64_t)SECOND_US, GOODPUT_UNTIL_S * (uint64_t)SECOND_US);
-    const unsigned percent = tally.work / (GOODPUT_UNTIL_S - GOODPUT_FROM_S) / plan->capacity;
-    const bool kept = !shipped->broken && percent >= GOODPUT_PERCENT_MIN;
-
-    buffer_append(&totals->goodputs, &percent, sizeof(percent));
-    count_seed(totals, kept, shipped->broken);
-    if (kept && !logs)
-        return true;
-    printf("seed %" PRIu64 ": goodput is %u %% at %u times the capacity\n", plan->seed, percent,
-           plan->per_s / plan->capacity);
-    plan_print(plan);
-    print_good_calls("shipped", plan, shipped);
-    return kept;
+    totals->seeds++;
+    totals->failed += failed;
+    totals->failed_with_room += failed && plan->workers == 0 && 2 * plan->per_s < plan->capacity;
+    totals->bystanders += plan->bystander.per_s > 0;
+    totals->harmed += harmed;
+    totals->broken += broken;
+    if (failed || harmed || broken || logs)
+        print_seed(plan, outcomes, workload, bystander);
+    return !failed && !harmed && !broken;
 }
 
 static int compare_numbers(const void *left, const void *right)
@@ -122,23 +194,41 @@ static int compare_numbers(const void *left, const void *right)
     return (*a > *b) - (*a < *b);
 }
 
-/* Near its capacity, a cluster may be unlucky. So one seed in a hundred may fail there. */
+/* Returns the median. */
+static unsigned print_goodputs(const char *name, struct buffer *buffer)
+{
+    unsigned *goodputs = (unsigned *)(void *)buffer->data;
+    const size_t count = buffer->size / sizeof(*goodputs);
+
+    qsort(goodputs, count, sizeof(*goodputs), compare_numbers);
+    printf("goodput %s: median %u %%, lowest tenth %u %%, least %u %%\n", name, goodputs[count / 2],
+           goodputs[count / 10], goodputs[0]);
+    return goodputs[count / 2];
+}
+
+/* Whether chance explains so many failures among `count`, if `percent` of all seeds fail. It allows
+ * three standard deviations, so an unchanged tree passes on about 199 of 200 nights. */
+static bool is_usual(unsigned failures, unsigned count, unsigned percent)
+{
+    const double expected = count * percent / 100.0, excess = failures - expected;
+
+    return excess <= 0 || excess * excess <= 9 * expected;
+}
+
 bool judge_series(struct totals *totals)
 {
-    unsigned *goodputs = (unsigned *)(void *)totals->goodputs.data;
-    const size_t count = totals->goodputs.size / sizeof(*goodputs);
-    const unsigned allowed = totals->seeds > 1 ? (totals->seeds + 99) / 100 : 0;
+    const bool beyond = totals->goodputs.size > 0;
+    const struct usual_shares *usual = beyond ? &beyond_capacity : &below_capacity;
+    bool kept = is_usual(totals->failed, totals->seeds, usual->seeds) &&
+                is_usual(totals->harmed, totals->bystanders, usual->bystanders);
 
-    printf("%u of %u seeds failed", totals->failed, totals->seeds);
-    if (count > 0) {
-        qsort(goodputs, count, sizeof(*goodputs), compare_numbers);
-        printf("; goodput: median %u %%, lowest tenth %u %%, least %u %%\n", goodputs[count / 2],
-               goodputs[count / 10], goodputs[0]);
-        if (count > 1 && goodputs[count / 2] < GOODPUT_MEDIAN_MIN)
-            return false;
-    } else {
-        printf(", %u of them below half of the capacity; the witness judged %u of %u calm spans\n",
-               totals->failed_with_room, totals->judged_spans, totals->calm_spans);
+    if (beyond) {
+        (void)print_goodputs("at the onset", &totals->onsets);
+        kept &= print_goodputs("afterwards", &totals->goodputs) >= GOODPUT_MEDIAN_MIN;
     }
-    return totals->failed_with_room == 0 && totals->failed <= allowed;
+    printf("the workload failed in %u of %u seeds (%u below half of the capacity), and the "
+           "bystander in %u of %u; %u broke another promise\n",
+           totals->failed, totals->seeds, totals->failed_with_room, totals->harmed,
+           totals->bystanders, totals->broken);
+    return kept;
 }

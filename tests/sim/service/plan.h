@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The case that a seed draws: a world, a workload and at most one disturbance. */
+ * The case that a seed draws: a world, a workload and at most one disturbance. Most cases also have
+ * a *bystander*: a second, modest client, which the workload must not harm. */
 #pragma once
 
 #include "proto/client/shoal.h"
@@ -13,6 +14,7 @@ enum {
     VALUE_SIZE_MAX = 10000,
     DISTURBED_US = 4 * SECOND_US, /* when the disturbance begins */
     PHASE_US = 2 * SECOND_US,
+    BYSTANDER = TESTBED_CLIENTS_MAX - 1, /* its number among the clients */
 };
 
 enum method {
@@ -56,8 +58,15 @@ struct call_kind {
     unsigned work;
 };
 
+struct bystander {
+    struct call_kind kind;
+    unsigned timeout_ms;
+    unsigned per_s; /* 0: there is none. The pilot lowers it until the bystander is modest. */
+};
+
 struct plan {
     uint64_t seed;
+    bool beyond_capacity;
 
     unsigned nodes, loops;
     bool two_regions;
@@ -67,6 +76,7 @@ struct plan {
     /* The speed of this resource is set so that it has room for `capacity` calls a second. */
     enum resource bottleneck;
     unsigned capacity;
+    uint64_t speed;     /* in the resource's own unit for each second; the pilot sets it */
     unsigned router_us; /* how much a narrow link queues before its senders have to wait */
     bool one_is_weak;   /* only the last node's processor or disk is that slow */
 
@@ -76,6 +86,8 @@ struct plan {
     bool in_phases; /* the kinds take turns of PHASE_US, instead of being mixed */
     /* Calls come at a fixed rate, or from a pool of workers that each wait for their answer. */
     unsigned per_s, workers;
+    unsigned pool_per_s_max; /* keeps a run cheap if the pool's calls avoid the bottleneck */
+    struct bystander bystander;
 
     enum disturbance disturbance;
     unsigned disturbance_ms; /* its length, or the new round trip */
@@ -86,11 +98,6 @@ extern const char *const method_names[CALL_ANY];
 /* `only` is the method of all calls, or CALL_ANY. */
 struct plan plan_draw(uint64_t seed, bool beyond_capacity, enum method only);
 void plan_print(const struct plan *plan);
-
-static inline bool plan_is_beyond_capacity(const struct plan *plan)
-{
-    return plan->per_s > plan->capacity;
-}
 
 /* From when the cluster must serve as if it had not been disturbed, and when the calls end. */
 uint64_t plan_settled_us(const struct plan *plan);

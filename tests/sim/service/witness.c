@@ -3,18 +3,18 @@
  * Switches the control of overload off, for the witness. The linker sends the nodes' calls of these
  * functions here (--wrap), so that also reaches a node which is started again. */
 #include "node/overload/window.h"
+#include "proto/client/lib/client.h"
 #include "tests/sim/service/service.h"
 
 static bool windows_are_open;
 
-void witness_open_windows(bool open)
+void witness_open_windows(struct run *run)
 {
-    windows_are_open = open;
-}
-
-bool witness_has_open_windows(void)
-{
-    return windows_are_open;
+    windows_are_open = true;
+    for (unsigned i = 0; i < TESTBED_CLIENTS_MAX; i++) {
+        if (run->libraries[i])
+            library_turn(run->libraries[i]).client->unpaced = true;
+    }
 }
 
 bool real_sees_queue(const struct env *env) __asm__("__real_window_sees_queue");

@@ -10,7 +10,7 @@
 enum {
     TESTBED_NODES_MAX = 6,
     TESTBED_FIRST_CLIENT = DRIVER_ENDPOINTS, /* its endpoint in the network */
-    TESTBED_CLIENTS_MAX = 10,
+    TESTBED_CLIENTS_MAX = 11,
     TESTBED_SOCKETS = 256,
     SECOND_US = 1000000,
 };
