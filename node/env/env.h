@@ -62,6 +62,10 @@ struct env {
     /* Until then, work counts as queueing in this loop, its sockets or its disk; in a router on the
      * way to a peer; and at a peer (node/overload/README.md). */
     uint64_t queues_until_us, router_queues_until_us, peer_queues_until_us;
+    /* The same for work that queues only for syncs: those of this loop's disk, and of a peer's. */
+    uint64_t sync_queues_until_us, peer_sync_queues_until_us;
+    /* Until then all writes count as waiting for syncs, because unsynced_bytes_max was reached. */
+    uint64_t crowded_until_us;
     struct budget budget;  /* limits the background work */
     struct buffer scratch; /* a temporary buffer, which any other module may overwrite */
     struct counters counters;
@@ -83,6 +87,12 @@ static inline void env_note_queue(struct env *env)
 static inline uint64_t env_queued_until_us(const struct env *env)
 {
     return MAX(env->queues_until_us, env->router_queues_until_us);
+}
+
+/* Until when work queues for the syncs of this loop or of a peer; 0 if it never has. */
+static inline uint64_t env_syncs_queued_until_us(const struct env *env)
+{
+    return MAX(env->sync_queues_until_us, env->peer_sync_queues_until_us);
 }
 
 void env_init(struct env *env, const struct node_config *config);

@@ -221,8 +221,14 @@ bool call_answered(struct peers *peers, struct lane *lane, const struct message 
         return false;
     if (message->kind == MESSAGE_READ_REPLY) /* late replies count too */
         latency_add(&lane->peer->latency, peers->env->now_us - call->sent_us);
-    if (message->flags & MESSAGE_QUEUES && lane == &lane->peer->interactive)
-        peers->env->peer_queues_until_us = peers->env->now_us + ENV_QUEUE_LASTS_US;
+    if (message->flags & MESSAGE_QUEUES && lane == &lane->peer->interactive) {
+        const uint64_t until_us = peers->env->now_us + ENV_QUEUE_LASTS_US;
+
+        if (message->flags & MESSAGE_ONLY_SYNCS)
+            peers->env->peer_sync_queues_until_us = until_us;
+        else
+            peers->env->peer_queues_until_us = until_us;
+    }
     /* The peer lacked the state on which a register's delta builds. The round may end without it,
      * so later writes must bring it the whole record. */
     if (message->kind == MESSAGE_JOINED && (message->flags & MESSAGE_BEHIND))

@@ -11,14 +11,15 @@ void peers_init(struct peers *peers, struct env *env, const struct cluster *clus
 }
 
 /* Tells a coordinator that its requests meet a queue here, so that it holds further ones back. */
-static void encode_with_queue_flag(const struct message *message, struct buffer *buffer)
+static void encode_with_queue_flag(const struct message *message, bool only_syncs,
+                                   struct buffer *buffer)
 {
     const enum message_kind kind = message->kind;
     struct message flagged = *message;
 
     if (kind == MESSAGE_APPLIED || kind == MESSAGE_READ_REPLY || kind == MESSAGE_JOINED ||
         kind == MESSAGE_FORWARDED || kind == MESSAGE_SCANNED)
-        flagged.flags |= MESSAGE_QUEUES;
+        flagged.flags |= MESSAGE_QUEUES | (only_syncs ? MESSAGE_ONLY_SYNCS : 0);
     message_encode(&flagged, buffer);
 }
 
@@ -36,7 +37,9 @@ struct effect *peers_send(struct peers *peers, uint64_t link, const struct messa
         buffer_append(&peers->env->effects->bytes, &note, sizeof(note));
     }
     if (peers->env->now_us < env_queued_until_us(peers->env))
-        encode_with_queue_flag(message, &peers->env->effects->bytes);
+        encode_with_queue_flag(message, false, &peers->env->effects->bytes);
+    else if (peers->env->now_us < peers->env->sync_queues_until_us)
+        encode_with_queue_flag(message, true, &peers->env->effects->bytes);
     else
         message_encode(message, &peers->env->effects->bytes);
     effects_end(peers->env->effects, effect);

@@ -23,10 +23,15 @@ struct disk_watch {
          * peers->awake_ms. */
         uint64_t moved_awake_ms;
     } work[DISK_WORK_KINDS];
+    uint64_t natural_sync_ms; /* how long syncs take whatever their size, or 0 */
+    struct finished_sync {
+        uint64_t bytes, took_ms;
+    } largest_sync; /* since `natural_sync_ms` was last judged */
 };
 
 /* Returns the setting data_dir, quoted for the log. */
 struct effects_quoted disk_watch_quoted_dir(const struct replica *replica);
 void disk_watch_finished(struct replica *replica, enum disk_work work, uint64_t took_us);
+void disk_watch_synced(struct replica *replica, uint64_t bytes, uint64_t took_us);
 /* Updates `health`. Call it at each tick, and when the store fails. */
 void disk_watch_judge(struct replica *replica);

@@ -123,6 +123,8 @@ static void follow_store(struct replica *replica)
 
 void replica_disk_event(struct replica *replica, const struct event *event)
 {
+    const uint64_t unsynced =
+        event->kind == EVENT_SYNCED ? store_unsynced_bytes(replica->store) : 0;
     struct store_result result;
 
     if (event->kind == EVENT_SYNC_FAILED)
@@ -137,6 +139,9 @@ void replica_disk_event(struct replica *replica, const struct event *event)
         else /* A cached read lowers the mean, or one slow read would divert gets for ever. */
             replica->disk_latency.mean_us = replica->disk_latency.mean_us * 7 / 8;
         replica_read_done(replica, &result);
+    } else if (unsynced > 0) {
+        disk_watch_synced(replica, unsynced - MIN(unsynced, store_unsynced_bytes(replica->store)),
+                          event->took_us);
     }
     /* Once the store is open, a read does not change its state. */
     if (event->kind != EVENT_DISK_READ || replica->env->phase == NODE_OPENING)

@@ -74,6 +74,19 @@ void queueing_weigh_record(struct requests *requests, struct request *request)
         window_reweigh(request->admission.window, &request->admission.share, window_weight(size));
 }
 
+/* While work queues for syncs, a request that needs none takes the bypass. */
+static enum window_track track_for(const struct env *env, const struct request *request)
+{
+    if (!window_waits_for_syncs(env))
+        return TRACK_MAIN;
+    if (!request->writes)
+        return TRACK_BYPASS;
+    return request->options.dw != 0 || rpc_method_is(request->method, RPC_ON_REGISTER) ||
+                   env->now_us < env->crowded_until_us
+               ? TRACK_MAIN
+               : TRACK_BYPASS;
+}
+
 static enum request_next refuse(struct requests *requests, struct request *request)
 {
     return request_fail(requests, request, RPC_OVERLOADED, &RPC_RETRY_AFTER(RETRY_SOON_MS, false),
@@ -101,10 +114,10 @@ void queueing_leave(struct requests *requests, struct request *request)
 /* --- beginning --- */
 
 static void begin(struct requests *requests, struct request *request, struct window *window,
-                  uint32_t weight)
+                  enum window_track track, uint32_t weight)
 {
     request->admission.window = window;
-    request->admission.share = window_enter(window, weight, requests->env->now_us);
+    request->admission.share = window_enter(window, track, weight, requests->env->now_us);
     request_begin(requests, request);
 }
 
@@ -113,6 +126,8 @@ static enum request_next resume(struct requests *requests, struct request *reque
 {
     const struct client *client = map_get(&requests->clients->connections, request->answer.client);
     const bool has_memory = request->admission.queue == QUEUE_FOR_MEMORY;
+    const enum window_track track =
+        has_memory ? track_for(requests->env, request) : request->ticket.track;
     uint32_t weight;
 
     if (!client)
@@ -128,7 +143,7 @@ static enum request_next resume(struct requests *requests, struct request *reque
     if (!has_memory && needs_memory(requests, request))
         queueing_await_memory(requests, request);
     else
-        begin(requests, request, &requests->queue->window, weight);
+        begin(requests, request, &requests->queue->window, track, weight);
     return REQUEST_WAITS;
 }
 
@@ -163,22 +178,29 @@ static void await_window(struct requests *requests, struct request *request,
     if (kind == TICKET_FIRST_KEY)
         key_batch_decide(requests, batch, BATCH_WAITS);
     request->admission.queue = QUEUE_FOR_WINDOW;
-    request->ticket = (struct ticket){.kind = kind,
-                                      .deadline_ms = request->deadline_ms,
-                                      .timeout_ms = request->options.timeout_ms,
-                                      .turn = take_turn,
-                                      .owner = requests};
+    request->ticket = (struct ticket){
+        .kind = kind,
+        .batch_weight = batch ? key_batch_weight(batch, weight_of(request, client)) : 0,
+        .writes = request->writes,
+        .track = track_for(requests->env, request),
+        .deadline_ms = request->deadline_ms,
+        .timeout_ms = request->options.timeout_ms,
+        .turn = take_turn,
+        .owner = requests};
     queue_add(requests->queue, &request->ticket, client->token, client->id,
               hash64(requests->env->keys.tree_key, request->key));
 }
 
 void queueing_start(struct requests *requests, struct request *request, const struct client *client)
 {
+    const enum window_track track = track_for(requests->env, request);
+
     if (!client) {
-        begin(requests, request, &requests->peers_window, window_weight(request->block.size));
+        begin(requests, request, &requests->peers_window, TRACK_MAIN,
+              window_weight(request->block.size));
         return;
     }
-    if (!queue_is_open(requests->queue, request->deadline_ms, request->options.timeout_ms)) {
+    if (!queue_is_open(requests->queue, track, request->deadline_ms, request->options.timeout_ms)) {
         await_window(requests, request, client);
         return;
     }
@@ -187,12 +209,15 @@ void queueing_start(struct requests *requests, struct request *request, const st
     if (needs_memory(requests, request))
         queueing_await_memory(requests, request);
     else
-        begin(requests, request, &requests->queue->window, weight_of(request, client));
+        begin(requests, request, &requests->queue->window, track, weight_of(request, client));
 }
 
+/* A queue for syncs is no reason, because the request may need no sync. If it does, its sender's
+ * window holds further ones back. */
 bool queueing_refuses_peer(struct requests *requests, uint32_t timeout_ms)
 {
-    return !window_has_room(&requests->peers_window, requests->env) &&
+    return !window_has_room(&requests->peers_window, requests->env, TRACK_MAIN) &&
+           window_sees_queue(requests->env, TRACK_BYPASS) &&
            requests->peers_window.latency_us / 1000 > timeout_ms / 2;
 }
 
@@ -200,7 +225,8 @@ void requests_begin_queued(struct requests *requests)
 {
     struct request *request;
 
-    while ((request = TAILQ_FIRST(&requests->queued)) && may_begin_large(requests, request) &&
-           window_has_room(&requests->queue->window, requests->env))
+    while (
+        (request = TAILQ_FIRST(&requests->queued)) && may_begin_large(requests, request) &&
+        window_has_room(&requests->queue->window, requests->env, track_for(requests->env, request)))
         request_advance(requests, request, resume(requests, request));
 }

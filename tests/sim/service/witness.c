@@ -17,20 +17,22 @@ void witness_open_windows(struct run *run)
     }
 }
 
-bool real_sees_queue(const struct env *env) __asm__("__real_window_sees_queue");
-bool open_sees_queue(const struct env *env) __asm__("__wrap_window_sees_queue");
+bool real_sees_queue(const struct env *env,
+                     enum window_track track) __asm__("__real_window_sees_queue");
+bool open_sees_queue(const struct env *env,
+                     enum window_track track) __asm__("__wrap_window_sees_queue");
 
-bool open_sees_queue(const struct env *env)
+bool open_sees_queue(const struct env *env, enum window_track track)
 {
-    return !windows_are_open && real_sees_queue(env);
+    return !windows_are_open && real_sees_queue(env, track);
 }
 
-bool real_make_room(struct window *window,
-                    const struct env *env) __asm__("__real_window_make_room");
-bool open_make_room(struct window *window,
-                    const struct env *env) __asm__("__wrap_window_make_room");
+bool real_make_room(struct window *window, const struct env *env,
+                    enum window_track track) __asm__("__real_window_make_room");
+bool open_make_room(struct window *window, const struct env *env,
+                    enum window_track track) __asm__("__wrap_window_make_room");
 
-bool open_make_room(struct window *window, const struct env *env)
+bool open_make_room(struct window *window, const struct env *env, enum window_track track)
 {
-    return windows_are_open || real_make_room(window, env);
+    return windows_are_open || real_make_room(window, env, track);
 }

@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-enum { HURRIED_MS = 100, BATCH_KEYS = 50 * WINDOW_MIN };
+enum { HURRIED_MS = 100, BATCH_KEYS = 50 * WINDOW_MIN, FEW_KEYS = 3 };
 
 /* Makes the node busy, and fills its window with puts that wait for its disk. */
 static void fill_window(struct fixture *f)
@@ -39,20 +39,41 @@ static void set_timeout(struct fixture *f, uint32_t timeout_ms)
 }
 
 /* Its keys are `prefix` and a number. */
-static uint32_t put_many(struct fixture *f, const char *prefix)
+static struct buffer packed_keys(const char *prefix, unsigned count, const char *value)
 {
-    CLEANUP(buffer_fini) struct buffer keys = {0};
+    struct buffer keys = {0};
 
-    pack_array(&keys, BATCH_KEYS);
-    for (unsigned i = 0; i < BATCH_KEYS; i++) {
+    pack_array(&keys, count);
+    for (unsigned i = 0; i < count; i++) {
         char key[NODE_RIG_KEY_SIZE];
 
         (void)snprintf(key, sizeof(key), "%s%u", prefix, i);
-        pack_array(&keys, 2);
+        if (value)
+            pack_array(&keys, 2);
         pack_bin(&keys, text(key));
-        pack_bin(&keys, text("v"));
+        if (value)
+            pack_bin(&keys, text(value));
     }
+    return keys;
+}
+
+static uint32_t put_some(struct fixture *f, const char *prefix, unsigned count)
+{
+    CLEANUP(buffer_fini) struct buffer keys = packed_keys(prefix, count, "v");
+
     return node_rig_batch(&f->rig, 0, RPC_PUT_MANY, buffer_bytes(&keys), &f->options);
+}
+
+static uint32_t put_many(struct fixture *f, const char *prefix)
+{
+    return put_some(f, prefix, BATCH_KEYS);
+}
+
+static void get_few(struct fixture *f)
+{
+    CLEANUP(buffer_fini) struct buffer keys = packed_keys("few", FEW_KEYS, NULL);
+
+    (void)node_rig_batch(&f->rig, 0, RPC_GET_MANY, buffer_bytes(&keys), NULL);
 }
 
 static uint64_t stored_keys(struct fixture *f)
@@ -80,11 +101,11 @@ static void test_a_reply_tells_of_a_queue_at_its_sender(void **state)
 
     form(f, 3, 3);
     node_rig_run(&f->rig, 1000);
-    assert_false(window_sees_queue(&node_of(f, 0)->env));
+    assert_false(window_sees_queue(&node_of(f, 0)->env, TRACK_MAIN));
     f->rig.machines[2].busy_us = ENV_QUEUE_US;
     set_quorum(f, RPC_OPTION_W, RPC_QUORUM_ALL);
     assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), &f->options)), "");
-    assert_true(window_sees_queue(&node_of(f, 0)->env));
+    assert_true(window_sees_queue(&node_of(f, 0)->env, TRACK_BYPASS));
 }
 
 static void test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not(void **state)
@@ -133,7 +154,7 @@ static void advance(struct fixture *f)
 {
     struct queue *queue = &node_of(f, 0)->queue;
 
-    queue->window.size = queue->window.used + WINDOW_MIN;
+    queue->window.size = queue->window.used[TRACK_MAIN] + WINDOW_MIN;
     node_rig_feed(&f->rig, 0, &(struct event){.kind = EVENT_TURN_END});
 }
 
@@ -152,6 +173,107 @@ static void test_a_begun_batch_takes_turns_with_requests_but_not_with_batches(vo
     assert_int_equal(queue->counts[TICKET_FIRST_KEY], 1);
     let_disk_go_on(f);
     assert_int_equal(stored_keys(f), 2 + 2 * BATCH_KEYS);
+}
+
+static void test_a_small_batch_does_not_wait_for_the_end_of_a_large_one(void **state)
+{
+    struct fixture *f = with_full_window(state);
+
+    (void)put_many(f, "large");
+    advance(f);
+    get_few(f);
+    advance(f);
+    assert_int_equal(node_of(f, 0)->env.counters.gets, FEW_KEYS);
+    assert_true(node_of(f, 0)->queue.counts[TICKET_LATER_KEY] > BATCH_KEYS / 2);
+}
+
+/* One batch reads and one writes, so they wait in different lines, as those of two clients do. */
+static void test_batches_of_one_class_begin_one_after_another(void **state)
+{
+    struct fixture *f = with_full_window(state);
+    CLEANUP(buffer_fini) struct buffer keys = packed_keys("k", BATCH_KEYS, NULL);
+
+    (void)put_many(f, "k");
+    (void)node_rig_batch(&f->rig, 0, RPC_GET_MANY, buffer_bytes(&keys), NULL);
+    advance(f);
+    assert_int_equal(node_of(f, 0)->queue.counts[TICKET_FIRST_KEY], 1);
+}
+
+/* Otherwise an earlier value of a key could replace a later one, if both are written with lww. */
+static void test_the_batches_that_one_connection_writes_keep_their_order(void **state)
+{
+    struct fixture *f = with_full_window(state);
+
+    (void)put_many(f, "k");
+    (void)put_some(f, "k", 2);
+    advance(f);
+    advance(f);
+    assert_int_equal(node_of(f, 0)->queue.counts[TICKET_FIRST_KEY], 1);
+}
+
+/* Lets only the syncs queue, and fills the window with puts that wait for them. */
+static struct fixture *with_queued_syncs(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 1, 1);
+    node_rig_run(&f->rig, 1000);
+    node_of(f, 0)->env.sync_queues_until_us = (f->rig.now_ms + 1000) * 1000;
+    f->rig.machines[0].writes_stall = true;
+    set_quorum(f, RPC_OPTION_DW, 1);
+    for (unsigned i = 0; i <= WINDOW_MIN; i++)
+        (void)node_rig_put(&f->rig, 0, "durable", text("v"), &f->options);
+    assert_int_equal(node_of(f, 0)->queue.count, 1);
+    return f;
+}
+
+static void test_work_that_needs_no_sync_passes_the_puts_that_wait_for_one(void **state)
+{
+    struct fixture *f = with_queued_syncs(state);
+
+    get_few(f);
+    assert_int_equal(node_of(f, 0)->env.counters.gets, FEW_KEYS);
+    (void)node_rig_ask(&f->rig, 0, RPC_SCAN, NULL);
+    for (unsigned i = 0; i < 2 * WINDOW_MIN; i++)
+        (void)node_rig_put(&f->rig, 0, "plain", text("v"), NULL);
+    assert_int_equal(node_of(f, 0)->queue.count, 1);
+}
+
+static void test_a_plain_write_does_not_pass_a_durable_one_of_its_connection_and_key(void **state)
+{
+    struct fixture *f = with_queued_syncs(state);
+
+    (void)node_rig_put(&f->rig, 0, "durable", text("later"), NULL);
+    assert_int_equal(node_of(f, 0)->queue.count, 2);
+    (void)put_some(f, "k", 2);
+    f->options = (struct rpc_options){0};
+    (void)put_some(f, "k", 2);
+    assert_int_equal(node_of(f, 0)->queue.counts[TICKET_FIRST_KEY], 2);
+}
+
+static void test_all_writes_wait_for_the_syncs_of_a_crowded_store(void **state)
+{
+    struct fixture *f = with_queued_syncs(state);
+
+    node_of(f, 0)->env.crowded_until_us = UINT64_MAX;
+    (void)node_rig_put(&f->rig, 0, "plain", text("v"), NULL);
+    get_few(f);
+    assert_int_equal(node_of(f, 0)->env.counters.gets, FEW_KEYS);
+    assert_int_equal(node_of(f, 0)->queue.count, 2);
+}
+
+static void test_a_reply_tells_that_only_syncs_queue(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    node_rig_run(&f->rig, 1000);
+    node_of(f, 2)->env.sync_queues_until_us = UINT64_MAX / 2;
+    set_quorum(f, RPC_OPTION_W, RPC_QUORUM_ALL);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), &f->options)), "");
+    assert_true(window_sees_queue(&node_of(f, 0)->env, TRACK_MAIN));
+    assert_false(window_sees_queue(&node_of(f, 0)->env, TRACK_BYPASS));
+    assert_true(f->rig.last[MESSAGE_APPLIED].flags & MESSAGE_QUEUES); /* for a node of 0.10 */
 }
 
 static void test_batches_of_one_key_do_not_starve_single_requests(void **state)
@@ -255,6 +377,13 @@ int main(void)
         TEST(test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not),
         TEST(test_a_refused_repeat_of_a_batch_may_have_been_applied_before),
         TEST(test_a_begun_batch_takes_turns_with_requests_but_not_with_batches),
+        TEST(test_a_small_batch_does_not_wait_for_the_end_of_a_large_one),
+        TEST(test_batches_of_one_class_begin_one_after_another),
+        TEST(test_the_batches_that_one_connection_writes_keep_their_order),
+        TEST(test_work_that_needs_no_sync_passes_the_puts_that_wait_for_one),
+        TEST(test_a_plain_write_does_not_pass_a_durable_one_of_its_connection_and_key),
+        TEST(test_all_writes_wait_for_the_syncs_of_a_crowded_store),
+        TEST(test_a_reply_tells_that_only_syncs_queue),
         TEST(test_batches_of_one_key_do_not_starve_single_requests),
         TEST(test_the_batch_of_a_client_that_has_left_is_not_begun),
         TEST(test_a_node_may_end_while_a_batch_and_a_scan_wait),

@@ -31,8 +31,8 @@ static unsigned fill(struct fixture *f)
 {
     unsigned count = 0;
 
-    while (count < SHARES_MAX && window_has_room(&f->window, &f->env))
-        f->shares[count++] = window_enter(&f->window, 1, f->env.now_us);
+    while (count < SHARES_MAX && window_has_room(&f->window, &f->env, TRACK_MAIN))
+        f->shares[count++] = window_enter(&f->window, TRACK_MAIN, 1, f->env.now_us);
     return count;
 }
 
@@ -89,7 +89,7 @@ static void test_a_delay_that_load_does_not_cause_raises_the_target(void **state
     struct fixture *f = *state;
 
     for (unsigned round = 0; round < 20; round++) {
-        f->shares[0] = window_enter(&f->window, 1, f->env.now_us);
+        f->shares[0] = window_enter(&f->window, TRACK_MAIN, 1, f->env.now_us);
         succeed(f, 1, 400 * MS);
         window_tick(&f->window, &f->env);
     }
@@ -102,7 +102,7 @@ static unsigned serve_far(struct fixture *f, unsigned times, uint64_t each_us)
     unsigned count = 0;
 
     while (times-- > 0) {
-        count = (unsigned)f->window.used;
+        count = (unsigned)f->window.used[TRACK_MAIN];
         succeed(f, count, 250 * MS + count * each_us);
         count = fill(f);
         window_tick(&f->window, &f->env);
@@ -184,7 +184,7 @@ static void test_a_pause_leaves_room_for_the_next_burst_but_not_for_ever(void **
     pass_rounds(f, 7);
     env_note_queue(&f->env);
     assert_true(fill(f) > 1000);
-    succeed(f, (unsigned)f->window.used, MS);
+    succeed(f, (unsigned)f->window.used[TRACK_MAIN], MS);
     pass_rounds(f, 200);
     assert_int_equal(f->window.size, WINDOW_MIN);
 }
