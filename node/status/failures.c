@@ -56,6 +56,24 @@ static void describe(enum rpc_method method, struct blame_tally tally, struct bu
     }
 }
 
+static const char *remedy_for(const struct loop_status *sum, uint64_t codes)
+{
+    const bool overloaded = codes & UINT64_C(1) << RPC_OVERLOADED;
+    const bool late = overloaded || codes & UINT64_C(1) << RPC_TIMEOUT;
+
+    if (late && sum->syncs_queued > 0)
+        return ". Writes have queued for the syncs of its disk, so check that disk, its limits, "
+               "and what else uses it; `shoal top` shows which keys and clients are busiest";
+    if (late && sum->peer_syncs_queued > 0)
+        return ". Writes have queued for the syncs of another owner's disk, so check the disks of "
+               "the other nodes; `shoal top` shows which keys and clients are busiest";
+    if (overloaded)
+        return ". It gets more than it can serve; `shoal top` shows which keys and clients are "
+               "busiest. It uses one core for each event loop, so if its machine has idle cores, "
+               "raise `loops` before you add nodes";
+    return "";
+}
+
 static void advise_on_failures(const struct node *node, const struct loop_status *sum,
                                struct buffer *list)
 {
@@ -93,11 +111,7 @@ static void advise_on_failures(const struct node *node, const struct loop_status
                    "%s have failed at %s in the last seconds (%.*s). Its log has the causes "
                    "under request-refused%s",
                    which, topic.name, (int)methods.size, (const char *)methods.data,
-                   codes & UINT64_C(1) << RPC_OVERLOADED
-                       ? ". It gets more than it can serve; `shoal top` shows which keys and "
-                         "clients are busiest. It uses one core for each event loop, so if its "
-                         "machine has idle cores, raise `loops` before you add nodes"
-                       : "");
+                   remedy_for(sum, codes));
     }
 }
 

@@ -75,6 +75,22 @@ def test_a_slow_disk_is_a_queue(cluster, slow):
         put_until_some_wait(nodes[0], 'v', at_once=5)
 
 
+def test_the_status_names_the_disk_if_puts_fail_behind_its_syncs(cluster):
+    node = cluster.add('a', loops=1)
+    faults = Faults(node)
+    node.start()
+    wait_until('it serves', node.serves)
+    faults.sync_ms = 3000
+    numbers = itertools.count()
+    with node.connect() as writer:
+        def disk_is_named():
+            writer.send('put', 'b', str(next(numbers)), bytes(50000), {'dw': 1, 'timeout_ms': 500})
+            return any('syncs of its disk' in advice['text'] for advice in node.call('status')['advice'])
+
+        wait_until('the status names the disk', disk_is_named)
+        faults.sync_ms = 0
+
+
 @pytest.mark.timed
 def test_idle_nodes_with_far_peers_refuse_nothing(cluster):
     """The quick gets teach the node that requests take no time, and then each put takes 200 ms."""
