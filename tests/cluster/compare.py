@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs drawn cases on two versions of Shoal side by side, and fails if the newer one loses clearly more
-calls. It needs root, for the packet relay.
+calls, or makes a modest second client wait clearly longer. It needs root, for the packet relay.
 
     tests/cluster/compare.py --seeds 30             this tree against the last release
     tests/cluster/compare.py --seed 1234            repeats one case
@@ -10,8 +10,8 @@ BUILD names this tree's build, by default build/quick. It must have the target c
 `tests/run comparison`. A build of another tree needs shoald, shoal and libshoal.so.
 
 Real processes never run twice in the same way. So a case fails only if the newer version is clearly worse
-in the same span of three runs out of three. A case is skipped if the machine is too busy to judge it, but
-most cases must be judged. The output ends with `N passed, N failed, N skipped`."""
+in the same count and span of three runs out of three. A case is skipped if the machine is too busy to
+judge it, but most cases must be judged. The output ends with `N passed, N failed, N skipped`."""
 import argparse
 import collections
 import functools
@@ -37,10 +37,12 @@ Verdict = collections.namedtuple('Verdict', 'word text new old')  # with the tot
 
 
 def describe(new: Result, old: Result) -> str:
-    spans = ', '.join(f'{span} {tally.lost}:{old.spans[span].lost} of {tally.calls}'
-                      for span, tally in new.spans.items())
-    return (f'  lost, new:old: {spans}; starved {new.starved:.0%}:{old.starved:.0%}; '
-            f'{dict(new.total.losses)} against {dict(old.total.losses)}')
+    spans = collections.defaultdict(list)
+    for (what, span), tally in new.tallies.items():
+        spans[what].append(f'{span} {tally.lost}:{old.tallies[what, span].lost} of {tally.calls}')
+    return '\n'.join([f'  a run, new:old: starved {new.starved:.0%}:{old.starved:.0%}; '
+                      f'{dict(new.total.losses)} against {dict(old.total.losses)}',
+                      *(f'    {what}: {", ".join(counts)}' for what, counts in spans.items())])
 
 
 def judge(new_tree: Tree, old_tree: Tree, seed: int) -> Verdict:
@@ -49,20 +51,22 @@ def judge(new_tree: Tree, old_tree: Tree, seed: int) -> Verdict:
     nothing by wasting the processor."""
     case = drawn_cases.draw(seed)
     lines, totals, word = [f'{case}\n  old tree: {old_tree.build}'], (Tally(), Tally()), 'FAILED'
-    worse = set(drawn_cases.SPANS)
+    worse: set[tuple[str, str]] = set()
     try:
         for number in range(RUNS):
             order = -1 if number % 2 else 1  # in case it is an advantage to start first
             new, old = side_by_side.run(case, [new_tree, old_tree][::order])[::order]
             lines.append(describe(new, old))
-            if old.starved > STARVED_MAX and new.total.lost:
+            if old.starved > STARVED_MAX and (new.total.lost or new.worse_than(old)):
                 word = 'void'
                 break
             totals = totals if number else (new.total, old.total)
-            worse = {span for span in worse if new.spans[span].is_clearly_worse_than(old.spans[span])}
+            worse = worse & new.worse_than(old) if number else new.worse_than(old)
             if not worse:
                 word = 'unconfirmed' if number else 'passed'
                 break
+        else:
+            lines += [f'  worse in each run: {what}, {span}' for what, span in sorted(worse)]
     except (AssertionError, OSError):  # for example, a node has ended by itself
         lines.append(traceback.format_exc())
     return Verdict(word, '\n'.join(lines), *totals)

@@ -11,7 +11,8 @@ It answers each with `NUMBER OUTCOME`, in any order. The level `default`, and 0 
 `ok`, the code of an error, or `stale` for a get that does not show that value.
 
 The calls are get, put, overwrite, lww, delete, add, scan, register (a put), register_get, register_add,
-get_many and put_many. A batch has ten keys, which are KEY with each digit after it, and writes with `lww`."""
+get_many and put_many. A batch has ten keys, which are KEY with each digit after it, and writes with `lww`.
+The call `import` is a put_many of 1,000 keys, which Redis lacks."""
 import dataclasses
 import fcntl
 import functools

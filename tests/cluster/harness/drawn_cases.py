@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Draws a small case for real processes from a seed: a way in, a world, a workload and at most one
-disturbance. side_by_side.py runs it.
+"""Draws a small case for real processes from a seed: a way in, a world, a workload, at most one
+disturbance, and usually a bystander. side_by_side.py runs it.
 
 The cases leave the processor nearly idle, so that a busy machine does not decide their result. Their calls
-are slow because they wait for the network or for a sync."""
+are slow because they wait for the network or for a disk."""
 import dataclasses
 import itertools
 import random
 
-WAYS = 'libshoal', 'Python', 'Node.js', 'Go', 'HTTP', 'Redis'
+LIBRARIES = 'libshoal', 'Python', 'Node.js', 'Go'
+WAYS = *LIBRARIES, 'HTTP', 'Redis'
 PLAIN_WRITES = 'put', 'overwrite', 'lww', 'delete', 'add', 'put_many'
 PLAIN_READS = 'get', 'get_many', 'scan'
 REGISTER_CALLS = 'register', 'register_get', 'register_add'
@@ -16,6 +17,12 @@ REDIS_CALLS = *REGISTER_CALLS, 'delete', 'get_many', 'put_many'
 # Gets and overwrites are the commonest calls of real programs, so they are drawn more often.
 CALLS = *PLAIN_WRITES, *PLAIN_READS, *REGISTER_CALLS, 'get', 'get', 'overwrite'
 DEAR_CALLS = 'get_many', 'put_many', 'scan'  # These come at a fifth of the rate.
+# A node admits batches by other rules than single keys, so a bystander makes more of them.
+BYSTANDER_CALLS = *CALLS, 'get_many', 'get_many', 'put_many'
+BYSTANDER_PER_S = 20
+HEAVY_SHARE, BYSTANDER_SHARE = 1 / 3, 3 / 4  # The second is of the other cases; all heavy ones have one.
+HEAVY_BYTES_PER_S = 1_000_000
+IMPORT_PER_S, IMPORT_WORKERS, IMPORT_TIMEOUT_MS = 2, 4, 30000
 DEFAULT_TIMEOUT_MS = 5000  # A Redis client cannot name another.
 DISTURBANCES = ('nothing', 'one disk stalls', 'all disks stall', 'one node pauses', 'the other nodes pause',
                 'one node is killed', 'one site is cut off', 'packets are lost', 'the round trip grows',
@@ -35,11 +42,13 @@ class World:
     round_trip_ms: int  # between regions, or between the nodes if there is only one
     client_round_trip_ms: int
     sync_ms: int
+    write_ms: int = 0
 
     def __str__(self) -> str:
         places = f'{self.regions} regions' if self.regions > 1 else f'{self.nodes} nodes'
+        writes = f'disk writes of {self.write_ms} ms, ' if self.write_ms else ''
         return (f'{places} {self.round_trip_ms} ms apart, loops = {self.loops}, syncs of {self.sync_ms} ms, '
-                f'clients {self.client_round_trip_ms} ms away')
+                f'{writes}clients {self.client_round_trip_ms} ms away')
 
 
 @dataclasses.dataclass(frozen=True)
@@ -56,11 +65,25 @@ class Stream:
         keys = {0: 'new keys', 1: 'one key'}.get(self.keys, f'{self.keys} keys')
         return f'{self.per_s:g}/s {self.call} ({keys}, {self.size} B, level {self.level}, dw {self.dw})'
 
+    def draw_key(self, chance: random.Random, number: int) -> str:
+        return f'k{chance.randrange(self.keys) if self.keys else number}'
+
+
+@dataclasses.dataclass(frozen=True)
+class Bystander:
+    """A second, modest client in a process of its own. The main workload must not make it suffer."""
+    way: str
+    stream: Stream
+    timeout_ms: int
+
+    def __str__(self) -> str:
+        return f'{self.way}, timeout {self.timeout_ms} ms, {self.stream}'
+
 
 @dataclasses.dataclass(frozen=True)
 class Call:
     due_s: float
-    stream: int
+    stream: int  # its index in all_streams
     client: int
     key: str
 
@@ -77,6 +100,8 @@ class Case:
     workers: int  # a call is left out while so many are under way; 0: no limit
     disturbance: str
     disturbed_s: float
+    is_heavy: bool = False
+    bystander: Bystander | None = None
 
     def __str__(self) -> str:
         pool = f', {self.workers} workers' if self.workers else ''
@@ -84,11 +109,26 @@ class Case:
         return (f'seed {self.seed}: {self.clients} x {self.way}{pool}, timeout {self.timeout_ms} ms\n'
                 f'  world: {self.world}\n'
                 f'  calls, {self.arrival}: {"; ".join(map(str, self.streams))}\n'
+                f'  bystander: {self.bystander or "none"}\n'
                 f'  disturbance: {self.disturbance}{disturbance}')
 
     @property
     def recovered_s(self) -> float:
-        return BEFORE_S + self.disturbed_s + self.timeout_ms / 1000 + RECOVERY_S
+        return BEFORE_S + self.disturbed_s + min(self.timeout_ms, DEFAULT_TIMEOUT_MS) / 1000 + RECOVERY_S
+
+    @property
+    def all_streams(self) -> tuple[Stream, ...]:
+        return (*self.streams, self.bystander.stream) if self.bystander else self.streams
+
+    @property
+    def timeouts_ms(self) -> tuple[int, ...]:
+        return (self.timeout_ms, self.bystander.timeout_ms) if self.bystander else (self.timeout_ms,)
+
+    def is_bystanders(self, call: Call) -> bool:
+        return call.stream == len(self.streams)
+
+    def timeout_ms_of(self, call: Call) -> int:
+        return self.timeouts_ms[self.is_bystanders(call)]
 
     def span_of(self, call: Call) -> str:
         return SPANS[(call.due_s >= BEFORE_S) + (call.due_s >= self.recovered_s)]
@@ -104,9 +144,13 @@ class Case:
                 if at_s > self.recovered_s + AFTER_S:
                     break
                 if self.arrival != 'in turns' or at_s // PHASE_S % len(self.streams) == index:
-                    key = f'k{chance.randrange(stream.keys) if stream.keys else number}'
+                    key = stream.draw_key(chance, number)
                     calls.append(Call(at_s // 1 if self.arrival == 'in bursts' else at_s, index,
                                       chance.randrange(self.clients), key))
+        if self.bystander:  # It keeps its pace, whatever the others do.
+            stream = self.bystander.stream
+            calls += [Call(number / stream.per_s, len(self.streams), 0, stream.draw_key(chance, number))
+                      for number in range(int((self.recovered_s + AFTER_S) * stream.per_s))]
         return sorted(calls, key=lambda call: call.due_s)
 
 
@@ -118,8 +162,8 @@ def draw_world(chance: random.Random) -> World:
                  sync_ms=chance.choice([0, 5, 20, 50, 100, 150]))
 
 
-def draw_stream(chance: random.Random, way: str, per_s: float) -> Stream:
-    call = chance.choice(REDIS_CALLS if way == 'Redis' else CALLS)
+def draw_stream(chance: random.Random, way: str, per_s: float, calls: tuple[str, ...] = CALLS) -> Stream:
+    call = chance.choice(REDIS_CALLS if way == 'Redis' else calls)
     is_plain = way != 'Redis' and call not in REGISTER_CALLS
     keys = chance.choice([1, 20] if call in PLAIN_READS + ('register_get',) else [1, 1, 20, 0, 0])
     return Stream(call, level=chance.choice(['default', 'default', 'one', 'all']) if is_plain else 'default',
@@ -134,7 +178,14 @@ def wait_ms(way: str, world: World, stream: Stream) -> int:
     is_register = way == 'Redis' or stream.call in REGISTER_CALLS
     crosses = stream.level == 'all' or (world.regions == 1 and (stream.level != 'one' or stream.dw > 0))
     syncs = stream.dw > 0 or (is_register and 'get' not in stream.call)
-    return world.client_round_trip_ms + world.round_trip_ms * (crosses or is_register) + world.sync_ms * syncs
+    disk_ms = world.sync_ms * syncs + world.write_ms * (syncs or stream.call in PLAIN_WRITES)
+    return world.client_round_trip_ms + world.round_trip_ms * (crosses or is_register) + disk_ms
+
+
+def draw_timeout_ms(chance: random.Random, least_wait_ms: int) -> int:
+    """A generous timeout would hide most harm, and nobody would choose one that the calls cannot meet."""
+    timeouts = [each for each in (500, 1000, 2000, DEFAULT_TIMEOUT_MS) if each >= 3 * least_wait_ms]
+    return chance.choice([timeouts[0], *timeouts[:2]])
 
 
 def draw_streams(chance: random.Random, way: str, arrival: str) -> tuple[Stream, ...]:
@@ -145,18 +196,51 @@ def draw_streams(chance: random.Random, way: str, arrival: str) -> tuple[Stream,
     return tuple(draw_stream(chance, way, per_s / count) for _ in range(count))
 
 
-def draw(seed: int) -> Case:
-    """Six seeds in a row take the six ways in."""
-    chance, way = random.Random(seed), WAYS[seed % len(WAYS)]
+def draw_light(seed: int, way: str) -> Case:
+    """Many small calls."""
+    chance = random.Random(seed)
     arrival = chance.choice(['steadily', 'steadily', 'steadily', 'in bursts', 'in turns'])
     while True:
         world, streams = draw_world(chance), draw_streams(chance, way, arrival)
         waits_ms = [wait_ms(way, world, stream) for stream in streams]
         if max(stream.per_s * ms / 1000 for stream, ms in zip(streams, waits_ms)) >= UNDER_WAY_MIN:
             break
-    # A generous timeout would hide most harm, and nobody would choose one that the calls cannot meet.
-    timeouts = [each for each in (500, 1000, 2000, DEFAULT_TIMEOUT_MS) if each >= 3 * max(waits_ms)]
-    timeout_ms = DEFAULT_TIMEOUT_MS if way == 'Redis' else timeouts[chance.choice([0, 0, 1])]
+    timeout_ms = DEFAULT_TIMEOUT_MS if way == 'Redis' else draw_timeout_ms(chance, max(waits_ms))
     return Case(seed, way, chance.choice([1, 1, 1, 1, 4]), world, streams, timeout_ms, arrival,
                 workers=0 if arrival == 'in bursts' else chance.choice([0] * 6 + [32, 256]),
                 disturbance=chance.choice(DISTURBANCES), disturbed_s=chance.choice([0.8, 1.5, 2.5]))
+
+
+def draw_heavy(seed: int, way: str) -> Case:
+    """A patient application that keeps slow disks busy: with an import, or with large durable writes."""
+    chance = random.Random(f'heavy {seed}')
+    world = World(1, 3, loops=1, round_trip_ms=chance.choice([0, 2, 10]), client_round_trip_ms=0, sync_ms=5)
+    if way != 'Redis' and chance.random() < 0.5:
+        world = dataclasses.replace(world, write_ms=chance.choice([60, 80]))
+        stream = Stream('import', 'default', 0, chance.choice([10, 200]), 0, IMPORT_PER_S)
+        timeout_ms, workers = IMPORT_TIMEOUT_MS, IMPORT_WORKERS
+    else:
+        world = dataclasses.replace(world, sync_ms=chance.choice([300, 450]))
+        call = 'register' if way == 'Redis' else chance.choice(['put', 'overwrite', 'lww', 'register'])
+        size, dw = chance.choice([20000, 50000]), 0 if call == 'register' else 2
+        stream = Stream(call, 'default', dw, size, 0, HEAVY_BYTES_PER_S / size)
+        timeout_ms, workers = DEFAULT_TIMEOUT_MS, 0
+    return Case(seed, way, 1, world, (stream,), timeout_ms, 'steadily', workers,
+                disturbance=chance.choice(['nothing', chance.choice(DISTURBANCES)]), disturbed_s=0.8,
+                is_heavy=True)
+
+
+def draw_bystander(chance: random.Random, world: World) -> Bystander:
+    way = chance.choice(LIBRARIES)
+    stream = dataclasses.replace(draw_stream(chance, way, 0, BYSTANDER_CALLS), per_s=BYSTANDER_PER_S)
+    return Bystander(way, stream, draw_timeout_ms(chance, wait_ms(way, world, stream)))
+
+
+def draw(seed: int) -> Case:
+    """Six seeds in a row take the six ways in."""
+    chance = random.Random(f'bystander {seed}')
+    is_heavy = chance.random() < HEAVY_SHARE
+    case = (draw_heavy if is_heavy else draw_light)(seed, WAYS[seed % len(WAYS)])
+    if is_heavy or chance.random() < BYSTANDER_SHARE:
+        return dataclasses.replace(case, bystander=draw_bystander(chance, case.world))
+    return case

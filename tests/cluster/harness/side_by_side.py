@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs a case of drawn_cases.py on two trees at once, and counts the calls that each of them loses.
+"""Runs a case of drawn_cases.py on two trees at once, and counts the calls that each of them loses. The
+bystander's calls are counted apart, and so are those of them that take much longer than in the other tree.
 
 Each tree has its own nodes, gateways and library. Both get each call at the same moment, and their packets
 pass the same relay. So a disturbance, or a pause of the whole machine, hits both alike."""
@@ -20,10 +21,13 @@ from harness.faults import Faults
 from harness.gateway import Gateway
 from harness.regions import Wan, delaying, wait_voting
 
-SETTINGS = {'partitions': 64, 'segment_bytes': '1 MiB', 'client_open': True}
+SETTINGS = {'partitions': 64, 'client_open': True}
 ANSWERED = 'ok', 'stale'  # Whether answers are right is the question of other tests.
 LATE = 2  # An answer that has taken so many timeouts is lost too.
 WARM_UP_MS = 10000
+# A call is slower than the same call in the other tree if it takes so many times as long, and so much more.
+SLOWER_TIMES, SLOWER_S = 2, 0.05
+MAIN, BYSTANDER, SLOWER = 'lost', 'lost by the bystander', 'slower for the bystander'
 
 
 class Side:
@@ -35,9 +39,11 @@ class Side:
         self.nodes = [self._add(wan, f'region{region}', f'n{region}{number}')
                       for region in range(case.world.regions) for number in range(case.world.nodes)]
         self.disks = [Faults(node) for node in self.nodes]
-        self.caller: Caller
+        self.callers: list[Caller] = []  # The second one is the bystander's.
         self.sent: dict[int, float] = {}  # when each call under way was made, by its number
+        self.working: set[int] = set()  # those of them that hold a worker
         self.outcomes: dict[int, str] = {}
+        self.took_s: dict[int, float] = {}  # for each call that has ended
         for node in self.nodes:
             node.program = tree.build / last_release.SHOALD
             node.settings.update(expect=[each.name for each in self.nodes],
@@ -48,9 +54,11 @@ class Side:
         site, port = region if self.case.world.regions > 1 else name, free_port()
         address = f'{wan.host(site)}:{free_port()}'
         host = wan.host(site) if self.case.world.client_round_trip_ms else '127.0.0.1'
+        # A new segment waits for syncs, so small ones would stall a heavy case every second.
+        segment_bytes = '64 MiB' if self.case.is_heavy else '1 MiB'
         return self.cluster.add(name, region=region, listen_node=address, advertise_node=address, **SETTINGS,
                                 listen_client=f'0.0.0.0:{port}', advertise_client=f'{host}:{port}',
-                                loops=self.case.world.loops)
+                                loops=self.case.world.loops, segment_bytes=segment_bytes)
 
     def _start_gateway(self, addresses: list[str]) -> str:
         """Returns its ports, as the caller takes them."""
@@ -62,57 +70,68 @@ class Side:
         wait_until('the gateway listens', lambda: gateway.dial().close() or True)
         return f':{redis_port}' if self.case.way == 'Redis' else f'{gateway.port}:'
 
-    def start_caller(self) -> Caller:
+    def start_callers(self, stack: contextlib.ExitStack) -> None:
         case = self.case
         addresses = [node.settings['advertise_client'] for node in self.nodes[:case.world.nodes]]
         if case.way in ('HTTP', 'Redis'):
             command = gateway_command([self._start_gateway(addresses) for _ in range(case.clients)])
         else:
             command = library_command(case.way, self.tree, case.clients, addresses)
-        self.caller = Caller(command)
-        return self.caller
+        self.callers.append(stack.enter_context(contextlib.closing(Caller(command))))
+        if case.bystander:
+            command = library_command(case.bystander.way, self.tree, 1, addresses)
+            self.callers.append(stack.enter_context(contextlib.closing(Caller(command))))
 
     def store_what_is_read(self) -> None:
         with self.nodes[0].connect() as client:
             client.pipeline([('put', f'b{index}', f'k{number}{digit}', 'new'.ljust(stream.size, '.'),
                               {'consistency': 'all'})
-                             for index, stream in enumerate(self.case.streams) if stream.call in PLAIN_READS
+                             for index, stream in enumerate(self.case.all_streams)
+                             if stream.call in PLAIN_READS
                              for number in range(stream.keys)
                              for digit in ([''] if stream.call == 'get' else range(10))])
 
     def processor_waits_s(self) -> dict[pathlib.Path, float]:
         """For each thread of its processes, how long it has been ready to run, but got no processor."""
         waits = {}
-        for process in self.caller.process, *(node.process for node in self.cluster.nodes):
+        for process in (each.process for each in (*self.callers, *self.cluster.nodes)):
             for path in pathlib.Path(f'/proc/{process.pid}').glob('task/*/schedstat'):
                 with contextlib.suppress(OSError):  # The thread has just ended.
                     waits[path] = int(path.read_text().split()[1]) / 1e9
         return waits
 
     def send(self, number: int, call: Call, timeout_ms: int) -> None:
-        stream = self.case.streams[call.stream]
+        stream, caller = self.case.all_streams[call.stream], self.callers[self.case.is_bystanders(call)]
         self.sent[number] = time.monotonic()
-        self.caller.send(number, call.client, stream.call, stream.level, f'b{call.stream}', call.key,
-                         timeout_ms, stream.dw, stream.size)
+        caller.send(number, call.client, stream.call, stream.level, f'b{call.stream}', call.key, timeout_ms,
+                    stream.dw, stream.size)
 
     def offer(self, number: int, call: Call) -> None:
-        if 0 < self.case.workers <= len(self.sent):
-            self.outcomes[number] = 'no_worker'
-        else:
-            self.send(number, call, self.case.timeout_ms)
+        if not self.case.is_bystanders(call):
+            if 0 < self.case.workers <= len(self.working):
+                self.outcomes[number] = 'no_worker'
+                return
+            self.working.add(number)
+        self.send(number, call, self.case.timeout_ms_of(call))
 
-    def receive(self) -> None:
-        for number, outcome in self.caller.receive():
-            is_late = time.monotonic() - self.sent.pop(number) > LATE * self.case.timeout_ms / 1000
-            self.outcomes[number] = 'late' if is_late and outcome in ANSWERED else outcome
+    def receive(self, caller: Caller) -> None:
+        for number, outcome in caller.receive():
+            self.outcomes[number], self.took_s[number] = outcome, time.monotonic() - self.sent.pop(number)
+            self.working.discard(number)
+
+    def loss_of(self, number: int, call: Call) -> str | None:
+        outcome = self.outcomes.get(number, 'late')
+        if outcome not in ANSWERED:
+            return outcome
+        return 'late' if self.took_s[number] > LATE * self.case.timeout_ms_of(call) / 1000 else None
 
 
 def listen(sides: list[Side], end: float, until_answered: bool = False) -> None:
     """Takes answers until that time. It looks for them once even if the time has passed."""
-    by_caller = {side.caller: side for side in sides}
+    by_caller = {caller: side for side in sides for caller in side.callers}
     while not until_answered or any(side.sent for side in sides):
         for caller in select.select(by_caller, [], [], max(end - time.monotonic(), 0))[0]:
-            by_caller[caller].receive()
+            by_caller[caller].receive(caller)
         if time.monotonic() >= end:
             return
 
@@ -122,6 +141,7 @@ def warm_up(case: Case, sides: list[Side]) -> None:
     has its index. A call that never succeeds is a mistake in the case, or a serious fault."""
     calls = [Call(0, stream, client, 'k0') for stream in range(len(case.streams))
              for client in range(case.clients)]
+    calls += [Call(0, len(case.streams), 0, 'k0')] if case.bystander else []
 
     def send_all_and_check() -> bool:
         for side in sides:
@@ -169,7 +189,7 @@ def disturbance_of(case: Case, sides: list[Side], wan: Wan) -> tuple[Callable[[]
         'one node is killed': (each_node(one, Node.kill), nothing),
         'one site is cut off': (lambda: wan.cut(wan.sites[1]), wan.heal),
         'packets are lost': (lambda: wan.lose(0.02), lambda: wan.lose(0)),
-        'the round trip grows': (lambda: set_delays(case, wan, case.timeout_ms // 10), nothing),
+        'the round trip grows': (lambda: set_delays(case, wan, min(case.timeouts_ms) // 10), nothing),
         'the rate triples': (nothing, nothing),  # The case's calls have that already.
     }[case.disturbance]
 
@@ -186,12 +206,15 @@ def prepared(case: Case, trees: list[Tree]) -> Iterator[tuple[list[Side], Wan]]:
         for side in sides:
             wait_voting(side.nodes)
             side.store_what_is_read()
-            stack.callback(side.start_caller().close)
+            side.start_callers(stack)
         set_delays(case, wan)
         for side in sides:
             for disk in side.disks:
                 disk.sync_ms = case.world.sync_ms
         warm_up(case, sides)
+        for side in sides:  # A first import would take long with these.
+            for disk in side.disks:
+                disk.write_ms = case.world.write_ms
         yield sides, wan
 
 
@@ -204,6 +227,10 @@ class Tally:
     @property
     def lost(self) -> int:
         return self.losses.total()
+
+    def count(self, loss: str | None) -> None:
+        self.calls += 1
+        self.losses.update([loss] if loss else [])
 
     def __add__(self, other: 'Tally') -> 'Tally':
         return Tally(self.calls + other.calls, self.losses + other.losses)
@@ -218,21 +245,28 @@ class Tally:
 @dataclasses.dataclass
 class Result:
     """Of one tree."""
-    spans: dict[str, Tally]
+    tallies: dict[tuple[str, str], Tally]  # by what they count (MAIN, BYSTANDER or SLOWER), and by span
     starved: float  # the largest share of the run for which one of its threads has waited for a processor
 
     @property
     def total(self) -> Tally:
-        return sum(self.spans.values(), Tally())
+        return sum((tally for (what, _), tally in self.tallies.items() if what != SLOWER), Tally())
+
+    def worse_than(self, old: 'Result') -> set[tuple[str, str]]:
+        return {key for key, tally in self.tallies.items() if tally.is_clearly_worse_than(old.tallies[key])}
 
 
-def tallies_of(side: Side, calls: list[Call]) -> dict[str, Tally]:
-    tallies = {span: Tally() for span in SPANS}
+def tallies_of(side: Side, other: Side, calls: list[Call]) -> dict[tuple[str, str], Tally]:
+    """Times are compared only where both trees have succeeded, because a refusal is quick."""
+    case = side.case
+    counted = (MAIN, BYSTANDER, SLOWER) if case.bystander else (MAIN,)
+    tallies = {(what, span): Tally() for what in counted for span in SPANS}
     for number, call in enumerate(calls):
-        tally, outcome = tallies[side.case.span_of(call)], side.outcomes.get(number, 'late')
-        tally.calls += 1
-        if outcome not in ANSWERED:
-            tally.losses[outcome] += 1
+        span, loss = case.span_of(call), side.loss_of(number, call)
+        tallies[BYSTANDER if case.is_bystanders(call) else MAIN, span].count(loss)
+        if case.is_bystanders(call) and not loss and not other.loss_of(number, call):
+            is_slower = side.took_s[number] > SLOWER_TIMES * other.took_s[number] + SLOWER_S
+            tallies[SLOWER, span].count('slower' if is_slower else None)
     return tallies
 
 
@@ -251,5 +285,6 @@ def run(case: Case, trees: list[Tree]) -> list[Result]:
                 side.offer(number, call)
         starved = [max((wait_s - before.get(path, 0) for path, wait_s in side.processor_waits_s().items()),
                        default=0) / (time.monotonic() - began) for side, before in zip(sides, waits_before)]
-        listen(sides, time.monotonic() + LATE * case.timeout_ms / 1000, until_answered=True)
-    return [Result(tallies_of(side, calls), share) for side, share in zip(sides, starved)]
+        listen(sides, time.monotonic() + LATE * max(case.timeouts_ms) / 1000, until_answered=True)
+    return [Result(tallies_of(side, other, calls), share)
+            for side, other, share in zip(sides, reversed(sides), starved)]

@@ -15,7 +15,8 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { CLIENTS_MAX = 64, LINE_SIZE = 64, SCAN_LIMIT = 5, BATCH_SIZE = 10, VALUE_SIZE = 1 << 16 };
+enum { CLIENTS_MAX = 64, LINE_SIZE = 64, SCAN_LIMIT = 5, VALUE_SIZE = 1 << 16 };
+enum { BATCH_SIZE = 10, IMPORT_SIZE = 1000 };
 
 static struct shoal *clients[CLIENTS_MAX];
 static char value[VALUE_SIZE] = "new";
@@ -59,13 +60,13 @@ static struct shoal_request parse(char *line)
     return request;
 }
 
-static int submit_batch(struct shoal *shoal, struct shoal_request request)
+static int submit_batch(struct shoal *shoal, struct shoal_request request, unsigned count)
 {
     const char *stem = request.key.data;
     int outcome = 0;
 
-    calls[request.tag % SHOAL_REQUESTS_MAX].replies_left = BATCH_SIZE;
-    for (unsigned i = 0; i < BATCH_SIZE && outcome == 0; i++) {
+    calls[request.tag % SHOAL_REQUESTS_MAX].replies_left = count;
+    for (unsigned i = 0; i < count && outcome == 0; i++) {
         char key[LINE_SIZE];
 
         (void)snprintf(key, sizeof(key), "%s%u", stem, i);
@@ -105,7 +106,9 @@ static int submit_plain(struct shoal *shoal, const char *call, struct shoal_requ
         request.options.set |= SHOAL_OPTION_LWW;
         request.options.lww = true;
     }
-    return strstr(call, "_many") ? submit_batch(shoal, request)
+    if (strcmp(call, "import") == 0)
+        return submit_batch(shoal, request, IMPORT_SIZE);
+    return strstr(call, "_many") ? submit_batch(shoal, request, BATCH_SIZE)
                                  : shoal_submit(shoal, &request, NULL);
 }
 

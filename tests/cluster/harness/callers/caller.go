@@ -20,7 +20,7 @@ import (
 	"shoal"
 )
 
-const batchSize, scanLimit = 10, 5
+const batchSize, importSize, scanLimit = 10, 1000, 5
 
 type request struct {
 	number, client, timeoutMs, dw, size int
@@ -47,7 +47,11 @@ func (r request) options() (opts []shoal.Option) {
 func (r request) perform(db *shoal.Client) error {
 	ctx, opts, b, g := context.Background(), r.options(), db.Bucket(r.bucket), db.Registers(r.bucket)
 	value := []byte("new" + strings.Repeat(".", r.size-3))
-	keys, items := make([]string, batchSize), make([]shoal.Item, batchSize)
+	count := batchSize
+	if r.call == "import" {
+		count = importSize
+	}
+	keys, items := make([]string, count), make([]shoal.Item, count)
 	for i := range keys {
 		keys[i] = r.key + strconv.Itoa(i)
 		items[i] = shoal.Item{Key: keys[i], Value: value}
@@ -71,7 +75,7 @@ func (r request) perform(db *shoal.Client) error {
 		return failure(b.Add(ctx, r.key, 1, opts...))
 	case "get_many":
 		return failure(b.GetMany(ctx, keys, opts...))
-	case "put_many":
+	case "put_many", "import":
 		return failure(b.PutMany(ctx, items, append(opts, shoal.LWW(true))...))
 	case "register":
 		return failure(g.Put(ctx, r.key, value, opts...))

@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url';
 const [source, count, ...nodes] = process.argv.slice(2);
 const { Client } = await import(pathToFileURL(`${source}/proto/client/node/lib/client.js`));
 const clients = Array.from({ length: Number(count) }, () => new Client(nodes));
-const batchOf = (key) => Array.from({ length: 10 }, (_, i) => `${key}${i}`);
+const batchOf = (key, length = 10) => Array.from({ length }, (_, i) => `${key}${i}`);
 
 async function outcomeOf(client, call, level, bucket, key, timeoutMs, dw, size) {
   const db = clients[Number(client)];
@@ -27,6 +27,7 @@ async function outcomeOf(client, call, level, bucket, key, timeoutMs, dw, size) 
     add: () => db.add(bucket, key, 1, options),
     get_many: () => db.getMany(bucket, batchOf(key), options),
     put_many: () => db.putMany(bucket, batchOf(key).map((each) => [each, value]), { ...options, lww: true }),
+    import: () => db.putMany(bucket, batchOf(key, 1000).map((each) => [each, value]), { ...options, lww: true }),
     register: () => db.registers.put(bucket, key, value, options),
     register_get: () => db.registers.get(bucket, key, options),
     register_add: () => db.registers.add(bucket, key, 1, options),

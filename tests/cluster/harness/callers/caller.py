@@ -25,17 +25,19 @@ class Request:
     key: str
     value: str
     options: dict[str, Any]
+    batch_size: int
 
     @property
     def keys(self) -> list[str]:
         """Those of a batch."""
-        return [f'{self.key}{i}' for i in range(10)]
+        return [f'{self.key}{i}' for i in range(self.batch_size)]
 
 
 def parse(call: str, level: str, bucket: str, key: str, timeout_ms: str, dw: str, size: str) -> Request:
     options = {'consistency': level != 'default' and level, 'timeout_ms': int(timeout_ms), 'dw': int(dw)}
+    call, batch_size = ('put_many', 1000) if call == 'import' else (call, 10)
     return Request(call, bucket, key, 'new'.ljust(int(size), '.'),
-                   {name: given for name, given in options.items() if given})
+                   {name: given for name, given in options.items() if given}, batch_size)
 
 
 async def call_python(shoal: Any, db: Any, request: Request) -> str:
