@@ -372,10 +372,15 @@ func (p *writePlace) wake() {
 }
 
 // covers reports whether the earlier write may be left out for this one. A value that the nodes may refuse
-// for its size is sent, so that its caller gets their error.
+// for its size is sent, so that its caller gets their error. And no value that they take may depend on it.
 func (p *writePlace) covers(earlier *writePlace) bool {
-	return p.terms != nil && earlier.terms != nil && *p.terms == *earlier.terms && p.deletes == earlier.deletes &&
-		earlier.size <= most(int(p.line.order.valueBytes.Load()), p.size)
+	if p.terms == nil || earlier.terms == nil || *p.terms != *earlier.terms || p.deletes != earlier.deletes {
+		return false
+	}
+	if limit := int(p.line.order.valueBytes.Load()); earlier.size <= limit {
+		return p.size <= limit
+	}
+	return earlier.size <= p.size
 }
 
 // coverAmong takes the later writes that will be sent, the nearest last, and returns one that can take this
