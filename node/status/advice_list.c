@@ -3,7 +3,6 @@
  * Writes, merges and packs lists of advice (advice.h). */
 #include "node/status/advice.h"
 
-#include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -124,10 +123,15 @@ bool advice_has_alarm(struct bytes list, const char *about)
     return false;
 }
 
-static bool begins_with_name(const struct piece *piece)
+/* A text that begins with a member's name keeps the spelling of that name. */
+static uint8_t capital_of(const struct piece *piece)
 {
-    return piece->name.size > 0 && piece->name.size <= piece->text.size &&
-           memcmp(piece->text.data, piece->name.data, piece->name.size) == 0;
+    const uint8_t first = piece->text.data[0];
+
+    if (piece->name.size > 0 && piece->name.size <= piece->text.size &&
+        memcmp(piece->text.data, piece->name.data, piece->name.size) == 0)
+        return first;
+    return first >= 'a' && first <= 'z' ? (uint8_t)(first - 'a' + 'A') : first;
 }
 
 bool advice_append_absence(struct bytes list, struct buffer *text)
@@ -139,8 +143,7 @@ bool advice_append_absence(struct bytes list, struct buffer *text)
         if (!piece.of_absence || piece.level != VERDICT_ALARM)
             continue;
         buffer_append(text, ". ", 2);
-        buffer_append_u8(text, begins_with_name(&piece) ? piece.text.data[0]
-                                                        : (uint8_t)toupper(piece.text.data[0]));
+        buffer_append_u8(text, capital_of(&piece));
         buffer_append(text, piece.text.data + 1, piece.text.size - 1);
     }
     return text->size > size_before;
