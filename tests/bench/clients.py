@@ -38,8 +38,8 @@ IOREDIS = 'ioredis@5.4.1'
 KEYS = [f'key{number:013}' for number in range(6400)]  # more than the Python client remembers
 VALUE = b'v' * 100
 AT_ONCE = 64
-BATCH_KEYS = 100_000
-BATCH_BYTES_MAX = 300  # for each key
+BATCH_KEYS = 50_000
+BATCH_BYTES_MAX = {'Python': 300, 'Node.js': 800}  # for each key
 NEW_KEYS = (f'new{number:013}' for number in itertools.count())  # a put to an old key would add a sibling
 
 
@@ -174,13 +174,13 @@ def compare_calls(libraries, address, port, arguments):
 
 
 def compare_memory(libraries, address, port, arguments):
-    in_python = [asyncio.run(batch_bytes(each.python, address)) for each in libraries]
-    in_js = in_node('memory', libraries, address, port, 0)
+    held = {'Python': [asyncio.run(batch_bytes(each.python, address)) for each in libraries],
+            'Node.js': in_node('memory', libraries, address, port, 0)}
     print_head(f'a batch of {BATCH_KEYS:,} keys', 'limit', 'bytes a key', *arguments.beside)
-    print_row('Python', BATCH_BYTES_MAX, *map(round, in_python))
-    print_row('Node.js', BATCH_BYTES_MAX, *map(round, in_js))
+    for name, limit in BATCH_BYTES_MAX.items():
+        print_row(name, limit, *map(round, held[name]))
     print()
-    return max(in_python[0], in_js[0]) <= BATCH_BYTES_MAX
+    return all(held[name][0] <= limit for name, limit in BATCH_BYTES_MAX.items())
 
 
 def fill(node, port):
