@@ -55,6 +55,15 @@ for (const options of [{}, { overwrite: false, lww: true }]) {
 }
 """
 
+# Writes with `lww` take no turn, so the order in which they are sent decides. The values are large, because
+# a node finishes an overwrite after a delete that it has read at the same time.
+LWW = """
+const keys = Array.from({ length: 100 }, (_, index) => `k${index}`);
+await Promise.all(keys.flatMap((key) => [
+  b.delete(key, { lww: true }), b.put(key, Buffer.alloc(4000), { lww: true })]));
+deepEqual((await b.getMany(keys)).filter(({ values }) => values.length === 0).length, 0);
+"""
+
 MEMORY = """
 const rows = Array.from({ length: 30000 }, (_, index) => [`k${index}`, 'value']);
 const heap = () => (gc(), process.memoryUsage().heapUsed);
@@ -73,9 +82,10 @@ def test_it_follows_the_vectors():
     assert int(execute(HERE, 'node', 'node_order_vectors.mjs')) > 0
 
 
-@pytest.mark.parametrize('program', [CONTEXTS, WRONG_OPTIONS, REPLACED_ROW, MEMORY],
+@pytest.mark.parametrize('program', [CONTEXTS, WRONG_OPTIONS, REPLACED_ROW, LWW, MEMORY],
                          ids=['only_reads_use_a_read_only_context', 'wrong_options_never_succeed',
                               'a_replaced_row_that_is_too_large_fails',
+                              'an_overwrite_with_lww_does_not_overtake_a_delete',
                               'an_unsent_key_of_a_batch_needs_little_memory'])
 def test_with_a_node(cluster, program):
     node, = cluster.start('a', loops=1)
