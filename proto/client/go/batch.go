@@ -15,7 +15,6 @@ const (
 	batchKeysMax                   = 1000
 	batchBytesMax, elementBytesMax = 256 << 10, 64 << 10
 	batchKeyBytes                  = 10000 // one key may keep a node as busy as this many bytes do
-	bulkKeys                       = 100   // a call with so many waits longer for its owners
 )
 
 // An Item is one key of a write of many keys. A delete ignores its Value.
@@ -145,7 +144,6 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 	if err != nil {
 		return nil, first.finish(err)
 	}
-	first.isBulk = len(items) >= bulkKeys
 	call := manyCall[T]{m, read, single}
 	results, failures := make([]T, len(items)), &BatchError{make([]error, len(items))}
 	note := func(each *member, got T, err *Error) {

@@ -3,6 +3,8 @@
 package shoal
 
 import (
+	"net"
+	"strings"
 	"testing"
 	"time"
 )
@@ -20,14 +22,22 @@ func TestTheKeysOfABatchExcuseALatePing(t *testing.T) {
 	equal(t, s.client.conns[0].busyUntil >= before+500*time.Millisecond, true)
 }
 
-func TestOnlyTheBatchOfALargeCallWaitsLongForAConnection(t *testing.T) {
-	c := startMock(t, nil, nil)
-	greeting := &host{lookedUpAt: 1, nodes: []*node{{conn: &conn{silentTicks: pingTicks}}}}
-	for _, how := range []struct{ isBulk, batch bool }{{true, true}, {true, false}, {false, true}} {
-		r := request{client: c, isBulk: how.isBulk, term: term{0, 8 * time.Second},
-			tries: tries{method: &method{batch: how.batch}}}
-		long := how.isBulk && how.batch
-		equal(t, []bool{r.isPatient(0), r.isPatient(time.Second), r.isComing(greeting), r.isPatient(2 * time.Second)},
-			[]bool{true, long, long, false})
-	}
+func TestALargeCallDoesNotWaitUntilItsSilentOwnerHasFailed(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	equal(t, err, nil)
+	defer silent.Close()
+	s, owner := startStalled(t), silent.Addr().String()
+	c := s.client
+	equal(t, c.Ping(background), nil)
+	c.mu.Lock()
+	c.layout.members[0] = []string{owner}
+	c.setHosts([]string{owner}, func(*host) bool { return true })
+	c.mu.Unlock()
+
+	go s.GetMany(background, strings.Fields(strings.Repeat("k ", 500)))
+	s.next()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := c.hosts[owner].nodes[0]
+	equal(t, []any{n.conn != nil, n.failures}, []any{true, 0})
 }

@@ -68,7 +68,6 @@ type request struct {
 	trace       *trace    // nil without a hook
 	preferred   []string  // the owners, for a batch
 	keys        int       // of a batch
-	isBulk      bool      // its call has very many keys
 
 	term
 	byContext bool   // the deadline is that of ctx

@@ -183,25 +183,20 @@ func (r *request) expectsBetter(now moment) bool {
 	return false
 }
 
-// isComing reports whether the host's first lookup or connection has just begun. For the batch of a
-// large call, an older one counts too.
+// isComing reports whether the host's first lookup or connection has just begun.
 func (r *request) isComing(h *host) bool {
 	for _, n := range h.nodes {
-		if k := n.conn; k != nil && !k.verified && (r.waitsLong() || k.silentTicks < pingTicks) && r.isUntried(n) {
+		if k := n.conn; k != nil && !k.verified && k.silentTicks < pingTicks && r.isUntried(n) {
 			return true
 		}
 	}
 	return h.lookedUpAt == 0
 }
 
-func (r *request) waitsLong() bool { return r.isBulk && r.method.batch }
-
 // isPatient reports whether the request may still wait for a better node than the connected ones.
 func (r *request) isPatient(now moment) bool {
 	if r.patientUntil == 0 {
-		if r.patientUntil = now + (r.deadline-now)/4; !r.waitsLong() {
-			r.patientUntil = least(r.patientUntil, now+patienceMax)
-		}
+		r.patientUntil = now + least((r.deadline-now)/4, patienceMax)
 	}
 	return now < r.patientUntil
 }
