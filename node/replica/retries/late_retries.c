@@ -15,9 +15,22 @@ enum { SLOTS = 1 << 16 };
 /* In `unowned_ms`: writes of the partition may still bypass this node. */
 #define BYPASSED UINT64_MAX
 
-/* A new owner hears of all writes as soon as no member works in an epoch from before the move. That
- * is long before reads ask it, so it can speak for the retries that are under way at that moment.
- */
+/* Whether one of the partition's old owners in this node's region is also among the new ones. */
+static bool an_owner_stays(const struct cluster *cluster, unsigned partition)
+{
+    const struct epoch *epoch = cluster->epoch;
+    const uint16_t *owners = layout_region_owners(epoch->from, cluster->region, partition);
+
+    for (unsigned i = 0; i < epoch->from->regions[cluster->region].owner_count; i++)
+        if (layout_owns(epoch->to, partition, owners[i]))
+            return true;
+    return false;
+}
+
+/* All writes are sent to a new owner as soon as no member works in an epoch from before the move.
+ * That is long before reads ask it, so it can speak for the retries that are under way at that
+ * moment. But a write that fails to reach it is still visible at the old owners. If all of those
+ * leave, nobody would remember that write, so the new owners do not speak for that time. */
 void late_retries_note_owners(struct replica *replica)
 {
     const struct cluster *cluster = replica->cluster;
@@ -30,7 +43,7 @@ void late_retries_note_owners(struct replica *replica)
                                         layout_owns(cluster->layout, partition, self));
         const bool will_own = is_member && layout_owns(cluster->epoch->to, partition, self);
 
-        if (owns || (will_own && cluster_settled(cluster)))
+        if (owns || (will_own && cluster_settled(cluster) && an_owner_stays(cluster, partition)))
             *unowned_ms = *unowned_ms == BYPASSED ? replica->env->now_ms : *unowned_ms;
         else
             *unowned_ms = BYPASSED;

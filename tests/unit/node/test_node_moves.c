@@ -116,6 +116,44 @@ static void test_a_new_owner_speaks_for_ids_only_once_all_members_write_to_it(vo
     assert_true(misses_id(f, NEW, &id));
 }
 
+static bool drop_records(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)context, (void)from, (void)to;
+    return message->kind != MESSAGE_APPLY && message->kind != MESSAGE_EXCHANGE;
+}
+
+/* The new owner is cut off while it copies. So only the old one stores a put, and then the writes
+ * that replace it and push its id out of the key. */
+static void test_a_replaced_put_is_not_repeated_after_all_its_owners_have_left(void **state)
+{
+    enum { FIRST, SECOND };
+    struct fixture *f = *state;
+    struct request_id first;
+
+    form(f, 2, 1);
+    node_rig_key(&f->rig, (const unsigned[]){FIRST}, 1, 0, key);
+    assert_string_equal(put(f, FIRST), "");
+    f->rig.filter = drop_records;
+    drain(f, FIRST);
+    RUN_UNTIL(f, all_in(f, EPOCH_COPYING) && cluster_settled(&node_of(f, SECOND)->cluster))
+    node_rig_run(&f->rig, 100);
+    f->options.set |= RPC_OPTION_OVERWRITE | RPC_OPTION_TIMEOUT_MS;
+    f->options.overwrite = true;
+    f->options.timeout_ms = 100;
+    for (uint8_t i = 0; i < REQUEST_TRACES_MAX + 2; i++) {
+        name_request(f, i + 1);
+        request_id_stamp(&f->options.request_id, node_rig_wall_ms(&f->rig));
+        if (i == 0)
+            first = f->options.request_id;
+        assert_string_equal(put(f, FIRST), "timeout");
+    }
+    f->rig.filter = NULL;
+    RUN_UNTIL(f, all_in(f, EPOCH_STABLE))
+    f->options.request_id = first;
+    set_retry(f);
+    assert_string_equal(put(f, SECOND), "unknown");
+}
+
 static bool drop_offers_to_b(void *context, unsigned from, unsigned to,
                              const struct message *message)
 {
@@ -497,6 +535,7 @@ int main(void)
         TEST(test_each_record_moves_once),
         TEST(test_only_a_new_owner_cannot_speak_for_an_id_from_before_the_move),
         TEST(test_a_new_owner_speaks_for_ids_only_once_all_members_write_to_it),
+        TEST(test_a_replaced_put_is_not_repeated_after_all_its_owners_have_left),
         TEST(test_several_offers_are_under_way_and_lost_ones_are_repeated),
         TEST(test_a_record_that_changed_after_the_switch_is_sent_to_one_owner),
         TEST(test_a_late_retry_from_before_a_move_is_not_applied),
