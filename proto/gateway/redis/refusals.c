@@ -38,7 +38,8 @@ static const struct {
     [CAUSE_KEY_SIZE] = {"key_size", "the key is empty or too long"},
     [CAUSE_VALUE_SIZE] =
         {"value_size", "the value is too large, so the key keeps its old one; " VALUE_LIMIT_TEXT},
-    [CAUSE_SCRIPT_LIMIT] = {"script_limit", "the script needs too much time or memory"},
+    [CAUSE_SCRIPT_LIMIT] =
+        {"script_limit", "it exceeds one of the limits for scripts in the manual's use/redis.md"},
     [CAUSE_LIMIT] = {"limit", "it exceeds one of the limits in the manual's use/redis.md"},
     [CAUSE_GATEWAY_MEMORY] = {"gateway_memory",
                               "a request of its size needs a higher --max-memory-mib"},

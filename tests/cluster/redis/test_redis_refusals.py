@@ -40,7 +40,8 @@ REFUSALS = [
     ('set', 'value_size', [['set', 'secret', LARGE]]),
     ('mset', 'value_size', [['mset', 'secret', 1, 'secret2', LARGE]]),
     ('keys', 'limit', [['keys', 'secret' * 1000]]),
-    ('eval', 'limit', [script('--' + 'secret' * 12000)]),
+    ('script', 'script_limit', [['script', 'load', '--' + 'secret' * 12000]]),
+    ('eval_ro', 'script_limit', [['eval_ro', 'local t = {} for i = 1, 99 do t = {t} end return t', 0]]),
     ('script', 'in_transaction', ['multi', 'script flush', 'exec']),
     ('strlen', 'key_size', ['multi', ['strlen', 'secret' * 200], 'exec']),
     ('setrange', 'value_size', ['setrange secret 9000000 v']),
@@ -72,6 +73,7 @@ def test_each_command_and_cause_is_logged_once_and_counted_without_its_arguments
             redis.pipeline(command)
     assert logged(gateway) == [row[:2] for row in REFUSALS] and 'secret' not in gateway.log()
     assert counted(port) == {row[:2]: 2 for row in REFUSALS}
+    assert 'time or memory' not in gateway.log()  # A script has other limits, too.
     assert [cause for _, cause, _ in REFUSALS if f'`{cause}`' not in read('deploy/manual/use/redis.md')] == []
 
 

@@ -180,7 +180,7 @@ static const struct cached_script *load(struct redis_command *command, struct by
     struct cached_script head = {0}, *script;
 
     if (source.size > SCRIPT_SOURCE_SIZE_MAX) {
-        redis_refuse(command, CAUSE_LIMIT, "LIMIT a script may have at most %d KiB",
+        redis_refuse(command, CAUSE_SCRIPT_LIMIT, "LIMIT a script may have at most %d KiB",
                      SCRIPT_SOURCE_SIZE_MAX >> 10);
         return NULL;
     }

@@ -69,7 +69,7 @@ static int checked_match(lua_State *lua)
 
     if (lua_type(lua, 2) != LUA_TSTRING || lua_objlen(lua, 2) <= PATTERN_SIZE_MAX)
         return call_original(lua);
-    script_refuse(run, CAUSE_LIMIT, "LIMIT a pattern in a script may have at most %d bytes",
+    script_refuse(run, CAUSE_SCRIPT_LIMIT, "LIMIT a pattern in a script may have at most %d bytes",
                   PATTERN_SIZE_MAX);
     return script_raise(lua, run->refusal);
 }

@@ -85,7 +85,8 @@ static uint8_t *emit(lua_State *lua, struct bytes bytes)
     struct script_run *run = script_run_of(lua);
 
     if (run->answer.size + bytes.size > SCRIPT_VALUE_SIZE_MAX) {
-        script_refuse(run, CAUSE_LIMIT, "LIMIT the answer of a script may have at most %d MiB",
+        script_refuse(run, CAUSE_SCRIPT_LIMIT,
+                      "LIMIT the answer of a script may have at most %d MiB",
                       SCRIPT_VALUE_SIZE_MAX >> 20);
         (void)script_raise(lua, run->refusal);
     }
@@ -211,8 +212,8 @@ static void write_table(lua_State *lua, unsigned depth)
 
     /* Lua does not grow its stack for C code, so deep tables would be pushed beyond its end. */
     if (depth > DEPTH_MAX || !lua_checkstack(lua, SLOTS_PER_LEVEL)) {
-        script_refuse(run, CAUSE_LIMIT, "LIMIT the answer of a script may nest at most %d tables",
-                      DEPTH_MAX);
+        script_refuse(run, CAUSE_SCRIPT_LIMIT,
+                      "LIMIT the answer of a script may nest at most %d tables", DEPTH_MAX);
         (void)script_raise(lua, run->refusal);
     } else if (push_field(lua, "err", LUA_TSTRING)) {
         emit_line(lua, '-', bytes_of_string(lua_tostring(lua, -1)));
