@@ -329,13 +329,14 @@ void settle_take_get(struct listing *listing, const struct call_for *call, struc
 }
 
 /* A renewal may be on its way to the owners, or a proposer's clock may be behind, so only a get can
- * say that such a value is gone. A drop does not care, because it keeps what was renewed. */
+ * say that such a value is gone. A drop does not care, because it keeps what was renewed. A local
+ * page can miss a renewal in another region anyway, so it does not wait for that region. */
 static bool has_just_expired(const struct listing *listing, const struct page *page,
                              const struct page_entry *entry)
 {
     return entry->shown_count == 0 && entry->state.has_value &&
            entry->state.expires_ms + RENEWAL_MS > listing->env->wall_ms &&
-           page->request.method != RPC_DROP && !page->skips_gets;
+           page->request.method != RPC_DROP && !page->is_local;
 }
 
 /* Finds the doubtful registers among those that the page may reach, and returns their number.

@@ -436,6 +436,24 @@ static void test_a_local_listing_without_values_makes_no_get_across_regions(void
     assert_string_equal(shown(f, 0, at_all), "k1");
 }
 
+/* The local copies agree, so not even a listing with values may wait for the other region. */
+static void test_a_fresh_expiry_causes_no_get_across_regions(void **state)
+{
+    struct fixture *f = *state;
+    const struct rpc_options lease = {.set = RPC_OPTION_TTL_MS, .ttl_ms = 200};
+    uint64_t before;
+
+    node_rig_init(&f->rig, 6, 3);
+    f->rig.configure = set_region;
+    node_rig_form(&f->rig);
+    node_rig_run(&f->rig, 3000);
+    assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_PUT, &lease)), "");
+    node_rig_run(&f->rig, 300);
+    before = rounds(f);
+    assert_string_equal(shown(f, 0, at_all), "");
+    assert_int_equal(rounds(f), before);
+}
+
 /* As after a start from a copy of its disk. */
 static void distrust(struct fixture *f, unsigned machine)
 {
@@ -688,6 +706,7 @@ int main(void)
         TEST(test_silent_owners_delay_a_listing_only_once),
         TEST(test_owners_that_cannot_settle_do_not_stop_the_others),
         TEST(test_a_local_listing_without_values_makes_no_get_across_regions),
+        TEST(test_a_fresh_expiry_causes_no_get_across_regions),
         TEST(test_a_listing_warns_only_if_too_few_owners_vote),
         TEST(test_an_owner_that_does_not_vote_makes_no_partition_empty),
         TEST(test_a_listing_waits_only_briefly_for_an_owner_that_votes),
