@@ -188,7 +188,8 @@ struct hash128 object_digest(const struct object *object,
 
 void context_fini(struct context *context);
 void context_clear(struct context *context); /* empties it; keeps some memory for the next one */
-/* Overwrites `context` with one that covers exactly `object`. It has no marks (trimming.h). */
+/* Overwrites `context` with one that covers exactly `object`. It leaves out the entries that
+ * only serve to trim the version vector (trimming.h). */
 void context_of(struct context *context, const struct object *object);
 /* Adds an attempt's id to `marked`, so that a write with this context replaces that attempt. */
 void context_mark(struct context *context, const struct request_id *id, enum attempt attempt);

@@ -61,7 +61,7 @@ void registers_start(struct sim_cluster *cluster)
     for (unsigned i = 0; i < REGISTER_CLIENTS; i++)
         if (!cluster->registers.clients[i].busy)
             rest(cluster, &cluster->registers.clients[i]);
-    register_listings_rest(cluster);
+    register_listings_begin_after_pause(cluster);
 }
 
 void registers_stop(struct sim_cluster *cluster)

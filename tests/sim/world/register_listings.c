@@ -45,7 +45,7 @@ static void plan(struct sim_cluster *cluster, uint64_t after_us)
                  ++cluster->registers.lister.turn);
 }
 
-void register_listings_rest(struct sim_cluster *cluster)
+void register_listings_begin_after_pause(struct sim_cluster *cluster)
 {
     struct register_lister *lister = &cluster->registers.lister;
 
@@ -206,7 +206,7 @@ static void end_listing(struct sim_cluster *cluster, bool complete)
     running = NULL;
     lister->busy = false;
     lister->complete = complete;
-    register_listings_rest(cluster);
+    register_listings_begin_after_pause(cluster);
 }
 
 static void fail_page(struct sim_cluster *cluster)

@@ -118,7 +118,7 @@ void registers_deliver(struct sim_cluster *cluster, const struct heap_event *eve
 /* register_listings.c */
 void register_listings_init(struct sim_cluster *cluster);
 /* In a run that draws listings, these begin one after a pause, or now. */
-void register_listings_rest(struct sim_cluster *cluster);
+void register_listings_begin_after_pause(struct sim_cluster *cluster);
 void register_listings_begin(struct sim_cluster *cluster);
 /* A listing or a scan of this key's bucket, at the quorum of registers. */
 struct rpc_request register_listings_request(const struct sim_cluster *cluster,

@@ -103,7 +103,7 @@ static const char *text_of(const struct walk *walk)
     return shown;
 }
 
-static const char *shown(struct fixture *f, unsigned machine, struct rpc_options options)
+static const char *list_as_text(struct fixture *f, unsigned machine, struct rpc_options options)
 {
     struct walk walk = {.options = options};
 
@@ -162,13 +162,14 @@ static void fail_write(struct fixture *f, const char *value)
                         "timeout");
 }
 
-/* The machine 2 has missed the writes of 2 to "acegk", some of which were new. */
+/* The registers a to d have the value "1". Then, while machine 2 is down, a and c get the value
+ * "2", and e, g and k are created with it. */
 static struct fixture *with_stale_owner(void **state)
 {
     struct fixture *f = formed(state);
 
     put(f, 0, "abcd", "1");
-    assert_string_equal(shown(f, 0, at_all), "a1b1c1d1");
+    assert_string_equal(list_as_text(f, 0, at_all), "a1b1c1d1");
     node_rig_kill(&f->rig, 2);
     node_rig_run(&f->rig, 100);
     put(f, 0, "acegk", "2");
@@ -198,7 +199,7 @@ static void test_registers_on_which_the_owners_agree_need_no_get(void **state)
     assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_DELETE, NULL)), "");
     node_rig_run(&f->rig, 100);
     before = rounds(f);
-    assert_string_equal(shown(f, 0, at_all), "a1b1");
+    assert_string_equal(list_as_text(f, 0, at_all), "a1b1");
     assert_int_equal(rounds(f), before);
 }
 
@@ -207,7 +208,7 @@ static void test_a_stale_owner_changes_no_page(void **state)
     struct fixture *f = with_stale_owner(state);
 
     for (uint32_t limit = 1; limit <= 8; limit++)
-        assert_string_equal(shown(f, 2, (struct rpc_options){.r = 3, .limit = limit}),
+        assert_string_equal(list_as_text(f, 2, (struct rpc_options){.r = 3, .limit = limit}),
                             AFTER_ABSENCE);
 }
 
@@ -219,10 +220,10 @@ static void test_a_page_shows_a_failed_put_only_if_it_stays(void **state)
     put(f, 0, "k", "1");
     fail_write(f, "2");
     f->rig.filter = NULL;
-    assert_string_equal(shown(f, second, at_all), "k2");
+    assert_string_equal(list_as_text(f, second, at_all), "k2");
     node_rig_kill(&f->rig, first);
     node_rig_run(&f->rig, 100);
-    assert_string_equal(shown(f, second, usual), "k2");
+    assert_string_equal(list_as_text(f, second, usual), "k2");
 }
 
 /* The second owner has missed the put, so none of the two that are asked has a value. Whichever
@@ -238,12 +239,12 @@ static void test_a_failed_delete_hides_a_register_only_if_it_stays(void **state)
     fail_write(f, NULL);
     f->rig.filter = NULL;
     f->rig.machines[owner(f, 2)].reads_stall = true;
-    assert_string_equal(shown(f, second, usual), "");
+    assert_string_equal(list_as_text(f, second, usual), "");
     f->rig.machines[owner(f, 2)].reads_stall = false;
     node_rig_release(&f->rig);
     node_rig_kill(&f->rig, first);
     node_rig_run(&f->rig, 100);
-    assert_string_equal(shown(f, second, usual), "");
+    assert_string_equal(list_as_text(f, second, usual), "");
 }
 
 static void test_a_register_that_cannot_be_settled_is_shown_with_any_value(void **state)
@@ -252,9 +253,9 @@ static void test_a_register_that_cannot_be_settled_is_shown_with_any_value(void 
 
     put(f, 0, "akz", "1");
     fail_write(f, NULL);
-    assert_string_equal(shown(f, 0, at_all), "a1k1?z1");
+    assert_string_equal(list_as_text(f, 0, at_all), "a1k1?z1");
     fail_write(f, "2");
-    assert_string_equal(shown(f, 0, (struct rpc_options){.r = 3, .limit = 1}), "a1k2?z1");
+    assert_string_equal(list_as_text(f, 0, (struct rpc_options){.r = 3, .limit = 1}), "a1k2?z1");
 }
 
 static void test_an_acknowledged_delete_stays_behind_a_stale_owner(void **state)
@@ -266,9 +267,10 @@ static void test_an_acknowledged_delete_stays_behind_a_stale_owner(void **state)
     f->rig.filter = lose_joins;
     f->rig.filter_context = &third;
     assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_DELETE, NULL)), "");
-    assert_string_equal(shown(f, third, at_all), "a1");
+    assert_string_equal(list_as_text(f, third, at_all), "a1");
     if (page_method == RPC_LIST)
-        assert_string_equal(shown(f, third, (struct rpc_options){.r = 3, .deleted = true}), "a1k-");
+        assert_string_equal(list_as_text(f, third, (struct rpc_options){.r = 3, .deleted = true}),
+                            "a1k-");
 }
 
 /* The get that rules out the first put of a register leaves a state without a version. */
@@ -282,8 +284,8 @@ static void test_a_register_that_was_never_written_is_not_listed_as_deleted(void
     f->rig.filter = NULL;
     node_rig_run(&f->rig, 100);
     assert_string_equal(await(f, node_rig_ask(&f->rig, second, RPC_REGISTER_GET, NULL)), "");
-    assert_string_equal(shown(f, second, (struct rpc_options){.deleted = page_method == RPC_LIST}),
-                        "");
+    assert_string_equal(
+        list_as_text(f, second, (struct rpc_options){.deleted = page_method == RPC_LIST}), "");
 }
 
 static void test_a_page_of_one_owner_makes_no_gets(void **state)
@@ -292,8 +294,8 @@ static void test_a_page_of_one_owner_makes_no_gets(void **state)
 
     put(f, 0, "k", "1");
     fail_write(f, "2");
-    assert_string_equal(shown(f, owner(f, 0), at_all), "k2?");
-    assert_string_equal(shown(f, owner(f, 0), (struct rpc_options){.r = 1}), "k2");
+    assert_string_equal(list_as_text(f, owner(f, 0), at_all), "k2?");
+    assert_string_equal(list_as_text(f, owner(f, 0), (struct rpc_options){.r = 1}), "k2");
 }
 
 #define ALPHABET "abcdefghijklmnopqrstuvwxyz"
@@ -337,11 +339,11 @@ static void test_full_and_absent_owners_delay_a_listing_only_once(void **state)
 
     node_rig_kill(&f->rig, 1);
     node_rig_run(&f->rig, 100);
-    entries = shown(f, 0, (struct rpc_options){.limit = 1});
+    entries = list_as_text(f, 0, (struct rpc_options){.limit = 1});
     assert_true(count_marks(entries) == LETTERS && !strchr(entries, '1'));
     assert_in_range(f->rig.now_ms - begun_ms, 0, 1000);
     set_free_bytes(f, 2, 1 << 29);
-    assert_int_equal(count_marks(shown(f, 0, usual)), 0); /* a new listing tries again */
+    assert_int_equal(count_marks(list_as_text(f, 0, usual)), 0); /* a new listing tries again */
 }
 
 /* The page tries a get, but an export must not fail for a register on which all copies agree. */
@@ -350,13 +352,14 @@ static void test_a_fresh_expiry_counts_if_its_get_fails(void **state)
     struct fixture *f = formed(state);
     const struct rpc_options lease = {.set = RPC_OPTION_TTL_MS, .ttl_ms = 200};
 
-    assert_string_equal(shown(f, 0, at_all), "");
+    assert_string_equal(list_as_text(f, 0, at_all), "");
     assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_PUT, &lease)), "");
     node_rig_run(&f->rig, 300);
     f->rig.filter = lose_joins;
     f->rig.filter_context = NULL;
-    assert_string_equal(shown(f, 0, (struct rpc_options){.deleted = page_method == RPC_LIST}),
-                        page_method == RPC_LIST ? "k-" : "");
+    assert_string_equal(
+        list_as_text(f, 0, (struct rpc_options){.deleted = page_method == RPC_LIST}),
+        page_method == RPC_LIST ? "k-" : "");
 }
 
 static void test_silent_owners_delay_a_listing_only_once(void **state)
@@ -372,8 +375,8 @@ static void test_silent_owners_delay_a_listing_only_once(void **state)
     node_rig_run(&f->rig, 100);
     f->rig.filter_context = NULL;
     begun_ms = f->rig.now_ms;
-    assert_in_range(count_marks(shown(f, 0, (struct rpc_options){.r = 3, .limit = 1})), LETTERS / 2,
-                    LETTERS);
+    assert_in_range(count_marks(list_as_text(f, 0, (struct rpc_options){.r = 3, .limit = 1})),
+                    LETTERS / 2, LETTERS);
     assert_in_range(f->rig.now_ms - begun_ms, 0, TIMEOUT_MS_DEFAULT);
 }
 
@@ -402,7 +405,8 @@ static void test_owners_that_cannot_settle_do_not_stop_the_others(void **state)
     assert_true(hopeless > 0 && stale > 0);
     f->rig.filter = lose_joins_of;
     f->rig.filter_context = &silent;
-    assert_int_equal(count_marks(shown(f, 0, (struct rpc_options){.r = 3, .limit = 1})), hopeless);
+    assert_int_equal(count_marks(list_as_text(f, 0, (struct rpc_options){.r = 3, .limit = 1})),
+                     hopeless);
 }
 
 static void set_region(struct node_config *config)
@@ -433,7 +437,7 @@ static void test_a_local_listing_without_values_makes_no_get_across_regions(void
         local.cursor = walk.options.cursor;
     assert_string_equal(text_of(&walk), "k-?");
     assert_int_equal(rounds(f), before);
-    assert_string_equal(shown(f, 0, at_all), "k1");
+    assert_string_equal(list_as_text(f, 0, at_all), "k1");
 }
 
 /* The local copies agree, so not even a listing with values may wait for the other region. */
@@ -469,12 +473,12 @@ static void test_a_listing_warns_only_if_too_few_owners_vote(void **state)
 
     put(f, 0, "k", "1");
     distrust(f, 1);
-    assert_string_equal(shown(f, 1, usual), "k1");
-    assert_string_equal(shown(f, 1, at_all), "k1");
+    assert_string_equal(list_as_text(f, 1, usual), "k1");
+    assert_string_equal(list_as_text(f, 1, at_all), "k1");
     node_rig_kill(&f->rig, 2);
     node_rig_run(&f->rig, 100);
-    assert_string_equal(shown(f, 1, usual), "k1?!");
-    assert_string_equal(shown(f, 1, (struct rpc_options){.r = 1}), "k1");
+    assert_string_equal(list_as_text(f, 1, usual), "k1?!");
+    assert_string_equal(list_as_text(f, 1, (struct rpc_options){.r = 1}), "k1");
 }
 
 /* The first partition has only healthy owners, so the listing probes the others. */
@@ -494,7 +498,7 @@ static void test_an_owner_that_does_not_vote_makes_no_partition_empty(void **sta
     distrust(f, untrusted);
     node_rig_kill(&f->rig, (unsigned)__builtin_ctz(others & (others - 1)));
     node_rig_run(&f->rig, 100);
-    assert_string_equal(shown(f, untrusted, usual), "!");
+    assert_string_equal(list_as_text(f, untrusted, usual), "!");
 }
 
 static void test_a_listing_waits_only_briefly_for_an_owner_that_votes(void **state)
@@ -503,7 +507,7 @@ static void test_a_listing_waits_only_briefly_for_an_owner_that_votes(void **sta
     struct walk walk = {0};
     uint32_t page;
 
-    assert_string_equal(shown(f, 1, at_all), "");
+    assert_string_equal(list_as_text(f, 1, at_all), "");
     distrust(f, 1);
     f->rig.machines[2].frozen = true;
     page = ask_page(f, 1, &walk);
@@ -514,7 +518,7 @@ static void test_a_listing_waits_only_briefly_for_an_owner_that_votes(void **sta
         page = ask_page(f, 1, &walk);
     assert_string_equal(text_of(&walk), "");
     f->rig.machines[2].frozen = true;
-    assert_string_equal(shown(f, 1, usual), "!");
+    assert_string_equal(list_as_text(f, 1, usual), "!");
 }
 
 /* Begins a page, and then fills the memory for requests, so that the node refuses every get. */
@@ -562,7 +566,7 @@ static void test_a_slow_page_shows_a_register_that_was_renewed_meanwhile(void **
 
     put(f, first, "k", "1");
     assert_string_equal(await(f, node_rig_ask(&f->rig, first, RPC_REGISTER_TOUCH, &expiring)), "");
-    assert_int_equal(shown(f, first, at_all)[0], 'k');
+    assert_int_equal(list_as_text(f, first, at_all)[0], 'k');
     f->rig.machines[late].frozen = true;
     page = ask_page(f, first, &walk);
     node_rig_run(&f->rig, 20);
@@ -618,7 +622,7 @@ static void test_a_drop_deletes_what_a_stale_owner_lacks(void **state)
 
     assert_string_equal(await(f, drop), "");
     assert_int_equal(node_rig_number(&f->rig, drop, "dropped", NULL), 7);
-    assert_string_equal(shown(f, 0, at_all), "");
+    assert_string_equal(list_as_text(f, 0, at_all), "");
 }
 
 /* The third owner has a value, but is not asked. The drop cannot reach it, so it must fail. */
@@ -665,7 +669,7 @@ static void test_a_scan_goes_around_an_old_owner_or_names_it(void **state)
     put(f, 0, "ab", "1");
     peer_of(&node_of(f, 0)->peers, node_rig_id(2))->features &=
         ~(uint64_t)MESSAGE_FEATURE_REGISTER_SCANS;
-    assert_string_equal(shown(f, 0, usual), "a1b1");
+    assert_string_equal(list_as_text(f, 0, usual), "a1b1");
     page = ask_page(f, 0, &(struct walk){.options = at_all});
     assert_string_equal(await(f, page), "unavailable");
     answer = &f->rig.answers[page].bytes;
