@@ -189,7 +189,8 @@ void anti_entropy_question(struct background *background, uint64_t link,
     const bool ready =
         background->replica->votes.repair && background_works(background) &&
         cluster_epoch_for(background->cluster, message) == background->cluster->epoch &&
-        background->env->peer_bytes <= background->env->config.inflight_bytes_max / 2;
+        background->env->peer_bytes <=
+            inflight_share(&background->env->config, INFLIGHT_PEER_REPAIR);
     const uint32_t bytes =
         message->credit ? message->credit : path_unpaced_bytes(asker_on(background, link));
     struct exchange_answer answer = {0};

@@ -12,6 +12,33 @@
 
 enum { BUFFER_LIMITS_TLS_PART = 4 }; /* TLS connections get a quarter of the room */
 
+/* Some work may use only a part of `inflight_bytes_max`, so that puts and gets keep the rest. Each
+ * constant is the divisor, so 4 means a quarter. */
+enum inflight_part {
+    /* Such work begins only while the requests of clients hold no more than this part. */
+    INFLIGHT_LISTINGS = 2,     /* pages of listings and scans, and rounds of followers */
+    INFLIGHT_READ_REPAIRS = 2, /* also the gets with which a node mends its damaged records */
+    INFLIGHT_BATCH_KEYS = 2,   /* further keys of a batch that has some under way */
+    INFLIGHT_OUTGROWN = 2,     /* writes of keys that are larger than their admission expected */
+    INFLIGHT_READ_AHEAD = 4,
+
+    /* Such questions of peers are answered only while all that peers ask holds no more. */
+    INFLIGHT_PEER_REPAIR = 2,
+    INFLIGHT_PEER_LISTINGS = 4, /* also scans, and the questions of followers and backups */
+
+    /* These limit what the work itself holds. */
+    INFLIGHT_PROPOSERS = 2,       /* the large records of registers */
+    INFLIGHT_UNSENT = 2,          /* answers that clients have not read */
+    INFLIGHT_ONE_READ_AHEAD = 8,  /* what one page reads ahead */
+    INFLIGHT_WATCH_READS = 8,     /* reads that look for a change */
+    INFLIGHT_WAITER_ANSWERS = 16, /* the answers that one such read gives at once */
+};
+
+static inline uint64_t inflight_share(const struct node_config *config, enum inflight_part part)
+{
+    return config->inflight_bytes_max / part;
+}
+
 /* The most bytes that each use of memory may take. */
 struct buffer_limits {
     uint64_t key_bytes; /* the index and the hints; beyond this, new keys are refused */

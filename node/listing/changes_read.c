@@ -261,7 +261,7 @@ void changes_read_begin(struct listing *listing, uint64_t link, const struct mes
     CLEANUP(mem_freep) struct changes_work *work = mem_alloc(sizeof(*work) + message->payload.size);
     uint8_t *question = work->question;
 
-    if (listing->env->peer_bytes > listing->env->config.inflight_bytes_max / 4)
+    if (listing->env->peer_bytes > inflight_share(&listing->env->config, INFLIGHT_PEER_LISTINGS))
         reply.outcome = MESSAGE_OVERLOADED; /* puts and gets come first */
     else if (changes_query_decode(bytes_copy_to(&question, message->payload), &work->query) &&
              changes_query_fits(&work->query, listing->env->config.partitions))

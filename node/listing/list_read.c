@@ -142,7 +142,7 @@ void list_read_begin(struct listing *listing, uint64_t link, const struct messag
         .kind = MESSAGE_LISTED, .id = message->id, .outcome = MESSAGE_NOT_READY};
     struct slice_query query;
 
-    if (listing->env->peer_bytes > listing->env->config.inflight_bytes_max / 4)
+    if (listing->env->peer_bytes > inflight_share(&listing->env->config, INFLIGHT_PEER_LISTINGS))
         reply.outcome = MESSAGE_OVERLOADED; /* puts and gets come first */
     else if (slice_query_decode(message->payload, &query))
         reply.outcome = check_position(listing, query.first);

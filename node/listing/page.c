@@ -587,14 +587,14 @@ int page_take_share(struct listing *listing, struct client *client, struct page 
 
     if (!client_has_share(listing->clients, client, share_of(page), listing->begun_pages[scans],
                           max) ||
-        env->request_bytes > env->config.inflight_bytes_max / 2) {
+        env->request_bytes > inflight_share(&env->config, INFLIGHT_LISTINGS)) {
         page->excused |= client_is_greedy(listing->clients, client, share_of(page), max);
         return rpc_refuse(
             &page->failure, RPC_OVERLOADED,
             "this node has too much under way (a loop %s at most %" PRIu64 " pages at "
             "once, 7/8 of them for one connection or token, and only while its requests take at "
             "most %" PRIu64 " bytes); try again later or use another",
-            scans ? "scans" : "lists", max, env->config.inflight_bytes_max / 2);
+            scans ? "scans" : "lists", max, inflight_share(&env->config, INFLIGHT_LISTINGS));
     }
     page->has_share = true;
     listing->begun_pages[scans]++;

@@ -133,14 +133,15 @@ static unsigned useful_width(const struct page *page, uint64_t bytes)
 void read_ahead_begin(struct listing *listing, struct page *page)
 {
     struct env *env = listing->env;
-    const uint64_t bytes = MIN((uint64_t)SLICE_BYTES, env->config.inflight_bytes_max / 8);
+    const uint64_t bytes =
+        MIN((uint64_t)SLICE_BYTES, inflight_share(&env->config, INFLIGHT_ONE_READ_AHEAD));
     struct read_ahead *ahead = page->ahead;
     struct slice_query query = page->query;
     unsigned width;
 
     /* If a partition has needed several slices, the bucket is too large to gain from read-ahead. */
     if (!ahead || ahead->count > 0 || ahead->uncut < 2 ||
-        env->request_bytes + bytes > env->config.inflight_bytes_max / 4)
+        env->request_bytes + bytes > inflight_share(&env->config, INFLIGHT_READ_AHEAD))
         return;
     width = useful_width(page, bytes);
     if (width == 0)

@@ -173,7 +173,7 @@ static enum message_outcome check_question(const struct listing *listing,
 {
     const struct env *env = listing->env;
 
-    if (env->peer_bytes > env->config.inflight_bytes_max / 4)
+    if (env->peer_bytes > inflight_share(&env->config, INFLIGHT_PEER_LISTINGS))
         return MESSAGE_OVERLOADED; /* puts and gets come first */
     if (env->phase != NODE_SERVING || !scan_query_decode(message->payload, ret_query) ||
         ret_query->partitions.size != env->config.partitions / 8)

@@ -344,7 +344,8 @@ void requests_heal(struct requests *requests, struct damaged_key damaged)
 
     assert(damaged.bucket_size <= raw.size);
     if (requests->env->now_ms < requests->heal_ms || requests->env->phase != NODE_SERVING ||
-        requests->env->request_bytes > requests->env->config.inflight_bytes_max / 2)
+        requests->env->request_bytes >
+            inflight_share(&requests->env->config, INFLIGHT_READ_REPAIRS))
         return;
     requests->heal_ms = requests->env->now_ms + SELF_REPAIR_MS;
     rpc_options_default(&get.options);

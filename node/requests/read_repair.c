@@ -37,7 +37,8 @@ void read_repair(struct requests *requests, struct request *request)
     /* A repair is optional, so it is left out if the object is too large to store, or if other
      * requests already hold half of the memory for requests. */
     if (!object_fits(&request->read_quorum.merged) ||
-        requests->env->request_bytes - request->held > requests->env->config.inflight_bytes_max / 2)
+        requests->env->request_bytes - request->held >
+            inflight_share(&requests->env->config, INFLIGHT_READ_REPAIRS))
         return;
     if (request->reading.hint_for)
         renew_hint(requests, request);

@@ -268,7 +268,7 @@ static bool outgrows(const struct requests *requests, const struct request *requ
 
     return record && record->object.size > STORE_LARGE_SIZE &&
            record->object.size > 2 * MAX(request->admission.expected, request->block.size) &&
-           env->request_bytes - request->held > env->config.inflight_bytes_max / 2 &&
+           env->request_bytes - request->held > inflight_share(&env->config, INFLIGHT_OUTGROWN) &&
            env->request_bytes + record->object.size > env->config.inflight_bytes_max;
 }
 

@@ -134,7 +134,8 @@ static void answer_queue(struct waiting *waiting, struct waiter_queue *queue,
                          const struct finding *finding, bool changed)
 {
     const struct env *env = waiting->env;
-    const uint64_t room = MIN((uint64_t)ANSWERS_BYTES_MAX, env->config.inflight_bytes_max / 16);
+    const uint64_t room =
+        MIN((uint64_t)ANSWERS_BYTES_MAX, inflight_share(&env->config, INFLIGHT_WAITER_ANSWERS));
     struct waiter *next = TAILQ_FIRST(queue), *waiter;
     uint64_t sent = 0;
 

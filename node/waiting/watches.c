@@ -283,7 +283,7 @@ static bool has_room(const struct waiting *waiting)
         return false;
     return waiting->reads < READS_MAX &&
            waiting->recent_reads * waiting->expected_bytes <
-               MIN((uint64_t)READS_BYTES_MAX, env->config.inflight_bytes_max / 8);
+               MIN((uint64_t)READS_BYTES_MAX, inflight_share(&env->config, INFLIGHT_WATCH_READS));
 }
 
 void watches_run(struct waiting *waiting)

@@ -60,7 +60,7 @@ void setup_port_limits(struct setup *setup)
         loop->clients.connections_max = MAX(node->connections_max / node->loops, 1U);
         loop->clients.surplus_max = MIN(loop->descriptors_max, (unsigned)CLIENTS_SURPLUS_MAX);
         loop->clients.unsent_bytes_max =
-            MAX(node->inflight_bytes_max / 2 / node->loops, (uint64_t)UNSENT_BYTES_MIN);
+            MAX(inflight_share(node, INFLIGHT_UNSENT) / node->loops, (uint64_t)UNSENT_BYTES_MIN);
     }
 }
 

@@ -177,7 +177,8 @@ void questions_take(struct listing *listing, struct follow_round *round, unsigne
     ask->may_answer_soon = reply != NULL;
     if (!reply || reply->outcome != MESSAGE_DONE) {
         ask->trouble = reply ? message_outcome_text(reply->outcome) : "is down";
-    } else if (env->request_bytes - round->charged > env->config.inflight_bytes_max / 2) {
+    } else if (env->request_bytes - round->charged >
+               inflight_share(&env->config, INFLIGHT_LISTINGS)) {
         ask->trouble = "has answered while this node was overloaded";
     } else {
         buffer_append(&ask->answer, reply->payload.data, reply->payload.size);

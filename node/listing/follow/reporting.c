@@ -271,7 +271,7 @@ void reporting_begin(struct listing *listing, uint64_t link, const struct messag
         refusal.outcome = MESSAGE_NOT_READY;
     else if (!cluster_epoch_for(listing->cluster, message))
         refusal.outcome = MESSAGE_STALE;
-    else if (env->peer_bytes > env->config.inflight_bytes_max / 4)
+    else if (env->peer_bytes > inflight_share(&env->config, INFLIGHT_PEER_LISTINGS))
         refusal.outcome = MESSAGE_OVERLOADED; /* Puts and gets come first. */
     if (refusal.outcome != MESSAGE_DONE) {
         peers_send(listing->peers, link, &refusal, (struct after){0});

@@ -373,7 +373,7 @@ static int admit_round(const struct listing *listing, struct follow_round *round
     if (listing_check_serving(listing, why) != 0 ||
         listing_check_feature(listing, FEATURE_FOLLOW, "followers", why) != 0)
         return RPC_E_REFUSED;
-    if (env->request_bytes > env->config.inflight_bytes_max / 2) {
+    if (env->request_bytes > inflight_share(&env->config, INFLIGHT_LISTINGS)) {
         return rpc_refuse(why, RPC_OVERLOADED,
                           "this node has too much under way; try again later or use another");
     }

@@ -283,8 +283,9 @@ static bool must_wait(const struct requests *requests, const struct key_batch *b
 {
     const struct env *env = requests->env;
 
-    return batch->under_way > 0 && (client->paused || env->request_bytes - batch->held >
-                                                          env->config.inflight_bytes_max / 2);
+    return batch->under_way > 0 &&
+           (client->paused ||
+            env->request_bytes - batch->held > inflight_share(&env->config, INFLIGHT_BATCH_KEYS));
 }
 
 /* Returns whether the batch's next key may begin. A second write to the same register waits for all

@@ -73,7 +73,7 @@ static struct proposer *find_or_add(struct requests *requests, const struct stor
 static bool reserve_buffers(struct requests *requests, struct proposer *proposer, size_t size)
 {
     if (size > MODEST_BYTES &&
-        requests->proposers.held > requests->env->config.inflight_bytes_max / 2)
+        requests->proposers.held > inflight_share(&requests->env->config, INFLIGHT_PROPOSERS))
         return false;
     proposer->held = 2 * size;
     requests->proposers.held += proposer->held;
