@@ -6,7 +6,11 @@
  *
  * A member that is still opening its store is not away while it advances. It will probably serve
  * before the others could have copied its replicas, and giving it up would discard its store. */
+#include "node/control/absences.h"
+
+#include "node/control/epochs.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 #include "proto/base/memory.h"
 
 enum {

@@ -4,7 +4,11 @@
  * those whose members are absent. So a restarted member needs no seed, and a machine that has lost
  * its disk hears of its cluster before it forms a new one (founding.c). A node that starts at a new
  * address discards the list. */
+#include "node/control/addresses.h"
+
+#include "node/control/cluster_file.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 
 enum {
     /* Between its calls, a node waits this long times the number of running members. So all members
@@ -20,9 +24,9 @@ static struct address last_known(const struct control *control, uint64_t id)
 
     if (control->gossip && gossip_find(control->gossip, id, &member) && member.address.port != 0)
         return member.address;
-    for (unsigned i = 0; i < control->address_count; i++)
-        if (control->addresses[i].id == id)
-            return control->addresses[i].address;
+    for (unsigned i = 0; i < control->addresses.count; i++)
+        if (control->addresses.at[i].id == id)
+            return control->addresses.at[i].address;
     return (struct address){0};
 }
 
@@ -38,12 +42,13 @@ bool control_note_addresses(struct control *control)
 
         if (member->removed || member->id == control->config.node_id || address.port == 0)
             continue;
-        changed |= count >= control->address_count || control->addresses[count].id != member->id ||
-                   !address_equal(&control->addresses[count].address, &address);
+        changed |= count >= control->addresses.count ||
+                   control->addresses.at[count].id != member->id ||
+                   !address_equal(&control->addresses.at[count].address, &address);
         now[count++] = (struct member_address){member->id, address};
     }
-    memcpy(control->addresses, now, count * sizeof(now[0]));
-    control->address_count = count;
+    memcpy(control->addresses.at, now, count * sizeof(now[0]));
+    control->addresses.count = count;
     return changed;
 }
 
@@ -51,14 +56,14 @@ bool control_note_addresses(struct control *control)
  * node may have taken the address before gossip misses that member. */
 void control_recheck_address(struct control *control, const struct address *address)
 {
-    for (unsigned i = 0; i < control->address_count; i++) {
-        if (!address_equal(&control->addresses[i].address, address))
+    for (unsigned i = 0; i < control->addresses.count; i++) {
+        if (!address_equal(&control->addresses.at[i].address, address))
             continue;
-        control->refused_at = *address;
-        control->refused_until_ms = control->now_ms + REFUSED_MS;
-        if (!control->calls)
-            control->call_ms = control->now_ms;
-        control->calls = true;
+        control->addresses.refused_at = *address;
+        control->addresses.refused_until_ms = control->now_ms + REFUSED_MS;
+        if (!control->addresses.calls)
+            control->addresses.call_ms = control->now_ms;
+        control->addresses.calls = true;
     }
 }
 
@@ -66,8 +71,8 @@ static bool is_absent(const struct control *control, const struct member_address
 {
     struct gossip_member member;
 
-    if (control->now_ms < control->refused_until_ms &&
-        address_equal(&known->address, &control->refused_at))
+    if (control->now_ms < control->addresses.refused_until_ms &&
+        address_equal(&known->address, &control->addresses.refused_at))
         return true;
     return !gossip_find(control->gossip, known->id, &member) || member.state != GOSSIP_ALIVE;
 }
@@ -90,30 +95,30 @@ static bool is_taken(const struct control *control, const struct member_address 
 void control_call_absent(struct control *control)
 {
     const struct gossip_effects effects = control_gossip_effects(control);
-    const unsigned first = control->call_next;
+    const unsigned first = control->addresses.call_next;
     unsigned running = 1, called = 0;
 
-    if (control->now_ms < control->call_ms)
+    if (control->now_ms < control->addresses.call_ms)
         return;
-    control->calls = false;
+    control->addresses.calls = false;
     if (!control->gossip || (!control->layout && !control->agreement.returns_from) ||
-        control->has_duplicate || control->standing == STANDING_GAVE_WAY ||
+        control->identity.has_duplicate || control->standing == STANDING_GAVE_WAY ||
         control->agreement.removed_in || control->phase >= STOPPING)
         return;
     if (control->layout && control_note_addresses(control))
         control_persist(control);
-    for (unsigned i = 0; i < control->address_count; i++) {
-        const unsigned index = (first + i) % control->address_count;
-        const struct member_address *known = &control->addresses[index];
+    for (unsigned i = 0; i < control->addresses.count; i++) {
+        const unsigned index = (first + i) % control->addresses.count;
+        const struct member_address *known = &control->addresses.at[index];
 
         if (!is_absent(control, known)) {
             running++;
         } else if (called < CALLS_AT_ONCE && !is_taken(control, known)) {
             gate_call_member(control->gate, known->id, &known->address, control->now_ms, &effects);
-            control->call_next = index + 1;
+            control->addresses.call_next = index + 1;
             called++;
         }
     }
-    control->calls = called > 0;
-    control->call_ms = control->now_ms + (uint64_t)CALL_MS * running;
+    control->addresses.calls = called > 0;
+    control->addresses.call_ms = control->now_ms + (uint64_t)CALL_MS * running;
 }

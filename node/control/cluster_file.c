@@ -4,7 +4,11 @@
  * its fields, so older ones can read the file until the member table changes. On a full disk,
  * zeroes follow the last field (node/io/disk/slots.h), so they must mean the same as a missing
  * field. */
+#include "node/control/cluster_file.h"
+
 #include "node/base/small_file.h"
+#include "node/control/addresses.h"
+#include "node/control/identity.h"
 #include "node/control/machine.h"
 #include "node/control/store_fate.h"
 #include "node/store/state_file.h"
@@ -45,11 +49,11 @@ static void append_epoch(struct buffer *file, const struct control *control)
 
 static void append_members(struct buffer *file, const struct control *control)
 {
-    buffer_append_u8(file, control->on_probation);
-    buffer_append_u16(file, (uint16_t)control->address_count);
-    for (unsigned i = 0; i < control->address_count; i++) {
-        buffer_append_u64(file, control->addresses[i].id);
-        append_address(file, &control->addresses[i].address);
+    buffer_append_u8(file, control->founding.on_probation);
+    buffer_append_u16(file, (uint16_t)control->addresses.count);
+    for (unsigned i = 0; i < control->addresses.count; i++) {
+        buffer_append_u64(file, control->addresses.at[i].id);
+        append_address(file, &control->addresses.at[i].address);
     }
 }
 
@@ -57,17 +61,17 @@ static void read_members(struct reader *reader, struct control *control)
 {
     unsigned count;
 
-    control->on_probation = reader_u8(reader);
+    control->founding.on_probation = reader_u8(reader);
     count = reader_u16(reader);
-    reader->failed |= count > ARRAY_SIZE(control->addresses);
+    reader->failed |= count > ARRAY_SIZE(control->addresses.at);
     for (unsigned i = 0; i < count && !reader->failed; i++) {
-        control->addresses[i].id = reader_u64(reader);
-        control->addresses[i].address = read_address(reader);
+        control->addresses.at[i].id = reader_u64(reader);
+        control->addresses.at[i].address = read_address(reader);
     }
     /* A node at a new address may be a copy, and the saved addresses would lead it to the original
      * cluster. */
     if (!reader->failed && !control_has_moved(control))
-        control->address_count = count;
+        control->addresses.count = count;
 }
 
 /* A node that returns has no epoch, but it needs the members' addresses to find them again. */
@@ -87,7 +91,7 @@ void control_persist(struct control *control)
     CLEANUP(buffer_fini) struct buffer file = {0};
     CLEANUP(buffer_fini) struct buffer layout = {0};
 
-    assert(control->banned.count <= ARRAY_SIZE(control->banned.at));
+    assert(control->identity.banned.count <= ARRAY_SIZE(control->identity.banned.at));
     assert(control->incarnation != 0);
     if (control->config.read_only)
         return;
@@ -98,10 +102,10 @@ void control_persist(struct control *control)
     buffer_append_u8(&file, control->formed && control->standing != STANDING_RETURNING);
     buffer_append_u32(&file, (uint32_t)layout.size);
     buffer_append(&file, layout.data, layout.size);
-    append_address(&file, moving ? &control->served_at : &control->config.node_address);
-    buffer_append_u8(&file, (uint8_t)control->banned.count);
-    for (unsigned i = 0; i < control->banned.count; i++)
-        append_address(&file, &control->banned.at[i]);
+    append_address(&file, moving ? &control->identity.served_at : &control->config.node_address);
+    buffer_append_u8(&file, (uint8_t)control->identity.banned.count);
+    for (unsigned i = 0; i < control->identity.banned.count; i++)
+        append_address(&file, &control->identity.banned.at[i]);
     if (is_member) {
         append_epoch(&file, control);
         (void)control_note_addresses(control);
@@ -240,8 +244,8 @@ static int load_cluster(struct control *control, struct bytes bytes, char *ret_e
     }
     control->kept_incarnation = file.incarnation;
     control->formed = file.formed;
-    control->served_at = file.served_at;
-    control->banned = file.banned;
+    control->identity.served_at = file.served_at;
+    control->identity.banned = file.banned;
     if (file.epoch.size > 0)
         control->agreement.removed_in = file.removed_in;
     else

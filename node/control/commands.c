@@ -1,8 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Changes of members that an operator asks for, or a new node with `join = true`. */
+#include "node/control/commands.h"
+
+#include "node/control/cluster_features.h"
 #include "node/control/command_rpc.h"
+#include "node/control/epochs.h"
+#include "node/control/grouping.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
+#include "node/control/pace.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_options.h"
 
@@ -137,7 +144,7 @@ void control_want_plan(struct control *control, const char *method,
                     effects_quote(plan->risk).text);
     }
     if (command->verb == PLAN_CANCEL || completes_cancel(control, command))
-        control->cancel_until_ms = control->now_ms + CANCEL_MS;
+        control->commands.cancel_until_ms = control->now_ms + CANCEL_MS;
     agreement_want(&control->agreement, &plan->changes);
     control_commit(control);
 }
@@ -236,13 +243,13 @@ static void give_up_cancelled(struct control *control)
 void control_finish_cancel(struct control *control)
 {
     assert(control->phase == SERVING);
-    if (control->now_ms >= control->cancel_until_ms)
+    if (control->now_ms >= control->commands.cancel_until_ms)
         return;
-    if (control->now_ms >= control->cancel_ms) {
-        control->cancel_ms = control->now_ms + CANCEL_CHECK_MS;
+    if (control->now_ms >= control->commands.cancel_ms) {
+        control->commands.cancel_ms = control->now_ms + CANCEL_CHECK_MS;
         give_up_cancelled(control);
     }
-    control_schedule_epochs(control, control->cancel_ms);
+    control_schedule_epochs(control, control->commands.cancel_ms);
 }
 
 /* --- join = true ----------------------------------------------------------------------------- */
@@ -258,9 +265,9 @@ static bool asks_to_join(const struct control *control, uint64_t id)
 
 void control_log_join_refused(struct control *control, const char *name, const char *why)
 {
-    if (control->now_ms < control->join_log_ms)
+    if (control->now_ms < control->commands.join_log_ms)
         return;
-    control->join_log_ms = control->now_ms + JOIN_LOG_MS;
+    control->commands.join_log_ms = control->now_ms + JOIN_LOG_MS;
     effects_log(control->effects, LOG_WARNING, "join-refused name=%s reason=\"%s\"", name,
                 effects_quote(why).text);
 }
@@ -354,11 +361,11 @@ static void add_joiners(struct control *control)
 void control_add_joiners(struct control *control)
 {
     assert(control->phase == SERVING);
-    if (control->joiners_ms && control->now_ms >= control->joiners_ms) {
-        control->joiners_ms = some_ask_to_join(control) ? control->now_ms + JOINERS_MS : 0;
+    if (control->commands.joiners_ms && control->now_ms >= control->commands.joiners_ms) {
+        control->commands.joiners_ms = some_ask_to_join(control) ? control->now_ms + JOINERS_MS : 0;
         if (control_adds_joiners(control))
             add_joiners(control);
     }
-    if (control->joiners_ms)
-        control_schedule_epochs(control, control->joiners_ms);
+    if (control->commands.joiners_ms)
+        control_schedule_epochs(control, control->commands.joiners_ms);
 }

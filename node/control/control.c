@@ -1,5 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "node/control/addresses.h"
+#include "node/control/cluster_file.h"
+#include "node/control/commands.h"
+#include "node/control/disks.h"
+#include "node/control/epochs.h"
+#include "node/control/founding.h"
+#include "node/control/identity.h"
+#include "node/control/keys.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
+#include "node/control/opening.h"
 #include "node/env/settings.h"
 #include "proto/base/memory.h"
 #include "proto/version.h"
@@ -105,7 +115,7 @@ void control_tell_state(struct control *control)
     const struct note note = {.kind = NOTE_STATE,
                               .flags =
                                   (control->phase == SERVING ? NOTE_SERVING : 0) |
-                                  (control->has_duplicate ? NOTE_DUPLICATE : 0) |
+                                  (control->identity.has_duplicate ? NOTE_DUPLICATE : 0) |
                                   (control->standing != STANDING_GOOD ? NOTE_OUT : 0) |
                                   (control->standing == STANDING_GAVE_WAY ? NOTE_GAVE_WAY : 0)};
 
@@ -409,7 +419,7 @@ static void tick_control(struct control *control)
 
     if (control->gossip && gossip_wake_ms(control->gossip) <= control->now_ms)
         control_gossip(control, &event);
-    if (control->epochs_ms <= control->now_ms)
+    if (control->epochs.due_ms <= control->now_ms)
         control_run_epochs(control);
     control_call_absent(control);
     if (control->now_ms < control->tick_ms + TICK_MS)
@@ -500,11 +510,11 @@ uint64_t control_wake_ms(const struct control *control)
         control->phase == JOINING || control->phase == STOPPING || control->phase == ENDING;
     uint64_t wake = waits ? control->tick_ms + TICK_MS : UINT64_MAX;
 
-    if (!control->gossip || control->has_duplicate || control->phase == STOPPED)
+    if (!control->gossip || control->identity.has_duplicate || control->phase == STOPPED)
         return wake;
-    wake = MIN(wake, control->epochs_ms);
-    if (control->calls)
-        wake = MIN(wake, control->call_ms);
+    wake = MIN(wake, control->epochs.due_ms);
+    if (control->addresses.calls)
+        wake = MIN(wake, control->addresses.call_ms);
     return MIN(wake, gossip_wake_ms(control->gossip));
 }
 
@@ -542,7 +552,7 @@ void control_free(struct control *control)
     agreement_fini(&control->agreement);
     epoch_free(control->epoch);
     changes_fini(&control->wanted);
-    changes_fini(&control->refused_declarations);
+    changes_fini(&control->grouping.refused_declarations);
     mem_free(control->give_up.watches);
     buffer_fini(&control->expect);
     node_config_fini(&control->config);

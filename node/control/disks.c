@@ -10,6 +10,8 @@
  * A run that finds no space for a small file ends like a crash, and a read-only run follows. That
  * one serves reads from the files as they are, and restarts the node when there is room again.
  * node/DESIGN.md lists what it must not do. */
+#include "node/control/disks.h"
+
 #include "node/control/machine.h"
 
 #include <stdio.h>

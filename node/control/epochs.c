@@ -2,7 +2,21 @@
  *
  * The control's part in epochs. It feeds ring/agreement.h with what the loops have done, and passes
  * each result on in this order: to the file `cluster`, to the loops, to the other members. */
+#include "node/control/epochs.h"
+
+#include "node/control/absences.h"
+#include "node/control/cluster_features.h"
+#include "node/control/cluster_file.h"
+#include "node/control/commands.h"
+#include "node/control/give_up.h"
+#include "node/control/grouping.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
+#include "node/control/outdated.h"
+#include "node/control/progress.h"
+#include "node/control/rehearsal.h"
+#include "node/control/returning.h"
+#include "node/control/stuck_move.h"
 #include "ring/zones.h"
 
 #include <inttypes.h>
@@ -18,7 +32,7 @@ enum {
 
 void control_schedule_epochs(struct control *control, uint64_t at_ms)
 {
-    control->epochs_ms = MIN(control->epochs_ms, at_ms);
+    control->epochs.due_ms = MIN(control->epochs.due_ms, at_ms);
 }
 
 /* --- to the disk and the loops --------------------------------------------------------------- */
@@ -28,9 +42,9 @@ static void tell_ignored(struct control *control)
     CLEANUP(buffer_fini) struct buffer ids = {0};
     uint64_t serial = agreement_ignored(&control->agreement, &ids);
 
-    if (serial == control->ignore_serial)
+    if (serial == control->epochs.ignore_serial)
         return;
-    control->ignore_serial = serial;
+    control->epochs.ignore_serial = serial;
     control_tell_all(control, &(struct note){.kind = NOTE_IGNORE, .serial = serial},
                      buffer_bytes(&ids));
 }
@@ -43,13 +57,13 @@ static void tell_epoch(struct control *control)
     epoch_encode(control->epoch, &bytes);
     control_tell_all(control, &(struct note){.kind = NOTE_EPOCH, .epoch = control->epoch->number},
                      buffer_bytes(&bytes));
-    control->entered_ms = control->now_ms;
-    control->told_all_announced = false;
+    control->epochs.entered_ms = control->now_ms;
+    control->epochs.told_all_announced = false;
 }
 
 void control_tell_first_epoch(struct control *control)
 {
-    control->first_epoch = control->epoch->number;
+    control->epochs.first_epoch = control->epoch->number;
     tell_ignored(control);
     tell_epoch(control);
 }
@@ -180,9 +194,9 @@ static bool all_loops(const struct control *control, uint32_t flags)
 
 static bool has_lasted(struct control *control, uint64_t ms)
 {
-    if (control->now_ms >= control->entered_ms + ms)
+    if (control->now_ms >= control->epochs.entered_ms + ms)
         return true;
-    control_schedule_epochs(control, control->entered_ms + ms);
+    control_schedule_epochs(control, control->epochs.entered_ms + ms);
     return false;
 }
 
@@ -204,7 +218,7 @@ static bool epoch_may_end(struct control *control)
     if (epoch->stage == EPOCH_SWITCHING || epoch_has_queued_changes(epoch))
         return true;
     if (count_loops(control, NOTE_PURGE_MANY) > 0 || agreement_some_ready(&control->agreement))
-        return epoch->number == control->first_epoch ||
+        return epoch->number == control->epochs.first_epoch ||
                has_lasted(control, MIN(length_ms, (uint32_t)EPOCH_MS_MIN));
     return !all_loops(control, NOTE_PURGE_NONE) && has_lasted(control, length_ms);
 }
@@ -248,12 +262,12 @@ static bool awaits_links(struct control *control)
                    !changes_remove(wanted, id) && !control_has_links(control, id);
     }
     if (!missing)
-        control->linking_until_ms = 0;
-    else if (control->linking_until_ms == 0)
-        control->linking_until_ms = control->now_ms + LINKING_MS;
-    if (control->now_ms >= control->linking_until_ms)
+        control->epochs.linking_until_ms = 0;
+    else if (control->epochs.linking_until_ms == 0)
+        control->epochs.linking_until_ms = control->now_ms + LINKING_MS;
+    if (control->now_ms >= control->epochs.linking_until_ms)
         return false;
-    control_schedule_epochs(control, control->linking_until_ms);
+    control_schedule_epochs(control, control->epochs.linking_until_ms);
     return true;
 }
 
@@ -264,9 +278,9 @@ static void feed_agreement(struct control *control)
 
     assert(control->epoch && !control_is_left_behind(control));
     for (unsigned i = 0; i < control->config.loops; i++)
-        ignoring &= control->loops[i].ignore_serial == control->ignore_serial;
+        ignoring &= control->loops[i].ignore_serial == control->epochs.ignore_serial;
     if (ignoring)
-        agreement->ignored = control->ignore_serial;
+        agreement->ignored = control->epochs.ignore_serial;
     if (all_loops(control, 0))
         agreement->ended = control->epoch->number;
     if (control->wall_ms < control->epoch->held_until_ms) {
@@ -291,8 +305,8 @@ void control_run_epochs(struct control *control)
     struct agreement *agreement = &control->agreement;
     struct announcement own = {0};
 
-    control->epochs_ms = UINT64_MAX;
-    if (!control->gossip || control->has_duplicate || control->phase >= ENDING ||
+    control->epochs.due_ms = UINT64_MAX;
+    if (!control->gossip || control->identity.has_duplicate || control->phase >= ENDING ||
         control_only_gossips(control))
         return;
     if (control->phase == SERVING)
@@ -312,8 +326,8 @@ void control_run_epochs(struct control *control)
         own.absence = control->give_up.absence;
     if (control->store_accepted_in && own.number <= control->store_accepted_in + 1)
         own.flags |= ANNOUNCES_OLD_STORE;
-    if (own.flags & ANNOUNCES_ALL && !control->told_all_announced) {
-        control->told_all_announced = true;
+    if (own.flags & ANNOUNCES_ALL && !control->epochs.told_all_announced) {
+        control->epochs.told_all_announced = true;
         control_tell_all(control, &(struct note){.kind = NOTE_ALL_ANNOUNCED, .epoch = own.number},
                          bytes_of(NULL, 0));
         control_schedule_epochs(control, control->now_ms);

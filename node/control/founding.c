@@ -9,7 +9,11 @@
  * of this name. A claimed node without a layout forms none in this run. One that has its first
  * layout stops serving, unless the claimant has the name of one of its members. After PROBATION_MS
  * of serving, only a seed can claim it. */
+#include "node/control/founding.h"
+
+#include "node/control/cluster_file.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 
 #include <stdio.h>
 
@@ -58,15 +62,16 @@ void control_ask_seeds(struct control *control)
 {
     const struct gossip_effects effects = control_gossip_effects(control);
 
-    if (!control->gossip || control->has_duplicate || control->standing == STANDING_GAVE_WAY ||
-        control->phase >= STOPPING || (control->epoch && !control->on_probation) ||
-        control->now_ms < control->ask_seeds_ms)
+    if (!control->gossip || control->identity.has_duplicate ||
+        control->standing == STANDING_GAVE_WAY || control->phase >= STOPPING ||
+        (control->epoch && !control->founding.on_probation) ||
+        control->now_ms < control->founding.ask_seeds_ms)
         return;
     for (unsigned i = 0; i < control->seed_count; i++) {
         if (has_answered(control, &control->seeds[i]))
             continue;
         gate_ask_seed(control->gate, &control->seeds[i], control->now_ms, &effects);
-        control->ask_seeds_ms = control->now_ms + ASK_MS;
+        control->founding.ask_seeds_ms = control->now_ms + ASK_MS;
     }
 }
 
@@ -85,14 +90,14 @@ static bool lacks_a_record(const struct control *control)
 const char *control_founding_objection(const struct control *control,
                                        char text[static FORMATION_WHY_SIZE])
 {
-    const uint64_t waited_ms = control->now_ms - control->gossip_started_ms;
+    const uint64_t waited_ms = control->now_ms - control->identity.gossip_started_ms;
     char address[ADDRESS_TEXT_SIZE];
 
-    if (control->claimant[0]) {
+    if (control->founding.claimant[0]) {
         (void)snprintf(text, FORMATION_WHY_SIZE,
                        "the cluster of %s has a member of this name: run `shoal replace` there; to "
                        "form a new cluster, stop that one and restart this node",
-                       control->claimant);
+                       control->founding.claimant);
         return text;
     }
     if (waited_ms >= SEEDS_WAIT_MS)
@@ -138,7 +143,7 @@ static bool claims(const struct control *control, uint64_t id)
      * cluster whose nodes merely have the same names. */
     return said->cluster != control->epoch->cluster &&
            layout_find_name(control->layout, name) < 0 &&
-           (control->on_probation || is_seed(control, id));
+           (control->founding.on_probation || is_seed(control, id));
 }
 
 static void give_way(struct control *control)
@@ -148,7 +153,7 @@ static void give_way(struct control *control)
                    "this node formed a new cluster, but the cluster of %s has a member of its "
                    "name: keep its data_dir if it took writes, start it with an empty one, and run "
                    "`shoal replace` there",
-                   control->claimant);
+                   control->founding.claimant);
     effects_log(control->effects, LOG_ERROR, "formed-by-mistake reason=\"%s\"",
                 effects_quote(control->forming).text);
     control_tell_state(control);
@@ -157,7 +162,7 @@ static void give_way(struct control *control)
 
 void control_check_claims(struct control *control)
 {
-    if (!control->gossip || control->has_duplicate || control->standing != STANDING_GOOD ||
+    if (!control->gossip || control->identity.has_duplicate || control->standing != STANDING_GOOD ||
         control->phase >= STOPPING || (control->layout && control->layout->version > 1))
         return;
     for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
@@ -166,7 +171,7 @@ void control_check_claims(struct control *control)
         gossip_at(control->gossip, i, &member);
         if (!claims(control, member.id))
             continue;
-        (void)snprintf(control->claimant, sizeof(control->claimant), "%s",
+        (void)snprintf(control->founding.claimant, sizeof(control->founding.claimant), "%s",
                        control_name_of(control, member.id));
         if (control->epoch)
             give_way(control);
@@ -176,9 +181,9 @@ void control_check_claims(struct control *control)
 
 void control_end_probation(struct control *control)
 {
-    if (!control->on_probation || control->phase != SERVING ||
-        control->now_ms < control->serving_since_ms + PROBATION_MS)
+    if (!control->founding.on_probation || control->phase != SERVING ||
+        control->now_ms < control->founding.serving_since_ms + PROBATION_MS)
         return;
-    control->on_probation = false;
+    control->founding.on_probation = false;
     control_persist(control);
 }

@@ -4,7 +4,14 @@
  * announces whom it finds away. When all that stay name the same member, and giving it up helps,
  * the first of them asks the planner and wants the removal. From there on it is an ordinary change
  * of members. deploy/manual/operate/absent-members.md has the conditions. */
+#include "node/control/give_up.h"
+
+#include "node/control/absences.h"
+#include "node/control/commands.h"
+#include "node/control/epochs.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
+#include "node/control/returning.h"
 #include "node/metrics/metrics.h"
 #include "proto/base/memory.h"
 #include "ring/table.h"

@@ -3,7 +3,12 @@
  * The method `group`, which declares a bucket's groups (ring/declaration.h). It is answered at
  * once, and the client repeats it at the same node until the bucket is grouped or the node refuses.
  */
+#include "node/control/grouping.h"
+
+#include "node/control/commands.h"
+#include "node/control/epochs.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 #include "proto/wire/rpc_options.h"
 
 enum { ASKS_AGAIN_MS = 10000 }; /* A client that has not asked for this long has gone away. */
@@ -26,8 +31,8 @@ void control_note_declaration(struct control *control, const struct epoch *befor
 
     for (unsigned i = 0; i < epoch->changes.count; i++) {
         if (epoch->changes.at[i].kind == CHANGE_NOT_EMPTY &&
-            control->now_ms < control->declaring_until_ms)
-            changes_add(&control->refused_declarations, &epoch->changes.at[i]);
+            control->now_ms < control->grouping.declaring_until_ms)
+            changes_add(&control->grouping.refused_declarations, &epoch->changes.at[i]);
     }
     if (epoch->groups.count == before->groups.count)
         return;
@@ -40,12 +45,12 @@ void control_note_declaration(struct control *control, const struct epoch *befor
  * tries again, because the bucket may be empty by then. */
 static bool take_refusal(struct control *control, struct bytes bucket)
 {
-    struct changes *refused = &control->refused_declarations;
+    struct changes *refused = &control->grouping.refused_declarations;
     CLEANUP(changes_fini) struct changes told = {0};
 
-    if (control->now_ms >= control->declaring_until_ms)
+    if (control->now_ms >= control->grouping.declaring_until_ms)
         changes_fini(refused);
-    control->declaring_until_ms = control->now_ms + ASKS_AGAIN_MS;
+    control->grouping.declaring_until_ms = control->now_ms + ASKS_AGAIN_MS;
     for (unsigned i = 0; i < refused->count; i++)
         if (bytes_equal(grouped_bucket_name(&refused->at[i].bucket), bucket))
             changes_add(&told, &refused->at[i]);

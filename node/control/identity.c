@@ -3,7 +3,11 @@
  * What a node does when two processes have one identity, because a data directory was copied. The
  * other process with this node's own identity is its *duplicate*. gossip/gate.h finds such
  * conflicts. */
+#include "node/control/identity.h"
+
+#include "node/control/cluster_file.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -27,8 +31,8 @@ static bool is_newcomer(const struct control *control)
 
 bool control_has_moved(const struct control *control)
 {
-    return control->served_at.port != 0 &&
-           !address_equal(&control->served_at, &control->config.node_address);
+    return control->identity.served_at.port != 0 &&
+           !address_equal(&control->identity.served_at, &control->config.node_address);
 }
 
 /* Saves the node's new address once it is no newcomer. Before that it may still prove to be a copy,
@@ -37,7 +41,7 @@ void control_save_new_address(struct control *control)
 {
     if (!control_has_moved(control) || is_newcomer(control))
         return;
-    control->served_at = control->config.node_address;
+    control->identity.served_at = control->config.node_address;
     control_persist(control);
 }
 
@@ -45,10 +49,10 @@ const char *control_identity_objection(const struct control *control)
 {
     if (!knows_nobody(control))
         return NULL;
-    if (control->now_ms < control->objection_until_ms)
-        return control->objection;
+    if (control->now_ms < control->identity.objection_until_ms)
+        return control->identity.objection;
     if (control_has_moved(control) && control->config.has_seeds &&
-        control->now_ms < control->gossip_started_ms + GATE_SEEDS_WAIT_MS)
+        control->now_ms < control->identity.gossip_started_ms + GATE_SEEDS_WAIT_MS)
         return "an answer from a seed: this node has a new address, so it could be a copy";
     return NULL;
 }
@@ -66,9 +70,9 @@ void control_meet_duplicate(struct control *control, const struct address *dupli
 {
     char address[ADDRESS_TEXT_SIZE];
 
-    control->duplicates++;
+    control->identity.duplicates++;
     address_text(duplicate, address);
-    if (may_log(control, &control->duplicate_log_ms)) {
+    if (may_log(control, &control->identity.duplicate_log_ms)) {
         effects_log(control->effects, LOG_ERROR,
                     "identity-refused id=%016" PRIx64
                     " address=%s reason=\"another process has this node's identity: its data "
@@ -77,7 +81,7 @@ void control_meet_duplicate(struct control *control, const struct address *dupli
     }
     if (!may_give_way || !is_newcomer(control))
         return;
-    control->has_duplicate = true;
+    control->identity.has_duplicate = true;
     if (control->phase == SERVING)
         control->phase = JOINING;
     (void)snprintf(control->forming, sizeof(control->forming),
@@ -91,7 +95,7 @@ void control_meet_duplicate(struct control *control, const struct address *dupli
  * original is down. */
 static void ban(struct control *control, const struct address *seed)
 {
-    struct gate_addresses *banned = &control->banned;
+    struct gate_addresses *banned = &control->identity.banned;
 
     assert(banned->count <= ARRAY_SIZE(banned->at));
     if (gate_addresses_hold(banned, seed))
@@ -130,21 +134,21 @@ static void explain_gate_refusal(const struct control *control, const struct gat
 void control_gate_refused(void *context, const struct gate_refusal *refusal)
 {
     struct control *control = context;
-    bool at_home = address_equal(&control->served_at, &control->config.node_address);
+    bool at_home = address_equal(&control->identity.served_at, &control->config.node_address);
     bool alone = knows_nobody(control);
     char why[FORMATION_WHY_SIZE], stranger[ADDRESS_TEXT_SIZE];
 
     explain_gate_refusal(control, refusal, why);
     control_report_refusal(control, &refusal->stranger, bytes_of_string(why));
-    if (may_log(control, &control->gate_log_ms)) {
+    if (may_log(control, &control->identity.gate_log_ms)) {
         address_text(&refusal->stranger, stranger);
         effects_log(control->effects, LOG_WARNING, "gossip-refused peer=%s reason=\"%s\"", stranger,
                     effects_quote(why).text);
     }
     /* Only this node's own seeds can stop it: a copy that calls must not stop the original. */
     if (refusal->is_seed) {
-        memcpy(control->objection, why, sizeof(why));
-        control->objection_until_ms = control->now_ms + OBJECTION_MS;
+        memcpy(control->identity.objection, why, sizeof(why));
+        control->identity.objection_until_ms = control->now_ms + OBJECTION_MS;
     }
     if (!refusal->certain)
         return;

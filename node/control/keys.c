@@ -3,7 +3,10 @@
  * The cluster's keys. A new primary is taken only if every member has it, and a key is dropped only
  * if no member uses it. Otherwise a member would be cut off. Nodes outside the layout have no say,
  * unless they are being added: anyone with a leaked key can start one. */
+#include "node/control/keys.h"
+
 #include "node/control/machine.h"
+#include "node/control/members.h"
 #include "proto/crypto/key_ring.h"
 
 #include <inttypes.h>

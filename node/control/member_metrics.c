@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The control's part of the node's metrics: gossip and members. */
+#include "node/control/give_up.h"
 #include "node/control/machine.h"
 #include "node/metrics/metrics.h"
 
@@ -36,7 +37,7 @@ void control_metrics(const struct control *control, struct metrics *metrics)
     metrics->gossip.probes = gossip.probes;
     metrics->gossip.probes_failed = gossip.probes_failed;
     metrics->gossip.refutations = gossip.refutations;
-    metrics->gossip.duplicates = control->duplicates;
+    metrics->gossip.duplicates = control->identity.duplicates;
     metrics->gossip.health = gossip.health;
     for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
         struct gossip_member member;

@@ -2,8 +2,18 @@
  *
  * Keeps what gossip says of the members, publishes this node's own record, and drives the first
  * formation of the cluster. */
+#include "node/control/members.h"
+
 #include "gossip/datagram.h"
+#include "node/control/cluster_features.h"
+#include "node/control/cluster_file.h"
+#include "node/control/epochs.h"
+#include "node/control/founding.h"
+#include "node/control/identity.h"
 #include "node/control/machine.h"
+#include "node/control/opening.h"
+#include "node/control/pace.h"
+#include "node/control/verdict.h"
 #include "node/metrics/metrics.h"
 #include "proto/base/memory.h"
 #include "proto/version.h"
@@ -182,7 +192,7 @@ static void set_serving(struct control *control)
     if (control->phase != JOINING)
         return;
     control->phase = SERVING;
-    control->serving_since_ms = control->now_ms;
+    control->founding.serving_since_ms = control->now_ms;
     effects_log(control->effects, LOG_INFO, "serving layout=%016" PRIx64, control->layout->digest);
     if (!control->formed) {
         control->formed = true;
@@ -248,7 +258,8 @@ void control_form(struct control *control)
     char text[FORMATION_WHY_SIZE];
     const char *objection;
 
-    if (control->has_duplicate || control->standing != STANDING_GOOD || control->phase != JOINING)
+    if (control->identity.has_duplicate || control->standing != STANDING_GOOD ||
+        control->phase != JOINING)
         return;
     objection = control_identity_objection(control);
     if (!control->epoch && control->agreement.returns_from)
@@ -274,7 +285,7 @@ void control_form(struct control *control)
     }
     note_forming(control, formation.why, formation.state == FORMATION_CONFLICT);
     if (formation.layout) {
-        control->on_probation = true;
+        control->founding.on_probation = true;
         adopt(control, formation.layout);
     }
     if (formation.state == FORMATION_SERVING)
@@ -399,8 +410,8 @@ static void follow_for_epochs(struct control *control, const struct gossip_membe
         announcements_meet(&control->announcements, member->id, member->state <= GOSSIP_SUSPECT);
     else
         announcements_forget(&control->announcements, member->id);
-    if (meta->flags & MEMBER_JOIN && !control->joiners_ms)
-        control->joiners_ms = control->now_ms + JOINERS_MS;
+    if (meta->flags & MEMBER_JOIN && !control->commands.joiners_ms)
+        control->commands.joiners_ms = control->now_ms + JOINERS_MS;
 }
 
 /* gossip_step calls this, so it only notes what has changed. A member is logged once its name is
@@ -531,7 +542,7 @@ void control_gossip(struct control *control, const struct gossip_event *event)
     const struct gate_effects effects = {control_gossip_effects(control), control_gate_refused};
     struct gossip_counters before, after;
 
-    if (!control->gossip || control->has_duplicate || control->phase == STOPPED)
+    if (!control->gossip || control->identity.has_duplicate || control->phase == STOPPED)
         return;
     before = gossip_counters(control->gossip);
     gate_step(control->gate, event, &effects);
@@ -573,7 +584,7 @@ void control_start_gossip(struct control *control)
     control_publish(control); /* Without gossip it only fills in `meta`. */
     member_meta_encode(meta, &payload);
     control->gossip = gossip_new(&config, buffer_bytes(&payload), control->now_ms);
-    control->gate = gate_new(control->gossip, &control->banned);
+    control->gate = gate_new(control->gossip, &control->identity.banned);
     control->announcements = (struct announcements){.agreement = &control->agreement,
                                                     .prng = {prng_next(&control->prng)},
                                                     .context = control,
@@ -581,7 +592,7 @@ void control_start_gossip(struct control *control)
                                                     .name_of = name_of,
                                                     .far_ms = far_ms};
     control->announcements.run = prng_next(&control->prng) | 1;
-    control->gossip_started_ms = control->now_ms;
+    control->identity.gossip_started_ms = control->now_ms;
     gossip_set_seeds(control->gossip, control->seeds, control->seed_count);
     control->unseen_log_ms = control->now_ms + UNSEEN_MS;
     tell_self(control);
@@ -592,6 +603,6 @@ void control_leave(struct control *control)
     struct gossip_effects effects = control_gossip_effects(control);
 
     assert(control->phase == ENDING);
-    if (control->gossip && !control->has_duplicate)
+    if (control->gossip && !control->identity.has_duplicate)
         gossip_leave(control->gossip, &effects);
 }

@@ -3,7 +3,10 @@
  * How far this node has come with opening its store, or with preparing it for the loops.
  * The member record carries that to the others, which do not give up a member that advances
  * (absences.c). */
+#include "node/control/opening.h"
+
 #include "node/control/machine.h"
+#include "node/control/members.h"
 
 enum { LOG_STEP = 50 }; /* progress is logged in steps of this many thousandths */
 

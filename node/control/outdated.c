@@ -4,7 +4,13 @@
  * it was given up automatically, it returns (returning.c). If it runs on an old copy of its data
  * directory, it stores the present epoch and restarts. A store that is three epochs old may hold
  * values whose tombstones are purged, so that start sets it aside. */
+#include "node/control/outdated.h"
+
+#include "node/control/cluster_file.h"
+#include "node/control/epochs.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
+#include "node/control/returning.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,7 +4,10 @@
  * member records: each node takes the latest that it sees, and shows that in its own record. So a
  * node that was away or has restarted learns it from any other. An epoch would need every member,
  * and the pace matters most while one is away. */
+#include "node/control/pace.h"
+
 #include "node/control/machine.h"
+#include "node/control/members.h"
 #include "proto/wire/rpc_options.h"
 
 static void take_pace(struct control *control, struct member_pace pace)

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds the members for which the epoch waits. The loops show them in `status` and the metrics. */
+#include "node/control/progress.h"
+
+#include "node/control/commands.h"
+#include "node/control/epochs.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 #include "proto/base/memory.h"
 #include "ring/table.h"
 
@@ -91,7 +96,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
     progress->number = epoch->number;
     progress->stage = epoch->stage;
     progress->held_until_ms = epoch->held_until_ms;
-    progress->entered_ms = control->entered_ms;
+    progress->entered_ms = control->epochs.entered_ms;
     progress->wanted = control->wanted.count;
     progress->needs_force = control->agreement.needs_force;
     progress->may_keep = control_may_cancel_removal(control);

@@ -3,7 +3,12 @@
  * Finds out, while all members are up, whether the others would have room for the replicas of each
  * one. The operator can then add room before a failure needs it. A plan for a large cluster takes a
  * while, so the members take turns, and a cluster with ample room makes no plans at all. */
+#include "node/control/rehearsal.h"
+
+#include "node/control/commands.h"
+#include "node/control/epochs.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 #include "proto/base/memory.h"
 
 enum { PAUSE_MS_PER_MEMBER = 250 };

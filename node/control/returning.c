@@ -9,7 +9,14 @@
  *  3. The members see a new node whose id is on their list (ring/given_up.h), and add it.
  *  4. Its loops rescue the writes that only it has, delete the old store, and refill
  *     (node/background/rescue.h). */
+#include "node/control/returning.h"
+
+#include "node/control/absences.h"
+#include "node/control/cluster_file.h"
+#include "node/control/commands.h"
+#include "node/control/epochs.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 #include "proto/base/memory.h"
 
 /* --- at the node that returns ---------------------------------------------------------------- */
@@ -39,7 +46,7 @@ void control_begin_return(struct control *control)
 {
     control_set_standing(control, STANDING_RETURNING);
     control->agreement.returns_from = control->agreement.removed_in;
-    control->on_probation = false;
+    control->founding.on_probation = false;
     control_persist(control);
     control_stop(control, SEQUEL_RESTART);
 }

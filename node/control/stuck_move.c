@@ -7,7 +7,12 @@
  * One that takes partitions over from running members cannot do that. But those members still have
  * all the data, so it can leave the partitions with them, by a command that an operator could give
  * too. That wastes what it has copied, so it waits until a member that serves keys is full. */
+#include "node/control/stuck_move.h"
+
+#include "node/control/commands.h"
+#include "node/control/epochs.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 #include "proto/base/memory.h"
 
 #include <stdio.h>

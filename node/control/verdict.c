@@ -2,6 +2,8 @@
  *
  * Joins what the loops have found into this node's verdict of fitness (node/base/fitness.h), and
  * logs each change of a verdict, both this node's and another member's. */
+#include "node/control/verdict.h"
+
 #include "node/control/machine.h"
 
 void control_judge_fitness(const struct control *control, struct member_meta *meta)

@@ -3,7 +3,11 @@
  * Decides when the cluster has a feature (node/base/feature.h): all members have shown it in their
  * records, or one member says that they have. The file `cluster` keeps the result, because gossip
  * may not show a member that is down. This node's own record tells the loops and the others. */
+#include "node/control/cluster_features.h"
+
+#include "node/control/cluster_file.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 
 static uint32_t shown_features(const struct control *control)
 {
@@ -28,7 +32,7 @@ bool control_gain_features(struct control *control)
     uint32_t gained;
 
     if (control->features == FEATURES_KNOWN || !control->epoch ||
-        control->standing != STANDING_GOOD || control->has_duplicate)
+        control->standing != STANDING_GOOD || control->identity.has_duplicate)
         return false;
     gained = shown_features(control) & ~control->features;
     control->features |= gained;

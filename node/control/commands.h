@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Plans and begins the changes of members that operators and joining nodes ask for. */
+#pragma once
+
+#include "node/base/feature.h"
+#include "node/base/loop_message.h"
+#include "node/control/control.h"
+#include "ring/plan/plan.h"
+
+/* A member waits this long before it adds a joining node, so that nodes that start together join in
+ * one change. */
+enum { JOINERS_MS = 1000 };
+
+struct command_times {
+    /* After a cancel, the times of the next and of the last check for new nodes that have died. */
+    uint64_t cancel_ms, cancel_until_ms;
+    uint64_t join_log_ms; /* no further refused join is logged until then */
+    uint64_t joiners_ms;  /* when to add the nodes that ask to join; 0: none does */
+};
+
+void control_command(struct control *control, unsigned machine, const struct note *note,
+                     struct bytes bytes);
+/* Whether a cancel would still take back a wanted removal. */
+bool control_may_cancel_removal(const struct control *control);
+
+/* Returns the name of a member whose version lacks the feature, or NULL. */
+const char *control_member_without(const struct control *control, enum feature feature);
+void control_make_plan(const struct control *control, const struct plan_command *command,
+                       struct plan *ret_plan);
+/* Fills in the planner's input. Returns the list of nodes that the input points to, which the
+ * caller must free. */
+struct plan_node *control_plan_input(const struct control *control, struct plan_input *ret_input);
+void control_want_plan(struct control *control, const char *method,
+                       const struct plan_command *command, const struct plan *plan);
+void control_log_join_refused(struct control *control, const char *name, const char *why);
+/* Whether this node is the member that should add joining nodes now. */
+bool control_adds_joiners(const struct control *control);
+void control_add_joiners(struct control *control);
+void control_finish_cancel(struct control *control);

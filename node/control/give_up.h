@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides whether an absent member is given up. */
+#pragma once
+
+#include "node/control/absences.h"
+#include "node/control/announcements.h"
+#include "node/control/control.h"
+#include "ring/plan/plan.h"
+#include "ring/progress.h"
+
+struct give_up {
+    /* One entry for each member of the layout, in its order, followed by one for each entry of the
+     * epoch's `given_up`. */
+    struct member_watch *watches;
+    unsigned watch_count;
+    uint64_t watched_change; /* `changed` of the epoch to which `watches` belong */
+    uint64_t watched_epoch;  /* the number of the epoch at the last look */
+    uint64_t looked_ms;
+    /* The last time at which two members were away at once, or at which this node was paused. */
+    uint64_t crowded_ms;
+    /* Giving up counts as urgent until this time. The forecast of full disks or memory fluctuates,
+     * so one warning lasts a while. */
+    uint64_t urgent_until_ms;
+
+    struct absence absence; /* the absence that this node announces to the others */
+    struct give_up_outlook outlook;
+    bool outlook_is_news;
+
+    /* The result of the last plan to remove the absent member, and when to plan again. */
+    uint64_t replan_ms;
+    bool fewer_copies;
+    char refusal[PLAN_TEXT_SIZE];
+
+    /* rehearsal.c */
+    struct shortfall shortfall;
+    unsigned rehearsed;   /* the index of the member whose loss is planned next */
+    uint64_t rehearse_ms; /* the earliest time for that plan */
+};
+
+void control_consider_giving_up(struct control *control);
+void control_log_given_up(struct control *control, const struct epoch *before);
+void control_give_up_metrics(const struct control *control, struct metrics *metrics);
