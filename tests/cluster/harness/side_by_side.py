@@ -253,7 +253,12 @@ class Result:
         return sum((tally for (what, _), tally in self.tallies.items() if what != SLOWER), Tally())
 
     def worse_than(self, old: 'Result') -> set[tuple[str, str]]:
-        return {key for key, tally in self.tallies.items() if tally.is_clearly_worse_than(old.tallies[key])}
+        """Delays do not count in a span in which the old tree loses clearly more of the bystander's calls,
+        because it has then answered only those that came at a good moment."""
+        def worse(one: Result, other: Result) -> set[tuple[str, str]]:
+            return {key for key in one.tallies if one.tallies[key].is_clearly_worse_than(other.tallies[key])}
+
+        return worse(self, old) - {(SLOWER, span) for what, span in worse(old, self) if what == BYSTANDER}
 
 
 def tallies_of(side: Side, other: Side, calls: list[Call]) -> dict[tuple[str, str], Tally]:
