@@ -454,7 +454,7 @@ static void test_a_fresh_expiry_causes_no_get_across_regions(void **state)
     assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_PUT, &lease)), "");
     node_rig_run(&f->rig, 300);
     before = rounds(f);
-    assert_string_equal(shown(f, 0, at_all), "");
+    assert_string_equal(list_as_text(f, 0, at_all), "");
     assert_int_equal(rounds(f), before);
 }
 
