@@ -3,7 +3,7 @@
 package shoal
 
 // This file finds the nodes that are silent, slow or unfit, and finds out when they have recovered
-// (client-protocol.md, "Choosing a node" and "When a node does not answer").
+// (FAILOVER.md, "Choosing a node" and "When a node does not answer").
 //
 // Delays are counted in runs of the monitor's periodic checks, look and tick. They are not measured in
 // time, so that a pause of this process is not blamed on a node.

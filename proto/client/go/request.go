@@ -3,7 +3,7 @@
 package shoal
 
 // This file carries out a request: it makes attempts at one node after another, by the rules of
-// client-protocol.md, "When a node does not answer".
+// FAILOVER.md, "When a node does not answer".
 
 import (
 	"context"

@@ -2,7 +2,7 @@
 
 package shoal
 
-// This file picks the connection for each attempt (client-protocol.md, "Choosing a node"). c.mu is
+// This file picks the connection for each attempt (FAILOVER.md, "Choosing a node"). c.mu is
 // held.
 
 import (

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds out which nodes are unfit or slow, and when they have recovered. pick.h then prefers other
- * nodes (client-protocol.md, "Choosing a node"). A handle without routing takes no part,
+ * nodes (FAILOVER.md, "Choosing a node"). A handle without routing takes no part,
  * because it must reach the nodes that were named. */
 #pragma once
 

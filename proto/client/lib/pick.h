@@ -5,7 +5,7 @@
 
 #include "proto/client/lib/dispatch.h"
 
-/* Returns the best link for a request, by the rule of client-protocol.md, "Choosing a node". A
+/* Returns the best link for a request, by the rule of FAILOVER.md, "Choosing a node". A
  * request that holds a refusal goes to no node that has refused it. Returns NULL if no link is
  * ready, or if the request should wait briefly for a better one. */
 struct link *pick_link(struct client_turn *turn, struct pending *pending);

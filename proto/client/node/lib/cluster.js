@@ -143,7 +143,7 @@ export class Cluster {
   }
 
   /**
-   * The best connection that is ready (client-protocol.md, "Choosing a node"). It dials better owners for later
+   * The best connection that is ready (FAILOVER.md, "Choosing a node"). It dials better owners for later
    * requests. Returns nothing if the request has to wait.
    * @param {Key} key @param {Use} use @param {Refusers} refusedBy @param {number} time @param {Seeker} request
    */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds out which nodes are unfit or slow, and when they have recovered
-// (client-protocol.md, "Choosing a node").
+// (FAILOVER.md, "Choosing a node").
 import { setImmediate, setTimeout } from 'node:timers';
 import { now } from './clock.js';
 

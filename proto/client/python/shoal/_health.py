@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Whether a client avoids a node because it is unfit or slow, and when it returns to it
-(client-protocol.md, "Choosing a node")."""
+(FAILOVER.md, "Choosing a node")."""
 import math
 
 LOOK_S = 0.02  # the interval between checks of the connections that have unanswered calls
