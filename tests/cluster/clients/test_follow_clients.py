@@ -15,11 +15,11 @@ from harness.changes import command, repeating
 from harness.client_rules import CLIENTS, execute
 from harness.cluster import SHOAL, environment, wait_until, wait_whole
 from harness.gateway import Gateway
-from harness.manual import snippet
 from harness.python_client import shoal
 from harness.soak_faults import wait_recovered
 
 PURGING = {'partitions': 16, 'epoch_ms': 100, 'purge_delay': '200 ms'}
+RECIPE = CLIENTS / 'examples/sqlite_copy.py'
 KEYS = [f'k{number}' for number in range(60)]
 
 
@@ -218,7 +218,7 @@ def test_a_change_has_all_parts_of_its_key_with_their_expiry(cluster, node):
 
 def test_the_table_of_the_recipe_takes_all_kinds_and_a_new_cluster(cluster, node):
     recipe, sql = {'__name__': 'recipe'}, sqlite3.connect(':memory:')
-    exec(snippet('deploy/manual/use/feeds.md', 'python', '## An SQLite table in step with a bucket'), recipe)
+    exec(RECIPE.read_text(), recipe)
     put_all_kinds(node)
     new, = cluster.start('x', partitions=16)
     new.call('put', 'kinds', 'plain', 'restored')
@@ -250,8 +250,7 @@ FOLLOWER = 'from recipe import *; keep_in_step(shoal.Client(), "b", sqlite3.conn
 def test_the_table_of_the_recipe_ends_exactly_right_while_nodes_and_the_follower_are_killed(cluster):
     nodes = cluster.start('abcd', **PURGING)
     addresses = [node.address for node in nodes]
-    (cluster.directory / 'recipe.py').write_text(
-        snippet('deploy/manual/use/feeds.md', 'python', '## An SQLite table in step with a bucket'))
+    (cluster.directory / 'recipe.py').write_text(RECIPE.read_text())
 
     @contextlib.contextmanager
     def follower():
