@@ -3,6 +3,9 @@
 """Compares Shoal with Valkey and Kvrocks under YCSB's workloads A, B and C, and with etcd under
 conditional writes. Each store keeps three copies on disk, so TMPDIR must lie on one.
 
+It needs valkey-server, kvrocks and etcd on the PATH. If you have micromamba, tests/bench/run installs the
+first two from conda-forge into build/peers. On Debian, it unpacks the etcd of Debian 13 into build/etcd.
+
 Prints a table and draws a chart. With --publish, the chart and a summary replace those of the manual.
 deploy/manual/reference/benchmarks.md explains the method and the settings of each store."""
 import argparse
