@@ -76,7 +76,6 @@ static void take_note(struct node *node, unsigned from, const struct note *note,
         break;
     case NOTE_ALL_ANNOUNCED:
         cluster_note_announced(&node->cluster, note->epoch);
-        late_retries_note_owners(&node->replica);
         break;
     case NOTE_IGNORE:
         epochs_ignore(node, note->serial, bytes);

@@ -101,7 +101,7 @@ struct replica {
     struct kept_deletes kept_deletes;
     struct horizon horizon;
     struct purge_times purge_times;
-    uint64_t *unowned_ms; /* by partition: until when its writes could bypass this run, or 0 */
+    uint64_t *unowned_ms; /* by partition: when this run last did not own it, or 0 */
     struct damage damage;
     struct store_files files;
 };

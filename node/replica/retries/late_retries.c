@@ -12,41 +12,13 @@ enum { SLOTS = 1 << 16 };
 /* An id that seems older than this does not really begin with a timestamp. */
 #define AGE_MS_MAX (UINT64_C(365) * 24 * 3600 * 1000)
 
-/* In `unowned_ms`: writes of the partition may still bypass this node. */
-#define BYPASSED UINT64_MAX
-
-/* Whether one of the partition's old owners in this node's region is also among the new ones. */
-static bool an_owner_stays(const struct cluster *cluster, unsigned partition)
+static void note_unowned(struct replica *replica, const struct layout *before)
 {
-    const struct epoch *epoch = cluster->epoch;
-    const uint16_t *owners = layout_region_owners(epoch->from, cluster->region, partition);
-
-    for (unsigned i = 0; i < epoch->from->regions[cluster->region].owner_count; i++)
-        if (layout_owns(epoch->to, partition, owners[i]))
-            return true;
-    return false;
-}
-
-/* All writes are sent to a new owner as soon as no member works in an epoch from before the move.
- * That is long before reads ask it, so it can speak for the retries that are under way at that
- * moment. But a write that fails to reach it is still visible at the old owners. If all of those
- * leave, nobody would remember that write, so the new owners do not speak for that time. */
-void late_retries_note_owners(struct replica *replica)
-{
-    const struct cluster *cluster = replica->cluster;
-    const unsigned self = (unsigned)cluster->self_member;
-    const bool is_member = cluster->self_member >= 0;
+    const int self = layout_find(before, replica->env->config.node_id);
 
     for (unsigned partition = 0; partition < replica->env->config.partitions; partition++) {
-        uint64_t *unowned_ms = &replica->unowned_ms[partition];
-        const bool owns = is_member && (layout_owns(cluster->epoch->from, partition, self) ||
-                                        layout_owns(cluster->layout, partition, self));
-        const bool will_own = is_member && layout_owns(cluster->epoch->to, partition, self);
-
-        if (owns || (will_own && cluster_settled(cluster) && an_owner_stays(cluster, partition)))
-            *unowned_ms = *unowned_ms == BYPASSED ? replica->env->now_ms : *unowned_ms;
-        else
-            *unowned_ms = BYPASSED;
+        if (self < 0 || !layout_owns(before, partition, (unsigned)self))
+            replica->unowned_ms[partition] = replica->env->now_ms;
     }
 }
 
@@ -56,7 +28,8 @@ void late_retries_enter_epoch(struct replica *replica)
     const struct cluster *cluster = replica->cluster;
 
     assert(cluster->epoch);
-    late_retries_note_owners(replica);
+    if (cluster->previous)
+        note_unowned(replica, cluster->previous->from);
     if (cluster->previous || times->entered_wall_ms == 0)
         times->entered_wall_ms = replica->env->wall_is_known ? replica->env->wall_ms : 0;
     /* `slots_s` lacks the purges from before a restart, and those of former owners. These removed
@@ -110,7 +83,7 @@ bool replica_missed_id(const struct replica *replica, const struct store_key *ke
     const uint64_t since_ms = MAX(env->started_ms, replica->unowned_ms[key->partition]);
 
     return recent_lost_record(replica->recent, key->position) ||
-           (sent_ms + (env->now_ms - MIN(since_ms, env->now_ms)) < env->wall_ms &&
+           (sent_ms + (env->now_ms - since_ms) < env->wall_ms &&
             sent_ms + AGE_MS_MAX > env->wall_ms);
 }
 

@@ -20,11 +20,8 @@ struct purge_times {
  * present state. */
 bool replica_has_applied(const struct replica *replica, const struct store_key *key,
                          const struct request_id *id);
-/* Notes since when all writes of each partition reach this node. That can change with each epoch,
- * and when all members have announced it. */
-void late_retries_note_owners(struct replica *replica);
 /* Whether this node may have applied the request without remembering it: the id is from before its
- * start, before the key's writes came to it, or before it lost the key's record. */
+ * start, before it came to own the key, or before it lost the key's record. */
 bool replica_missed_id(const struct replica *replica, const struct store_key *key,
                        const struct request_id *id);
 /* Fills replica->news with the ids of the versions that `local` has not seen. If an earlier attempt

@@ -118,6 +118,9 @@ static const struct {
         "For counters, a context from the cut-off node stays unreliable after the return"},
     [EXCUSE_REPEATED_ADD] = {"repeated_add", "results", TYPES,
         "One of the two attempts can then outlive a remove that saw only the other."},
+    [EXCUSE_RETRY_AFTER_MOVE] = {"retry_after_move", "results", GUARANTEES,
+        "The repeat of a write to a busy key can fail with `unknown` if `w` or more of the key's "
+        "owners are new, and the write was first sent before their move ended."},
     [EXCUSE_DESTROYED_INCREMENT] = {"destroyed_increment", "keys", TYPES,
         "If a context saw an increment whose replicas were all destroyed afterwards, a much "
         "later delete with that context can subtract too much."},

@@ -274,11 +274,14 @@ static bool forwarded_once(struct sim_cluster *cluster)
 }
 
 /* An add begins while D is still copying, and is repeated when D has taken the place of A. Other
- * writes have filled the key's traces meanwhile. So with a `w` of 1, all three owners must know
- * that they have not applied the add. */
+ * writes have filled the key's traces meanwhile. With a `w` of 1, A alone could have stored the
+ * add, and no owner can rule that out. So the retry must fail, and change nothing. The checker
+ * excuses that only while the new owners are enough for the write's quorum. */
 static bool retry_across_a_move(struct sim_cluster *cluster)
 {
     enum { D = 3, BUSY_WRITES = 9 };
+    const struct types_op *op;
+    struct types_op other;
     struct types_order order;
 
     if (!script_run(cluster,
@@ -292,7 +295,20 @@ static bool retry_across_a_move(struct sim_cluster *cluster)
     for (unsigned i = 0; i < BUSY_WRITES; i++)
         if (!add(cluster, D, PLAIN) || !look(cluster, D) || !take(cluster, D, COUNTER))
             return false;
-    return ends_with(cluster, order, RPC_OK);
+    cluster->workload.faultless = true;
+    op = types_call(cluster, &order);
+    if (!op || !expect(cluster, op->error == RPC_UNKNOWN, "the retry fails with `unknown`") ||
+        !rest(cluster, SECOND_US) ||
+        !expect(cluster, !cluster->types_checker.keys[0].adds[op->first_add].applied,
+                "no node has applied the retry"))
+        return false;
+    other = *op;
+    other.options.w = RPC_QUORUM_MAJORITY;
+    if (!expect(cluster, !types_retry_met_move(cluster, 0, &other), "a majority has no excuse"))
+        return false;
+    other = adding(cluster, D, ELEMENT).op;
+    other.attempts = 2;
+    return expect(cluster, !types_retry_met_move(cluster, 0, &other), "a later id has no excuse");
 }
 
 const struct scenario scenarios_types[] = {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The typed keys, what faults may have taken from them, and the report of a broken promise. */
+#include "node/machine.h"
 #include "proto/base/memory.h"
 #include "tests/sim/world/cluster.h"
 
@@ -95,6 +96,47 @@ void types_checker_stepped(struct sim_cluster *cluster)
     checker->ahead_ms = cluster->checker.time_ahead_ms;
     for (unsigned left = cluster->checker.outsiders; left; left &= left - 1)
         checker->wiped_us[__builtin_ctz(left)] = cluster->heap.now_us;
+}
+
+void types_checker_note_owner(struct sim_cluster *cluster, const struct driver_part *loop)
+{
+    const struct machine *machine = loop->machine;
+    const struct cluster *view = &loop->node->cluster;
+
+    if (!cluster->types_checker.enabled || !cluster->membership.epoch ||
+        machine->index >= DRIVER_NODES)
+        return;
+    for (unsigned key = 0; key < TYPES_KEYS; key++) {
+        struct types_key *held = &cluster->types_checker.keys[key];
+        uint64_t *since_ms = &held->owner_since_ms[machine->index];
+
+        if (loop->number != MACHINE_LOOP + held->at.partition % machine->loops)
+            continue;
+        if (!view->epoch || view->self_member < 0 ||
+            !layout_owns(view->epoch->from, held->at.partition, (unsigned)view->self_member))
+            *since_ms = UINT64_MAX;
+        else if (*since_ms == UINT64_MAX)
+            *since_ms = driver_wall_ms(&cluster->driver);
+    }
+}
+
+bool types_retry_met_move(const struct sim_cluster *cluster, unsigned key,
+                          const struct types_op *op)
+{
+    const struct types_key *held = &cluster->types_checker.keys[key];
+    const struct sites *sites = &cluster->checker.sites;
+    const unsigned region = sites->count > 0 ? sites->machines[sites_find(sites, op->node)] : ~0U;
+    const uint64_t sent_ms = request_id_unix_ms(&op->options.request_id);
+    const int32_t w = op->options.w == RPC_QUORUM_ONE ? 1 : op->options.w;
+    int32_t owners = 0, new_owners = 0;
+
+    for (unsigned left = types_owners(cluster, key) & region; left; left &= left - 1) {
+        owners++;
+        new_owners += held->owner_since_ms[__builtin_ctz(left)] >= sent_ms;
+    }
+    if (op->attempts < 2 || op->add_count == 0 || !held->was_busy || new_owners == 0)
+        return false;
+    return new_owners >= (w > 0 ? MIN(w, owners) : w == RPC_QUORUM_ALL ? owners : owners / 2 + 1);
 }
 
 void types_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wiped,

@@ -153,6 +153,9 @@ struct types_key {
         unsigned open;
         uint64_t until_us;
     } blind[TYPES_ITEMS]; /* the removes that take what they find */
+    /* When each machine's last move to this key ended, as Unix time; UINT64_MAX: it has not. */
+    uint64_t owner_since_ms[DRIVER_NODES];
+    bool was_busy; /* some record has had no room for more request ids */
     bool excused;
 };
 
@@ -185,6 +188,10 @@ void types_checker_fini(struct types_checker *checker);
 void types_broken(struct sim_cluster *cluster, unsigned key, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 void types_checker_stepped(struct sim_cluster *cluster);
+void types_checker_note_owner(struct sim_cluster *cluster, const struct driver_part *loop);
+/* Whether new owners alone could make up the write's quorum, and cannot know its first attempt. */
+bool types_retry_met_move(const struct sim_cluster *cluster, unsigned key,
+                          const struct types_op *op);
 /* As the driver's hook `lost`. */
 void types_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wiped,
                         uint64_t since_us);

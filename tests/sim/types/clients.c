@@ -252,11 +252,15 @@ static void on_error(struct sim_cluster *cluster, struct types_client *client, u
                              : error == RPC_WRONG_TYPE || error == RPC_TOO_LARGE ||
                                    (error == RPC_CONTEXT_EXPIRED && op->abridged);
     struct rpc_options options = op->options;
+    bool must_serve;
 
     options.set |= client->context.size > 0 ? RPC_OPTION_CONTEXT : 0;
-    if ((!is_rule &&
-         (workload_must_serve(&cluster->workload, &options, op->method, error, client->sent_us) ||
-          error == RPC_BAD_REQUEST)) ||
+    must_serve =
+        !is_rule &&
+        workload_must_serve(&cluster->workload, &options, op->method, error, client->sent_us) &&
+        !excused(EXCUSE_RETRY_AFTER_MOVE,
+                 error == RPC_UNKNOWN && types_retry_met_move(cluster, client->key, op));
+    if (must_serve || (!is_rule && error == RPC_BAD_REQUEST) ||
         (op->method != RPC_GET && !may_apply))
         types_broken(cluster, client->key, "node %u fails a request without a fault: %.*s",
                      client->node, (int)response->message.size, response->message.data);

@@ -210,6 +210,7 @@ bool types_checker_stored(struct sim_cluster *cluster, unsigned machine, unsigne
     copy->size = record.size;
     memcpy(copy->bytes, record.data, record.size);
     map_set(&held->records, hash, copy);
+    held->was_busy |= ids_are_full((struct ids){object->dead, object->dead_count});
     types = object_types(object, 0);
     cluster->types_checker.collisions += (types & (types - 1)) != 0;
     increments = types_check_counters(cluster, machine, key, object);

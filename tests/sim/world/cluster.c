@@ -36,6 +36,7 @@ static void on_step(void *context, const struct driver_part *part)
 
     cluster_on_step(context, part);
     solo_puts_stepped(cluster, part);
+    types_checker_note_owner(cluster, part);
     checker_sorted_indexes(&cluster->checker, part->node);
 }
 

@@ -101,21 +101,6 @@ static void test_only_a_new_owner_cannot_speak_for_an_id_from_before_the_move(vo
     assert_false(misses_id(f, NEW, &id));
 }
 
-/* Until then, a member could still write to the old owners alone. */
-static void test_a_new_owner_speaks_for_ids_only_once_all_members_write_to_it(void **state)
-{
-    struct fixture *f = formed(state);
-    struct request_id id = {0};
-
-    node_rig_run(&f->rig, 1000);
-    drain(f, OLD);
-    RUN_UNTIL(f, epoch_of(f, NEW)->stage == EPOCH_COPYING)
-    assert_false(node_of(f, NEW)->cluster.all_announced);
-    request_id_stamp(&id, node_rig_wall_ms(&f->rig));
-    assert_moved(f, 0);
-    assert_true(misses_id(f, NEW, &id));
-}
-
 static bool drop_records(void *context, unsigned from, unsigned to, const struct message *message)
 {
     (void)context, (void)from, (void)to;
@@ -534,7 +519,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_each_record_moves_once),
         TEST(test_only_a_new_owner_cannot_speak_for_an_id_from_before_the_move),
-        TEST(test_a_new_owner_speaks_for_ids_only_once_all_members_write_to_it),
         TEST(test_a_replaced_put_is_not_repeated_after_all_its_owners_have_left),
         TEST(test_several_offers_are_under_way_and_lost_ones_are_repeated),
         TEST(test_a_record_that_changed_after_the_switch_is_sent_to_one_owner),
