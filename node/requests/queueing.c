@@ -118,6 +118,7 @@ static void begin(struct requests *requests, struct request *request, struct win
 {
     request->admission.window = window;
     request->admission.share = window_enter(window, track, weight, requests->env->now_us);
+    request->admission.share.writes = request->writes;
     request_begin(requests, request);
 }
 

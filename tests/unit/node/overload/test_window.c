@@ -189,6 +189,22 @@ static void test_a_pause_leaves_room_for_the_next_burst_but_not_for_ever(void **
     assert_int_equal(f->window.size, WINDOW_MIN);
 }
 
+/* Otherwise gets would let in more durable puts than the disk can sync within their timeout. */
+static void test_reads_on_the_bypass_widen_only_the_bypass(void **state)
+{
+    struct fixture *f = *state;
+
+    f->env.sync_queues_until_us = UINT64_MAX / 2;
+    assert_int_equal(fill(f), WINDOW_MIN);
+    for (unsigned i = 0; i < 10000; i++) {
+        f->shares[0] = window_enter(&f->window, TRACK_BYPASS, 1, f->env.now_us);
+        succeed(f, 1, MS / 10);
+        window_tick(&f->window, &f->env);
+    }
+    assert_int_equal(fill(f), 0);
+    assert_true(window_size_of(&f->window, TRACK_BYPASS) > 1000);
+}
+
 #define TEST(name) cmocka_unit_test_setup(name, setup)
 
 int main(void)
@@ -205,6 +221,7 @@ int main(void)
         TEST(test_after_a_queue_a_full_window_grows_in_steps_and_then_at_once),
         TEST(test_rounds_without_a_success_shrink_the_window),
         TEST(test_a_pause_leaves_room_for_the_next_burst_but_not_for_ever),
+        TEST(test_reads_on_the_bypass_widen_only_the_bypass),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
