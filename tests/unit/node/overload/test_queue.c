@@ -211,6 +211,19 @@ static void test_the_batches_that_one_connection_writes_keep_their_order(void **
     assert_int_equal(node_of(f, 0)->queue.counts[TICKET_FIRST_KEY], 1);
 }
 
+/* Otherwise the connection would get a turn for each class, and others only one. */
+static void test_the_batches_that_one_connection_reads_share_one_line(void **state)
+{
+    struct fixture *f = with_full_window(state);
+    CLEANUP(buffer_fini) struct buffer keys = packed_keys("k", BATCH_KEYS, NULL);
+
+    (void)node_rig_batch(&f->rig, 0, RPC_GET_MANY, buffer_bytes(&keys), NULL);
+    get_few(f);
+    assert_int_equal(node_of(f, 0)->queue.counts[TICKET_FIRST_KEY], 2);
+    assert_int_equal(node_of(f, 0)->queue.tracks[TRACK_MAIN].batches.lines[FAIR_CONNECTION].count,
+                     1);
+}
+
 /* Lets only the syncs queue, and fills the window with puts that wait for them. */
 static struct fixture *with_queued_syncs(void **state)
 {
@@ -380,6 +393,7 @@ int main(void)
         TEST(test_a_small_batch_does_not_wait_for_the_end_of_a_large_one),
         TEST(test_batches_of_one_class_begin_one_after_another),
         TEST(test_the_batches_that_one_connection_writes_keep_their_order),
+        TEST(test_the_batches_that_one_connection_reads_share_one_line),
         TEST(test_work_that_needs_no_sync_passes_the_puts_that_wait_for_one),
         TEST(test_a_plain_write_does_not_pass_a_durable_one_of_its_connection_and_key),
         TEST(test_all_writes_wait_for_the_syncs_of_a_crowded_store),
