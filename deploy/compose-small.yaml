@@ -3,8 +3,8 @@
 # Three nodes and the gateway, for an application's compose.yaml to include. manual/operate/compose.md
 # explains how. The file compose.yaml beside this one has six nodes, backups, tokens and TLS.
 #
-# No service here may exit while the nodes run, because `up --exit-code-from` would then stop everything,
-# and a prune would remove a container that `start` needs.
+# No service here may exit by itself, because `up --exit-code-from` would then stop everything, and a
+# prune would remove a container that `start` needs.
 
 x-container: &container
   image: shoal:for-${COMPOSE_PROJECT_NAME:-deploy}   # node1 builds it
@@ -91,44 +91,19 @@ services:
     volumes: ["key:/etc/shoal:ro", "data3:/var/lib/shoal", *folder]
 
   # Serves HTTP and Redis clients, without TLS. It becomes healthy when the cluster serves.
+  #
+  # `up` trusts the last health of a running container. So the gateway depends on all that `.env` can change in
+  # the nodes' settings, which makes Compose recreate it with them. Its health check also watches the folder.
   gateway:
     <<: *container
     command: shoal gateway --insecure --hosts gateway --http 0.0.0.0:7480 --redis 0.0.0.0:7479
     environment:
       SHOAL_NODES: &nodes node1:7401,node2:7401,node3:7401
+      RECREATE_WITH: "${SHOAL_CLIENT_AUTH_FILE:-},${SHOAL_TLS:-}"   # no program reads this
+    volumes: ["${SHOAL_SETTINGS_DIR:-/dev/null}:/settings:ro"]   # not `key`, which is the nodes' secret
     ports: ["127.0.0.1:${SHOAL_PORT_PREFIX:-}7480:7480", "127.0.0.1:${SHOAL_PORT_PREFIX:-}7479:7479"]
     healthcheck: {test: [CMD, shoal-health-check, cluster], interval: 2s, timeout: 90s, retries: 2}
     depends_on: [node1, node2, node3]
-
-  # Becomes healthy when the cluster serves, and exits if it does not. Compose trusts a running container's
-  # last health, which may be outdated. So this one is recreated with the nodes' settings, and after a
-  # failure it stays down until the next `up` starts it afresh.
-  shoal-ready:
-    <<: *container
-    restart: "no"
-    command:
-      - sh
-      - -ec
-      - |
-        gate=$$(command -v shoal-gate) || true   # an image of 0.10 lacks it
-        $${gate:-shoal-wait-ready}
-        : >/dev/shm/ready
-        [ -z "$$gate" ] || exec "$$gate" watch
-        exec sleep infinity
-    environment:
-      <<: *settings
-      SHOAL_NODES: *nodes
-      SHOAL_NAME: node1
-      SHOAL_ADVERTISE_NODE: localhost:7501
-      SHOAL_ADVERTISE_CLIENT: localhost:7400
-    volumes: ["key:/etc/shoal:ro", *folder]
-    healthcheck:   # Checks cost Docker much, so all but the first one pause.
-      test: >-
-        [ ! -e /dev/shm/told ] || sleep 5m;
-        until [ -e /dev/shm/ready ]; do sleep 0.2; done; : >/dev/shm/told
-      interval: 1s
-      timeout: 10m
-    depends_on: [node1, node2, node3, gateway]
 
   # Starts then, and has the tool `shoal`. Give your application `depends_on: [cluster]`.
   cluster:
@@ -141,6 +116,6 @@ services:
         node1=127.0.0.1:${SHOAL_PORT_PREFIX:-}7401
         node2=127.0.0.1:${SHOAL_PORT_PREFIX:-}7402
         node3=127.0.0.1:${SHOAL_PORT_PREFIX:-}7403
-    depends_on: {shoal-ready: {condition: service_healthy}}
+    depends_on: {gateway: {condition: service_healthy}}
 
 volumes: {key: {}, data1: {}, data2: {}, data3: {}}

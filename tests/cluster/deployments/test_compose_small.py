@@ -84,12 +84,33 @@ def test_up_fails_with_wrong_settings_and_succeeds_once_they_are_corrected(reade
     reader.must('docker compose up -d cluster')
     settings = reader.cwd / 'shoald.conf'
     settings.write_text('siblings_max = many\n')
-    up = f'SHOAL_SETTINGS_DIR={reader.cwd} docker compose up -d cluster'
+    up = 'docker compose up -d cluster'
+    reader.must(f'export SHOAL_SETTINGS_DIR={reader.cwd}')
     assert reader.type(up)[0] != 0
-    assert 'siblings_max' in reader.must('docker compose logs shoal-ready')
+    assert 'siblings_max' in reader.must('docker compose logs node1')
     settings.write_text('siblings_max = 50\n')
     reader.must(up)
+    assert shoal('health', '--seconds', '90', '--node', '127.0.0.1:17403').returncode == 0
     assert Client(17403).call('status')['limits']['siblings'] == 50
+
+    # A gateway that has served is not restarted for a change, even while no node runs.
+    started = 'docker inspect --format {{.State.StartedAt}} $(docker compose ps -q gateway)'
+    before = reader.must(started)
+    reader.must('docker compose stop node1 node2 node3')
+    settings.write_text('siblings_max = 60\n')
+    reader.must('docker compose start node1 node2 node3')
+    reader.must('docker compose exec node3 shoal health --seconds 60')
+    assert reader.must(started) == before
+
+
+def test_up_fails_if_the_gateway_cannot_start(reader):
+    project = yaml.safe_load((reader.cwd / 'compose.yaml').read_text())
+    override = {'services': {'gateway': {'command': 'shoal gateway --mistyped'}}}
+    (reader.cwd / 'compose.override.yaml').write_text(yaml.safe_dump(override))
+    if 'include' not in project:
+        reader.must('export COMPOSE_FILE=$COMPOSE_FILE:compose.override.yaml')
+    status, said = reader.type('docker compose up -d cluster')
+    assert status != 0 and 'unhealthy' in said, said
 
 
 def test_a_node_restarts_after_a_cut_and_the_cluster_grows_into_the_larger_file(reader):
