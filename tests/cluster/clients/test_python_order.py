@@ -3,6 +3,7 @@
 cancelled tasks and greenlets, forks and `on_request`. test_order_vectors.py has the rule itself."""
 import asyncio
 import contextvars
+import sys
 import tracemalloc
 
 import pytest
@@ -94,6 +95,28 @@ def test_a_key_that_a_batch_has_not_reached_needs_little_memory(node):
         return held
 
     assert asyncio.run(main()) / len(rows) < 300
+
+
+def test_a_batch_does_not_loop_over_the_earlier_ones_for_each_key(node):
+    lines = []  # how many have run until each batch waits for its first slice
+
+    def count(*_):
+        lines[-1] += 1
+        return count
+
+    async def main():
+        async with Gated(node.address) as db:
+            batches = []
+            for number in range(20):
+                rows = {f'{number}.{index}': 'v' for index in range(1001)}
+                batches.append(asyncio.create_task(db.put_many('b', rows, overwrite=True)))
+                lines.append(0)
+                sys.settrace(count if number in (0, 19) else None)
+                await db.next_gate()
+                sys.settrace(None)
+
+    asyncio.run(main())
+    assert lines[-1] < 1.1 * lines[0]
 
 
 def test_greenlets_may_be_killed_and_inherited(node):
