@@ -3,8 +3,10 @@
 all libraries share, and Go has these tests in its own package."""
 import pytest
 
+from harness import reloading
 from harness.client_rules import CLIENTS, execute
 from harness.client_tables import HERE
+from harness.cluster import SHOAL
 
 pytestmark = pytest.mark.quick
 
@@ -55,6 +57,13 @@ for (const options of [{}, { overwrite: false, lww: true }]) {
 }
 """
 
+# It makes the node reload a file in which the test has raised the limit.
+RAISED_LIMIT = """
+const { execFileSync } = await import('node:child_process');
+execFileSync(process.env.TOOL, ['--node', process.argv[1], 'reload']);
+await b.putMany([['k', Buffer.alloc(2048)], ['k', 'last']]);
+"""
+
 # Writes with `lww` take no turn, so the order in which they are sent decides. The values are large, because
 # a node finishes an overwrite after a delete that it has read at the same time.
 LWW = """
@@ -91,3 +100,10 @@ def test_with_a_node(cluster, program):
     node, = cluster.start('a', loops=1)
     print(execute(CLIENTS / 'node', 'node', '--expose-gc', '--input-type=module', '-e', START + program,
                   node.address))
+
+
+def test_a_replaced_row_may_be_as_large_as_a_reload_has_allowed(cluster):
+    node, = cluster.start('a', loops=1, value_bytes_max='1 KiB')
+    reloading.write(node, value_bytes_max='2 KiB')
+    execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', START + RAISED_LIMIT, node.address,
+            TOOL=SHOAL)

@@ -10,6 +10,8 @@ import pytest
 
 from harness.cluster import SLOW_S
 from harness.python_client import GEVENT, says, shoal
+from harness.reloading import reload
+from harness.tokens import start_with_tokens
 
 
 class Gated(shoal.AsyncClient):
@@ -79,6 +81,16 @@ def test_what_nodes_refuse_is_no_success(node):
                 assert succeeded == [False, True, True]
 
     asyncio.run(main())
+
+
+def test_a_replaced_row_may_be_as_large_as_a_reload_has_allowed(cluster):
+    (node,), tokens = start_with_tokens(cluster, 'a', loops=1, value_bytes_max='1 KiB')
+    with shoal.Client(node.address, token=tokens.tokens['app'], consistency='quorum') as db:
+        db.ping()
+        for size, option in (2048, 'overwrite'), (3072, 'lww'):
+            reload(node, value_bytes_max=f'{size} B')
+            db.put_many('carts.b', [('k', bytes(size)), ('k', option)], **{option: True})
+            assert db.get('carts.b', 'k').values == [option.encode()]
 
 
 def test_a_key_that_a_batch_has_not_reached_needs_little_memory(node):

@@ -540,7 +540,7 @@ export class Cluster {
     if (id !== undefined) this.#verify(node, id);
     const hello = this.#token ? await connection.hello({ token: this.#token }) : first;
     this.order.buckets = connection.buckets;
-    this.order.valueBytesMax = Number(hello.limits?.value_bytes ?? this.order.valueBytesMax);
+    this.order.noteLimit(hello);
     const layout = id === undefined && await connection.call('layout', []);
     if (layout) this.#verify(node, new Layout(layout).digest.toString(16).padStart(16, '0'));
     if (!this.#admits(node, hello)) {

@@ -59,13 +59,21 @@ function winnersOf(rows, { overwrite, lww }) {
 }
 
 /**
+ * Whether the nodes may find a row's value too large, although they take that of its winner.
+ * @param {Item} row @param {Item} winner @param {number} valueBytesMax
+ */
+function exceeds(row, winner, valueBytesMax) {
+  return (row.value?.length ?? 0) > Math.max(valueBytesMax, winner.value?.length ?? 0);
+}
+
+/**
  * The outcome of a row, given that of its winner. A result is copied, because a bucket handle decodes it in place.
  * @param {Item} row @param {Item} winner @param {any} outcome @param {number} valueBytesMax
  */
 function shareOf(row, winner, outcome, valueBytesMax) {
   if (outcome instanceof Error) return outcome;
-  const size = row.value?.length ?? 0;
-  if (size <= Math.max(valueBytesMax, winner.value?.length ?? 0)) return withCounts({ ...outcome }, outcome);
+  if (!exceeds(row, winner, valueBytesMax)) return withCounts({ ...outcome }, outcome);
+  const size = row.value?.length;
   return errorOf('too_large', `value has ${size} bytes, but the nodes' setting value_bytes_max allows ${valueBytesMax}`);
 }
 
@@ -127,7 +135,7 @@ export function throwIfFailed(items, results, writes) {
 }
 
 /**
- * @param {(names: [Data, Data], options: Options) => Request} newRequest
+ * @param {(names: [Data, Data]?, options: Options) => Request} newRequest
  * @param {'get' | 'put' | 'delete'} method @param {Data} bucket @param {Iterable<any>} given @param {Options} [options]
  * @returns {Promise<any[]>}
  */
@@ -165,6 +173,10 @@ export async function many(newRequest, method, bucket, given, options) {
   await settleDormant(order, rows, items, results, run);
   if (items.length < rows.length) {
     const byItem = new Map(items.map((item, index) => [item, results[index]]));
+    if (winners.some((winner, index) =>
+      exceeds(rows[index], winner, order.valueBytesMax) && !(byItem.get(winner) instanceof Error))) {
+      await newRequest(null, { timeout_ms: shared.timeout_ms }).askLimit().catch(() => {});
+    }
     results = winners.map((winner, index) => shareOf(rows[index], winner, byItem.get(winner), order.valueBytesMax));
   }
   throwIfFailed(rows, results, method !== 'get');

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A request for up to a thousand keys. It sends a batch to each owner. A key that fails there, or
 cannot go in a batch, goes on as a request of its own, under the usual rules. It does no I/O."""
+import contextlib
 import itertools
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
@@ -35,10 +36,14 @@ class Write:
             options['context'] = self.context
         return (self.key, options) if self.value is None else (self.key, self.value, options)
 
+    def exceeds(self, winner: 'Write', cluster: Cluster) -> bool:
+        """Whether the nodes may find this value too large, although they take the one that replaces it."""
+        return len(self.value or b'') > max(cluster.value_bytes_max, len(winner.value or b''))
+
     def share(self, winner: 'Write', result: object, cluster: Cluster) -> object:
         """The result of this row, if `winner` was sent for it. A value that nodes refuse is no success."""
-        size, most = len(self.value or b''), cluster.value_bytes_max
-        if size > most and size > len(winner.value or b'') and isinstance(result, Written):
+        if self.exceeds(winner, cluster) and isinstance(result, Written):
+            size, most = len(self.value or b''), cluster.value_bytes_max
             return error_of('too_large', f'the value has {size} bytes, but value_bytes_max is {most}')
         return result
 
@@ -108,6 +113,15 @@ class Many(Request):
         self.plan = self._write_latest(writes)
         return self
 
+    def ask_limit(self) -> 'Many':
+        self.plan = self._ask_limit()
+        return self
+
+    def _ask_limit(self) -> Plan[bool]:
+        """Before `share` fails a row, a node must confirm its limit. A reload may have raised that."""
+        self._cluster.note_value_limit((yield 'hello', (), {}))
+        return True
+
     def _get_all(self, keys: list[bytes]) -> Plan[list[Any]]:
         self._results = [None] * len(keys)
         if not self._cluster.layout:
@@ -126,6 +140,10 @@ class Many(Request):
         last = {write.key: index for index, write in enumerate(writes) if replaces and write.context is None}
         winners = [max(index, last.get(write.key, 0)) for index, write in enumerate(writes)]
         sent = [index for index, winner in enumerate(winners) if index == winner]
+        if len(sent) < len(writes) and any(
+                write.exceeds(writes[winner], self._cluster) for write, winner in zip(writes, winners)):
+            with contextlib.suppress(ShoalError):
+                yield from self._ask_limit()
         results = dict(zip(sent, (yield from self._write_all([writes[index] for index in sent]))))
         if len(sent) == len(writes):
             return list(results.values())
