@@ -42,6 +42,7 @@ struct owners_note {
     uint64_t worked_us; /* when a get has last succeeded */
     uint64_t until_ms;  /* a get has failed, so pages make no further ones before this time */
     uint64_t walk;      /* `walks` at that failure */
+    uint64_t time_ms;   /* the note does not apply to a page that has more time than this */
 };
 
 struct listing {

@@ -98,8 +98,16 @@ static struct owners_note *note_for(struct listing *listing, const struct doubtf
     return note;
 }
 
-/* If these owners have settled another register meanwhile, the failure is not theirs. */
-static void note_failure(struct listing *listing, const struct doubtful *doubtful)
+static uint64_t time_of(const struct page *page)
+{
+    return 2 * (page->deadline_ms - page->half_ms);
+}
+
+/* If these owners have settled another register meanwhile, the failure is not theirs. And a get
+ * that has timed out proves nothing for a page that has clearly more time. The pages of one listing
+ * differ a little, because libraries send the time that is left. */
+static void note_failure(struct listing *listing, const struct page *page,
+                         const struct doubtful *doubtful, bool timed_out)
 {
     struct owners_note *note = note_for(listing, doubtful);
     const uint64_t took_ms = (listing->env->now_us - doubtful->asked_us) / 1000;
@@ -108,6 +116,7 @@ static void note_failure(struct listing *listing, const struct doubtful *doubtfu
         return;
     note->until_ms = listing->env->now_ms + NOTE_LIFETIMES * took_ms;
     note->walk = listing->walks;
+    note->time_ms = timed_out ? time_of(page) + time_of(page) / 8 : UINT64_MAX;
 }
 
 static void note_success(struct listing *listing, const struct doubtful *doubtful)
@@ -124,7 +133,8 @@ static bool is_hopeless(struct listing *listing, const struct page *page,
 {
     const struct owners_note *note = note_for(listing, doubtful);
 
-    return listing->env->now_ms < note->until_ms && note->walk >= page->walk;
+    return listing->env->now_ms < note->until_ms && note->walk >= page->walk &&
+           time_of(page) <= note->time_ms;
 }
 
 /* The get has half of the time that is left, so that a drop can still delete after a timeout. */
@@ -323,7 +333,8 @@ void settle_take_get(struct listing *listing, const struct call_for *call, struc
                          (const char *)response.message.data);
     } else {
         doubtful->record.unsettled = doubtful->record.differs;
-        note_failure(listing, doubtful);
+        note_failure(listing, page, doubtful,
+                     decoded && response.failed && rpc_error_of(response.code) == RPC_TIMEOUT);
     }
     advance(listing, page);
 }

@@ -380,6 +380,22 @@ static void test_silent_owners_delay_a_listing_only_once(void **state)
     assert_in_range(f->rig.now_ms - begun_ms, 0, TIMEOUT_MS_DEFAULT);
 }
 
+/* The owners are only slow, so a listing with more time can settle all registers. */
+static void test_a_hasty_listing_leaves_nothing_unsettled_for_a_patient_one(void **state)
+{
+    struct fixture *f = with_stale_owner(state);
+    struct walk patient = {.options = {.r = 3, .limit = 1}};
+    struct rpc_options hasty = {.set = RPC_OPTION_TIMEOUT_MS, .timeout_ms = 200, .r = 3};
+
+    assert_true(take_page(f, ask_page(f, 0, &patient), &patient));
+    f->rig.filter = lose_joins;
+    assert_true(count_marks(list_as_text(f, 0, hasty)) > 0);
+    f->rig.filter = NULL;
+    while (take_page(f, ask_page(f, 0, &patient), &patient)) {
+    }
+    assert_string_equal(text_of(&patient), AFTER_ABSENCE);
+}
+
 static bool lose_joins_of(void *machine, unsigned from, unsigned to, const struct message *message)
 {
     return lose_joins(machine, from, to, message) && lose_joins(machine, to, from, message);
@@ -708,6 +724,7 @@ int main(void)
         TEST(test_full_and_absent_owners_delay_a_listing_only_once),
         TEST(test_a_fresh_expiry_counts_if_its_get_fails),
         TEST(test_silent_owners_delay_a_listing_only_once),
+        TEST(test_a_hasty_listing_leaves_nothing_unsettled_for_a_patient_one),
         TEST(test_owners_that_cannot_settle_do_not_stop_the_others),
         TEST(test_a_local_listing_without_values_makes_no_get_across_regions),
         TEST(test_a_fresh_expiry_causes_no_get_across_regions),
