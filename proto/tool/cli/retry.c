@@ -18,8 +18,7 @@ bool retry_is_worth_waiting(const struct shoal_reply *reply)
 }
 
 /* Owners that have just started need a moment to compare their data, so a page that may lack
- * registers is worth a short wait. A drop does not wait, because its page has deleted keys that
- * must be counted. */
+ * registers is worth a short wait. */
 static bool repeats_page(struct patience *patience, const struct tool *tool,
                          const struct shoal_reply *reply)
 {
@@ -29,12 +28,11 @@ static bool repeats_page(struct patience *patience, const struct tool *tool,
     struct wanted why = {.name = "incomplete", .type = PACKED_STR};
     struct shoal_bytes result = reply->result;
 
-    if (patience->incomplete || !(reads || reply->method == SHOAL_DROP) ||
-        !wanted_read(&result, &why, 1) || !why.found)
+    if (patience->incomplete || !reads || !wanted_read(&result, &why, 1) || !why.found)
         return false;
     if (patience->incomplete_us == 0)
         patience->incomplete_us = shoal_now_us();
-    if (reads && !interrupted() && shoal_now_us() < patience->incomplete_us + seconds * 1000000)
+    if (!interrupted() && shoal_now_us() < patience->incomplete_us + seconds * 1000000)
         return true;
     patience->incomplete = true;
     if (terminal_is(stderr))
