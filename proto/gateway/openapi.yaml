@@ -513,6 +513,7 @@ components:
       properties:
         entries: &states {type: array, items: {$ref: "#/components/schemas/State"}}
         cursor: {type: string, description: The last page has none.}
+        incomplete: {type: string, description: Why this page may lack registers. It is there only while too few of their owners vote.}
     Changes:
       type: object
       required: [reset, reset_all, entries, caught_up, cursor]

@@ -26,6 +26,8 @@ type Iterator[T any] struct {
 	page    []T
 	current T
 	err     *Error
+
+	incomplete string
 }
 
 // iterate reports each fetch as a call.
@@ -85,6 +87,10 @@ func (it *Iterator[T]) Value() T { return it.current }
 // Err returns the error that has made Next return false, or nil if that was the end.
 func (it *Iterator[T]) Err() error { return it.err.orNil() }
 
+// Incomplete returns why a listing or a scan of registers may have missed some so far, or "" if it
+// has not. That happens while too few of their owners vote. Ask when Next has returned false.
+func (it *Iterator[T]) Incomplete() string { return it.incomplete }
+
 // An Entry is a key of a scan or a listing. Without [ReturnValues], its Content has only the Type.
 type Entry struct {
 	Key string
@@ -98,7 +104,7 @@ type Entry struct {
 // [Timeout].
 func (b *Bucket) Scan(ctx context.Context, opts ...Option) *Iterator[Entry] {
 	r, err := b.pageRequest(ctx, "Bucket.Scan", opts, forScan)
-	return iterate(r, err, pages(r, methodScan, (*parser).entry))
+	return pages(r, err, methodScan, (*parser).entry)
 }
 
 // List returns keys in no particular order. It needs no index.
@@ -106,7 +112,7 @@ func (b *Bucket) Scan(ctx context.Context, opts ...Option) *Iterator[Entry] {
 // It takes [Prefix], [Limit], [ReturnValues], [Consistency], [R] and [Timeout].
 func (b *Bucket) List(ctx context.Context, opts ...Option) *Iterator[Entry] {
 	r, err := b.pageRequest(ctx, "Bucket.List", opts, forPage|ofListing)
-	return iterate(r, err, pages(r, methodList, (*parser).entry))
+	return pages(r, err, methodList, (*parser).entry)
 }
 
 // Drop deletes all keys of the bucket, or with [Prefix] those that begin with it. An empty prefix is
@@ -130,25 +136,28 @@ func (b *Bucket) pageRequest(ctx context.Context, call string, opts []Option, al
 	return r, err
 }
 
-func pages[T any](first *request, m *method, read func(*parser, *request, value) T) func() ([]T, bool, *Error) {
+func pages[T any](first *request, err *Error, m *method, read func(*parser, *request, value) T) (it *Iterator[T]) {
 	left, size := int64(1<<62), int64(pageKeysMax)
 	if first.options.has(optLimit) {
 		left = first.options.numbers[optLimit]
 	} else if m == methodScan {
 		size = firstPageKeysMax
 	}
-	return func() ([]T, bool, *Error) {
+	return iterate(first, err, func() ([]T, bool, *Error) {
 		r := first.anew()
 		r.options.put(optLimit, least(left, size))
 		answer, err := r.do(m)
 		page, err := parse(r, answer, err, func(p *parser, r *request, answer value) (page []T) {
 			p.each(answer.get("entries"), func(entry value) { page = append(page, read(p, r, entry.detached())) })
 			p.cursor(first, answer)
+			if it.incomplete == "" {
+				it.incomplete = answer.get("incomplete").text()
+			}
 			return page[:least(int64(len(page)), left)]
 		})
 		left, size = left-int64(len(page)), pageKeysMax
 		return page, left > 0 && first.options.cursor != nil, err
-	}
+	})
 }
 
 // cursor gives r the cursor for the next page. Only a nil cursor marks the end, so a missing cursor

@@ -252,6 +252,18 @@ func TestAnAnswerOfTheWrongFormIsAnError(t *testing.T) {
 	}
 }
 
+func TestAnIteratorKeepsTheWarningOfAnEarlierPage(t *testing.T) {
+	c := startMock(t, nil, func(call heard) {
+		if call.option("cursor").text() == "c" {
+			call.answer("\x82\xa7entries\x90\xa6cursor\xc0")
+		} else {
+			call.answer("\x83\xa7entries\x90\xa6cursor\xc4\x01c\xaaincomplete\xa3why")
+		}
+	})
+	it := c.Registers("b").List(context.Background())
+	equal(t, []any{it.Next(), it.Err(), it.Incomplete()}, []any{false, nil, "why"})
+}
+
 func TestWaitingInVainForANodeIsATimeout(t *testing.T) {
 	paused, err := net.Listen("tcp", "127.0.0.1:0") // It never answers.
 	if err != nil {

@@ -179,7 +179,7 @@ func (whole *request) modify(change func(Register) ([]byte, error)) (Register, e
 func (g *Registers) List(ctx context.Context, opts ...Option) *Iterator[Register] {
 	r, err := g.request(ctx, "Registers.List", opts, forPage|ofListing)
 	r.options.put(optRegisters, 1)
-	return iterate(r, err, pages(r, methodList, (*parser).listedRegister))
+	return pages(r, err, methodList, (*parser).listedRegister)
 }
 
 // Scan is [Bucket.Scan] for registers, and takes the same options. It is not a snapshot. The version
@@ -187,7 +187,7 @@ func (g *Registers) List(ctx context.Context, opts ...Option) *Iterator[Register
 func (g *Registers) Scan(ctx context.Context, opts ...Option) *Iterator[Register] {
 	r, err := g.request(ctx, "Registers.Scan", opts, forScan)
 	r.options.put(optRegisters, 1)
-	return iterate(r, err, pages(r, methodScan, (*parser).listedRegister))
+	return pages(r, err, methodScan, (*parser).listedRegister)
 }
 
 func (p *parser) listedRegister(r *request, entry value) Register {

@@ -45,6 +45,7 @@ static json_t *json_of_cursor(struct shoal_bytes cursor)
 static void on_page(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct http_request *request = http_request_of(call);
+    const struct shoal_bytes incomplete = shoal_page_incomplete(reply);
     struct shoal_scan_page page;
     struct shoal_entry entry;
     struct shoal_typed typed;
@@ -65,6 +66,8 @@ static void on_page(struct gateway_call *call, struct shoal_reply *reply)
     if (page.cursor_size > 0)
         json_object_set_new(json, "cursor",
                             json_of_cursor(shoal_view(page.cursor, page.cursor_size)));
+    if (incomplete.size > 0)
+        json_object_set_new(json, "incomplete", json_stringn(incomplete.data, incomplete.size));
     http_answer_json(request, 200, json);
 }
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/cli/retry.h"
 
-#include "proto/client/lib/answers/wanted.h"
 #include "proto/tool/io/interrupt.h"
 #include "proto/tool/io/terminal.h"
 #include "proto/tool/io/wait.h"
@@ -25,10 +24,9 @@ static bool repeats_page(struct patience *patience, const struct tool *tool,
     const uint64_t seconds = MIN(tool->arguments.retry_seconds, (uint64_t)INCOMPLETE_SECONDS);
     const bool reads = reply->method == SHOAL_LIST || reply->method == SHOAL_SCAN ||
                        reply->method == SHOAL_CHANGES;
-    struct wanted why = {.name = "incomplete", .type = PACKED_STR};
-    struct shoal_bytes result = reply->result;
+    const struct shoal_bytes why = reads ? shoal_page_incomplete(reply) : shoal_view(NULL, 0);
 
-    if (patience->incomplete || !reads || !wanted_read(&result, &why, 1) || !why.found)
+    if (patience->incomplete || why.size == 0)
         return false;
     if (patience->incomplete_us == 0)
         patience->incomplete_us = shoal_now_us();
@@ -37,8 +35,8 @@ static bool repeats_page(struct patience *patience, const struct tool *tool,
     patience->incomplete = true;
     if (terminal_is(stderr))
         terminal_erase_line();
-    tool_complain("warning: registers may be missed, because %.*s", (int)why.value.bytes.size,
-                  (const char *)why.value.bytes.data);
+    tool_complain("warning: registers may be missed, because %.*s", (int)why.size,
+                  (const char *)why.data);
     return false;
 }
 

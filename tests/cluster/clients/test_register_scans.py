@@ -8,6 +8,8 @@ import json
 import re
 import shutil
 
+import pytest
+
 from harness.client_rules import CLIENTS, execute, fails
 from harness.cluster import REQUEST_TIMEOUT_MS, patiently, wait_until, wait_voting, wait_whole
 from harness.exports import tool
@@ -28,6 +30,8 @@ async function all(entries) {
   for await (const entry of entries) found.push(entry);
   return found;
 }
+let warnings = 0;
+process.on('warning', ({ message }) => warnings += message.includes('may lack registers'));
 const events = db.bucket('events', { codec: JSON, consistency: 'one' }).registers;
 const [last] = await all(events.scan({ prefix: 'ann/', reverse: true, limit: 1, values: true }));
 assert.deepEqual([String(last.key), last.value, last.unsettled],
@@ -37,6 +41,9 @@ if (!last.unsettled) {
   assert.equal((await all(db.registers.scan('events', { after: 'ann/0000', r: 'quorum' }))).length, 599);
   await assert.rejects(all(events.scan({ limit: 1.5 })), { code: 'bad_request' });
 }
+await all(events.list());
+await new Promise(setImmediate);
+assert.equal(warnings, last.unsettled ? 2 : 0);
 await db.close();
 """
 
@@ -118,12 +125,14 @@ def test_every_client_is_told_of_an_unsettled_register(cluster):
     with shoal.Client(c.address, timeout_ms=REQUEST_TIMEOUT_MS) as db:
         events = db.bucket('events', codec=json, consistency='one').registers  # The level must not apply.
         for entries in events.scan(values=True), events.list(values=True):
-            assert [(entry.value, entry.unsettled) for entry in entries] == [(299, True)]
+            with pytest.warns(RuntimeWarning, match='may lack registers, because too few owners vote'):
+                assert [(entry.value, entry.unsettled) for entry in entries] == [(299, True)]
     execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS, c.address, 'true')
     assert '"events" "ann/0299": unsettled' in tool(c, 'scan', 'events', '--registers').stderr
     http = Gateway(cluster, [c]).start().http()
     for route in 'scan', 'list':
-        assert http(200, 'GET', f'/v1/{route}/events?registers=true').json['entries'][0]['unsettled']
+        page = http(200, 'GET', f'/v1/{route}/events?registers=true').json
+        assert page['entries'][0]['unsettled'] and 'too few owners vote' in page['incomplete']
 
 
 def test_a_token_scans_only_the_registers_of_its_buckets(cluster):

@@ -148,6 +148,14 @@ bool shoal_page_open(const struct shoal_reply *reply, struct shoal_page *ret_pag
     return true;
 }
 
+struct shoal_bytes shoal_page_incomplete(const struct shoal_reply *reply)
+{
+    struct wanted why = {.name = "incomplete", .type = PACKED_STR};
+    struct shoal_bytes result = reply && !reply->failed ? reply->result : shoal_view(NULL, 0);
+
+    return wanted_read(&result, &why, 1) ? wanted_view(&why) : shoal_view(NULL, 0);
+}
+
 bool shoal_scan_open(const struct shoal_reply *reply, struct shoal_scan_page *ret_page)
 {
     struct shoal_page keys;

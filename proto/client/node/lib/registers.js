@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { refuseSurplus } from './arguments.js';
 import { now } from './clock.js';
 import { drop } from './drop.js';
-import { Conflict, Timeout, errorOf } from './errors.js';
+import { Conflict, Timeout, errorOf, incompleteWarner } from './errors.js';
 import { checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
 import { manyRegisters } from './batches/register_many.js';
 import { Callers, RegisterWrite } from './register_write.js';
@@ -161,6 +161,7 @@ export class Registers {
   async* list(bucket, options) {
     const name = bucket === null ? null : toBytes('bucket', bucket, 1, 255);
     const { values = false, ...sent } = protocolOptions('register_list', options);
+    const warnIfIncomplete = incompleteWarner();
     let bodies = values;
     // A node before 0.4 tells versions only with the values.
     const entries = (/** @type {Answer} */ page) => bodies || page.entries.every((/** @type {Answer} */ each) => each.values)
@@ -168,6 +169,7 @@ export class Registers {
     for (let cursor = Buffer.alloc(0); cursor !== null;) {
       const page = await this.#request(null, { ...sent, return_body: bodies, registers: true, cursor })
         .page('list', name, entries);
+      warnIfIncomplete(page);
       if (page.result) cursor = page.cursor;
       else bodies = true;
       yield* page.result ?? [];

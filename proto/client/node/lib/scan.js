@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Takes a scan from page to page, for plain keys and for registers.
-import { errorOf } from './errors.js';
+import { errorOf, incompleteWarner } from './errors.js';
 import { toBytes } from './options.js';
 
 /** @import { Data } from '../index.js' */
@@ -20,9 +20,11 @@ export async function* scan(newRequest, bucket, { values = false, limit = Infini
   }
   // Without a limit, the caller may stop after a few keys.
   let pageMax = limit === Infinity ? 100 : 1000;
+  const warnIfIncomplete = incompleteWarner();
   for (let cursor = Buffer.alloc(0), left = limit; cursor !== null && left > 0; pageMax = 1000) {
     const page = await newRequest({ ...sent, return_body: values, limit: Math.min(left, pageMax), cursor })
       .page('scan', name, ({ entries }) => entries.map(entryOf));
+    warnIfIncomplete(page);
     cursor = page.cursor;
     left -= page.result.length;
     yield* page.result;

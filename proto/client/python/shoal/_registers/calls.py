@@ -20,16 +20,24 @@ from .._types import (DELETE, Data, Delete, ExpiryOptions, PageOptions, Register
                       RegisterWatchOptions, ScanOptions, Sum, TimeoutOptions, Versioned)
 from .._typing import Unpack
 from .._watch import Changes
+from .request import RegisterRequest
 
 if TYPE_CHECKING:
     from .._async import AsyncClient
     from .._sync import Client
 
+_Page = tuple[list[RegisterEntry], bytes | None]
 Given = Mapping[str, object]
 
 # `modify` begins no further round in this last part of its time, because a put that times out
 # leaves its outcome unknown.
 _RESERVE = 0.1
+
+
+def _warn_if_incomplete(request: RegisterRequest, page: _Page) -> _Page:
+    if request.incomplete:
+        warn(f'this listing may lack registers, because {request.incomplete}')
+    return page
 
 
 class RegisterCalls:
@@ -53,11 +61,14 @@ class RegisterCalls:
     def add(self, bucket: Data, key: Data, amount: int, options: Given) -> Request:
         return self.write('register_add', bucket, key, options, to_amount(amount))
 
-    def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes, options: Given) -> Request:
-        return self._request('register_list', options).page(bucket, prefix, values, cursor)
+    def page(self, bucket: Data | None, prefix: Data, values: bool, cursor: bytes,
+             options: Given) -> Steps[_Page]:
+        request = self._request('register_list', options)
+        return _warn_if_incomplete(request, (yield request.page(bucket, prefix, values, cursor)))
 
-    def scan_page(self, scan: Scan[RegisterEntry], options: Given) -> Request:
-        return scan.next_page(self._request('register_scan', options))
+    def scan_page(self, scan: Scan[RegisterEntry], options: Given) -> Steps[_Page]:
+        request = self._request('register_scan', options)
+        return _warn_if_incomplete(request, (yield scan.next_page(request)))
 
     def turn(self, kind: str, bucket: Data, key: Data) -> Turn:
         return self._client._turn(kind, bucket, key)
@@ -175,7 +186,7 @@ class Registers:
         """Yields the registers of a bucket, or of all buckets, unsorted. It fetches a page at a time."""
         cursor: bytes | None = b''
         while cursor is not None:
-            entries, cursor = self._run(self._calls.page(bucket, prefix, values, cursor, options))
+            entries, cursor = follow(self._calls.page(bucket, prefix, values, cursor, options), self._run)
             yield from entries
 
     def scan(self, bucket: Data, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
@@ -185,7 +196,7 @@ class Registers:
         at a time, and is not a snapshot."""
         scan = Scan[RegisterEntry](bucket, prefix, after, before, reverse, limit, values)
         while not scan.done:
-            yield from scan.take(self._run(self._calls.scan_page(scan, options)))
+            yield from scan.take(follow(self._calls.scan_page(scan, options), self._run))
 
     def drop(self, bucket: Data, *, prefix: Data | None = ALL, **options: Unpack[PageOptions]) -> int:
         """Deletes the registers of a bucket. Returns their number, which is too low if a node failed."""
@@ -240,7 +251,8 @@ class AsyncRegisters:
                    **options: Unpack[PageOptions]) -> AsyncIterator[RegisterEntry]:
         cursor: bytes | None = b''
         while cursor is not None:
-            entries, cursor = await self._run(self._calls.page(bucket, prefix, values, cursor, options))
+            page = self._calls.page(bucket, prefix, values, cursor, options)
+            entries, cursor = await follow_async(page, self._run)
             for entry in entries:
                 yield entry
 
@@ -249,7 +261,7 @@ class AsyncRegisters:
                    values: bool = False, **options: Unpack[ScanOptions]) -> AsyncIterator[RegisterEntry]:
         scan = Scan[RegisterEntry](bucket, prefix, after, before, reverse, limit, values)
         while not scan.done:
-            for entry in scan.take(await self._run(self._calls.scan_page(scan, options))):
+            for entry in scan.take(await follow_async(self._calls.scan_page(scan, options), self._run)):
                 yield entry
 
     async def drop(self, bucket: Data, *, prefix: Data | None = ALL, **options: Unpack[PageOptions]) -> int:

@@ -15,6 +15,7 @@ _FINAL = 'refused', 'unknown_method'  # these errors last until all members are 
 class RegisterRequest(Request):
     writes = True  # a get also goes to the first owner, which proposes
     zoned = False  # any other owner would only forward it there
+    incomplete = ''  # why the page that was fetched may lack registers
     _caller: Caller | None = None
     _time_doubted = False
     _fresh_id = b''  # has the time of submission, and a name for a new caller; empty if the user gave an id
@@ -126,4 +127,8 @@ class RegisterRequest(Request):
         answer = yield 'list', (bucket,), self._options
         if any('values' not in each for each in answer['entries']):  # nodes before 0.4 omit the versions
             answer = yield 'list', (bucket,), {**self._options, 'return_body': True}
-        return [self._entry(each) for each in answer['entries']], answer['cursor']
+        return self._page_of(answer)
+
+    def _page_of(self, answer: Answer) -> Page:
+        self.incomplete = answer.get('incomplete', '')
+        return super()._page_of(answer)
