@@ -208,8 +208,8 @@ COMMAND(RESTORE, tool_restore, ROUTES, "restore", "DIR", 1, 1,
     "It needs a write token, also for --plan and --diff. To look into a backup, use\n"
     "shoal list, get or export with --backup DIR.\n"
     "Exit code 0: done; 2: error, keys were refused, or files are damaged; 3: done, but\n"
-    "the backup lacks the damaged keys that were named or may lack registers, or a\n"
-    "newer one was unusable.\n")
+    "the backup lacks the damaged keys that were named or may lack registers, a\n"
+    "newer one was unusable, or --exact may have left new registers.\n")
 COMMAND(EXPORT, tool_export, ROUTES, "export", "[BUCKET]", 0, 1,
     "consistency r prefix retry-seconds backup at encryption-key-file",
     "prints all keys and values, for import",

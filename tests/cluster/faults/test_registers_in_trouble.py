@@ -75,6 +75,8 @@ def test_exports_and_backups_say_that_they_may_lack_registers(cluster):
     assert '"plain"' in done.stdout and 'may lack registers' in done.stderr, done
     assert 'b must first compare' in done.stderr and 'a is down' in done.stderr, done
     assert 'too few owners vote' in tool(c, 'drop', 'b', '--registers', '--retry-seconds', '0', code=2).stderr
+    exact = backups.run('restore', '--exact', '--retry-seconds', '0')
+    assert exact.returncode == 3 and 'new registers may be left' in exact.stderr, exact
     for _ in range(2):
         taken = backups.take('--retry-seconds', '0', code=3)
         assert (taken['keys'], taken['damaged'], taken['may_lack_registers']) == (1, 1, True)

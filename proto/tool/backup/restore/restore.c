@@ -389,7 +389,7 @@ static enum exit_code restore_chosen(struct restore *restore)
     if (!complete || fates[FATE_REFUSED] + fates[FATE_UNCERTAIN] > 0)
         return TOOL_ERROR;
     return restore->damaged > 0 || restore->records.may_lack_registers ||
-                   restore->chosen.passed_over
+                   restore->sweep.missed_registers || restore->chosen.passed_over
                ? TOOL_INCOMPLETE
                : TOOL_OK;
 }

@@ -169,6 +169,7 @@ static bool walk(struct sweep *sweep, struct import *import, bool registers)
         progress_show(&progress, page.done_ppm, count, shoal_now_us());
     } while (page.cursor_size > 0);
     progress_end(&progress, count, shoal_now_us());
+    sweep->missed_registers |= patience.incomplete;
     return true;
 }
 
@@ -180,6 +181,8 @@ bool sweep_run(struct sweep *sweep, struct import *import)
 
     if (complete && sweep->keeps_registers)
         tool_complain("new registers stay, because the backup may have missed them");
+    if (sweep->missed_registers)
+        tool_complain("new registers may be left; restore again when their owners vote");
     /* A listed key that was gone before its delete is not one of the backup's expired keys. */
     import->counts.fates[FATE_EXPIRED] = expired + import->counts.deleted;
     return complete;

@@ -19,8 +19,9 @@ struct sweep {
     /* The positions of the keys that the backup could not read. They refer to the backup's ring,
      * and are in ascending order. */
     struct buffer damaged;
-    bool keeps_registers; /* the backup may lack some, so none is known to be new */
-    bool too_damaged;     /* `damaged` has overflowed */
+    bool keeps_registers;  /* the backup may lack some, so none is known to be new */
+    bool missed_registers; /* the cluster's listing may have lacked some */
+    bool too_damaged;      /* `damaged` has overflowed */
     /* Counts the keys that are spared because the backup has no key of their bucket. */
     uint64_t foreign;
 };
