@@ -64,8 +64,6 @@ struct env {
     uint64_t queues_until_us, router_queues_until_us, peer_queues_until_us;
     /* The same for work that queues only for syncs: those of this loop's disk, and of a peer's. */
     uint64_t sync_queues_until_us, peer_sync_queues_until_us;
-    /* Until then all writes count as waiting for syncs, because the store was crowded. */
-    uint64_t crowded_until_us;
     struct budget budget;  /* limits the background work */
     struct buffer scratch; /* a temporary buffer, which any other module may overwrite */
     struct counters counters;

@@ -74,17 +74,11 @@ void queueing_weigh_record(struct requests *requests, struct request *request)
         window_reweigh(request->admission.window, &request->admission.share, window_weight(size));
 }
 
-/* While work queues for syncs, a request that needs none takes the bypass. */
+/* A write never takes the bypass. Even if it does not wait for a sync, it makes the next one
+ * longer. */
 static enum window_track track_for(const struct env *env, const struct request *request)
 {
-    if (!window_waits_for_syncs(env))
-        return TRACK_MAIN;
-    if (!request->writes)
-        return TRACK_BYPASS;
-    return request->options.dw != 0 || rpc_method_is(request->method, RPC_ON_REGISTER) ||
-                   env->now_us < env->crowded_until_us
-               ? TRACK_MAIN
-               : TRACK_BYPASS;
+    return request->writes ? TRACK_MAIN : window_track_of_reads(env);
 }
 
 static enum request_next refuse(struct requests *requests, struct request *request)
@@ -118,7 +112,6 @@ static void begin(struct requests *requests, struct request *request, struct win
 {
     request->admission.window = window;
     request->admission.share = window_enter(window, track, weight, requests->env->now_us);
-    request->admission.share.writes = request->writes;
     request_begin(requests, request);
 }
 
@@ -213,12 +206,9 @@ void queueing_start(struct requests *requests, struct request *request, const st
         begin(requests, request, &requests->queue->window, track, weight_of(request, client));
 }
 
-/* A queue for syncs is no reason, because the request may need no sync. If it does, its sender's
- * window holds further ones back. */
 bool queueing_refuses_peer(struct requests *requests, uint32_t timeout_ms)
 {
     return !window_has_room(&requests->peers_window, requests->env, TRACK_MAIN) &&
-           window_sees_queue(requests->env, TRACK_BYPASS) &&
            requests->peers_window.latency_us / 1000 > timeout_ms / 2;
 }
 

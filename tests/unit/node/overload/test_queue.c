@@ -240,38 +240,21 @@ static struct fixture *with_queued_syncs(void **state)
     return f;
 }
 
-static void test_work_that_needs_no_sync_passes_the_puts_that_wait_for_one(void **state)
+static void test_reads_pass_the_puts_that_wait_for_a_sync(void **state)
 {
     struct fixture *f = with_queued_syncs(state);
 
     get_few(f);
     assert_int_equal(node_of(f, 0)->env.counters.gets, FEW_KEYS);
     (void)node_rig_ask(&f->rig, 0, RPC_SCAN, NULL);
-    for (unsigned i = 0; i < 2 * WINDOW_MIN; i++)
-        (void)node_rig_put(&f->rig, 0, "plain", text("v"), NULL);
     assert_int_equal(node_of(f, 0)->queue.count, 1);
 }
 
-static void test_a_plain_write_does_not_pass_a_durable_one_of_its_connection_and_key(void **state)
+static void test_a_get_does_not_pass_a_put_of_its_connection_and_key(void **state)
 {
     struct fixture *f = with_queued_syncs(state);
 
-    (void)node_rig_put(&f->rig, 0, "durable", text("later"), NULL);
-    assert_int_equal(node_of(f, 0)->queue.count, 2);
-    (void)put_some(f, "k", 2);
-    f->options = (struct rpc_options){0};
-    (void)put_some(f, "k", 2);
-    assert_int_equal(node_of(f, 0)->queue.counts[TICKET_FIRST_KEY], 2);
-}
-
-static void test_all_writes_wait_for_the_syncs_of_a_crowded_store(void **state)
-{
-    struct fixture *f = with_queued_syncs(state);
-
-    node_of(f, 0)->env.crowded_until_us = UINT64_MAX;
-    (void)node_rig_put(&f->rig, 0, "plain", text("v"), NULL);
-    get_few(f);
-    assert_int_equal(node_of(f, 0)->env.counters.gets, FEW_KEYS);
+    (void)node_rig_get(&f->rig, 0, "durable", NULL);
     assert_int_equal(node_of(f, 0)->queue.count, 2);
 }
 
@@ -394,9 +377,8 @@ int main(void)
         TEST(test_batches_of_one_class_begin_one_after_another),
         TEST(test_the_batches_that_one_connection_writes_keep_their_order),
         TEST(test_the_batches_that_one_connection_reads_share_one_line),
-        TEST(test_work_that_needs_no_sync_passes_the_puts_that_wait_for_one),
-        TEST(test_a_plain_write_does_not_pass_a_durable_one_of_its_connection_and_key),
-        TEST(test_all_writes_wait_for_the_syncs_of_a_crowded_store),
+        TEST(test_reads_pass_the_puts_that_wait_for_a_sync),
+        TEST(test_a_get_does_not_pass_a_put_of_its_connection_and_key),
         TEST(test_a_reply_tells_that_only_syncs_queue),
         TEST(test_batches_of_one_key_do_not_starve_single_requests),
         TEST(test_the_batch_of_a_client_that_has_left_is_not_begun),
