@@ -165,6 +165,7 @@ static void await_window(struct requests *requests, struct request *request,
                          const struct client *client)
 {
     struct key_batch *batch = request->answer.batch;
+    const uint32_t weight = weight_of(request, client);
     enum ticket_kind kind = TICKET_SINGLE;
 
     if (batch)
@@ -172,15 +173,15 @@ static void await_window(struct requests *requests, struct request *request,
     if (kind == TICKET_FIRST_KEY)
         key_batch_decide(requests, batch, BATCH_WAITS);
     request->admission.queue = QUEUE_FOR_WINDOW;
-    request->ticket = (struct ticket){
-        .kind = kind,
-        .batch_weight = batch ? key_batch_weight(batch, weight_of(request, client)) : 0,
-        .writes = request->writes,
-        .track = track_for(requests->env, request),
-        .deadline_ms = request->deadline_ms,
-        .timeout_ms = request->options.timeout_ms,
-        .turn = take_turn,
-        .owner = requests};
+    request->ticket = (struct ticket){.kind = kind,
+                                      .batch_weight = batch ? key_batch_weight(batch, weight) : 0,
+                                      .key_weight = weight,
+                                      .writes = request->writes,
+                                      .track = track_for(requests->env, request),
+                                      .deadline_ms = request->deadline_ms,
+                                      .timeout_ms = request->options.timeout_ms,
+                                      .turn = take_turn,
+                                      .owner = requests};
     queue_add(requests->queue, &request->ticket, client->token, client->id,
               hash64(requests->env->keys.tree_key, request->key));
 }

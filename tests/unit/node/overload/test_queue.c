@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-enum { HURRIED_MS = 100, BATCH_KEYS = 50 * WINDOW_MIN, FEW_KEYS = 3 };
+enum { HURRIED_MS = 100, BATCH_KEYS = 50 * WINDOW_MIN, FEW_KEYS = 3, PATIENT_MS = 60000 };
 
 /* Makes the node busy, and fills its window with puts that wait for its disk. */
 static void fill_window(struct fixture *f)
@@ -179,6 +179,7 @@ static void test_a_small_batch_does_not_wait_for_the_end_of_a_large_one(void **s
 {
     struct fixture *f = with_full_window(state);
 
+    set_timeout(f, PATIENT_MS);
     (void)put_many(f, "large");
     advance(f);
     get_few(f);
@@ -187,14 +188,27 @@ static void test_a_small_batch_does_not_wait_for_the_end_of_a_large_one(void **s
     assert_true(node_of(f, 0)->queue.counts[TICKET_LATER_KEY] > BATCH_KEYS / 2);
 }
 
+static void test_no_batch_begins_beside_one_that_has_no_time_to_spare(void **state)
+{
+    struct fixture *f = with_full_window(state);
+
+    set_timeout(f, 2 * HURRIED_MS);
+    (void)put_many(f, "large");
+    advance(f);
+    get_few(f);
+    advance(f);
+    assert_int_equal(node_of(f, 0)->env.counters.gets, 0);
+}
+
 /* One batch reads and one writes, so they wait in different lines, as those of two clients do. */
 static void test_batches_of_one_class_begin_one_after_another(void **state)
 {
     struct fixture *f = with_full_window(state);
     CLEANUP(buffer_fini) struct buffer keys = packed_keys("k", BATCH_KEYS, NULL);
 
+    set_timeout(f, PATIENT_MS);
     (void)put_many(f, "k");
-    (void)node_rig_batch(&f->rig, 0, RPC_GET_MANY, buffer_bytes(&keys), NULL);
+    (void)node_rig_batch(&f->rig, 0, RPC_GET_MANY, buffer_bytes(&keys), &f->options);
     advance(f);
     assert_int_equal(node_of(f, 0)->queue.counts[TICKET_FIRST_KEY], 1);
 }
@@ -204,6 +218,7 @@ static void test_the_batches_that_one_connection_writes_keep_their_order(void **
 {
     struct fixture *f = with_full_window(state);
 
+    set_timeout(f, PATIENT_MS);
     (void)put_many(f, "k");
     (void)put_some(f, "k", 2);
     advance(f);
@@ -374,6 +389,7 @@ int main(void)
         TEST(test_a_refused_repeat_of_a_batch_may_have_been_applied_before),
         TEST(test_a_begun_batch_takes_turns_with_requests_but_not_with_batches),
         TEST(test_a_small_batch_does_not_wait_for_the_end_of_a_large_one),
+        TEST(test_no_batch_begins_beside_one_that_has_no_time_to_spare),
         TEST(test_batches_of_one_class_begin_one_after_another),
         TEST(test_the_batches_that_one_connection_writes_keep_their_order),
         TEST(test_the_batches_that_one_connection_reads_share_one_line),
