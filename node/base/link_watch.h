@@ -14,15 +14,17 @@ enum {
     LINK_LOOK_US = 50000,     /* between two looks at a link that is in use */
     LINK_QUEUE_US = 30000,    /* A round trip that is so far above the baseline has met a queue. */
     LINK_NARROW_US = 3000000, /* for how long after a queue the round trip counts */
-    LINK_LOSS_US = 1000000,   /* for how long a lost packet counts, if unsent bytes are hidden */
     /* At each look the baseline rises by this part of the difference, so that it follows a new
      * route. On a link with a queue it must not follow as fast. */
     LINK_BASELINE_LOOKS = 32,
     LINK_NARROW_BASELINE_LOOKS = 256,
+    LINK_PACKET_BYTES = 1460,      /* as on Ethernet, because gVisor hides this too */
+    LINK_BACKLOG_BYTES = 64 << 10, /* Less than this may be the brief effect of a lost packet. */
+    LINK_SOCKET_BYTES = 1 << 20,   /* what a socket of gVisor holds */
 };
 
 struct link_watch { /* all zeroes before the first look */
-    uint64_t baseline_us, narrow_until_us, lossy_until_us;
+    uint64_t baseline_us, narrow_until_us;
     bool was_unsent;
 };
 
@@ -46,17 +48,27 @@ static inline bool link_watch_sees_queue(struct link_watch *watch, bool unsent,
     return queues;
 }
 
-/* The same for a kernel that cannot tell a socket's unsent bytes, such as gVisor. A full socket
- * proves a queue too, but it may hold a megabyte by then, which is seconds of a narrow link. So the
- * signs of a router count on every link: a long round trip if its buffer is large, and lost packets
- * if it is small. `is_recovering` says that TCP is slowing down for such a loss. */
-static inline bool link_watch_infers_queue(struct link_watch *watch, bool is_full,
-                                           bool is_recovering, uint64_t round_trip_us,
-                                           uint64_t now_us)
+/* Stands in for a socket's count of unsent bytes, if the kernel hides that, as gVisor does. */
+struct link_backlog { /* all zeroes at first */
+    uint64_t bytes;   /* The caller adds whatever it sends. */
+    uint64_t looked_us;
+    bool is_long; /* It has reached LINK_BACKLOG_BYTES, and has not been empty since. */
+};
+
+/* Returns whether a backlog waits in the socket. TCP sends at most its congestion window in each
+ * round trip, so the rest must be unsent. It sends much less while it recovers from a loss, so that
+ * time counts as a standstill. A loss or a longer round trip alone is no sign, because links with
+ * room have them too. */
+static inline bool link_backlog_is_long(struct link_backlog *backlog, uint32_t window_packets,
+                                        bool is_recovering, uint64_t round_trip_us, uint64_t now_us)
 {
-    watch->narrow_until_us = now_us + LINK_NARROW_US;
-    if (is_recovering)
-        watch->lossy_until_us = now_us + LINK_LOSS_US;
-    return link_watch_sees_queue(watch, is_full, round_trip_us, now_us) ||
-           now_us < watch->lossy_until_us;
+    const double round_trips =
+        is_recovering ? 0 : (double)(now_us - backlog->looked_us) / (double)MAX(round_trip_us, 1U);
+    const double left =
+        (double)backlog->bytes - round_trips * MAX(window_packets, 1U) * LINK_PACKET_BYTES;
+
+    backlog->looked_us = now_us;
+    backlog->bytes = left > 0 ? MIN((uint64_t)left, (uint64_t)LINK_SOCKET_BYTES) : 0;
+    backlog->is_long = backlog->bytes >= (backlog->is_long ? 1 : LINK_BACKLOG_BYTES);
+    return backlog->is_long;
 }

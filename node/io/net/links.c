@@ -61,6 +61,7 @@ struct link {
     ev_timer timer;         /* the phase's timeout, or the time to retire */
     double timer_left_s;    /* how much of the timeout is left when `timer` next fires */
     struct link_watch watch;
+    struct link_backlog backlog;
     bool has_sent; /* since the last look at its socket */
     uint64_t tell; /* bytes to report in the next EVENT_LINK_SENT */
 };
@@ -437,6 +438,7 @@ void links_send(struct links *links, uint64_t id, struct bytes content)
     if (!connection)
         return;
     link_of(connection)->has_sent = true;
+    link_of(connection)->backlog.bytes += content.size;
     connection_send_frame(connection, content);
 }
 
@@ -447,7 +449,7 @@ static void log_hidden_once(struct links *links, int error)
     links->logged_hidden = true;
     log_write(LOG_INFO,
               "unsent-bytes-hidden reason=\"SIOCOUTQNSD: %s\" hint=\"this kernel does not tell "
-              "whether a link is full, so the node judges that by delays and lost packets\"",
+              "whether a link is full, so the node has to estimate that\"",
               strerror(error));
 }
 
@@ -460,11 +462,14 @@ static bool look_at_socket(struct link *link, uint64_t now_us)
     link->has_sent = false;
     if (getsockopt(link->connection.fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0)
         return false;
-    if (ioctl(link->connection.fd, SIOCOUTQNSD, &unsent) == 0)
-        return link_watch_sees_queue(&link->watch, unsent > 0, info.tcpi_rtt, now_us);
-    log_hidden_once(links_of(&link->connection), errno);
-    return link_watch_infers_queue(&link->watch, output_pending(&link->connection.output).size > 0,
-                                   info.tcpi_ca_state >= TCP_CA_CWR, info.tcpi_rtt, now_us);
+    if (ioctl(link->connection.fd, SIOCOUTQNSD, &unsent) < 0) {
+        log_hidden_once(links_of(&link->connection), errno);
+        unsent =
+            link_backlog_is_long(&link->backlog, info.tcpi_snd_cwnd,
+                                 info.tcpi_ca_state >= TCP_CA_Recovery, info.tcpi_rtt, now_us) ||
+            output_pending(&link->connection.output).size > 0;
+    }
+    return link_watch_sees_queue(&link->watch, unsent > 0, info.tcpi_rtt, now_us);
 }
 
 void links_feed_queue_events(struct links *links, uint64_t now_us)

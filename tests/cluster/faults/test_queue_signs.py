@@ -50,8 +50,8 @@ def test_a_narrow_link_is_a_queue(cluster):
 
 
 def test_a_full_link_keeps_serving_if_the_kernel_hides_unsent_bytes(cluster):
-    """The link carries half of the puts. Its socket takes the surplus of five seconds, so only the router
-    can give the sign in time."""
+    """The link carries half of the puts. Its socket takes the surplus of five seconds, so the node
+    must not wait until that is full."""
     with delaying(cluster, 0) as wan, contextlib.ExitStack() as stack:
         nodes = add_three(wan)
         for node in nodes:

@@ -53,30 +53,44 @@ static void test_a_new_route_after_a_queue_does_not_count_for_ever(void **state)
     assert_in_range(look(&link, 1000, false, FAR_US), 1, 600);
 }
 
-/* The same for a kernel that hides unsent bytes. */
-static unsigned infer(struct link *link, unsigned times, bool is_full, bool is_recovering,
-                      uint64_t round_trip_us)
+/* Sends so many bytes before each look, and counts the looks that find a backlog. The far link
+ * carries 20 packets in each round trip. */
+static unsigned estimate(struct link_backlog *backlog, unsigned times, uint64_t bytes,
+                         bool is_recovering)
 {
-    unsigned queues = 0;
+    unsigned backlogs = 0;
 
     while (times-- > 0) {
-        link->now_us += LINK_LOOK_US;
-        queues += link_watch_infers_queue(&link->watch, is_full, is_recovering, round_trip_us,
-                                          link->now_us);
+        backlog->bytes += bytes;
+        backlogs += link_backlog_is_long(backlog, 20, is_recovering, FAR_US,
+                                         backlog->looked_us + LINK_LOOK_US);
     }
-    return queues;
+    return backlogs;
 }
 
-static void test_hidden_bytes_show_as_a_full_socket_a_loss_or_a_delay(void **state)
+enum { CARRIED_BYTES = 20 * LINK_PACKET_BYTES * LINK_LOOK_US / FAR_US }; /* between two looks */
+
+static void test_a_lossy_link_with_room_has_no_hidden_backlog(void **state)
 {
-    struct link link = {0};
+    struct link_backlog backlog = {0};
 
     (void)state;
-    assert_int_equal(infer(&link, 100, false, false, NEAR_US), 0);
-    assert_int_equal(infer(&link, 2, true, false, NEAR_US), 1);
-    assert_int_equal(infer(&link, 1, false, true, NEAR_US), 1);
-    assert_int_equal(infer(&link, 100, false, false, NEAR_US), LINK_LOSS_US / LINK_LOOK_US - 1);
-    assert_in_range(infer(&link, 1000, false, false, FAR_US), 200, 600);
+    for (unsigned loss = 0; loss < 100; loss++) {
+        assert_int_equal(estimate(&backlog, 4, CARRIED_BYTES / 2, true), 0);
+        assert_int_equal(estimate(&backlog, 6, CARRIED_BYTES / 2, false), 0);
+    }
+}
+
+static void test_a_hidden_backlog_counts_until_it_is_gone(void **state)
+{
+    const unsigned looks_to_fill = LINK_BACKLOG_BYTES / CARRIED_BYTES;
+    struct link_backlog backlog = {0};
+
+    (void)state;
+    assert_int_equal(estimate(&backlog, 20, 2 * (uint64_t)CARRIED_BYTES, false),
+                     20 - looks_to_fill);
+    assert_in_range(estimate(&backlog, 100, 0, false), 19, 20);
+    assert_int_equal(estimate(&backlog, 20, CARRIED_BYTES, true), 20 - looks_to_fill);
 }
 
 int main(void)
@@ -85,7 +99,8 @@ int main(void)
         cmocka_unit_test(test_a_new_route_is_no_queue),
         cmocka_unit_test(test_a_queue_is_still_seen_when_it_lies_in_a_router),
         cmocka_unit_test(test_a_new_route_after_a_queue_does_not_count_for_ever),
-        cmocka_unit_test(test_hidden_bytes_show_as_a_full_socket_a_loss_or_a_delay),
+        cmocka_unit_test(test_a_lossy_link_with_room_has_no_hidden_backlog),
+        cmocka_unit_test(test_a_hidden_backlog_counts_until_it_is_gone),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
