@@ -188,6 +188,31 @@ static void test_a_small_batch_does_not_wait_for_the_end_of_a_large_one(void **s
     assert_true(node_of(f, 0)->queue.counts[TICKET_LATER_KEY] > BATCH_KEYS / 2);
 }
 
+static void test_batches_side_by_side_leave_single_requests_their_turns(void **state)
+{
+    enum { ROUNDS = 4, SINGLES = ROUNDS * WINDOW_MIN };
+    struct fixture *f = with_full_window(state);
+    const unsigned *counts = node_of(f, 0)->queue.counts;
+    CLEANUP(buffer_fini) struct buffer keys = packed_keys("read", BATCH_KEYS / 4, NULL);
+    unsigned later_keys;
+
+    set_timeout(f, PATIENT_MS);
+    (void)put_many(f, "written");
+    (void)node_rig_batch(&f->rig, 0, RPC_GET_MANY, buffer_bytes(&keys), &f->options);
+    advance(f);
+    assert_int_equal(counts[TICKET_FIRST_KEY], 0);
+    later_keys = counts[TICKET_LATER_KEY];
+    for (unsigned i = 0; i < SINGLES; i++) {
+        const char key[] = {(char)('A' + i), '\0'};
+
+        (void)node_rig_put(&f->rig, 0, key, text("v"), &f->options);
+    }
+    for (unsigned i = 0; i < ROUNDS; i++)
+        advance(f);
+    /* Each batch may be one turn ahead. */
+    assert_in_range(later_keys - counts[TICKET_LATER_KEY], 1, SINGLES - counts[TICKET_SINGLE] + 2);
+}
+
 static void test_no_batch_begins_beside_one_that_has_no_time_to_spare(void **state)
 {
     struct fixture *f = with_full_window(state);
@@ -389,6 +414,7 @@ int main(void)
         TEST(test_a_refused_repeat_of_a_batch_may_have_been_applied_before),
         TEST(test_a_begun_batch_takes_turns_with_requests_but_not_with_batches),
         TEST(test_a_small_batch_does_not_wait_for_the_end_of_a_large_one),
+        TEST(test_batches_side_by_side_leave_single_requests_their_turns),
         TEST(test_no_batch_begins_beside_one_that_has_no_time_to_spare),
         TEST(test_batches_of_one_class_begin_one_after_another),
         TEST(test_the_batches_that_one_connection_writes_keep_their_order),
