@@ -74,8 +74,7 @@ void queueing_weigh_record(struct requests *requests, struct request *request)
         window_reweigh(request->admission.window, &request->admission.share, window_weight(size));
 }
 
-/* A write never takes the bypass. Even if it does not wait for a sync, it makes the next one
- * longer. */
+/* The bypass is not meant for writes. Even one that waits for no sync makes the next longer. */
 static enum window_track track_for(const struct env *env, const struct request *request)
 {
     return request->writes ? TRACK_MAIN : window_track_of_reads(env);
