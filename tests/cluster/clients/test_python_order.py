@@ -93,6 +93,19 @@ def test_a_replaced_row_may_be_as_large_as_a_reload_has_allowed(cluster):
             assert db.get('carts.b', 'k').values == [option.encode()]
 
 
+def test_a_replaced_row_that_is_too_large_does_not_delay_its_batch(node):
+    async def main():
+        async with shoal.AsyncClient(node.address) as db:
+            await db.ping()
+            rows = [('large', bytes(2048)), ('large', 'small'), ('k', 'earlier')]
+            error, _ = await asyncio.gather(db.put_many('b', rows, lww=True),
+                                            db.put('b', 'k', 'later', lww=True), return_exceptions=True)
+            assert [getattr(each, 'code', 'ok') for each in error.results] == ['too_large', 'ok', 'ok']
+            assert (await db.get('b', 'k')).values == [b'later']
+
+    asyncio.run(main())
+
+
 def test_a_key_that_a_batch_has_not_reached_needs_little_memory(node):
     rows = [(b'%d' % number, b'v') for number in range(20000)]
 

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A request for up to a thousand keys. It sends a batch to each owner. A key that fails there, or
 cannot go in a batch, goes on as a request of its own, under the usual rules. It does no I/O."""
-import contextlib
 import itertools
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
@@ -140,13 +139,15 @@ class Many(Request):
         last = {write.key: index for index, write in enumerate(writes) if replaces and write.context is None}
         winners = [max(index, last.get(write.key, 0)) for index, write in enumerate(writes)]
         sent = [index for index, winner in enumerate(winners) if index == winner]
-        if len(sent) < len(writes) and any(
-                write.exceeds(writes[winner], self._cluster) for write, winner in zip(writes, winners)):
-            with contextlib.suppress(ShoalError):
-                yield from self._ask_limit()
         results = dict(zip(sent, (yield from self._write_all([writes[index] for index in sent]))))
         if len(sent) == len(writes):
             return list(results.values())
+        if any(write.exceeds(writes[winner], self._cluster) and isinstance(results[winner], Written)
+               for write, winner in zip(writes, winners)):
+            # Not before the writes: with `lww` they take no turn, so a later call would overtake them.
+            self.parts = [Many(self._cluster, self.method, self._bucket, {}, self._timeout_ms,
+                               self.submitted).ask_limit()]
+            yield None
         return [write.share(writes[winner], results[winner], self._cluster)
                 for write, winner in zip(writes, winners)]
 
