@@ -23,8 +23,8 @@ enum {
  * the measurement. */
 static const struct usual_shares {
     unsigned seeds, bystanders;
-} below_capacity = {5, 5}, beyond_capacity = {15, 15};
-enum { GOODPUT_MEDIAN_MIN = 85 };
+} below_capacity = {4, 7}, beyond_capacity = {7, 38};
+enum { GOODPUT_MEDIAN_MIN = 90 };
 
 enum span { BEFORE, DURING, AFTER, SPANS };
 enum verdict { KEPT, LOSES_CALLS, STARVES, WAITS };
