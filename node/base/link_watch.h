@@ -18,7 +18,7 @@ enum {
      * route. On a link with a queue it must not follow as fast. */
     LINK_BASELINE_LOOKS = 32,
     LINK_NARROW_BASELINE_LOOKS = 256,
-    LINK_PACKET_BYTES = 1460,      /* as on Ethernet, because gVisor hides this too */
+    LINK_PACKET_BYTES = 1460,      /* as on Ethernet; used if the kernel hides this too */
     LINK_BACKLOG_BYTES = 64 << 10, /* Less than this may be the brief effect of a lost packet. */
     LINK_SOCKET_BYTES = 1 << 20,   /* what a socket of gVisor holds */
 };
@@ -58,14 +58,16 @@ struct link_backlog { /* all zeroes at first */
 /* Returns whether a backlog waits in the socket. TCP sends at most its congestion window in each
  * round trip, so the rest must be unsent. It sends much less while it recovers from a loss, so that
  * time counts as a standstill. A loss or a longer round trip alone is no sign, because links with
- * room have them too. */
+ * room have them too. `packet_bytes` is 0 if the kernel does not tell it. */
 static inline bool link_backlog_is_long(struct link_backlog *backlog, uint32_t window_packets,
-                                        bool is_recovering, uint64_t round_trip_us, uint64_t now_us)
+                                        uint32_t packet_bytes, bool is_recovering,
+                                        uint64_t round_trip_us, uint64_t now_us)
 {
     const double round_trips =
         is_recovering ? 0 : (double)(now_us - backlog->looked_us) / (double)MAX(round_trip_us, 1U);
-    const double left =
-        (double)backlog->bytes - round_trips * MAX(window_packets, 1U) * LINK_PACKET_BYTES;
+    const double window_bytes =
+        (double)MAX(window_packets, 1U) * (packet_bytes ? packet_bytes : LINK_PACKET_BYTES);
+    const double left = (double)backlog->bytes - round_trips * window_bytes;
 
     backlog->looked_us = now_us;
     backlog->bytes = left > 0 ? MIN((uint64_t)left, (uint64_t)LINK_SOCKET_BYTES) : 0;

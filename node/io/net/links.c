@@ -465,7 +465,7 @@ static bool look_at_socket(struct link *link, uint64_t now_us)
     if (ioctl(link->connection.fd, SIOCOUTQNSD, &unsent) < 0) {
         log_hidden_once(links_of(&link->connection), errno);
         unsent =
-            link_backlog_is_long(&link->backlog, info.tcpi_snd_cwnd,
+            link_backlog_is_long(&link->backlog, info.tcpi_snd_cwnd, info.tcpi_snd_mss,
                                  info.tcpi_ca_state >= TCP_CA_Recovery, info.tcpi_rtt, now_us) ||
             output_pending(&link->connection.output).size > 0;
     }

@@ -62,7 +62,7 @@ static unsigned estimate(struct link_backlog *backlog, unsigned times, uint64_t 
 
     while (times-- > 0) {
         backlog->bytes += bytes;
-        backlogs += link_backlog_is_long(backlog, 20, is_recovering, FAR_US,
+        backlogs += link_backlog_is_long(backlog, 20, 0, is_recovering, FAR_US,
                                          backlog->looked_us + LINK_LOOK_US);
     }
     return backlogs;
@@ -93,6 +93,19 @@ static void test_a_hidden_backlog_counts_until_it_is_gone(void **state)
     assert_int_equal(estimate(&backlog, 20, CARRIED_BYTES, true), 20 - looks_to_fill);
 }
 
+/* On the host's network, gVisor tells the size of packets, which may be jumbo frames. */
+static void test_a_link_with_large_packets_and_room_has_no_hidden_backlog(void **state)
+{
+    struct link_backlog backlog = {0};
+
+    (void)state;
+    for (uint64_t i = 1; i <= 100; i++) {
+        backlog.bytes += 3 * (uint64_t)CARRIED_BYTES;
+        assert_false(link_backlog_is_long(&backlog, 20, 6 * LINK_PACKET_BYTES, false, FAR_US,
+                                          i * LINK_LOOK_US));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -101,6 +114,7 @@ int main(void)
         cmocka_unit_test(test_a_new_route_after_a_queue_does_not_count_for_ever),
         cmocka_unit_test(test_a_lossy_link_with_room_has_no_hidden_backlog),
         cmocka_unit_test(test_a_hidden_backlog_counts_until_it_is_gone),
+        cmocka_unit_test(test_a_link_with_large_packets_and_room_has_no_hidden_backlog),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
