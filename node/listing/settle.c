@@ -148,7 +148,7 @@ static void begin_get(struct listing *listing, struct page *page, unsigned numbe
     const unsigned partition =
         layout_partition(listing->cluster->layout, doubtful->record.position);
     struct message message = {.kind = MESSAGE_FORWARD,
-                              .flags = MESSAGE_HOP,
+                              .flags = MESSAGE_HOP | MESSAGE_IMPATIENT,
                               .clock_ms = env->now_ms,
                               .timeout_ms = (uint32_t)(page->deadline_ms - env->now_ms + 1) / 2};
 

@@ -383,6 +383,7 @@ static void take_hop(struct requests *requests, uint64_t link, const struct mess
     request = request_new(requests, &decoded, message->payload, charge);
     request->answer = (struct request_answer){
         .link = link, .link_call = message->id, .id = decoded.id, .link_reply = reply.kind};
+    request->impatient = message->flags & MESSAGE_IMPATIENT;
     start_request(requests, request, NULL, message->timeout_ms,
                   requests->env->now_ms - MIN(requests->env->now_ms, message->clock_ms));
 }
@@ -437,6 +438,7 @@ void requests_begin_forwarded(struct requests *requests, uint64_t link,
     request->answer = (struct request_answer){
         .link = link, .link_call = message->id, .id = decoded.id, .link_reply = reply.kind};
     request->forwarded_here = true;
+    request->impatient = !relay && message->flags & MESSAGE_IMPATIENT;
     if (relay)
         relayed_init(requests, request, &decoded.options, message);
     start_request(requests, request, NULL,

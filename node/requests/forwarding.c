@@ -156,6 +156,7 @@ static bool forward_to(struct requests *requests, struct request *request, unsig
 {
     CLEANUP(buffer_fini) struct buffer raw = {0};
     struct message message = {.kind = MESSAGE_FORWARD,
+                              .flags = request->impatient ? MESSAGE_IMPATIENT : 0,
                               .timeout_ms = request_remaining_ms(requests, request)};
 
     assert(!request->forwarding.call);

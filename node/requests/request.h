@@ -124,6 +124,7 @@ struct request_proposing {
     struct request_id drawn; /* the last id drawn for a request in this struct, kept on reuse */
     unsigned awaited;        /* the owner for which a round has waited longest */
     uint64_t awaited_us;     /* how long that wait was, or 0 */
+    uint64_t no_quorum_ms;   /* when a turn first lacked a quorum for it, or 0 */
 };
 
 /* Increments that wait for the same counter's lock are combined into one write. The first, the
@@ -168,6 +169,7 @@ struct request {
     bool has_context;            /* `context` is valid */
     bool forwarded_here;         /* another node has forwarded it */
     bool relayed;                /* the forwarding node is in another region */
+    bool impatient;              /* a listing's get, which waits only briefly for a quorum */
     bool paused;                 /* it waits for its timer, and is then routed again */
     bool in_doubt;               /* an earlier attempt may still take effect */
     TAILQ_ENTRY(request) in_all; /* also links the free requests */

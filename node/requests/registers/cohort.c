@@ -264,11 +264,23 @@ void cohort_decline(struct requests *requests, struct proposer *proposer, enum m
     }
 }
 
-void cohort_fail_without_quorum(struct requests *requests, struct proposer *proposer)
+/* Fails the requests that have lacked a quorum for `wait_ms`. An owner with a full disk answers
+ * reads, and each read with a quorum restarts the proposer's count. So a client's get waits for an
+ * absent owner until its timeout. A listing cannot afford that, so its get counts for itself. */
+void cohort_fail_without_quorum(struct requests *requests, struct proposer *proposer,
+                                uint64_t wait_ms)
 {
-    struct request *request;
+    const uint64_t now_ms = requests->env->now_ms;
+    struct request *next = TAILQ_FIRST(&proposer->cohort), *request;
 
-    while ((request = take_first(proposer))) {
+    while ((request = next)) {
+        next = TAILQ_NEXT(request, proposing.in_queue);
+        if (request->proposing.no_quorum_ms == 0)
+            request->proposing.no_quorum_ms = now_ms;
+        if (now_ms < proposer->no_quorum_ms + wait_ms &&
+            !(request->impatient && now_ms >= request->proposing.no_quorum_ms + wait_ms))
+            continue;
+        cohort_remove(proposer, request);
         if (request->preflist.epoch->changed == proposer->preflist.epoch->changed)
             memcpy(request->forwarding.refusals, proposer->round.refusals, PREFLIST_MAX);
         request_advance(requests, request,

@@ -119,7 +119,8 @@ void cohort_note_wait(const struct requests *requests, const struct proposer *pr
                       struct request *request, unsigned owner);
 void cohort_answer(struct requests *requests, struct proposer *proposer);
 void cohort_decline(struct requests *requests, struct proposer *proposer, enum message_outcome why);
-void cohort_fail_without_quorum(struct requests *requests, struct proposer *proposer);
+void cohort_fail_without_quorum(struct requests *requests, struct proposer *proposer,
+                                uint64_t wait_ms);
 
 /* asking.c */
 void asking_find_voters(const struct requests *requests, struct proposer *proposer);

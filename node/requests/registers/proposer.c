@@ -464,8 +464,7 @@ static void lack_quorum(struct requests *requests, struct proposer *proposer)
 {
     if (proposer->no_quorum_ms == 0)
         proposer->no_quorum_ms = requests->env->now_ms;
-    if (requests->env->now_ms >= proposer->no_quorum_ms + NO_QUORUM_MS + 2 * proposer->far_ms)
-        cohort_fail_without_quorum(requests, proposer);
+    cohort_fail_without_quorum(requests, proposer, NO_QUORUM_MS + 2 * proposer->far_ms);
     fail_turn(requests, proposer);
 }
 
@@ -482,9 +481,7 @@ static void end_round(struct requests *requests, struct proposer *proposer,
     }
     asking_end(requests, proposer);
     proposer->turn_ms = requests->env->now_ms - proposer->began_ms;
-    /* An owner with a full disk answers reads, so a failed read says nothing about the quorum for
-     * the write that follows. */
-    if (result == ROUND_AGREED || (result == ROUND_REJECTED && kind != ROUND_READ))
+    if (result != ROUND_NO_QUORUM)
         proposer->no_quorum_ms = 0;
     if (has_lost_vote(requests, proposer))
         end_turn(requests, proposer, 0);
@@ -566,6 +563,7 @@ enum request_next proposing_start(struct requests *requests, struct request *req
     request->proposing.proposer = proposer;
     request->proposing.in_cohort = false;
     request->proposing.awaited_us = 0;
+    request->proposing.no_quorum_ms = 0;
     TAILQ_INSERT_TAIL(&proposer->waiting, request, proposing.in_queue);
     if (proposer->phase == PROPOSER_LINGERS) {
         timers_cancel(&requests->proposers.timers, &proposer->timer);

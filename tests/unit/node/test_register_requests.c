@@ -500,14 +500,20 @@ static void test_a_large_delete_waits_for_room(void **state)
     assert_string_equal(outcome_of(f, RPC_REGISTER_DELETE, NULL), "");
 }
 
-static void test_a_get_beside_a_full_and_an_absent_owner_fails_early(void **state)
+static void test_a_get_beside_a_full_owner_waits_for_one_that_restarts(void **state)
 {
     struct fixture *f = formed(state, NULL);
+    const struct rpc_options patient = {.set = RPC_OPTION_TIMEOUT_MS, .timeout_ms = 5000};
+    uint32_t get;
 
     set_free_bytes(f, second, 1);
     put(f, first, "k", text("v"));
     node_rig_kill(&f->rig, third);
-    assert_string_equal(outcome_of(f, RPC_REGISTER_GET, NULL), "unavailable");
+    get = node_rig_ask(&f->rig, first, RPC_REGISTER_GET, &patient);
+    node_rig_run(&f->rig, 1000);
+    node_rig_start(&f->rig, third);
+    node_rig_run(&f->rig, 4000);
+    assert_string_equal(code(f, get), "");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -535,7 +541,7 @@ int main(void)
         TEST(test_only_the_promise_for_a_delete_uses_the_reserve),
         TEST(test_a_register_expires_on_full_disks),
         TEST(test_a_large_delete_waits_for_room),
-        TEST(test_a_get_beside_a_full_and_an_absent_owner_fails_early),
+        TEST(test_a_get_beside_a_full_owner_waits_for_one_that_restarts),
     };
 
     if (hash_start() < 0)

@@ -346,6 +346,29 @@ static void test_full_and_absent_owners_delay_a_listing_only_once(void **state)
     assert_int_equal(count_marks(list_as_text(f, 0, usual)), 0); /* a new listing tries again */
 }
 
+/* The machine 0 proposes, because the full one declines and forwards. */
+static void test_a_listing_gives_up_a_get_for_which_a_client_still_waits(void **state)
+{
+    struct fixture *f = with_full_owner(state, 3);
+    const struct rpc_options patient = {.set = RPC_OPTION_TIMEOUT_MS, .timeout_ms = 8000};
+    uint64_t begun_ms;
+    uint32_t get;
+
+    node_rig_kill(&f->rig, 1);
+    node_rig_run(&f->rig, 100);
+    get = node_rig_ask(&f->rig, 0, RPC_REGISTER_GET, &patient);
+    for (unsigned machine = 0; machine <= 2; machine += 2) {
+        begun_ms = f->rig.now_ms;
+        assert_string_equal(
+            list_as_text(f, machine,
+                         (struct rpc_options){.set = RPC_OPTION_PREFIX, .prefix = text("k")}),
+            "k2?");
+        assert_in_range(f->rig.now_ms - begun_ms, 0, 1000);
+    }
+    node_rig_start(&f->rig, 1);
+    assert_string_equal(await(f, get), "");
+}
+
 /* The page tries a get, but an export must not fail for a register on which all copies agree. */
 static void test_a_fresh_expiry_counts_if_its_get_fails(void **state)
 {
@@ -735,6 +758,7 @@ int main(void)
         TEST(test_a_register_that_was_never_written_is_not_listed_as_deleted),
         TEST(test_a_page_of_one_owner_makes_no_gets),
         TEST(test_full_and_absent_owners_delay_a_listing_only_once),
+        TEST(test_a_listing_gives_up_a_get_for_which_a_client_still_waits),
         TEST(test_a_fresh_expiry_counts_if_its_get_fails),
         TEST(test_silent_owners_delay_a_listing_only_once),
         TEST(test_a_hasty_listing_leaves_nothing_unsettled_for_a_patient_one),
