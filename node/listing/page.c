@@ -74,7 +74,7 @@ static void pack_result(const struct listing *listing, const struct page *page,
                   page->ended ? 1000000 : (page->query.first >> 32) * 1000000 >> 32);
     }
     pack_uint(pack_key(&map, "layout"), listing->cluster->layout->digest);
-    if (page->incomplete[0] && page->request.method != RPC_DROP)
+    if (page->incomplete[0])
         pack_text(pack_key(&map, "incomplete"), page->incomplete);
     if (page->request.method == RPC_DROP) {
         pack_uint(pack_key(&map, "dropped"), page->keys);
@@ -339,15 +339,12 @@ static void finish_after_pause(struct listing *listing, struct page *page)
     timers_set(&listing->pages, &page->timer, resume_ms);
 }
 
-/* Moves the cursor past the present slice. A drop does so only if it has seen all keys of the
- * slice, and their deletes have met their quorum. Returns false if the page now waits for a probe
- * or a pause, or has been freed. */
+/* Moves the cursor past the present slice, but only if all its deletes have met their quorum.
+ * Returns false if the page now waits for a probe or a pause, or has been freed. */
 static bool pass_slice(struct listing *listing, struct page *page)
 {
     assert(page->deletes_waiting == 0);
     page->delete_count = 0;
-    if (page->request.method == RPC_DROP && page->incomplete[0] && page->failure.error == RPC_OK)
-        (void)rpc_refuse(&page->failure, RPC_UNAVAILABLE, "%s", page->incomplete);
     if (page->failure.error != RPC_OK) {
         page_finish(listing, page);
         return false;

@@ -17,20 +17,22 @@ bool retry_is_worth_waiting(const struct shoal_reply *reply)
 }
 
 /* Owners that have just started need a moment to compare their data, so a page that may lack
- * registers is worth a short wait. */
+ * registers is worth a short wait. A drop does not wait, because its page has deleted keys that
+ * must be counted. */
 static bool repeats_page(struct patience *patience, const struct tool *tool,
                          const struct shoal_reply *reply)
 {
     const uint64_t seconds = MIN(tool->arguments.retry_seconds, (uint64_t)INCOMPLETE_SECONDS);
     const bool reads = reply->method == SHOAL_LIST || reply->method == SHOAL_SCAN ||
                        reply->method == SHOAL_CHANGES;
-    const struct shoal_bytes why = reads ? shoal_page_incomplete(reply) : shoal_view(NULL, 0);
+    const struct shoal_bytes why =
+        reads || reply->method == SHOAL_DROP ? shoal_page_incomplete(reply) : shoal_view(NULL, 0);
 
     if (patience->incomplete || why.size == 0)
         return false;
     if (patience->incomplete_us == 0)
         patience->incomplete_us = shoal_now_us();
-    if (!interrupted() && shoal_now_us() < patience->incomplete_us + seconds * 1000000)
+    if (reads && !interrupted() && shoal_now_us() < patience->incomplete_us + seconds * 1000000)
         return true;
     patience->incomplete = true;
     if (terminal_is(stderr))

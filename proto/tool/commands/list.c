@@ -240,6 +240,8 @@ enum exit_code tool_drop(struct tool *tool)
         return TOOL_ERROR;
     interrupt_defer();
     code = walk_pages(&walk);
+    if (code == TOOL_OK && walk.patience.incomplete)
+        code = tool_complain("some registers may be left; drop again when their owners vote");
     if (report) {
         (void)json_object_set_new(report, "dropped", json_integer((json_int_t)walk.count));
         if (walk.uncounted)

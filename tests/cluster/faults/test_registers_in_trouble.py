@@ -74,7 +74,7 @@ def test_exports_and_backups_say_that_they_may_lack_registers(cluster):
     done = tool(c, 'export', '--retry-seconds', '0', code=2)
     assert '"plain"' in done.stdout and 'may lack registers' in done.stderr, done
     assert 'b must first compare' in done.stderr and 'a is down' in done.stderr, done
-    assert 'too few owners vote' in tool(c, 'drop', 'b', '--registers', '--retry-seconds', '0', code=2).stderr
+    assert 'may be left' in tool(c, 'drop', 'b', '--registers', code=2).stderr
     exact = backups.run('restore', '--exact', '--retry-seconds', '0')
     assert exact.returncode == 3 and 'new registers may be left' in exact.stderr, exact
     for _ in range(2):

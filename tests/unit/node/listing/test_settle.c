@@ -520,17 +520,23 @@ static void test_a_listing_warns_only_if_too_few_owners_vote(void **state)
     assert_string_equal(list_as_text(f, 1, (struct rpc_options){.r = 1}), "k1");
 }
 
-/* The two owners that answer have no register, but the absent one may have some. */
-static void test_a_drop_fails_if_too_few_owners_vote(void **state)
+/* In a larger cluster, the partitions after such a one may have registers that can be deleted. */
+static void test_a_drop_warns_and_goes_on_if_too_few_owners_vote(void **state)
 {
     struct fixture *f = formed(state);
-    const struct rpc_options options = {.set = RPC_OPTION_REGISTERS, .registers = true};
+    struct rpc_options options = {.set = RPC_OPTION_REGISTERS | RPC_OPTION_CURSOR,
+                                  .registers = true};
 
     distrust(f, 1);
-    assert_string_equal(await(f, node_rig_ask(&f->rig, 1, RPC_DROP, &options)), "");
     node_rig_kill(&f->rig, 2);
     node_rig_run(&f->rig, 100);
-    assert_string_equal(await(f, node_rig_ask(&f->rig, 1, RPC_DROP, &options)), "unavailable");
+    for (bool goes_on = true; goes_on;) {
+        CLEANUP(unpacked_fini) struct unpacked page = {0};
+
+        open_page(f, node_rig_ask(&f->rig, 1, RPC_DROP, &options), &page);
+        assert_non_null(unpack_find(&page.root, "incomplete"));
+        goes_on = unpack_bytes(unpack_find(&page.root, "cursor"), &options.cursor);
+    }
 }
 
 /* The first partition has only healthy owners, so the listing probes the others. */
@@ -766,7 +772,7 @@ int main(void)
         TEST(test_a_local_listing_without_values_makes_no_get_across_regions),
         TEST(test_a_fresh_expiry_causes_no_get_across_regions),
         TEST(test_a_listing_warns_only_if_too_few_owners_vote),
-        TEST(test_a_drop_fails_if_too_few_owners_vote),
+        TEST(test_a_drop_warns_and_goes_on_if_too_few_owners_vote),
         TEST(test_an_owner_that_does_not_vote_makes_no_partition_empty),
         TEST(test_a_listing_waits_only_briefly_for_an_owner_that_votes),
         TEST(test_a_short_overload_only_delays_a_page),
