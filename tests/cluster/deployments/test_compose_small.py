@@ -103,6 +103,13 @@ def test_up_fails_with_wrong_settings_and_succeeds_once_they_are_corrected(reade
     assert reader.must(started) == before
 
 
+def test_an_override_can_mount_a_file_into_the_settings_of_the_gateway(reader):
+    (reader.cwd / 'token').write_text('secret')
+    mount = f'--volume {reader.cwd}/token:/settings/token:ro'
+    reader.must('docker compose up -d node1')  # This builds the image.
+    reader.must(f'docker compose run --rm --no-deps {mount} gateway sh -c "test -s /settings/token"')
+
+
 def test_up_fails_if_the_gateway_cannot_start(reader):
     project = yaml.safe_load((reader.cwd / 'compose.yaml').read_text())
     override = {'services': {'gateway': {'command': 'shoal gateway --mistyped'}}}
