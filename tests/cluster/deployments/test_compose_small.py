@@ -103,6 +103,19 @@ def test_up_fails_with_wrong_settings_and_succeeds_once_they_are_corrected(reade
     assert reader.must(started) == before
 
 
+def test_an_early_correction_does_not_restart_the_gateway_for_which_up_waits(reader):
+    settings = reader.cwd / 'shoald.conf'
+    settings.write_text('siblings_max = many\n')
+    reader.environment['SHOAL_SETTINGS_DIR'] = str(reader.cwd)
+    reader.must('docker compose up -d gateway')
+    checking = 'until [ -e /dev/shm/shoal-healthy-watched ]; do sleep 0.1; done'
+    reader.must(f'docker compose exec gateway sh -c "{checking}"')
+    settings.write_text('siblings_max = 50\n')
+    reader.must('docker compose up -d cluster')
+    restarts = reader.must('docker inspect --format {{.RestartCount}} $(docker compose ps -q gateway)')
+    assert restarts.strip() == '0'
+
+
 def test_an_override_can_mount_a_file_into_the_settings_of_the_gateway(reader):
     (reader.cwd / 'token').write_text('secret')
     mount = f'--volume {reader.cwd}/token:/settings/token:ro'
