@@ -213,13 +213,16 @@ static void test_batches_side_by_side_leave_single_requests_their_turns(void **s
     assert_in_range(later_keys - counts[TICKET_LATER_KEY], 1, SINGLES - counts[TICKET_SINGLE] + 2);
 }
 
+/* The large batch needs 2.6 s alone, and twice that beside the single puts. */
 static void test_no_batch_begins_beside_one_that_has_no_time_to_spare(void **state)
 {
     struct fixture *f = with_full_window(state);
 
-    set_timeout(f, 2 * HURRIED_MS);
+    set_timeout(f, 8000);
     (void)put_many(f, "large");
     advance(f);
+    for (unsigned i = 0; i < 2 * WINDOW_MIN; i++)
+        (void)node_rig_put(&f->rig, 0, "single", text("v"), NULL);
     get_few(f);
     advance(f);
     assert_int_equal(node_of(f, 0)->env.counters.gets, 0);
