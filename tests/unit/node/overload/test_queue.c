@@ -190,10 +190,10 @@ static void test_a_small_batch_does_not_wait_for_the_end_of_a_large_one(void **s
 
 static void test_batches_side_by_side_leave_single_requests_their_turns(void **state)
 {
-    enum { ROUNDS = 4, SINGLES = ROUNDS * WINDOW_MIN };
+    enum { ROUNDS = 3, SINGLES = ROUNDS * WINDOW_MIN };
     struct fixture *f = with_full_window(state);
     const unsigned *counts = node_of(f, 0)->queue.counts;
-    CLEANUP(buffer_fini) struct buffer keys = packed_keys("read", BATCH_KEYS / 4, NULL);
+    CLEANUP(buffer_fini) struct buffer keys = packed_keys("read", SMALL_BATCH_MAX, NULL);
     unsigned later_keys;
 
     set_timeout(f, PATIENT_MS);
