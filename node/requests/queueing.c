@@ -164,7 +164,6 @@ static void await_window(struct requests *requests, struct request *request,
                          const struct client *client)
 {
     struct key_batch *batch = request->answer.batch;
-    const uint32_t weight = weight_of(request, client);
     enum ticket_kind kind = TICKET_SINGLE;
 
     if (batch)
@@ -173,9 +172,6 @@ static void await_window(struct requests *requests, struct request *request,
         key_batch_decide(requests, batch, BATCH_WAITS);
     request->admission.queue = QUEUE_FOR_WINDOW;
     request->ticket = (struct ticket){.kind = kind,
-                                      .batch_weight = batch ? key_batch_weight(batch, weight) : 0,
-                                      .key_weight = weight,
-                                      .writes = request->writes,
                                       .track = track_for(requests->env, request),
                                       .deadline_ms = request->deadline_ms,
                                       .timeout_ms = request->options.timeout_ms,

@@ -19,7 +19,6 @@ struct key_batch {
     uint8_t bucket[BUCKET_SIZE_MAX];
     size_t bucket_size;
     unsigned under_way;
-    uint32_t weight;       /* 0 until one of its keys has to wait */
     uint64_t held;         /* bytes counted in env->request_bytes */
     uint64_t shown_write;  /* the answer must wait for this write, which the results may show */
     uint32_t due_ms;       /* the answer's deadline, for `struct after` */
@@ -211,13 +210,6 @@ void key_batch_answer(struct requests *requests, struct key_batch *batch, unsign
     batch->due_ms = after.due_ms ? after.due_ms : batch->due_ms;
     batch->under_way--;
     end_if_done(requests, batch);
-}
-
-uint32_t key_batch_weight(struct key_batch *batch, uint32_t key_weight)
-{
-    if (batch->weight == 0)
-        batch->weight = batch->keys.count * key_weight;
-    return batch->weight;
 }
 
 uint64_t key_batch_age_ms(const struct requests *requests, const struct key_batch *batch)

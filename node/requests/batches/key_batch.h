@@ -23,8 +23,5 @@ void key_batch_decide(struct requests *requests, struct key_batch *batch, enum b
  */
 void key_batch_answer(struct requests *requests, struct key_batch *batch, unsigned index,
                       struct bytes answer, struct after after);
-/* The weight of the whole batch in the window, if all keys weigh as much as the first one for which
- * this is asked. */
-uint32_t key_batch_weight(struct key_batch *batch, uint32_t key_weight);
 uint64_t key_batch_age_ms(const struct requests *requests, const struct key_batch *batch);
 void key_batches_fini(struct requests *requests);

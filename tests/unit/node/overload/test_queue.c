@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-enum { HURRIED_MS = 100, BATCH_KEYS = 50 * WINDOW_MIN, FEW_KEYS = 3, PATIENT_MS = 60000 };
+enum { HURRIED_MS = 100, BATCH_KEYS = 50 * WINDOW_MIN, FEW_KEYS = 3 };
 
 /* Makes the node busy, and fills its window with puts that wait for its disk. */
 static void fill_window(struct fixture *f)
@@ -57,16 +57,11 @@ static struct buffer packed_keys(const char *prefix, unsigned count, const char 
     return keys;
 }
 
-static uint32_t put_some(struct fixture *f, const char *prefix, unsigned count)
-{
-    CLEANUP(buffer_fini) struct buffer keys = packed_keys(prefix, count, "v");
-
-    return node_rig_batch(&f->rig, 0, RPC_PUT_MANY, buffer_bytes(&keys), &f->options);
-}
-
 static uint32_t put_many(struct fixture *f, const char *prefix)
 {
-    return put_some(f, prefix, BATCH_KEYS);
+    CLEANUP(buffer_fini) struct buffer keys = packed_keys(prefix, BATCH_KEYS, "v");
+
+    return node_rig_batch(&f->rig, 0, RPC_PUT_MANY, buffer_bytes(&keys), &f->options);
 }
 
 static void get_few(struct fixture *f)
@@ -166,105 +161,13 @@ static void test_a_begun_batch_takes_turns_with_requests_but_not_with_batches(vo
     (void)put_many(f, "one");
     (void)put_many(f, "other");
     advance(f);
-    assert_int_equal(queue->counts[TICKET_LATER_KEY], BATCH_KEYS - WINDOW_MIN);
+    assert_int_equal(queue->tracks[TRACK_MAIN].counts[TICKET_LATER_KEY], BATCH_KEYS - WINDOW_MIN);
     (void)node_rig_put(&f->rig, 0, "single", text("v"), NULL);
     advance(f);
-    assert_int_equal(queue->counts[TICKET_SINGLE], 0);
-    assert_int_equal(queue->counts[TICKET_FIRST_KEY], 1);
+    assert_int_equal(queue->tracks[TRACK_MAIN].counts[TICKET_SINGLE], 0);
+    assert_int_equal(queue->tracks[TRACK_MAIN].counts[TICKET_FIRST_KEY], 1);
     let_disk_go_on(f);
     assert_int_equal(stored_keys(f), 2 + 2 * BATCH_KEYS);
-}
-
-static void test_a_small_batch_does_not_wait_for_the_end_of_a_large_one(void **state)
-{
-    struct fixture *f = with_full_window(state);
-
-    set_timeout(f, PATIENT_MS);
-    (void)put_many(f, "large");
-    advance(f);
-    get_few(f);
-    advance(f);
-    assert_int_equal(node_of(f, 0)->env.counters.gets, FEW_KEYS);
-    assert_true(node_of(f, 0)->queue.counts[TICKET_LATER_KEY] > BATCH_KEYS / 2);
-}
-
-static void test_batches_side_by_side_leave_single_requests_their_turns(void **state)
-{
-    enum { ROUNDS = 3, SINGLES = ROUNDS * WINDOW_MIN };
-    struct fixture *f = with_full_window(state);
-    const unsigned *counts = node_of(f, 0)->queue.counts;
-    CLEANUP(buffer_fini) struct buffer keys = packed_keys("read", SMALL_BATCH_MAX, NULL);
-    unsigned later_keys;
-
-    set_timeout(f, PATIENT_MS);
-    (void)put_many(f, "written");
-    (void)node_rig_batch(&f->rig, 0, RPC_GET_MANY, buffer_bytes(&keys), &f->options);
-    advance(f);
-    assert_int_equal(counts[TICKET_FIRST_KEY], 0);
-    later_keys = counts[TICKET_LATER_KEY];
-    for (unsigned i = 0; i < SINGLES; i++) {
-        const char key[] = {(char)('A' + i), '\0'};
-
-        (void)node_rig_put(&f->rig, 0, key, text("v"), &f->options);
-    }
-    for (unsigned i = 0; i < ROUNDS; i++)
-        advance(f);
-    /* Each batch may be one turn ahead. */
-    assert_in_range(later_keys - counts[TICKET_LATER_KEY], 1, SINGLES - counts[TICKET_SINGLE] + 2);
-}
-
-/* The large batch needs 2.6 s alone, and twice that beside the single puts. */
-static void test_no_batch_begins_beside_one_that_has_no_time_to_spare(void **state)
-{
-    struct fixture *f = with_full_window(state);
-
-    set_timeout(f, 8000);
-    (void)put_many(f, "large");
-    advance(f);
-    for (unsigned i = 0; i < 2 * WINDOW_MIN; i++)
-        (void)node_rig_put(&f->rig, 0, "single", text("v"), NULL);
-    get_few(f);
-    advance(f);
-    assert_int_equal(node_of(f, 0)->env.counters.gets, 0);
-}
-
-/* One batch reads and one writes, so they wait in different lines, as those of two clients do. */
-static void test_batches_of_one_class_begin_one_after_another(void **state)
-{
-    struct fixture *f = with_full_window(state);
-    CLEANUP(buffer_fini) struct buffer keys = packed_keys("k", BATCH_KEYS, NULL);
-
-    set_timeout(f, PATIENT_MS);
-    (void)put_many(f, "k");
-    (void)node_rig_batch(&f->rig, 0, RPC_GET_MANY, buffer_bytes(&keys), &f->options);
-    advance(f);
-    assert_int_equal(node_of(f, 0)->queue.counts[TICKET_FIRST_KEY], 1);
-}
-
-/* Otherwise an earlier value of a key could replace a later one, if both are written with lww. */
-static void test_the_batches_that_one_connection_writes_keep_their_order(void **state)
-{
-    struct fixture *f = with_full_window(state);
-
-    set_timeout(f, PATIENT_MS);
-    (void)put_many(f, "k");
-    (void)put_some(f, "k", 2);
-    advance(f);
-    advance(f);
-    assert_int_equal(node_of(f, 0)->queue.counts[TICKET_FIRST_KEY], 1);
-}
-
-/* Otherwise the connection would get a turn for each class, and others only one. */
-static void test_the_batches_that_one_connection_reads_share_one_line(void **state)
-{
-    struct fixture *f = with_full_window(state);
-    CLEANUP(buffer_fini) struct buffer keys = packed_keys("k", BATCH_KEYS, NULL);
-
-    (void)node_rig_batch(&f->rig, 0, RPC_GET_MANY, buffer_bytes(&keys), NULL);
-    get_few(f);
-    assert_int_equal(node_of(f, 0)->queue.counts[TICKET_FIRST_KEY], 2);
-    assert_int_equal(node_of(f, 0)->queue.tracks[TRACK_MAIN].batches.lines[FAIR_CONNECTION].count,
-                     1);
 }
 
 /* Lets only the syncs queue, and fills the window with puts that wait for them. */
@@ -328,7 +231,7 @@ static void test_batches_of_one_key_do_not_starve_single_requests(void **state)
     for (unsigned i = 0; i < 2 * WINDOW_MIN; i++)
         (void)node_rig_batch(&f->rig, 0, RPC_PUT_MANY, buffer_bytes(&keys), &f->options);
     advance(f);
-    assert_int_equal(node_of(f, 0)->queue.counts[TICKET_SINGLE], 0);
+    assert_int_equal(node_of(f, 0)->queue.tracks[TRACK_MAIN].counts[TICKET_SINGLE], 0);
 }
 
 static void test_the_batch_of_a_client_that_has_left_is_not_begun(void **state)
@@ -416,12 +319,6 @@ int main(void)
         TEST(test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not),
         TEST(test_a_refused_repeat_of_a_batch_may_have_been_applied_before),
         TEST(test_a_begun_batch_takes_turns_with_requests_but_not_with_batches),
-        TEST(test_a_small_batch_does_not_wait_for_the_end_of_a_large_one),
-        TEST(test_batches_side_by_side_leave_single_requests_their_turns),
-        TEST(test_no_batch_begins_beside_one_that_has_no_time_to_spare),
-        TEST(test_batches_of_one_class_begin_one_after_another),
-        TEST(test_the_batches_that_one_connection_writes_keep_their_order),
-        TEST(test_the_batches_that_one_connection_reads_share_one_line),
         TEST(test_reads_pass_the_puts_that_wait_for_a_sync),
         TEST(test_a_get_does_not_pass_a_put_of_its_connection_and_key),
         TEST(test_a_reply_tells_that_only_syncs_queue),
