@@ -61,16 +61,19 @@ static const char *remedy_for(const struct loop_status *sum, uint64_t codes)
     const bool overloaded = codes & UINT64_C(1) << RPC_OVERLOADED;
     const bool late = overloaded || codes & UINT64_C(1) << RPC_TIMEOUT;
 
-    if (late && sum->syncs_queued > 0)
+    if (late && sum->syncs_queued > 0) {
         return ". Writes have queued for the syncs of its disk, so check that disk, its limits, "
                "and what else uses it; `shoal top` shows which keys and clients are busiest";
-    if (late && sum->peer_syncs_queued > 0)
+    }
+    if (late && sum->peer_syncs_queued > 0) {
         return ". Writes have queued for the syncs of another owner's disk, so check the disks of "
                "the other nodes; `shoal top` shows which keys and clients are busiest";
-    if (overloaded)
+    }
+    if (overloaded) {
         return ". It gets more than it can serve; `shoal top` shows which keys and clients are "
                "busiest. It uses one core for each event loop, so if its machine has idle cores, "
                "raise `loops` before you add nodes";
+    }
     return "";
 }
 

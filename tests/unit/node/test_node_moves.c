@@ -125,8 +125,8 @@ static void test_a_replaced_put_is_not_repeated_after_all_its_owners_have_left(v
     f->options.set |= RPC_OPTION_OVERWRITE | RPC_OPTION_TIMEOUT_MS;
     f->options.overwrite = true;
     f->options.timeout_ms = 100;
-    for (uint8_t i = 0; i < REQUEST_TRACES_MAX + 2; i++) {
-        name_request(f, i + 1);
+    for (unsigned i = 0; i < REQUEST_TRACES_MAX + 2; i++) {
+        name_request(f, (uint8_t)(i + 1));
         request_id_stamp(&f->options.request_id, node_rig_wall_ms(&f->rig));
         if (i == 0)
             first = f->options.request_id;
