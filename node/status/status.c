@@ -362,6 +362,17 @@ static void pack_refused(const struct node *node, struct buffer *buffer)
     pack_entry_uint(buffer, "ago_ms", node->env.now_ms - node->cluster.refused.at_ms);
 }
 
+static void pack_resources(const struct node *node, const struct loop_status *sum,
+                           struct buffer *buffer)
+{
+    pack_entry_uint(buffer, "requests", sum->requests);
+    pack_entry_uint(buffer, "inflight_bytes", sum->request_bytes);
+    pack_entry_uint(buffer, "memory_bytes", sum->memory_bytes);
+    pack_entry_uint(buffer, "memory_max", node->env.config.memory_max * node->env.config.loops);
+    pack_entry_uint(buffer, "loops", node->env.config.loops);
+    pack_entry_str(buffer, "sockets", node->env.config.io_uring ? "io_uring" : "plain");
+}
+
 static void pack_counters(const struct loop_status *c, struct buffer *buffer)
 {
     pack_entry_map(buffer, "counters", 9);
@@ -494,12 +505,7 @@ void status_pack(const struct node *node, const struct client *client, struct bu
     pack_entry_bool(buffer, "disk_failed", sum.disk_failed);
     pack_entry_bool(buffer, "disk_full", sum.space_limit >= SPACE_LIMIT_CLIENT);
     pack_entry_text(buffer, "read_only", read_only ? read_only : "");
-    pack_entry_uint(buffer, "requests", sum.requests);
-    pack_entry_uint(buffer, "inflight_bytes", sum.request_bytes);
-    pack_entry_uint(buffer, "memory_bytes", sum.memory_bytes);
-    pack_entry_uint(buffer, "memory_max", node->env.config.memory_max * node->env.config.loops);
-    pack_entry_uint(buffer, "loops", node->env.config.loops);
-    pack_entry_str(buffer, "sockets", node->env.config.io_uring ? "io_uring" : "plain");
+    pack_resources(node, &sum, buffer);
     pack_purge(node, &sum, buffer);
     pack_counters(&sum, buffer);
     repairs_pack(node, buffer);
