@@ -20,7 +20,7 @@ def test_every_node_shows_the_repairs_of_all(cluster):
     first.call('put', 'b', key, 'v', {'w': 3})
     assert first.status()['hints_pending'] == 0, 'an owner holds no hint'
     wait_until('the hint is counted', lambda: ' 1 waiting' in status_text(first))
-    assert 'not counted    d (away)' in status_text(first)
+    wait_until('only the absent node is left out', lambda: 'not counted    d (away)\n' in status_text(first))
     last.start()
     wait_delivered(nodes)
     last.kill()
