@@ -76,9 +76,10 @@ static uint64_t line_name(const uint64_t names[static FAIR_LEVELS], unsigned lev
     return map_key(names[level] + (level == FAIR_KEY ? names[FAIR_CONNECTION] : 0));
 }
 
-bool fair_queue_has_key(const struct fair_queue *queue, const uint64_t names[static FAIR_LEVELS])
+bool fair_queue_has_line(const struct fair_queue *queue, const uint64_t names[static FAIR_LEVELS],
+                         enum fair_level level)
 {
-    return map_get(&queue->lines[FAIR_KEY], line_name(names, FAIR_KEY)) != NULL;
+    return map_get(&queue->lines[level], line_name(names, level)) != NULL;
 }
 
 /* Adds the request to its key's line, and creates any missing lines for its key, connection and
@@ -100,14 +101,17 @@ void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
     join(&queue->tokens, place);
 }
 
+static struct fair_line *send_back(struct fair_places *places, struct fair_place *place)
+{
+    TAILQ_REMOVE(places, place, in_line);
+    TAILQ_INSERT_TAIL(places, place, in_line);
+    return line_at(place);
+}
+
 /* Returns the first line, and sends it to the back. */
 static struct fair_line *take_turn(struct fair_places *places)
 {
-    struct fair_place *first = TAILQ_FIRST(places);
-
-    TAILQ_REMOVE(places, first, in_line);
-    TAILQ_INSERT_TAIL(places, first, in_line);
-    return line_at(first);
+    return send_back(places, TAILQ_FIRST(places));
 }
 
 /* Returns the last line, and sends it to the front. */
@@ -120,12 +124,18 @@ static struct fair_line *take_newest(struct fair_places *places)
     return line_at(last);
 }
 
-static struct fair_line *take_key(struct fair_line *connection, uint64_t now_ms)
+static bool newest_go_first(struct fair_line *connection, uint64_t now_ms)
 {
     const struct fair_line *oldest = line_at(TAILQ_FIRST(&connection->places));
 
     connection->overrun &= now_ms >= TAILQ_FIRST(&oldest->places)->old_ms;
-    return connection->overrun ? take_newest(&connection->places) : take_turn(&connection->places);
+    return connection->overrun;
+}
+
+static struct fair_line *take_key(struct fair_line *connection, uint64_t now_ms)
+{
+    return newest_go_first(connection, now_ms) ? take_newest(&connection->places)
+                                               : take_turn(&connection->places);
 }
 
 static bool misses_turn(unsigned *sits_out)
@@ -148,6 +158,30 @@ struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms)
         if (!misses_turn(&line->key->sits_out))
             return TAILQ_FIRST(&line->places);
     }
+}
+
+struct fair_place *fair_queue_next_if(struct fair_queue *queue, uint64_t now_ms,
+                                      bool (*wanted)(void *context, struct fair_place *place),
+                                      void *context)
+{
+    struct fair_place *token, *connection;
+
+    TAILQ_FOREACH(token, &queue->tokens, in_line)
+    {
+        TAILQ_FOREACH(connection, &line_at(token)->places, in_line)
+        {
+            struct fair_line *line = line_at(connection);
+            struct fair_place *key = newest_go_first(line, now_ms)
+                                         ? TAILQ_LAST(&line->places, fair_places)
+                                         : TAILQ_FIRST(&line->places);
+
+            if (!wanted(context, TAILQ_FIRST(&line_at(key)->places)))
+                continue;
+            (void)send_back(&send_back(&queue->tokens, token)->places, connection);
+            return TAILQ_FIRST(&take_key(line, now_ms)->places);
+        }
+    }
+    return NULL;
 }
 
 void fair_queue_note_overrun(const struct fair_place *place)

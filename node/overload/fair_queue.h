@@ -37,10 +37,16 @@ void fair_queue_fini(struct fair_queue *queue); /* it must be empty */
 /* `names` are the numbers of the request's token, connection and key. */
 void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
                     const uint64_t names[static FAIR_LEVELS]);
-/* Whether a request with these names waits. */
-bool fair_queue_has_key(const struct fair_queue *queue, const uint64_t names[static FAIR_LEVELS]);
-/* Returns the request whose turn it is. The caller must remove it. */
+/* Returns the request whose turn it is. Unless the caller removes it, it has missed that turn. */
 struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms);
+/* The same, but it passes over each connection whose next request is not `wanted`. Those keep their
+ * places. Returns NULL if no connection is left. */
+struct fair_place *fair_queue_next_if(struct fair_queue *queue, uint64_t now_ms,
+                                      bool (*wanted)(void *context, struct fair_place *place),
+                                      void *context);
+/* Whether a request waits in the line of this connection, or in that of this key within it. */
+bool fair_queue_has_line(const struct fair_queue *queue, const uint64_t names[static FAIR_LEVELS],
+                         enum fair_level level);
 /* `weight` is that of the work which the request now begins, or 0. */
 void fair_queue_remove(struct fair_queue *queue, struct fair_place *place, uint32_t weight);
 /* Notes that this request has waited in vain. Its connection's newest requests then go first, for

@@ -165,13 +165,17 @@ static void await_window(struct requests *requests, struct request *request,
 {
     struct key_batch *batch = request->answer.batch;
     enum ticket_kind kind = TICKET_SINGLE;
+    uint64_t weight = weight_of(request, client);
 
     if (batch)
         kind = key_batch_state(batch) == BATCH_BEGUN ? TICKET_LATER_KEY : TICKET_FIRST_KEY;
-    if (kind == TICKET_FIRST_KEY)
+    if (kind == TICKET_FIRST_KEY) {
         key_batch_decide(requests, batch, BATCH_WAITS);
+        weight = key_batch_weight(batch, weight);
+    }
     request->admission.queue = QUEUE_FOR_WINDOW;
     request->ticket = (struct ticket){.kind = kind,
+                                      .weight = weight,
                                       .track = track_for(requests->env, request),
                                       .deadline_ms = request->deadline_ms,
                                       .timeout_ms = request->options.timeout_ms,

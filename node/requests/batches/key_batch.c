@@ -212,6 +212,11 @@ void key_batch_answer(struct requests *requests, struct key_batch *batch, unsign
     end_if_done(requests, batch);
 }
 
+uint64_t key_batch_weight(const struct key_batch *batch, uint64_t key_weight)
+{
+    return MAX(batch->keys.count * key_weight, (uint64_t)window_weight(batch->keys.keys.size));
+}
+
 uint64_t key_batch_age_ms(const struct requests *requests, const struct key_batch *batch)
 {
     return requests->env->now_ms - batch->arrived_ms;

@@ -23,5 +23,7 @@ void key_batch_decide(struct requests *requests, struct key_batch *batch, enum b
  */
 void key_batch_answer(struct requests *requests, struct key_batch *batch, unsigned index,
                       struct bytes answer, struct after after);
+/* Estimates the weight of the whole batch in the window, from that of one key and from its size. */
+uint64_t key_batch_weight(const struct key_batch *batch, uint64_t key_weight);
 uint64_t key_batch_age_ms(const struct requests *requests, const struct key_batch *batch);
 void key_batches_fini(struct requests *requests);

@@ -75,6 +75,7 @@ struct node_rig_answer {
 
 struct node_rig {
     unsigned count, n_max;
+    unsigned asker; /* Requests come from the client NODE_RIG_CLIENT plus this number. */
     uint64_t now_ms;
     struct node_rig_machine machines[NODE_RIG_NODES];
     bool cut[NODE_RIG_NODES][NODE_RIG_NODES]; /* [from][to]: frames wait, datagrams are lost */

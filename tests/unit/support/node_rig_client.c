@@ -31,7 +31,7 @@ static uint32_t ask(struct node_rig *rig, unsigned machine, struct rpc_request *
                     const struct rpc_options *options)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
-    struct event event = {.kind = EVENT_CLIENT_BYTES, .from = NODE_RIG_CLIENT};
+    struct event event = {.kind = EVENT_CLIENT_BYTES, .from = NODE_RIG_CLIENT + rig->asker};
 
     assert(rig->requests + 1 < NODE_RIG_ANSWERS);
     request->id = ++rig->requests;

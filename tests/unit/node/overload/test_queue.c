@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-enum { HURRIED_MS = 100, BATCH_KEYS = 50 * WINDOW_MIN, FEW_KEYS = 3 };
+enum { HURRIED_MS = 100, BATCH_KEYS = 50 * WINDOW_MIN, FEW_KEYS = 3, PATIENT_MS = 60000 };
 
 /* Makes the node busy, and fills its window with puts that wait for its disk. */
 static void fill_window(struct fixture *f)
@@ -57,11 +57,16 @@ static struct buffer packed_keys(const char *prefix, unsigned count, const char 
     return keys;
 }
 
-static uint32_t put_many(struct fixture *f, const char *prefix)
+static uint32_t put_some(struct fixture *f, const char *prefix, unsigned count)
 {
-    CLEANUP(buffer_fini) struct buffer keys = packed_keys(prefix, BATCH_KEYS, "v");
+    CLEANUP(buffer_fini) struct buffer keys = packed_keys(prefix, count, "v");
 
     return node_rig_batch(&f->rig, 0, RPC_PUT_MANY, buffer_bytes(&keys), &f->options);
+}
+
+static uint32_t put_many(struct fixture *f, const char *prefix)
+{
+    return put_some(f, prefix, BATCH_KEYS);
 }
 
 static void get_few(struct fixture *f)
@@ -168,6 +173,80 @@ static void test_a_begun_batch_takes_turns_with_requests_but_not_with_batches(vo
     assert_int_equal(queue->tracks[TRACK_MAIN].counts[TICKET_FIRST_KEY], 1);
     let_disk_go_on(f);
     assert_int_equal(stored_keys(f), 2 + 2 * BATCH_KEYS);
+}
+
+/* Begins a large batch, and lets the following requests come from another connection. */
+static struct fixture *with_import(void **state)
+{
+    struct fixture *f = with_full_window(state);
+
+    set_timeout(f, PATIENT_MS);
+    (void)put_many(f, "import");
+    advance(f);
+    f->rig.asker = 1;
+    node_rig_feed(&f->rig, 0,
+                  &(struct event){.kind = EVENT_CLIENT_OPEN, .from = NODE_RIG_CLIENT + 1});
+    return f;
+}
+
+static unsigned waiting(struct fixture *f, enum ticket_kind kind)
+{
+    return node_of(f, 0)->queue.tracks[TRACK_MAIN].counts[kind];
+}
+
+static void test_a_small_batch_passes_a_large_one_and_gets_all_its_turns(void **state)
+{
+    struct fixture *f = with_import(state);
+    const unsigned later_keys = waiting(f, TICKET_LATER_KEY);
+
+    (void)put_some(f, "small", WINDOW_MIN);
+    advance(f);
+    assert_int_equal(waiting(f, TICKET_FIRST_KEY), 0);
+    assert_int_equal(waiting(f, TICKET_LATER_KEY), later_keys);
+    let_disk_go_on(f);
+    assert_int_equal(stored_keys(f), 1 + BATCH_KEYS + WINDOW_MIN);
+}
+
+static void test_a_flood_of_small_batches_takes_a_quarter_of_the_turns(void **state)
+{
+    enum { FLOOD = 20, ROUNDS = 12 };
+    struct fixture *f = with_import(state);
+
+    for (unsigned i = 0; i < FLOOD; i++)
+        (void)put_some(f, "small", WINDOW_MIN);
+    for (unsigned i = 0; i < ROUNDS; i++)
+        advance(f);
+    assert_int_equal(waiting(f, TICKET_FIRST_KEY), FLOOD - ROUNDS / 4);
+}
+
+static void test_a_batch_that_is_not_much_smaller_does_not_pass(void **state)
+{
+    struct fixture *f = with_import(state);
+
+    (void)put_some(f, "other", BATCH_KEYS / 4);
+    advance(f);
+    assert_int_equal(waiting(f, TICKET_FIRST_KEY), 1);
+}
+
+static void test_no_batch_passes_one_that_has_used_much_of_its_time(void **state)
+{
+    struct fixture *f = with_import(state);
+
+    f->rig.now_ms += PATIENT_MS / 3;
+    (void)put_some(f, "small", FEW_KEYS);
+    advance(f);
+    assert_int_equal(waiting(f, TICKET_FIRST_KEY), 1);
+}
+
+/* Otherwise an earlier value of a key could replace a later one, if both are written with lww. */
+static void test_no_batch_passes_one_of_its_own_connection(void **state)
+{
+    struct fixture *f = with_import(state);
+
+    f->rig.asker = 0;
+    (void)put_some(f, "import", FEW_KEYS);
+    advance(f);
+    assert_int_equal(waiting(f, TICKET_FIRST_KEY), 1);
 }
 
 /* Lets only the syncs queue, and fills the window with puts that wait for them. */
@@ -319,6 +398,11 @@ int main(void)
         TEST(test_a_late_batch_is_refused_as_a_whole_and_a_patient_one_is_not),
         TEST(test_a_refused_repeat_of_a_batch_may_have_been_applied_before),
         TEST(test_a_begun_batch_takes_turns_with_requests_but_not_with_batches),
+        TEST(test_a_small_batch_passes_a_large_one_and_gets_all_its_turns),
+        TEST(test_a_flood_of_small_batches_takes_a_quarter_of_the_turns),
+        TEST(test_a_batch_that_is_not_much_smaller_does_not_pass),
+        TEST(test_no_batch_passes_one_that_has_used_much_of_its_time),
+        TEST(test_no_batch_passes_one_of_its_own_connection),
         TEST(test_reads_pass_the_puts_that_wait_for_a_sync),
         TEST(test_a_get_does_not_pass_a_put_of_its_connection_and_key),
         TEST(test_a_reply_tells_that_only_syncs_queue),
