@@ -177,7 +177,9 @@ struct fair_place *fair_queue_next_if(struct fair_queue *queue, uint64_t now_ms,
 
             if (!wanted(context, TAILQ_FIRST(&line_at(key)->places)))
                 continue;
-            (void)send_back(&send_back(&queue->tokens, token)->places, connection);
+            if (connection == TAILQ_FIRST(&line_at(token)->places))
+                (void)send_back(&queue->tokens, token);
+            (void)send_back(&line_at(token)->places, connection);
             return TAILQ_FIRST(&take_key(line, now_ms)->places);
         }
     }

@@ -40,7 +40,7 @@ void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
 /* Returns the request whose turn it is. Unless the caller removes it, it has missed that turn. */
 struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms);
 /* The same, but it passes over each connection whose next request is not `wanted`. Those keep their
- * places. Returns NULL if no connection is left. */
+ * places, and so do their tokens. Returns NULL if no connection is left. */
 struct fair_place *fair_queue_next_if(struct fair_queue *queue, uint64_t now_ms,
                                       bool (*wanted)(void *context, struct fair_place *place),
                                       void *context);

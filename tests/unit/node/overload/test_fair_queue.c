@@ -114,6 +114,25 @@ static void test_a_hot_key_gets_one_share_however_many_ask_for_it(void **state)
     assert_string_equal(order_at(0), "HxHxHxHxHHHH");
 }
 
+static bool is_capital(void *context, struct fair_place *place)
+{
+    (void)context;
+    return CONTAINER_OF(place, struct waiter, place)->name <= 'Z';
+}
+
+/* Otherwise a token's small batches would keep its larger ones from ever having a turn. */
+static void test_a_connection_that_is_passed_over_keeps_the_turn_of_its_token(void **state)
+{
+    struct waiter *passing;
+
+    (void)state;
+    (void)add('a', 1, 1);
+    (void)add('x', 10, 2);
+    passing = add('B', 2, 3);
+    assert_ptr_equal(fair_queue_next_if(&queue, 0, is_capital, NULL), &passing->place);
+    assert_string_equal(order_at(0), "axB");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -123,6 +142,7 @@ int main(void)
         cmocka_unit_test(test_one_key_keeps_its_order_and_lets_others_pass),
         cmocka_unit_test(test_a_heavy_request_costs_its_connection_turns),
         cmocka_unit_test(test_a_hot_key_gets_one_share_however_many_ask_for_it),
+        cmocka_unit_test(test_a_connection_that_is_passed_over_keeps_the_turn_of_its_token),
     };
 
     fair_queue_init(&queue);
