@@ -249,6 +249,53 @@ static void test_no_batch_passes_one_of_its_own_connection(void **state)
     assert_int_equal(waiting(f, TICKET_FIRST_KEY), 1);
 }
 
+static void leave_queue(void *queue, struct ticket *ticket, bool in_time)
+{
+    assert_true(in_time);
+    queue_remove(queue, ticket, 1);
+}
+
+static void add_ticket(struct queue *queue, struct ticket *ticket, enum ticket_kind kind, int token,
+                       uint64_t connection)
+{
+    *ticket = (struct ticket){.kind = kind,
+                              .deadline_ms = PATIENT_MS,
+                              .timeout_ms = PATIENT_MS,
+                              .weight = 1,
+                              .turn = leave_queue,
+                              .owner = queue};
+    queue_add(queue, ticket, token, connection, (uintptr_t)ticket);
+}
+
+/* The passer shares its token with many connections, so its next key has to wait for them all. */
+static void test_a_slow_passer_does_not_stop_the_batch_of_another_token(void **state)
+{
+    enum { IMPORT = 1, PASSER, OTHERS, EACH = 40 };
+    struct ticket imports[EACH], singles[EACH], first_key, later_key;
+    const struct env env = {0};
+    struct queue queue;
+    const unsigned *counts = queue.tracks[TRACK_MAIN].counts;
+    unsigned later_keys;
+
+    (void)state;
+    queue_init(&queue, &env);
+    for (unsigned i = 0; i < EACH; i++) {
+        add_ticket(&queue, &imports[i], TICKET_LATER_KEY, 0, IMPORT);
+        add_ticket(&queue, &singles[i], TICKET_SINGLE, 1, OTHERS + i);
+    }
+    add_ticket(&queue, &first_key, TICKET_FIRST_KEY, 1, PASSER);
+    assert_true(queue_advance(&queue));
+    assert_int_equal(counts[TICKET_FIRST_KEY], 0);
+    add_ticket(&queue, &later_key, TICKET_LATER_KEY, 1, PASSER);
+    while (counts[TICKET_SINGLE] > EACH / 2)
+        assert_true(queue_advance(&queue));
+    later_keys = counts[TICKET_LATER_KEY];
+    while (queue_advance(&queue))
+        continue;
+    queue_fini(&queue);
+    assert_in_range(later_keys, EACH / 2, EACH / 2 + 3);
+}
+
 /* Lets only the syncs queue, and fills the window with puts that wait for them. */
 static struct fixture *with_queued_syncs(void **state)
 {
@@ -403,6 +450,7 @@ int main(void)
         TEST(test_a_batch_that_is_not_much_smaller_does_not_pass),
         TEST(test_no_batch_passes_one_that_has_used_much_of_its_time),
         TEST(test_no_batch_passes_one_of_its_own_connection),
+        cmocka_unit_test(test_a_slow_passer_does_not_stop_the_batch_of_another_token),
         TEST(test_reads_pass_the_puts_that_wait_for_a_sync),
         TEST(test_a_get_does_not_pass_a_put_of_its_connection_and_key),
         TEST(test_a_reply_tells_that_only_syncs_queue),
