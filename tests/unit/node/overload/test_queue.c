@@ -203,6 +203,8 @@ static void test_a_small_batch_passes_a_large_one_and_gets_all_its_turns(void **
     advance(f);
     assert_int_equal(waiting(f, TICKET_FIRST_KEY), 0);
     assert_int_equal(waiting(f, TICKET_LATER_KEY), later_keys);
+    /* Only the import has keys left. */
+    assert_int_equal(node_of(f, 0)->queue.tracks[TRACK_MAIN].work.lines[FAIR_CONNECTION].count, 1);
     let_disk_go_on(f);
     assert_int_equal(stored_keys(f), 1 + BATCH_KEYS + WINDOW_MIN);
 }
