@@ -67,26 +67,14 @@ def test_a_full_link_keeps_serving_if_the_kernel_hides_unsent_bytes(cluster):
 
 @pytest.mark.parametrize('slow', [0, 2], ids=['own', 'of_another_owner'])
 def test_a_slow_disk_is_a_queue(cluster, slow):
-    """This disk takes equally long for any number of writes, so the window soon has room for a steady
-    load. That is why each burst is larger than the last."""
+    """A write ends before the sign of the last one does. Otherwise the window would grow in between, and
+    requests would wait only in the first seconds."""
     with delaying(cluster, 0) as wan:
         nodes = add_three(wan)
         faults = Faults(nodes[slow])
         found([nodes])
-        faults.write_ms = 300
-        sizes = itertools.count(50, 50)
-        with nodes[0].connect() as client:
-            def some_of_a_burst_wait():
-                client.call('put', 'b', 'first', 'v', PATIENT_ALL)  # Its end brings the sign.
-                burst = range(next(sizes))
-                for number in burst:
-                    client.send('put', 'b', str(number), 'v', PATIENT_ALL)
-                queued = metrics(nodes[0])['shoal_requests_queued']
-                for _ in burst:
-                    client.receive()
-                return queued > 0
-
-            wait_until('the node holds requests back', some_of_a_burst_wait)
+        faults.write_ms = 120
+        put_until_some_wait(nodes[0], 'v', at_once=10)
 
 
 def test_the_status_names_the_disk_if_puts_fail_behind_its_syncs(cluster):
