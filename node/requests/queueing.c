@@ -176,6 +176,7 @@ static void await_window(struct requests *requests, struct request *request,
     request->admission.queue = QUEUE_FOR_WINDOW;
     request->ticket = (struct ticket){.kind = kind,
                                       .weight = weight,
+                                      .writes = request->writes,
                                       .track = track_for(requests->env, request),
                                       .deadline_ms = request->deadline_ms,
                                       .timeout_ms = request->options.timeout_ms,

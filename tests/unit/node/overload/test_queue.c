@@ -230,11 +230,12 @@ static void test_a_batch_that_is_not_much_smaller_does_not_pass(void **state)
     assert_int_equal(waiting(f, TICKET_FIRST_KEY), 1);
 }
 
-static void test_no_batch_passes_one_that_has_used_much_of_its_time(void **state)
+/* The import needs about two seconds more, and would then have less than a quarter of its time. */
+static void test_no_batch_passes_one_that_has_no_time_to_spare(void **state)
 {
     struct fixture *f = with_import(state);
 
-    f->rig.now_ms += PATIENT_MS / 3;
+    f->rig.now_ms += PATIENT_MS / 4 * 3 - 500;
     (void)put_some(f, "small", FEW_KEYS);
     advance(f);
     assert_int_equal(waiting(f, TICKET_FIRST_KEY), 1);
@@ -296,6 +297,31 @@ static void test_a_slow_passer_does_not_stop_the_batch_of_another_token(void **s
         continue;
     queue_fini(&queue);
     assert_in_range(later_keys, EACH / 2, EACH / 2 + 3);
+}
+
+static void test_a_write_that_passes_a_read_costs_four_times_the_turns(void **state)
+{
+    enum { READER = 1, WRITER, READS = 60, WRITES = 3, TURNS_PER_WRITE = 1 + 4 * 3 };
+    struct ticket reads[READS], writes[WRITES];
+    const struct env env = {0};
+    struct queue queue;
+    unsigned waiting_writes;
+
+    (void)state;
+    queue_init(&queue, &env);
+    for (unsigned i = 0; i < READS; i++)
+        add_ticket(&queue, &reads[i], TICKET_LATER_KEY, 0, READER);
+    for (unsigned i = 0; i < WRITES; i++) {
+        add_ticket(&queue, &writes[i], TICKET_FIRST_KEY, 0, WRITER);
+        writes[i].writes = true;
+    }
+    for (unsigned i = 0; i < 2 * TURNS_PER_WRITE; i++)
+        assert_true(queue_advance(&queue));
+    waiting_writes = queue.tracks[TRACK_MAIN].counts[TICKET_FIRST_KEY];
+    while (queue_advance(&queue))
+        continue;
+    queue_fini(&queue);
+    assert_int_equal(waiting_writes, WRITES - 2);
 }
 
 /* Lets only the syncs queue, and fills the window with puts that wait for them. */
@@ -450,9 +476,10 @@ int main(void)
         TEST(test_a_small_batch_passes_a_large_one_and_gets_all_its_turns),
         TEST(test_a_flood_of_small_batches_takes_a_quarter_of_the_turns),
         TEST(test_a_batch_that_is_not_much_smaller_does_not_pass),
-        TEST(test_no_batch_passes_one_that_has_used_much_of_its_time),
+        TEST(test_no_batch_passes_one_that_has_no_time_to_spare),
         TEST(test_no_batch_passes_one_of_its_own_connection),
         cmocka_unit_test(test_a_slow_passer_does_not_stop_the_batch_of_another_token),
+        cmocka_unit_test(test_a_write_that_passes_a_read_costs_four_times_the_turns),
         TEST(test_reads_pass_the_puts_that_wait_for_a_sync),
         TEST(test_a_get_does_not_pass_a_put_of_its_connection_and_key),
         TEST(test_a_reply_tells_that_only_syncs_queue),
