@@ -45,9 +45,8 @@ SHOAL_MUST_CHECK int shoal_batch_submit(struct shoal *shoal, const struct shoal_
  * A put with `lww`, or with `overwrite` and no context, wins over the earlier puts of its key:
  * those are not sent, and get a copy of its reply. So does a put in a bucket whose default is
  * `lww`. But an earlier overwrite with other options keeps its turn, as do deletes (ORDER in
- * shoal.h). A put is also sent, and gets its own reply, if its size or `ttl_ms` exceeds the nodes'
- * limit, or if it gives a quorum as a number above 1 that exceeds the later put's. Other requests
- * for one key run concurrently.
+ * shoal.h). A put whose size or `ttl_ms` exceeds the nodes' limit is sent too, and gets their
+ * error. Other requests for one key run concurrently.
  *
  * If a thousand fail in a row, or the handle has no room, the rest fails with the code `not_sent`.
  */

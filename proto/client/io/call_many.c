@@ -86,20 +86,12 @@ static bool is_lww(struct many *many, const struct shoal_request *put)
            greeting_bucket_has(link, bytes_of(put->bucket.data, put->bucket.size), BUCKET_LWW);
 }
 
-/* Only the nodes know whether a key has so many owners, but every key has one. */
-static bool names_more_nodes(const struct shoal_options *put, const struct shoal_options *later)
-{
-    return put->n > MAX(later->n, 1) || put->r > MAX(later->r, 1) || put->w > MAX(later->w, 1) ||
-           put->pr > MAX(later->pr, 1) || put->pw > MAX(later->pw, 1) ||
-           put->dw > MAX(later->dw, 1);
-}
-
-/* Whether the nodes may refuse this put for its size, its expiry or its quorums, although they take
- * the later one. */
+/* Whether the nodes may refuse this put for its size or its expiry, although they take the later
+ * one. */
 static bool may_be_refused(struct many *many, const struct shoal_request *put,
                            const struct shoal_request *later)
 {
-    return put->options.ttl_ms > TTL_MS_MAX || names_more_nodes(&put->options, &later->options) ||
+    return put->options.ttl_ms > TTL_MS_MAX ||
            (put->value.size > later->value.size && greeted_link(many, put) &&
             put->value.size > many->shoal->client.value_bytes_max);
 }

@@ -58,34 +58,54 @@ static void part_repeats(struct shoal *shoal)
     shoal_reply_fini(replies);
 }
 
-/* The last put of a call replaces the earlier ones, but does not hide that the node refuses three
- * of them. In the first round, the handle has no connection yet. */
+/* The last put of a call replaces the earlier ones, but does not hide that the node refuses two of
+ * them. In the first round, the handle has no connection yet. */
 static void part_refused(struct shoal *shoal)
 {
     static const char large[(1 << 20) + 1];
-    static const char *const codes[] = {"too_large", "", "bad_request", "bad_request", ""};
-    struct shoal_request puts[5];
-    struct shoal_reply replies[5];
+    static const char *const codes[] = {"too_large", "", "bad_request", ""};
+    struct shoal_request puts[4];
+    struct shoal_reply replies[4];
 
     for (unsigned round = 0; round < 2; round++) {
-        for (unsigned i = 0; i < 5; i++) {
+        for (unsigned i = 0; i < 4; i++) {
             puts[i] = (struct shoal_request){
                 .method = SHOAL_PUT,
                 .bucket = shoal_text("refused"),
                 .key = shoal_text("k"),
                 .value = shoal_view(large, sizeof(large) - i),
-                .options = {.set = SHOAL_OPTION_TTL_MS | SHOAL_OPTION_W |
+                .options = {.set = SHOAL_OPTION_TTL_MS |
                                    (round ? SHOAL_OPTION_LWW : SHOAL_OPTION_OVERWRITE),
-                            .w = i == 3 ? 9 : 1,
                             .lww = round == 1,
                             .overwrite = round == 0,
                             .ttl_ms = i == 2 ? UINT64_C(1) << 50 : 0}};
         }
-        CHECK(shoal_call_many(shoal, puts, 5, replies) == 0);
-        CHECK(memcmp(replies[1].request_id, replies[4].request_id, SHOAL_REQUEST_ID_SIZE) == 0);
-        for (unsigned i = 0; i < 5; shoal_reply_fini(&replies[i++]))
+        CHECK(shoal_call_many(shoal, puts, 4, replies) == 0);
+        CHECK(memcmp(replies[1].request_id, replies[3].request_id, SHOAL_REQUEST_ID_SIZE) == 0);
+        for (unsigned i = 0; i < 4; shoal_reply_fini(&replies[i++]))
             CHECK(strcmp(replies[i].code, codes[i]) == 0);
     }
+}
+
+/* One of three owners is frozen. If the first put were sent, it would time out and might still
+ * apply, so the second could not follow it. */
+static void part_quorums(struct shoal *shoal)
+{
+    struct shoal_request puts[2];
+    struct shoal_reply replies[2];
+
+    for (unsigned i = 0; i < 2; i++) {
+        puts[i] = (struct shoal_request){.method = SHOAL_PUT,
+                                         .bucket = shoal_text("quorums"),
+                                         .key = shoal_text("k"),
+                                         .value = shoal_text(i == 0 ? "old" : "new"),
+                                         .options = {.set = SHOAL_OPTION_LWW | SHOAL_OPTION_W,
+                                                     .lww = true,
+                                                     .w = i == 0 ? 3 : 2}};
+    }
+    CHECK(shoal_call_many(shoal, puts, 2, replies) == 0 && !replies[1].failed);
+    for (unsigned i = 0; i < 2; i++)
+        shoal_reply_fini(&replies[i]);
 }
 
 /* The bucket's default is `lww`. In the first round, the handle has no connection yet. */
@@ -191,7 +211,8 @@ int main(int argc, char **argv)
         const char *name;
         void (*run)(struct shoal *shoal);
     } parts[] = {{"repeats", part_repeats}, {"refused", part_refused}, {"default", part_default},
-                 {"listed", part_listed},   {"cancel", part_cancel},   {"turns", part_turns}};
+                 {"listed", part_listed},   {"cancel", part_cancel},   {"turns", part_turns},
+                 {"quorums", part_quorums}};
 
     for (unsigned i = 0; argc == 3 && i < sizeof(parts) / sizeof(parts[0]); i++) {
         const char *node = argv[2];

@@ -59,6 +59,14 @@ def test_repeated_keys_listed_versions_and_cancelled_watches_in_c(cluster):
         assert listed['version'] == client.call('register_get', 'listed', 'k')['version']
 
 
+def test_a_replaced_put_with_a_larger_quorum_does_not_fail_the_last_one(cluster):
+    nodes = cluster.start()
+    nodes[2].pause()
+    with running(PROGRAM, 'quorums', nodes[0].address) as process:
+        output_of(process)
+    nodes[2].kill()
+
+
 def test_the_locks_of_one_handle_take_turns(cluster):
     node, _ = one_node(cluster)
     with running(PROGRAM, 'turns', node.address) as one, running(PROGRAM, 'turns', node.address) as other:
