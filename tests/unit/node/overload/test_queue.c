@@ -158,19 +158,23 @@ static void advance(struct fixture *f)
     node_rig_feed(&f->rig, 0, &(struct event){.kind = EVENT_TURN_END});
 }
 
+static unsigned waiting(struct fixture *f, enum ticket_kind kind)
+{
+    return node_of(f, 0)->queue.tracks[TRACK_MAIN].counts[kind];
+}
+
 static void test_a_begun_batch_takes_turns_with_requests_but_not_with_batches(void **state)
 {
     struct fixture *f = with_full_window(state);
-    const struct queue *queue = &node_of(f, 0)->queue;
 
     (void)put_many(f, "one");
     (void)put_many(f, "other");
     advance(f);
-    assert_int_equal(queue->tracks[TRACK_MAIN].counts[TICKET_LATER_KEY], BATCH_KEYS - WINDOW_MIN);
+    assert_int_equal(waiting(f, TICKET_LATER_KEY), BATCH_KEYS - WINDOW_MIN);
     (void)node_rig_put(&f->rig, 0, "single", text("v"), NULL);
     advance(f);
-    assert_int_equal(queue->tracks[TRACK_MAIN].counts[TICKET_SINGLE], 0);
-    assert_int_equal(queue->tracks[TRACK_MAIN].counts[TICKET_FIRST_KEY], 1);
+    assert_int_equal(waiting(f, TICKET_SINGLE), 0);
+    assert_int_equal(waiting(f, TICKET_FIRST_KEY), 1);
     let_disk_go_on(f);
     assert_int_equal(stored_keys(f), 2 + 2 * BATCH_KEYS);
 }
@@ -187,11 +191,6 @@ static struct fixture *with_import(void **state)
     node_rig_feed(&f->rig, 0,
                   &(struct event){.kind = EVENT_CLIENT_OPEN, .from = NODE_RIG_CLIENT + 1});
     return f;
-}
-
-static unsigned waiting(struct fixture *f, enum ticket_kind kind)
-{
-    return node_of(f, 0)->queue.tracks[TRACK_MAIN].counts[kind];
 }
 
 static void test_a_small_batch_passes_a_large_one_and_gets_all_its_turns(void **state)
@@ -385,7 +384,7 @@ static void test_batches_of_one_key_do_not_starve_single_requests(void **state)
     for (unsigned i = 0; i < 2 * WINDOW_MIN; i++)
         (void)node_rig_batch(&f->rig, 0, RPC_PUT_MANY, buffer_bytes(&keys), &f->options);
     advance(f);
-    assert_int_equal(node_of(f, 0)->queue.tracks[TRACK_MAIN].counts[TICKET_SINGLE], 0);
+    assert_int_equal(waiting(f, TICKET_SINGLE), 0);
 }
 
 static void test_the_batch_of_a_client_that_has_left_is_not_begun(void **state)
