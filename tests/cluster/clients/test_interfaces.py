@@ -83,9 +83,9 @@ def compare_python(old, new, _):
 
 
 def released_clients(folder):
-    if not last_release.is_in_history(last_release.V0_10):
+    if not last_release.is_in_history(last_release.LAST):
         raise Skipped("git's history with the last release is missing")
-    last_release.unpack(last_release.V0_10, folder, 'proto/client')
+    last_release.unpack(last_release.LAST, folder, 'proto/client')
     return folder / 'proto/client'
 
 

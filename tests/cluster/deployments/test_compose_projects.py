@@ -16,7 +16,7 @@ from harness.cluster import environment, shoal, wait_until
 from harness.compose import (IMAGE, LABEL, NAMES, PAGE, PROJECT, SECOND_PAGE, SHARED_IMAGE, ComposeReader,
                              compose_project, own_project)
 from harness.engine import BASE, ROOT, compose_command, last_line, run
-from harness.last_release import GIT, V0_8, V0_9
+from harness.last_release import GIT, V0_8, V0_9, V0_10
 from harness.manual import read, snippet
 from harness.reader import ALIAS
 
@@ -149,7 +149,7 @@ def test_an_application_starts_if_the_nodes_refuse_the_service_that_waits(compos
     assert 'the nodes run, but this service cannot ask them' in said, said
 
 
-@pytest.mark.parametrize('release, version', [(V0_8, '0.8.0'), (V0_9, '0.9.0')])
+@pytest.mark.parametrize('release, version', [(V0_8, '0.8.0'), (V0_9, '0.9.0'), (V0_10, '0.10.0')])
 def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_path, release, version):
     if run(*GIT, 'cat-file', '-e', release, check=False).returncode:
         pytest.skip("this needs git's history")
