@@ -40,6 +40,7 @@ ROWS = {'get': Row('get with r=1, 100 B', 'shoal-r1', 'reads', 500_000, 100, (1,
         'few': Row('get with r=1, 100 B, few keys', 'shoal-r1', 'reads', 100_000, 100, (16,)),
         'get-4k': Row('get with r=1, 4 KiB', 'shoal-r1', 'reads', 20_000, 4096, (1,)),
         'get-64k': Row('get with r=1, 64 KiB', 'shoal-r1', 'reads', 3000, 65536, (1, 16)),
+        'get-64k-r2': Row('get with r=2, 64 KiB', 'shoal', 'reads', 3000, 65536, (1, 16)),
         'put': Row('put, 100 B', 'shoal', 'updates', 100_000, 100, (1, 16)),
         'put-4k': Row('put, 4 KiB', 'shoal', 'updates', 20_000, 4096, (1,)),
         'register': Row('register write, 100 B', 'shoal-registers', 'conditional', 20_000, 100, (16,))}
