@@ -25,7 +25,7 @@ from harness.cluster import (Cluster, Node, Skipped, free_port, shoald, temporar
                              wait_voting, wait_whole)
 from harness.control_groups import processor_group
 from harness.faults import Faults
-from harness.full_disks import disk
+from harness.full_disks import disk, take_free_space
 from harness.regions import Wan, delaying, ip
 
 GRACE_S = 5  # after the ailment has begun, requests do not count for so long
@@ -137,9 +137,7 @@ def use_small_disk(ward: Ward) -> None:
 
 def fill_disk(ward: Ward) -> None:
     for node in ward.victims:
-        with contextlib.suppress(OSError), open(node.settings['data_dir'].parent / 'filler', 'wb') as file:
-            while file.write(bytes(1 << 16)):
-                pass
+        take_free_space(node)
 
 
 def make_read_only(ward: Ward) -> None:

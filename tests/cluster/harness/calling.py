@@ -4,11 +4,15 @@ libraries of this tree and with those of earlier releases, from 0.8 on.
 
 A caller reads lines that are filled with spaces to 64 bytes:
 
-    NUMBER CLIENT CALL LEVEL BUCKET KEY TIMEOUT_MS DW SIZE
+    NUMBER CLIENT CALL LEVEL BUCKET KEY TIMEOUT_MS DW SIZE CANCEL_MS
 
 It answers each with `NUMBER OUTCOME`, in any order. The level `default`, and 0 for the timeout or for
 `dw`, leave that option out. A write stores the word `new`, filled with dots to SIZE bytes. The outcome is
 `ok`, the code of an error, or `stale` for a get that does not show that value.
+
+Unless CANCEL_MS is 0, the caller gives the call up after that time, and answers `cancelled`. Python cancels
+its task, Go its context, and a gateway's client hangs up. libshoal and Node.js cannot cancel these calls,
+and ignore the field.
 
 The calls are get, put, overwrite, lww, delete, add, scan, register (a put), register_get, register_add,
 get_many and put_many. A batch has ten keys, which are KEY with each digit after it, and writes with `lww`.
@@ -100,8 +104,8 @@ class Caller:
         return self.process.stdout.fileno()
 
     def send(self, number: int, client: int, call: str, level: str, bucket: str, key: str,
-             timeout_ms: int = 0, dw: int = 0, size: int = 3) -> None:
-        line = f'{number} {client} {call} {level} {bucket} {key} {timeout_ms} {dw} {size}'
+             timeout_ms: int = 0, dw: int = 0, size: int = 3, cancel_ms: int = 0) -> None:
+        line = f'{number} {client} {call} {level} {bucket} {key} {timeout_ms} {dw} {size} {cancel_ms}'
         assert len(line) < LINE_SIZE - 1, line
         self.process.stdin.write(f'{line:{LINE_SIZE - 1}}\n'.encode())
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Draws a small case for real processes from a seed: a way in, a world, a workload, at most one
-disturbance, and usually a bystander. side_by_side.py runs it.
+disturbance, and usually a bystander. Some cases also have callers that cancel, or a node whose disk is full.
+side_by_side.py runs them.
 
 The cases leave the processor nearly idle, so that a busy machine does not decide their result. Their calls
 are slow because they wait for the network or for a disk."""
@@ -21,6 +22,8 @@ DEAR_CALLS = 'get_many', 'put_many', 'scan'  # These come at a fifth of the rate
 BYSTANDER_CALLS = *CALLS, 'get_many', 'get_many', 'put_many'
 BYSTANDER_PER_S = 20
 HEAVY_SHARE, BYSTANDER_SHARE = 1 / 3, 3 / 4  # The second is of the other cases; all heavy ones have one.
+CANCELLING_WAYS = 'Python', 'Go', 'HTTP', 'Redis'
+CANCELLING_SHARE, FULL_SHARE = 1 / 2, 1 / 4  # of the cases that are not heavy
 HEAVY_BYTES_PER_S = 1_000_000
 IMPORT_PER_S, IMPORT_WORKERS, IMPORT_TIMEOUT_MS = 2, 4, 30000
 DEFAULT_TIMEOUT_MS = 5000  # A Redis client cannot name another.
@@ -43,12 +46,14 @@ class World:
     client_round_trip_ms: int
     sync_ms: int
     write_ms: int = 0
+    has_full_disk: bool = False  # on one node, from before the first call that counts
 
     def __str__(self) -> str:
         places = f'{self.regions} regions' if self.regions > 1 else f'{self.nodes} nodes'
         writes = f'disk writes of {self.write_ms} ms, ' if self.write_ms else ''
+        full = ', one disk is full' if self.has_full_disk else ''
         return (f'{places} {self.round_trip_ms} ms apart, loops = {self.loops}, syncs of {self.sync_ms} ms, '
-                f'{writes}clients {self.client_round_trip_ms} ms away')
+                f'{writes}clients {self.client_round_trip_ms} ms away{full}')
 
 
 @dataclasses.dataclass(frozen=True)
@@ -86,6 +91,7 @@ class Call:
     stream: int  # its index in all_streams
     client: int
     key: str
+    cancel_ms: int = 0  # when its caller gives it up; 0: never
 
 
 @dataclasses.dataclass(frozen=True)
@@ -102,11 +108,14 @@ class Case:
     disturbed_s: float
     is_heavy: bool = False
     bystander: Bystander | None = None
+    cancelled: float = 0  # the share of the main client's calls that their callers give up
 
     def __str__(self) -> str:
         pool = f', {self.workers} workers' if self.workers else ''
         disturbance = '' if self.disturbance == 'nothing' else f', for {self.disturbed_s:g} s'
-        return (f'seed {self.seed}: {self.clients} x {self.way}{pool}, timeout {self.timeout_ms} ms\n'
+        cancels = f', cancels {self.cancelled:.0%} of its calls' if self.cancelled else ''
+        return (f'seed {self.seed}: {self.clients} x {self.way}{pool}{cancels}, '
+                f'timeout {self.timeout_ms} ms\n'
                 f'  world: {self.world}\n'
                 f'  calls, {self.arrival}: {"; ".join(map(str, self.streams))}\n'
                 f'  bystander: {self.bystander or "none"}\n'
@@ -133,6 +142,12 @@ class Case:
     def span_of(self, call: Call) -> str:
         return SPANS[(call.due_s >= BEFORE_S) + (call.due_s >= self.recovered_s)]
 
+    def draw_cancel_ms(self, chance: random.Random, stream: Stream) -> int:
+        """The moment may come while the call waits for its turn, while it reads, or while it writes."""
+        if self.cancelled and chance.random() < self.cancelled:
+            return chance.randint(1, 1 + 4 * wait_ms(self.way, self.world, stream))
+        return 0
+
     def calls(self) -> list[Call]:
         """All of them, in the order in which they are due."""
         chance, calls = random.Random(f'calls {self.seed}'), []
@@ -144,9 +159,9 @@ class Case:
                 if at_s > self.recovered_s + AFTER_S:
                     break
                 if self.arrival != 'in turns' or at_s // PHASE_S % len(self.streams) == index:
-                    key = stream.draw_key(chance, number)
+                    key, cancel_ms = stream.draw_key(chance, number), self.draw_cancel_ms(chance, stream)
                     calls.append(Call(at_s // 1 if self.arrival == 'in bursts' else at_s, index,
-                                      chance.randrange(self.clients), key))
+                                      chance.randrange(self.clients), key, cancel_ms))
         if self.bystander:  # It keeps its pace, whatever the others do.
             stream = self.bystander.stream
             calls += [Call(number / stream.per_s, len(self.streams), 0, stream.draw_key(chance, number))
@@ -206,9 +221,12 @@ def draw_light(seed: int, way: str) -> Case:
         if max(stream.per_s * ms / 1000 for stream, ms in zip(streams, waits_ms)) >= UNDER_WAY_MIN:
             break
     timeout_ms = DEFAULT_TIMEOUT_MS if way == 'Redis' else draw_timeout_ms(chance, max(waits_ms))
-    return Case(seed, way, chance.choice([1, 1, 1, 1, 4]), world, streams, timeout_ms, arrival,
+    case = Case(seed, way, chance.choice([1, 1, 1, 1, 4]), world, streams, timeout_ms, arrival,
                 workers=0 if arrival == 'in bursts' else chance.choice([0] * 6 + [32, 256]),
                 disturbance=chance.choice(DISTURBANCES), disturbed_s=chance.choice([0.8, 1.5, 2.5]))
+    cancels = way in CANCELLING_WAYS and chance.random() < CANCELLING_SHARE
+    return dataclasses.replace(case, cancelled=chance.choice([0.1, 0.3]) if cancels else 0,
+                               world=dataclasses.replace(world, has_full_disk=chance.random() < FULL_SHARE))
 
 
 def draw_heavy(seed: int, way: str) -> Case:

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Small file systems for nodes, and ways to fill them."""
+import contextlib
 import random
 import re
 
-from harness.cluster import Refused, mounted
+from harness.cluster import Node, Refused, mounted
 from harness.soak_faults import in_bursts
 
 BUCKET = 'disk'
@@ -28,6 +29,13 @@ def fill_up(node, options):
 def disk(stack, cluster, name, mib):
     place = cluster.directory / f'disk-{name}'
     return stack.enter_context(mounted(place, '-t', 'tmpfs', '-o', f'size={mib}m', 'none')) / 'data'
+
+
+def take_free_space(node: Node) -> None:
+    """Fills the small disk of this node with a file, as another program might."""
+    with contextlib.suppress(OSError), open(node.settings['data_dir'].parent / 'filler', 'wb') as file:
+        while file.write(bytes(1 << 16)):
+            pass
 
 
 def failures(node, bucket, count, value, quorum=2):

@@ -12,7 +12,7 @@ import select
 import time
 from collections.abc import Callable, Iterator
 
-from harness import last_release
+from harness import full_disks, last_release
 from harness.calling import Caller, Tree, gateway_command, library_command
 from harness.client_rules import execute
 from harness.cluster import SLOW_S, Cluster, Node, free_port, temporary_cluster, wait_until
@@ -25,6 +25,7 @@ SETTINGS = {'partitions': 64, 'client_open': True}
 ANSWERED = 'ok', 'stale'  # Whether answers are right is the question of other tests.
 LATE = 2  # An answer that has taken so many timeouts is lost too.
 WARM_UP_MS = 10000
+FULL_NODE, FULL_MIB = 2, 64  # A disturbance of one node hits another, so that a key can lack two owners.
 # A call is slower than the same call in the other tree if it takes so many times as long, and so much more.
 SLOWER_TIMES, SLOWER_S = 2, 0.05
 MAIN, BYSTANDER, SLOWER = 'lost', 'lost by the bystander', 'slower for the bystander'
@@ -33,7 +34,8 @@ MAIN, BYSTANDER, SLOWER = 'lost', 'lost by the bystander', 'slower for the bysta
 class Side:
     """One tree's processes in a case, and what has become of their calls."""
 
-    def __init__(self, tree: Tree, case: Case, cluster: Cluster, wan: Wan) -> None:
+    def __init__(self, tree: Tree, case: Case, cluster: Cluster, wan: Wan,
+                 stack: contextlib.ExitStack) -> None:
         self.tree, self.case, self.cluster = tree, case, cluster
         execute(cluster.directory, tree.build / last_release.SHOALD, '--make-key', cluster.key_file)
         self.nodes = [self._add(wan, f'region{region}', f'n{region}{number}')
@@ -44,6 +46,8 @@ class Side:
         self.working: set[int] = set()  # those of them that hold a worker
         self.outcomes: dict[int, str] = {}
         self.took_s: dict[int, float] = {}  # for each call that has ended
+        if case.world.has_full_disk:
+            self.nodes[FULL_NODE].settings['data_dir'] = full_disks.disk(stack, cluster, 'full', FULL_MIB)
         for node in self.nodes:
             node.program = tree.build / last_release.SHOALD
             node.settings.update(expect=[each.name for each in self.nodes],
@@ -91,6 +95,11 @@ class Side:
                              for number in range(stream.keys)
                              for digit in ([''] if stream.call == 'get' else range(10))])
 
+    def fill_disk(self) -> None:
+        node = self.nodes[FULL_NODE]
+        full_disks.take_free_space(node)
+        wait_until('the node finds its disk full', lambda: node.status()['disk_full'])
+
     def processor_waits_s(self) -> dict[pathlib.Path, float]:
         """For each thread of its processes, how long it has been ready to run, but got no processor."""
         waits = {}
@@ -104,7 +113,7 @@ class Side:
         stream, caller = self.case.all_streams[call.stream], self.callers[self.case.is_bystanders(call)]
         self.sent[number] = time.monotonic()
         caller.send(number, call.client, stream.call, stream.level, f'b{call.stream}', call.key, timeout_ms,
-                    stream.dw, stream.size)
+                    stream.dw, stream.size, call.cancel_ms)
 
     def offer(self, number: int, call: Call) -> None:
         if not self.case.is_bystanders(call):
@@ -200,7 +209,7 @@ def prepared(case: Case, trees: list[Tree]) -> Iterator[tuple[list[Side], Wan]]:
         clusters = [stack.enter_context(temporary_cluster()) for _ in trees]
         wan = stack.enter_context(delaying(clusters[0], 0))
         wan.relay_clients()
-        sides = [Side(tree, case, cluster, wan) for tree, cluster in zip(trees, clusters)]
+        sides = [Side(tree, case, cluster, wan, stack) for tree, cluster in zip(trees, clusters)]
         # Without their relay, and with slow syncs, the nodes would take long to stop in order.
         stack.callback(lambda: [node.kill() for each in clusters for node in each.nodes if node.running()])
         for side in sides:
@@ -215,6 +224,9 @@ def prepared(case: Case, trees: list[Tree]) -> Iterator[tuple[list[Side], Wan]]:
         for side in sides:  # A first import would take long with these.
             for disk in side.disks:
                 disk.write_ms = case.world.write_ms
+        if case.world.has_full_disk:  # A first write at the level `all` would never succeed with it.
+            for side in sides:
+                side.fill_disk()
         yield sides, wan
 
 
@@ -262,11 +274,14 @@ class Result:
 
 
 def tallies_of(side: Side, other: Side, calls: list[Call]) -> dict[tuple[str, str], Tally]:
-    """Times are compared only where both trees have succeeded, because a refusal is quick."""
+    """Times are compared only where both trees have succeeded, because a refusal is quick. A call that is
+    drawn to be cancelled does not count: what matters is the harm that it does to the others."""
     case = side.case
     counted = (MAIN, BYSTANDER, SLOWER) if case.bystander else (MAIN,)
     tallies = {(what, span): Tally() for what in counted for span in SPANS}
     for number, call in enumerate(calls):
+        if call.cancel_ms:
+            continue
         span, loss = case.span_of(call), side.loss_of(number, call)
         tallies[BYSTANDER if case.is_bystanders(call) else MAIN, span].count(loss)
         if case.is_bystanders(call) and not loss and not other.loss_of(number, call):

@@ -23,8 +23,8 @@ import (
 const batchSize, importSize, scanLimit = 10, 1000, 5
 
 type request struct {
-	number, client, timeoutMs, dw, size int
-	call, level, bucket, key            string
+	number, client, timeoutMs, dw, size, cancelMs int
+	call, level, bucket, key                      string
 }
 
 var errStale = &shoal.Error{Code: "stale"}
@@ -44,8 +44,8 @@ func (r request) options() (opts []shoal.Option) {
 	return opts
 }
 
-func (r request) perform(db *shoal.Client) error {
-	ctx, opts, b, g := context.Background(), r.options(), db.Bucket(r.bucket), db.Registers(r.bucket)
+func (r request) perform(ctx context.Context, db *shoal.Client) error {
+	opts, b, g := r.options(), db.Bucket(r.bucket), db.Registers(r.bucket)
 	value := []byte("new" + strings.Repeat(".", r.size-3))
 	count := batchSize
 	if r.call == "import" {
@@ -91,7 +91,16 @@ func (r request) perform(db *shoal.Client) error {
 	return entries.Err()
 }
 
-func outcomeOf(err error) string {
+func (r request) outcome(db *shoal.Client) string {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	if r.cancelMs > 0 {
+		time.AfterFunc(time.Duration(r.cancelMs)*time.Millisecond, cancel)
+	}
+	err := r.perform(ctx, db)
+	if ctx.Err() != nil {
+		return "cancelled"
+	}
 	var failed *shoal.Error
 	if errors.As(err, &failed) {
 		return failed.Code
@@ -117,7 +126,7 @@ func main() {
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var r request
 		check(failure(fmt.Sscan(lines.Text(), &r.number, &r.client, &r.call, &r.level, &r.bucket, &r.key,
-			&r.timeoutMs, &r.dw, &r.size)))
-		go func() { fmt.Println(r.number, outcomeOf(r.perform(clients[r.client]))) }()
+			&r.timeoutMs, &r.dw, &r.size, &r.cancelMs)))
+		go func() { fmt.Println(r.number, r.outcome(clients[r.client])) }()
 	}
 }

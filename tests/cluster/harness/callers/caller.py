@@ -8,6 +8,7 @@ the lines.
 Either port may be empty. If a gateway has both, the call `register` takes the Redis port, and all others
 go over HTTP."""
 import asyncio
+import contextlib
 import dataclasses
 import functools
 import importlib
@@ -72,9 +73,8 @@ async def exchange(port: str, text: str) -> bytes:
     """The text must make the gateway close the connection."""
     reader, writer = await asyncio.open_connection('127.0.0.1', port)
     writer.write(text.encode())
-    answer = await reader.read()
-    writer.close()
-    return answer
+    with contextlib.closing(writer):
+        return await reader.read()
 
 
 async def call_redis(port: str, request: Request) -> str:
@@ -135,9 +135,14 @@ async def main(way: str, *words: str) -> None:
     else:
         clients = [functools.partial(call_gateway, ports) for ports in words]
 
-    async def answer(number: str, client: str, *request: str) -> None:
+    async def answer(number: str, client: str, *fields: str) -> None:
+        *request, cancel_ms = fields
+        if int(cancel_ms):
+            asyncio.get_running_loop().call_later(int(cancel_ms) / 1000, asyncio.current_task().cancel)
         try:
             outcome = await clients[int(client)](parse(*request))
+        except asyncio.CancelledError:
+            outcome = 'cancelled'
         except Exception as error:  # Nobody awaits this task, so the outcome has to tell.
             outcome = type(error).__name__
         print(number, outcome, flush=True)
