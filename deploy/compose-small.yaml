@@ -17,7 +17,6 @@ x-container: &container
   security_opt: ["no-new-privileges:true"]
   logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
 
-# Each node has a `hostname`, because `docker network connect` does not give a container its service's name back.
 x-node: &node
   <<: *container
   command:   # node1 makes the cluster key at its first start, and the others wait for it
@@ -51,7 +50,6 @@ x-folder: &folder ${SHOAL_SETTINGS_DIR:-key}:/settings:ro
 services:
   node1:
     <<: *node
-    hostname: node1
     build:
       context: ..
       dockerfile: deploy/Dockerfile
@@ -70,7 +68,6 @@ services:
 
   node2:
     <<: *node
-    hostname: node2
     environment:
       <<: *settings
       SHOAL_NAME: node2
@@ -81,7 +78,6 @@ services:
 
   node3:
     <<: *node
-    hostname: node3
     environment:
       <<: *settings
       SHOAL_NAME: node3

@@ -20,7 +20,6 @@ x-settings: &settings ${SHOAL_SETTINGS_DIR:-key}:/settings:ro
 services:
   node1:
     <<: *node
-    hostname: node1
     environment:
       SHOAL_NAME: node1
       SHOAL_ZONE: a
@@ -34,7 +33,6 @@ services:
 
   node2:
     <<: *node
-    hostname: node2
     environment:
       SHOAL_NAME: node2
       SHOAL_ZONE: b
@@ -46,7 +44,6 @@ services:
 
   node3:
     <<: *node
-    hostname: node3
     environment:
       SHOAL_NAME: node3
       SHOAL_ZONE: c
@@ -58,7 +55,6 @@ services:
 
   node4:
     <<: *node
-    hostname: node4
     environment:
       SHOAL_NAME: node4
       SHOAL_ZONE: a
@@ -70,7 +66,6 @@ services:
 
   node5:
     <<: *node
-    hostname: node5
     environment:
       SHOAL_NAME: node5
       SHOAL_ZONE: b
@@ -82,7 +77,6 @@ services:
 
   node6:
     <<: *node
-    hostname: node6
     environment:
       SHOAL_NAME: node6
       SHOAL_ZONE: c
@@ -98,7 +92,6 @@ services:
   # and add data8 to `volumes` below. Before you delete a node, run `shoal remove node7 --wait`.
   node7:
     <<: *node
-    hostname: node7
     profiles: [grow]
     environment:
       SHOAL_NAME: node7

@@ -3,8 +3,8 @@
 # A node, apart from its name, its zone, its addresses and its data, which ../compose.yaml adds.
 #
 # A container that starts again may have another address. Its name is looked up when it starts, and
-# gossip tells the others. Each node has that name as its `hostname` too, because `docker network connect`
-# does not give a container its service's name back.
+# gossip tells the others. Do not make that name its `hostname`: a container of `docker compose run` would
+# take the name too, and a node in two networks might advertise its address in the wrong one.
 services:
   node:
     extends: {file: settings.yaml, service: settings}

@@ -11,7 +11,6 @@ x-west: &west {SHOAL_REGION: west, SHOAL_EXPECT: "", SHOAL_JOIN: "false"}
 services:
   west1:
     extends: {file: node.yaml, service: node}
-    hostname: west1
     environment:
       <<: *west
       SHOAL_NAME: west1
@@ -24,7 +23,6 @@ services:
 
   west2:
     extends: {file: node.yaml, service: node}
-    hostname: west2
     environment:
       <<: *west
       SHOAL_NAME: west2
@@ -37,7 +35,6 @@ services:
 
   west3:
     extends: {file: node.yaml, service: node}
-    hostname: west3
     environment:
       <<: *west
       SHOAL_NAME: west3

@@ -123,6 +123,13 @@ def test_an_override_can_mount_a_file_into_the_settings_of_the_gateway(reader):
     reader.must(f'docker compose run --rm --no-deps {mount} gateway sh -c "test -s /settings/token"')
 
 
+def test_a_temporary_container_does_not_take_the_name_of_its_node(reader):
+    reader.must('docker compose up -d cluster')
+    reader.must('docker compose run --rm --no-deps node1 shoal health --node node1:7401')
+    for file in 'compose-small.yaml', 'compose.yaml', 'compose/node.yaml', 'compose/west.yaml':
+        assert 'hostname:' not in read(f'deploy/{file}'), file
+
+
 def test_up_fails_if_the_gateway_cannot_start(reader):
     project = yaml.safe_load((reader.cwd / 'compose.yaml').read_text())
     override = {'services': {'gateway': {'command': 'shoal gateway --mistyped'}}}
@@ -136,7 +143,7 @@ def test_up_fails_if_the_gateway_cannot_start(reader):
 def test_a_node_restarts_after_a_cut_and_the_cluster_grows_into_the_larger_file(reader):
     reader.must('docker compose up -d cluster && docker compose cp cluster:/host/shoal .')
     reader.must('alias shoal=./shoal && ./shoal put fruit apple red --consistency all')
-    for step in 'disconnect', 'connect':
+    for step in 'disconnect', 'connect --alias node3':
         reader.must(f'docker network {step} {PROJECT}-small_default $(docker compose ps -q node3)')
     reader.must('docker compose restart node3 && docker compose exec node3 shoal health --seconds 60')
 
