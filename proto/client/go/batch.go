@@ -14,7 +14,6 @@ import (
 const (
 	batchKeysMax                   = 1000
 	batchBytesMax, elementBytesMax = 256 << 10, 64 << 10
-	batchKeyBytes                  = 10000 // one key may keep a node as busy as this many bytes do
 )
 
 // An Item is one key of a write of many keys. A delete ignores its Value.
@@ -475,7 +474,7 @@ func (r *request) runBatches(l *layout, single *method, members []*member) {
 	var running sync.WaitGroup
 	for _, b := range r.group(l, single, members) {
 		part := *r
-		part.preferred, part.keys, part.caller = b.owners, len(b.members), nil
+		part.preferred, part.caller = b.owners, nil
 		part.more, part.moreCount = appendMembers(single, b.members), 1
 		running.Add(1)
 		go func(members []*member) {

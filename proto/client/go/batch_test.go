@@ -6,20 +6,19 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 )
 
-func TestTheKeysOfABatchExcuseALatePing(t *testing.T) {
-	s, before := startStalled(t), now()
-	keys := make([]string, 500)
-	for i := range keys {
-		keys[i] = "k"
-	}
-	go s.GetMany(background, keys)
+// If batches put the check off, a steady stream of them would hide a slow node for good.
+func TestALateNodeIsCheckedAlthoughItHasABatch(t *testing.T) {
+	s := startStalled(t)
+	go s.GetMany(background, strings.Fields(strings.Repeat("k ", batchKeysMax)))
 	s.next()
 	s.client.mu.Lock()
 	defer s.client.mu.Unlock()
-	equal(t, s.client.conns[0].busyUntil >= before+500*time.Millisecond, true)
+	k := s.client.conns[0]
+	k.late = true
+	k.look(now() + slowPingEvery)
+	equal(t, k.checking, true)
 }
 
 func TestALargeCallDoesNotWaitUntilItsSilentOwnerHasFailed(t *testing.T) {

@@ -67,7 +67,6 @@ type request struct {
 	given       optionSet // the options that the call itself has given, as opposed to its handle
 	trace       *trace    // nil without a hook
 	preferred   []string  // the owners, for a batch
-	keys        int       // of a batch
 
 	term
 	byContext bool   // the deadline is that of ctx
@@ -296,9 +295,6 @@ func (r *request) attempt(k *conn, at moment) (value, *Error) {
 	}
 	var o options
 	r.prepare(&o, k, at)
-	if r.keys*batchKeyBytes >= bulkBytes {
-		k.moved(r.keys*batchKeyBytes, at)
-	}
 	id, alone := k.expect(a, at)
 	reads := !k.reading && r.waitUntil == 0 && r.deadline > at+ownReadMax
 	k.reading = k.reading || reads
