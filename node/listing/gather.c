@@ -23,7 +23,8 @@ enum {
 enum ask_state {
     ASK_UNSENT,
     ASK_SENT,
-    ASK_LATE, /* it is still awaited, but other owners are asked too */
+    ASK_LATE,    /* it is still awaited, but other owners are asked too */
+    ASK_STALLED, /* like ASK_LATE, but it is not worth a wait if an untrusted answer will do */
     /* The owner is building its sorted index. Other owners are asked too, and this one is asked
      * again after a pause. */
     ASK_BUILDING,
@@ -47,8 +48,9 @@ struct ask {
 };
 
 /* Which asks count toward `r`. COUNT_VOTES takes only those that have brought a vote.
- * COUNT_EXPECTED adds the open ones that are not late, and COUNT_POSSIBLE adds all open ones. */
-enum counting { COUNT_VOTES, COUNT_EXPECTED, COUNT_POSSIBLE };
+ * COUNT_EXPECTED adds the open ones that are not late, COUNT_UNSTALLED those that are not stalled,
+ * and COUNT_POSSIBLE all open ones. */
+enum counting { COUNT_VOTES, COUNT_EXPECTED, COUNT_UNSTALLED, COUNT_POSSIBLE };
 
 struct gather {
     struct timer timer;
@@ -136,6 +138,7 @@ static unsigned first_lacking(struct gather *gather, unsigned region, enum count
         if (ask->state == ASK_ENDED)
             count_answer(gather, region, votes_of(gather, ask));
         else if (counting == COUNT_POSSIBLE ||
+                 (counting == COUNT_UNSTALLED && ask->state != ASK_STALLED) ||
                  (counting == COUNT_EXPECTED && ask->state <= ASK_SENT))
             count_answer(gather, region, buffer_bytes(&ask->partitions));
     }
@@ -487,6 +490,35 @@ static bool has_untrusted(const struct gather *gather)
     return false;
 }
 
+/* Whether the owner has owed an earlier gather its answer for TRUSTED_WAIT_MS. */
+static bool is_stalled(const struct listing *listing, const struct ask *ask)
+{
+    for (const struct call *call = TAILQ_FIRST(&ask->call->lane->calls);
+         call && call->sent_awake_ms + TRUSTED_WAIT_MS <= listing->peers->awake_ms;
+         call = TAILQ_NEXT(call, in_lane)) {
+        if (call->kind == CALL_ABANDONED && call->asked == ask->call->asked)
+            return true;
+    }
+    return false;
+}
+
+/* An owner whose disk hangs stays up, so without this mark each slice of a listing would wait for
+ * it anew. Returns whether an ask has got the mark. */
+static bool mark_stalled(const struct listing *listing, struct gather *gather)
+{
+    bool marked = false;
+
+    for (unsigned i = 0; i < gather->ask_count; i++) {
+        struct ask *ask = &gather->asks[i];
+
+        if ((ask->state == ASK_SENT || ask->state == ASK_LATE) && is_stalled(listing, ask)) {
+            ask->state = ASK_STALLED;
+            marked = true;
+        }
+    }
+    return marked;
+}
+
 /* Asks further owners in place of the untrusted ones, or gives that up. */
 static void seek_trusted(struct listing *listing, struct gather *gather)
 {
@@ -495,9 +527,9 @@ static void seek_trusted(struct listing *listing, struct gather *gather)
     if (gather->takes_untrusted || !has_untrusted(gather) ||
         are_enough(gather, regions_met(gather, COUNT_VOTES)))
         return;
-    if (waits)
+    for (bool again = waits; again; again = mark_stalled(listing, gather))
         ask_owners(listing, gather);
-    gather->takes_untrusted = !waits || !are_enough(gather, regions_met(gather, COUNT_POSSIBLE));
+    gather->takes_untrusted = !waits || !are_enough(gather, regions_met(gather, COUNT_UNSTALLED));
 }
 
 static void advance_gather(struct listing *listing, struct gather *gather)

@@ -579,6 +579,43 @@ static void test_a_listing_waits_only_briefly_for_an_owner_that_votes(void **sta
     assert_string_equal(list_as_text(f, 1, usual), "!");
 }
 
+/* As if the disk of machine 2 hung: it is up, but answers no question of a listing. */
+static bool lose_slices(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)context;
+    (void)to;
+    return from != 2 || (message->kind != MESSAGE_LISTED && message->kind != MESSAGE_SCANNED);
+}
+
+static void test_a_stalled_owner_that_votes_delays_listings_only_once(void **state)
+{
+    struct fixture *f = formed(state);
+    uint64_t begun_ms;
+
+    assert_string_equal(list_as_text(f, 1, at_all), "");
+    distrust(f, 1);
+    f->rig.filter = lose_slices;
+    begun_ms = f->rig.now_ms;
+    for (unsigned i = 0; i < 3; i++)
+        assert_string_equal(list_as_text(f, 1, usual), "!");
+    assert_in_range(f->rig.now_ms - begun_ms, 1000, 2500);
+}
+
+static void test_a_listing_asks_another_owner_in_place_of_a_stalled_one(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 5, 5);
+    node_rig_run(&f->rig, 3000);
+    f->rig.no_exchange = true;
+    distrust(f, 1);
+    f->rig.filter = lose_slices;
+    for (unsigned i = 0; i < 20; i++) {
+        assert_string_equal(list_as_text(f, 1, usual), "");
+        node_rig_run(&f->rig, 200);
+    }
+}
+
 /* Begins a page, and then fills the memory for requests, so that the node refuses every get. */
 static uint32_t ask_overloaded(struct fixture *f, struct walk *walk)
 {
@@ -775,6 +812,8 @@ int main(void)
         TEST(test_a_drop_warns_and_goes_on_if_too_few_owners_vote),
         TEST(test_an_owner_that_does_not_vote_makes_no_partition_empty),
         TEST(test_a_listing_waits_only_briefly_for_an_owner_that_votes),
+        TEST(test_a_stalled_owner_that_votes_delays_listings_only_once),
+        TEST(test_a_listing_asks_another_owner_in_place_of_a_stalled_one),
         TEST(test_a_short_overload_only_delays_a_page),
         TEST(test_a_slow_page_shows_a_register_that_was_renewed_meanwhile),
         TEST(test_a_long_overload_leaves_no_register_unsettled),
