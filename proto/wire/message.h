@@ -128,6 +128,7 @@ enum {
     MESSAGE_FEATURE_LEVELS = 1 << 13,         /* it knows the option `consistency` in a FORWARD */
     MESSAGE_FEATURE_DELTAS = 1 << 14,         /* it takes a delta as the object of a JOIN */
     MESSAGE_FEATURE_REGISTER_SCANS = 1 << 15, /* it takes a SCAN of registers */
+    MESSAGE_FEATURE_FOR_DELETE = 1 << 16,     /* it heeds MESSAGE_FOR_DELETE */
     MESSAGE_FEATURES_OF_REQUESTS = 0 MESSAGE_TABLE(MESSAGE_FEATURE),
 };
 

@@ -77,6 +77,21 @@ bool asking_reaches_quorum(const struct requests *requests, const struct propose
                            reachable_owners(requests, &proposer->preflist, &proposer->voters));
 }
 
+bool asking_quorum_lends_reserve(const struct requests *requests, const struct proposer *proposer)
+{
+    owner_bits lenders = owner_bit((unsigned)proposer->preflist.self);
+    struct round round;
+
+    for (unsigned i = 0; i < proposer->voters.count; i++) {
+        const struct peer *peer = peer_of_voter(requests, proposer, i);
+
+        if (peer_usable(peer) && (peer->features & MESSAGE_FEATURE_FOR_DELETE))
+            lenders |= owner_bit(i);
+    }
+    round_init(&round, ROUND_PREPARE, &proposer->voters);
+    return round_is_quorum(&round, lenders);
+}
+
 unsigned proposing_missing_regions(const struct requests *requests,
                                    const struct key_preflist *preflist)
 {

@@ -476,6 +476,21 @@ static void test_only_the_promise_for_a_delete_uses_the_reserve(void **state)
     assert_string_equal(outcome_of(f, RPC_REGISTER_DELETE, NULL), "");
 }
 
+static void test_a_delete_beside_full_owners_before_0_11_leaves_no_promise(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+
+    put(f, first, "k", text("v"));
+    restart_on_full_disks(f, 1); /* the others lend nothing, like nodes before 0.11 */
+    set_free_bytes(f, first, 1 << 20);
+    peer_of(&node_of(f, first)->peers, node_rig_id(second))->features &=
+        ~(uint64_t)MESSAGE_FEATURE_FOR_DELETE;
+    peer_of(&node_of(f, first)->peers, node_rig_id(third))->features &=
+        ~(uint64_t)MESSAGE_FEATURE_FOR_DELETE;
+    assert_string_equal(outcome_of(f, RPC_REGISTER_DELETE, NULL), "disk_full");
+    assert_string_equal(outcome_of(f, RPC_REGISTER_GET, NULL), "");
+}
+
 static void test_a_register_expires_on_full_disks(void **state)
 {
     struct fixture *f = formed(state, NULL);
@@ -539,6 +554,7 @@ int main(void)
         TEST(test_an_owner_that_falls_behind_gets_whole_records_for_a_while),
         TEST(test_a_node_before_0_8_gets_whole_records),
         TEST(test_only_the_promise_for_a_delete_uses_the_reserve),
+        TEST(test_a_delete_beside_full_owners_before_0_11_leaves_no_promise),
         TEST(test_a_register_expires_on_full_disks),
         TEST(test_a_large_delete_waits_for_room),
         TEST(test_a_get_beside_a_full_owner_waits_for_one_that_restarts),
