@@ -51,7 +51,6 @@ struct page {
         uint64_t version; /* the version that a register had when it was listed */
     } * deletes;
 
-    bool is_local;             /* the page reads only one of several regions */
     bool settles;              /* gets decide the registers whose copies differ */
     bool skips_gets;           /* those registers are marked as unsettled instead */
     uint64_t walk;             /* listing->walks when the page began */
@@ -91,9 +90,8 @@ bool page_goes_on(const struct listing *listing, struct page *page);
 void page_finish(struct listing *listing, struct page *page);
 void page_finish_late(struct listing *listing, struct page *page);
 
-/* Sets `query.r`, `is_local`, `settles`, `skips_gets` and `confirms_tombstones` from the request's
- * quorums (page_quorums.c). Unless it returns 0, `page->failure` says why the quorums are refused.
- */
+/* Sets `query.r`, `settles`, `skips_gets` and `confirms_tombstones` from the request's quorums
+ * (page_quorums.c). Unless it returns 0, `page->failure` says why the quorums are refused. */
 MUST_CHECK int page_resolve_quorums(const struct listing *listing, struct page *page);
 /* Sets the page's failure from the reply of a gather that has failed. */
 void page_take_refusal(struct page *page, const struct message *reply);

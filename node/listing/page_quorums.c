@@ -110,11 +110,11 @@ int page_resolve_quorums(const struct listing *listing, struct page *page)
     /* Fewer owners prove nothing even if they agree, and such a listing must work without gets. */
     page->settles = page->query.registers &&
                     count_here(cluster, options->r) >= count_here(cluster, RPC_QUORUM_MAJORITY);
-    page->is_local = __builtin_popcount(regions_with_owners(cluster->layout)) > 1 &&
-                     !rpc_quorum_is_wide(page->query.r);
     /* A get of a register waits for other regions, which a local listing must not do. Exports and
      * drops need the exact state, and accept that wait. */
-    page->skips_gets = page->is_local && !page->query.values && page->request.method != RPC_DROP;
+    page->skips_gets = __builtin_popcount(regions_with_owners(cluster->layout)) > 1 &&
+                       !rpc_quorum_is_wide(page->query.r) && !page->query.values &&
+                       page->request.method != RPC_DROP;
     page->confirms_tombstones = must_confirm_tombstones(cluster, page, &resolved);
     return check_count(cluster, page);
 }

@@ -26,7 +26,6 @@ enum {
     /* A note lasts this many times as long as its get took, which bounds the share of a listing's
        time that goes into hopeless gets. */
     NOTE_LIFETIMES = 4,
-    RENEWAL_MS = 1000, /* for so long after its expiry, a register may still turn out renewed */
 };
 
 struct doubtful {
@@ -35,9 +34,6 @@ struct doubtful {
     struct call *call;
     uint64_t asked_us;
     bool has_time; /* its get was given so much time that a timeout is no accident */
-    /* Its copies agree, but have only just expired. It gets one get, and if that is not possible,
-     * the expiry counts as it is. */
-    bool checks_expiry;
     struct buffer settled;
 };
 
@@ -177,10 +173,10 @@ static void begin_gets(struct listing *listing, struct page *page)
 
         if (settling->waiting > 0 && (settling->pause_ms > 0 || listing->settling_gets >= GETS_MAX))
             return;
-        if (!settle_is_due(page, &doubtful->record) && !doubtful->checks_expiry)
+        if (!settle_is_due(page, &doubtful->record))
             continue;
         if (page->skips_gets || is_hopeless(listing, page, doubtful))
-            doubtful->record.unsettled = doubtful->record.differs;
+            doubtful->record.unsettled = true;
         else
             begin_get(listing, page, settling->next);
     }
@@ -320,7 +316,6 @@ void settle_take_get(struct listing *listing, const struct call_for *call, struc
 
     assert(doubtful->call && page->settling->waiting > 0);
     doubtful->call = NULL;
-    doubtful->checks_expiry = false;
     page->settling->waiting--;
     listing->settling_gets--;
     if (decoded && !response.failed && read_state(response.result, &state)) {
@@ -332,26 +327,15 @@ void settle_take_get(struct listing *listing, const struct call_for *call, struc
                          "the page needs a get of a register: %.*s", (int)response.message.size,
                          (const char *)response.message.data);
     } else {
-        doubtful->record.unsettled = doubtful->record.differs;
+        doubtful->record.unsettled = true;
         note_failure(listing, page, doubtful,
                      decoded && response.failed && rpc_error_of(response.code) == RPC_TIMEOUT);
     }
     advance(listing, page);
 }
 
-/* A renewal may be on its way to the owners, or a proposer's clock may be behind, so only a get can
- * say that such a value is gone. A drop does not care, because it keeps what was renewed. A local
- * page can miss a renewal in another region anyway, so it does not wait for that region. */
-static bool has_just_expired(const struct listing *listing, const struct page *page,
-                             const struct page_entry *entry)
-{
-    return entry->shown_count == 0 && entry->state.has_value &&
-           entry->state.expires_ms + RENEWAL_MS > listing->env->wall_ms &&
-           page->request.method != RPC_DROP && !page->is_local;
-}
-
-/* Finds the doubtful registers among those that the page may reach, and returns their number.
- * `ret_registers` may be NULL. */
+/* Finds the doubtful registers among those for which the page may have room, and returns their
+ * number. `ret_registers` may be NULL. */
 static unsigned find_doubtful(const struct listing *listing, const struct page *page,
                               struct bytes slice, struct doubtful *ret_registers)
 {
@@ -359,21 +343,13 @@ static unsigned find_doubtful(const struct listing *listing, const struct page *
     struct reader reader = slice_records(slice);
     unsigned room = page->request.options.limit - page->keys, count = 0;
 
-    while (entry_next(&entry, listing->env, &reader)) {
-        const bool differs = entry.record.differs;
-
+    while (room > 0 && entry_next(&entry, listing->env, &reader)) {
         if (!auth_reaches(&page->token, entry.record.bucket))
             continue;
-        if (room == 0 && (entry.shown_count > 0 || differs))
-            break;
         room -= entry.shown_count;
-        if (!differs && !has_just_expired(listing, page, &entry))
-            continue;
-        if (ret_registers) {
-            ret_registers[count] = (struct doubtful){entry.record, .version = entry.state.version,
-                                                     .checks_expiry = !differs};
-        }
-        count++;
+        if (entry.record.differs && ret_registers)
+            ret_registers[count] = (struct doubtful){entry.record, .version = entry.state.version};
+        count += entry.record.differs;
     }
     return count;
 }

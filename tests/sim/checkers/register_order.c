@@ -12,6 +12,7 @@
  * A write with an unknown outcome can hide only where the versions have a gap. There, the state is
  * widened to all that such writes could have made of it. */
 #include "proto/base/memory.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/register_history.h"
 
 #include <stdlib.h>
@@ -344,6 +345,15 @@ static bool explains_read(const struct history_op *op, const struct contents *co
            (!contents->value_known || add_to(op, contents->value, &sum) == op->outcome);
 }
 
+/* If the next write needed this value, as a renewal does, the register was never absent between
+ * them. Only a listing may then miss it, and only once the value's own time has passed. */
+static bool may_seem_absent(const struct history_op *op, const struct state *state)
+{
+    return state->after.absent_from_us <= op->end_us ||
+           excused(EXCUSE_RENEWED_LATE,
+                   op->caller == HISTORY_LISTER && state->contents.absent_from_us <= op->end_us);
+}
+
 static bool fits_place(const struct check *check, const struct history_op *op, unsigned place)
 {
     static const struct contents zero = {.value_known = true};
@@ -354,7 +364,7 @@ static bool fits_place(const struct check *check, const struct history_op *op, u
     if (place % PLACES == PLACE_WRITE)
         return false;
     if (op->version == 0 && op->outcome != HISTORY_NO_SUM)
-        return place % PLACES == PLACE_AFTER && contents->absent_from_us <= op->end_us &&
+        return place % PLACES == PLACE_AFTER && may_seem_absent(op, state) &&
                explains_read(op, &zero, 0);
     return contents->may_exist && explains_read(op, contents, state->version) &&
            (op->begin_us <= contents->gone_us || op->caller == HISTORY_OBSERVER);

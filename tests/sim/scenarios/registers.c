@@ -254,7 +254,8 @@ const struct scenario scenarios_registers[] = {
      .script =
          "A write; A scan_registers 3; A B C sync_ms 1000; A begin_write; wait 15;" LIST_AND_SCAN(
              "B") "A B C sync_ms 2;" ALL_READ},
-    /* The value expires while its renewal is on the way from A, which is too slow to be asked. */
+    /* The value expires while its renewal is on the way from A, which is too slow to be asked.
+     * The listing may miss it, but the gets must agree with the renewal. */
     {"registers_listed_beside_renewal", .script = A_RENEWS_LATE "B list_registers;" ALL_READ},
     {"registers_scanned_beside_renewal", .script = A_RENEWS_LATE "B scan_registers;" ALL_READ},
     /* After the listing, the time goes back to before the expiry. */

@@ -111,6 +111,17 @@ static void test_an_expiry_is_on_time_and_final(void **state)
     MISFITS(SLOW_LEASE, GET(4, 1, 0), ABSENT(5), OP(6, TOUCH, DONE, .version = 2));
 }
 
+static void test_a_listing_may_miss_a_renewal_only_while_that_is_late(void **state)
+{
+    (void)state;
+#define UNLISTED(at) OP(at, GET, DONE, .caller = HISTORY_LISTER)
+#define SLOW_RENEWAL OP(2, TOUCH, DONE, .version = 2, .end_us = 6 * SECOND_US)
+    FITS(LEASE(1, 1), SLOW_RENEWAL, UNLISTED(5));
+    MISFITS(LEASE(1, 1), SLOW_RENEWAL, ABSENT(5));
+    MISFITS(LEASE(1, 1), SLOW_RENEWAL, UNLISTED(3));
+    MISFITS(LEASE(1, 1), SLOW_RENEWAL, UNLISTED(7));
+}
+
 static void test_a_later_request_settles_a_failed_write(void **state)
 {
     (void)state;
@@ -137,6 +148,7 @@ int main(void)
         cmocka_unit_test(test_conditions_and_sums),
         cmocka_unit_test(test_an_unanswered_write_happens_later_and_once),
         cmocka_unit_test(test_an_expiry_is_on_time_and_final),
+        cmocka_unit_test(test_a_listing_may_miss_a_renewal_only_while_that_is_late),
         cmocka_unit_test(test_a_later_request_settles_a_failed_write),
         cmocka_unit_test(test_an_import_is_above_the_versions_of_its_source),
     };

@@ -369,20 +369,21 @@ static void test_a_listing_gives_up_a_get_for_which_a_client_still_waits(void **
     assert_string_equal(await(f, get), "");
 }
 
-/* The page tries a get, but an export must not fail for a register on which all copies agree. */
-static void test_a_fresh_expiry_counts_if_its_get_fails(void **state)
+/* Such a get would write, so a listing of a cache would wait for syncs in each of its slices. */
+static void test_a_fresh_expiry_needs_no_get(void **state)
 {
     struct fixture *f = formed(state);
     const struct rpc_options lease = {.set = RPC_OPTION_TTL_MS, .ttl_ms = 200};
+    uint64_t before;
 
     assert_string_equal(list_as_text(f, 0, at_all), "");
     assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_PUT, &lease)), "");
     node_rig_run(&f->rig, 300);
-    f->rig.filter = lose_joins;
-    f->rig.filter_context = NULL;
+    before = rounds(f);
     assert_string_equal(
         list_as_text(f, 0, (struct rpc_options){.deleted = page_method == RPC_LIST}),
         page_method == RPC_LIST ? "k-" : "");
+    assert_int_equal(rounds(f), before);
 }
 
 static void test_silent_owners_delay_a_listing_only_once(void **state)
@@ -477,24 +478,6 @@ static void test_a_local_listing_without_values_makes_no_get_across_regions(void
     assert_string_equal(text_of(&walk), "k-?");
     assert_int_equal(rounds(f), before);
     assert_string_equal(list_as_text(f, 0, at_all), "k1");
-}
-
-/* The local copies agree, so not even a listing with values may wait for the other region. */
-static void test_a_fresh_expiry_causes_no_get_across_regions(void **state)
-{
-    struct fixture *f = *state;
-    const struct rpc_options lease = {.set = RPC_OPTION_TTL_MS, .ttl_ms = 200};
-    uint64_t before;
-
-    node_rig_init(&f->rig, 6, 3);
-    f->rig.configure = set_region;
-    node_rig_form(&f->rig);
-    node_rig_run(&f->rig, 3000);
-    assert_string_equal(await(f, node_rig_ask(&f->rig, 0, RPC_REGISTER_PUT, &lease)), "");
-    node_rig_run(&f->rig, 300);
-    before = rounds(f);
-    assert_string_equal(list_as_text(f, 0, at_all), "");
-    assert_int_equal(rounds(f), before);
 }
 
 /* As after a start from a copy of its disk. */
@@ -802,12 +785,11 @@ int main(void)
         TEST(test_a_page_of_one_owner_makes_no_gets),
         TEST(test_full_and_absent_owners_delay_a_listing_only_once),
         TEST(test_a_listing_gives_up_a_get_for_which_a_client_still_waits),
-        TEST(test_a_fresh_expiry_counts_if_its_get_fails),
+        TEST(test_a_fresh_expiry_needs_no_get),
         TEST(test_silent_owners_delay_a_listing_only_once),
         TEST(test_a_hasty_listing_leaves_nothing_unsettled_for_a_patient_one),
         TEST(test_owners_that_cannot_settle_do_not_stop_the_others),
         TEST(test_a_local_listing_without_values_makes_no_get_across_regions),
-        TEST(test_a_fresh_expiry_causes_no_get_across_regions),
         TEST(test_a_listing_warns_only_if_too_few_owners_vote),
         TEST(test_a_drop_warns_and_goes_on_if_too_few_owners_vote),
         TEST(test_an_owner_that_does_not_vote_makes_no_partition_empty),
