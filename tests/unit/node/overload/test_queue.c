@@ -312,7 +312,9 @@ static void test_a_write_that_passes_a_read_costs_four_times_the_turns(void **st
         add_ticket(&queue, &reads[i], TICKET_LATER_KEY, 0, READER);
     for (unsigned i = 0; i < WRITES; i++) {
         add_ticket(&queue, &writes[i], TICKET_FIRST_KEY, 0, WRITER);
+        queue_remove(&queue, &writes[i], 0); /* A ticket must not change while it waits. */
         writes[i].writes = true;
+        queue_add(&queue, &writes[i], 0, WRITER, i);
     }
     for (unsigned i = 0; i < 2 * TURNS_PER_WRITE; i++)
         assert_true(queue_advance(&queue));
@@ -355,6 +357,18 @@ static void test_a_get_does_not_pass_a_put_of_its_connection_and_key(void **stat
 
     (void)node_rig_get(&f->rig, 0, "durable", NULL);
     assert_int_equal(node_of(f, 0)->queue.count, 2);
+}
+
+static void test_a_batch_of_gets_does_not_pass_a_batch_of_puts_of_its_connection(void **state)
+{
+    struct fixture *f = with_queued_syncs(state);
+
+    (void)put_some(f, "few", FEW_KEYS);
+    get_few(f);
+    assert_int_equal(node_of(f, 0)->env.counters.gets, 0);
+    let_disk_go_on(f);
+    assert_int_equal(node_of(f, 0)->env.counters.gets, FEW_KEYS);
+    assert_int_equal(node_of(f, 0)->queue.batch_writes.count, 0);
 }
 
 static void test_a_reply_tells_that_only_syncs_queue(void **state)
@@ -481,6 +495,7 @@ int main(void)
         cmocka_unit_test(test_a_write_that_passes_a_read_costs_four_times_the_turns),
         TEST(test_reads_pass_the_puts_that_wait_for_a_sync),
         TEST(test_a_get_does_not_pass_a_put_of_its_connection_and_key),
+        TEST(test_a_batch_of_gets_does_not_pass_a_batch_of_puts_of_its_connection),
         TEST(test_a_reply_tells_that_only_syncs_queue),
         TEST(test_batches_of_one_key_do_not_starve_single_requests),
         TEST(test_the_batch_of_a_client_that_has_left_is_not_begun),
