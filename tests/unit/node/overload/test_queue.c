@@ -476,6 +476,27 @@ static void test_a_scan_that_waits_for_a_new_index_holds_nobody_up(void **state)
     assert_string_equal(code(f, scan), "");
 }
 
+/* The first scan fills the window and waits for the disk, and the second one waits for the first.
+ */
+static void test_slow_scans_leave_room_for_a_get_which_does_not_widen_the_window(void **state)
+{
+    const struct rpc_options values = {.set = RPC_OPTION_RETURN_BODY, .return_body = true};
+    struct fixture *f = *state;
+
+    form(f, 1, 1);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "");
+    (void)node_rig_ask(&f->rig, 0, RPC_SCAN, NULL); /* It builds the index. */
+    node_rig_run(&f->rig, 5000);
+    f->rig.machines[0].busy_us = ENV_QUEUE_US;
+    f->rig.machines[0].reads_stall = true;
+    for (unsigned i = 0; i < 2; i++)
+        (void)node_rig_ask(&f->rig, 0, RPC_SCAN, &values);
+    assert_int_equal(node_of(f, 0)->queue.count, 1);
+    assert_string_equal(code(f, node_rig_get(&f->rig, 0, "absent", NULL)), "");
+    assert_int_equal(node_of(f, 0)->queue.count, 1);
+    assert_int_equal(node_of(f, 0)->queue.window.rounds[TRACK_MAIN].weights, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -502,6 +523,7 @@ int main(void)
         TEST(test_a_node_may_end_while_a_batch_and_a_scan_wait),
         TEST(test_scans_wait_for_the_window_and_listings_do_not),
         TEST(test_scans_that_wait_do_not_count_toward_the_limit_on_pages),
+        TEST(test_slow_scans_leave_room_for_a_get_which_does_not_widen_the_window),
         TEST(test_a_scan_that_waits_for_a_new_index_holds_nobody_up),
     };
 
