@@ -5,7 +5,6 @@ package shoal
 import (
 	"context"
 	"sort"
-	"time"
 )
 
 const (
@@ -205,18 +204,14 @@ func (p *parser) entry(_ *request, v value) Entry {
 	return entry
 }
 
-// Owners that have just started soon vote on registers. So for this long, a drop repeats an incomplete page.
-const votesWait, votesPause = 3 * time.Second, 200 * time.Millisecond
-
 func (first *request) drop() (int, error) {
 	if first.options.has(optPrefix) && first.options.prefix == "" {
 		return 0, first.finish(badRequest("the prefix of a drop is empty; leave the option out to drop all keys"))
 	}
 	total, quietAt := 0, moment(0)
-	gap, waitsUntil := "", now()+votesWait
 	var err *Error
-	for page, more := 0, true; err == nil && more; page++ {
-		r, cursor := first.anew(), first.options.cursor
+	for page := 0; err == nil && (page == 0 || first.options.cursor != nil); page++ {
+		r := first.anew()
 		r.mayApply = page > 0
 		answer, failure := r.do(methodDrop)
 		var dropped int
@@ -231,19 +226,6 @@ func (first *request) drop() (int, error) {
 			err = r.outcome(newError("unavailable", "some deletes of this drop may have missed their "+
 				"quorum; repeat it when all owners are up"))
 		}
-		more = first.options.cursor != nil
-		why := answer.get("incomplete").text()
-		if err == nil && why != "" && now() < waitsUntil {
-			first.options.cursor, more = cursor, true
-			if err = first.client.sleep(first.ctx, votesPause); err != nil {
-				err = err.applying(true)
-			}
-		} else if gap == "" {
-			gap = why
-		}
-	}
-	if err == nil && gap != "" {
-		err = newError("unavailable", "this drop may have missed registers, because %s", gap).applying(true)
 	}
 	// A silent node may go on until the deadline, and must not remove what the program writes next.
 	if ended := first.client.sleep(first.ctx, quietAt-now()); err == nil && ended != nil {

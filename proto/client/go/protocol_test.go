@@ -18,7 +18,6 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -263,26 +262,6 @@ func TestAnIteratorKeepsTheWarningOfAnEarlierPage(t *testing.T) {
 	})
 	it := c.Registers("b").List(context.Background())
 	equal(t, []any{it.Next(), it.Err(), it.Incomplete()}, []any{false, nil, "why"})
-}
-
-func TestADropWaitsForVotesAndFailsWithoutThem(t *testing.T) {
-	var marks atomic.Int32 // how many more first pages are incomplete
-	c := startMock(t, nil, func(call heard) {
-		switch {
-		case call.option("cursor").text() == "c":
-			call.answer("\x82\xa7dropped\x02\xa6cursor\xc0")
-		case marks.Add(-1) >= 0:
-			call.answer("\x83\xa7dropped\x00\xa6cursor\xc4\x01c\xaaincomplete\xa3why")
-		default:
-			call.answer("\x82\xa7dropped\x01\xa6cursor\xc4\x01c")
-		}
-	})
-	marks.Store(1)
-	dropped, err := c.Registers("b").Drop(background)
-	equal(t, []any{dropped, err}, []any{3, nil})
-	marks.Store(1000)
-	dropped, err = c.Registers("b").Drop(background)
-	equal(t, []any{dropped, errors.Is(err, ErrUnavailable)}, []any{2, true})
 }
 
 func TestWaitingInVainForANodeIsATimeout(t *testing.T) {

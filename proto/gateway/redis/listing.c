@@ -32,7 +32,6 @@ struct redis_listing {
     uint64_t found, pages;
     unsigned database, last_database;
     uint64_t deadline_us; /* a failed page is repeated until this time */
-    struct buffer gap;    /* a string that says why a flush may have missed keys, or empty */
     struct shoal_page page;
     struct buffer keys;
 };
@@ -109,10 +108,8 @@ static struct bytes prefix_of(struct bytes pattern)
 
 void redis_listing_end(struct redis_session *session)
 {
-    if (session->listing) {
+    if (session->listing)
         buffer_fini(&session->listing->keys);
-        buffer_fini(&session->listing->gap);
-    }
     mem_free(TAKE(session->listing));
 }
 
@@ -196,10 +193,6 @@ static void write_result(struct redis_command *command)
     uint8_t room[TEXT_DIGITS_SIZE];
     uint64_t cursor = 0;
 
-    if (listing->gap.size > 0) {
-        redis_fail(command, "unavailable", (const char *)listing->gap.data);
-        return;
-    }
     command->wrote = command->may_have_written = false;
     if (listing->job == JOB_FLUSH) {
         resp_status(&command->answer, "OK");
@@ -251,35 +244,11 @@ static bool has_room_for_page(struct redis_session *session)
                             GATEWAY_TO_FINISH);
 }
 
-/* Whether a flush must repeat this page, because it may have missed keys. Owners that have just
- * started soon vote again. If they do not, the flush deletes what else it finds, and then fails. */
-static bool waits_for_votes(struct redis_command *command, const struct shoal_reply *reply)
-{
-    struct redis_listing *listing = command->session->listing;
-
-    if (listing->job != JOB_FLUSH || reply->failed || listing->gap.size > 0)
-        return false;
-    const struct shoal_bytes why = shoal_page_incomplete(reply);
-
-    if (why.size == 0)
-        return false;
-    command->may_have_written = true;
-    if (command->session->connection->gateway->now_us < listing->deadline_us)
-        return true;
-    buffer_append(&listing->gap, why.data, why.size);
-    buffer_append_u8(&listing->gap, 0);
-    return false;
-}
-
 static void call_done(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct redis_session *session = CONTAINER_OF(call, struct redis_session, call);
     struct redis_command *command = TAILQ_FIRST(&session->commands);
 
-    if (reply && waits_for_votes(command, reply)) {
-        gateway_pause(call);
-        return;
-    }
     if (!reply || (!reply->failed && take_reply(command, reply))) {
         if (has_room_for_page(session))
             ask(session);

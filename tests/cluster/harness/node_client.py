@@ -52,7 +52,7 @@ class NodeClient:
         self.inboxes = {}  # by thread
         self.registers = types.SimpleNamespace(
             **{name: getattr(self, f'registers.{name}')
-               for name in ('get', 'put', 'add', 'get_many', 'put_many', 'delete_many', 'drop')})
+               for name in ('get', 'put', 'add', 'get_many', 'put_many', 'delete_many')})
         spawn(self._receive)
 
     def __enter__(self):

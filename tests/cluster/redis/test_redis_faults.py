@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Redis commands take effect once, or say that their outcome is unknown, while nodes fail."""
 import concurrent.futures
-import shutil
 import socket
 import struct
 import threading
@@ -86,35 +85,6 @@ def test_only_unknown_is_said_of_a_write_that_may_have_counted(cluster):
             client.send(command)
         for client, command in zip(clients, commands):
             assert client.receive().code == word, (code, command)
-
-
-def test_a_flush_fails_while_too_few_owners_vote(cluster):
-    a, b, c = nodes = cluster.start('abc', partitions=16)
-    wait_voting(nodes)
-    a.kill()
-    b.stop()  # It returns from a copy, so it does not vote on registers while a is away.
-    shutil.copytree(b.data.rename(b.data.with_name('original')), b.data)
-    b.start()
-    redis = add_gateway(cluster, [c], '--timeout-ms', '500').start().connect()
-    wait_until('b answers listings', lambda: redis('dbsize') == 0)
-    answer = redis('flushdb')
-    assert isinstance(answer, Error), answer
-
-
-def test_a_flush_waits_for_votes_and_then_deletes_what_it_finds(cluster):
-    node, = cluster.start('a', partitions=16)
-    proxy = Proxy(node)
-    redis = add_gateway(cluster, [proxy], '--no-route', '--timeout-ms', '1000').start().connect()
-
-    def mark_pages(result):
-        if 'dropped' in result and (lasting or len(proxy.heard('drop')) == 1):
-            result['incomplete'] = 'planted'
-    proxy.edit, lasting = mark_pages, False
-    assert redis('flushdb') == 'OK'
-    lasting = True
-    *_, flush, value = redis.pipeline('select 1', 'set k v', 'flushall', 'get k')
-    assert isinstance(flush, Error) and flush.code == 'UNKNOWN' and 'planted' in flush, flush
-    assert value is None
 
 
 def test_a_client_that_vanishes_harms_no_other_client_of_its_key(cluster):

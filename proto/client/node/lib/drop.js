@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Deletes the plain keys or the registers of a bucket, a page at a time.
-import { setTimeout as sleep } from 'node:timers/promises';
-import { now } from './clock.js';
-import { ShoalError, errorOf } from './errors.js';
+import { ShoalError } from './errors.js';
 import { toBytes } from './options.js';
 
 /** @import { Data } from '../index.js' */
@@ -15,9 +13,6 @@ import { toBytes } from './options.js';
  * @type {Record<string, (number | string)[]>}
  */
 const MET_BY_MAJORITY = { r: ['quorum', 'all'], w: [1, 2, 'one', 'quorum'], pw: [0, 1, 2, 'one', 'quorum'], dw: [0] };
-// Owners that have just started soon vote on registers. So for this long, a drop repeats an incomplete page.
-const VOTES_WAIT_MS = 3000;
-const VOTES_PAUSE_MS = 200;
 
 /**
  * Whether a page may be repeated after deletes that may have missed their quorum. The repeat may go to a
@@ -33,23 +28,15 @@ export function repeatProvesQuorum(options, ofBucket) {
 /** @param {(options: Options) => Request} newRequest @param {Data} bucket @param {Options} options */
 export async function drop(newRequest, bucket, options) {
   const name = toBytes('bucket', bucket, 1, 255);
-  const waitsUntil = now() + VOTES_WAIT_MS;
   let dropped = 0;
-  let gap = '';
   try {
     for (let cursor = Buffer.alloc(0); cursor !== null;) {
       const page = await newRequest({ ...options, cursor }).page('drop', name, (answer) => Number(answer.dropped));
+      cursor = page.cursor;
       dropped += page.result;
-      if (page.incomplete && now() < waitsUntil) {
-        await sleep(VOTES_PAUSE_MS);
-      } else {
-        cursor = page.cursor;
-        gap ||= page.incomplete;
-      }
     }
-    if (gap) throw errorOf('unavailable', `this drop may have missed registers, because ${gap}`);
   } catch (error) {
-    if (error instanceof ShoalError) error.mayApply ||= dropped > 0 || Boolean(gap);
+    if (error instanceof ShoalError) error.mayApply ||= dropped > 0;
     throw error;
   }
   return dropped;

@@ -19,15 +19,12 @@ ALL: Any = object()  # the prefix of a drop that was given none
 # quorums that are listed here.
 _MET_BY_MAJORITY = {'r': ('quorum', 'all'), 'w': (1, 2, 'one', 'quorum'), 'pw': (0, 1, 2, 'one', 'quorum'),
                     'dw': (0,)}
-# Owners that have just started soon vote on registers. So for this long, a drop repeats an incomplete page.
-_VOTES_WAIT_S, _VOTES_PAUSE_S = 3.0, 0.2
 
 
 class DropRequest(Request):
     """Drops one page."""
     writes = True
     unanswered = False  # a node may still be working on an attempt
-    incomplete = ''  # why the page may have missed registers
     _may_repeat = True  # whether a page may be repeated after deletes that may have missed their quorum
 
     def begin(self, call: Call | None) -> None:
@@ -67,7 +64,6 @@ class DropRequest(Request):
         if answer.get('uncounted') and not (self._may_repeat and answer['cursor']):
             raise error_of('unavailable', 'some deletes of this drop may have missed their quorum; '
                                           'repeat it when all owners are up')
-        self.incomplete = answer.get('incomplete', '')
         return answer['dropped'], answer['cursor']
 
 
@@ -82,29 +78,20 @@ def drop(client: BaseClient, method: str, bucket: Data, prefix: Data,
         options = client._with_level(options)
     client._notice_fork()
     total, cursor, quiet_at = 0, b'', 0.0
-    gap, waits_until = '', now() + _VOTES_WAIT_S
     while cursor is not None:
         request = DropRequest(client._cluster, method, options, client._timeout_ms, now())
         request.plan = request.one_page(name, cursor)
         try:
-            dropped, next_cursor = yield request
+            dropped, cursor = yield request
         except ShoalError as error:
-            error.may_apply |= bool(cursor or total)
+            error.may_apply |= bool(cursor)
             if request.unanswered:
                 yield max(request.deadline - now(), 0.0)
             raise
         total += dropped
         if request.unanswered:
             quiet_at = request.deadline
-        if request.incomplete and now() < waits_until:
-            yield _VOTES_PAUSE_S
-        else:
-            cursor, gap = next_cursor, gap or request.incomplete
     # A silent node may go on until the deadline, and must not remove what the program writes next.
     if (seconds := quiet_at - now()) > 0:
         yield seconds
-    if gap:
-        missed = error_of('unavailable', f'this drop may have missed registers, because {gap}')
-        missed.may_apply = True
-        raise missed
     return total
