@@ -384,16 +384,11 @@ func (p *writePlace) covers(earlier *writePlace) bool {
 }
 
 // coverAmong takes the later writes that will be sent, the nearest last, and returns one that can take this
-// one's place. That must not give up much sooner. An overwrite cannot replace a counter, set or map. So if
-// the key may hold one, a delete must come before the next overwrite. A dormant write ends with its batch,
-// so it covers only dormant ones that no other write overtakes meanwhile.
+// one's place. That must have begun, and must not give up much sooner. An overwrite cannot replace a
+// counter, set or map. So if the key may hold one, a delete must come before the next overwrite.
 func (p *writePlace) coverAmong(sent []*writePlace, mayBeTyped bool) *writePlace {
 	for i := len(sent) - 1; i >= 0; i-- {
-		later, suits := sent[i], !p.awake && i == len(sent)-1
-		if later.awake {
-			suits = !p.awake || later.deadline >= p.lateAt()
-		}
-		if suits && later.covers(p) {
+		if later := sent[i]; later.awake && later.covers(p) && (!p.awake || later.deadline >= p.lateAt()) {
 			return later
 		} else if mayBeTyped && p.deletes && !later.deletes {
 			break
