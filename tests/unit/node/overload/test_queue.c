@@ -492,8 +492,11 @@ static void test_slow_scans_leave_room_for_a_get_which_does_not_widen_the_window
     for (unsigned i = 0; i < 2; i++)
         (void)node_rig_ask(&f->rig, 0, RPC_SCAN, &values);
     assert_int_equal(node_of(f, 0)->queue.count, 1);
+    node_of(f, 0)->queue.window.latency_us = PATIENT_MS * UINT64_C(1000); /* as after slow scans */
+    node_of(f, 0)->queue.overrun_until_ms = UINT64_MAX;
     assert_string_equal(code(f, node_rig_get(&f->rig, 0, "absent", NULL)), "");
     assert_int_equal(node_of(f, 0)->queue.count, 1);
+    assert_int_equal(node_of(f, 0)->queue.window.rounds[TRACK_MAIN].successes, 0);
     assert_int_equal(node_of(f, 0)->queue.window.rounds[TRACK_MAIN].weights, 0);
 }
 
