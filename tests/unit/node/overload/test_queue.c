@@ -500,6 +500,41 @@ static void test_slow_scans_leave_room_for_a_get_which_does_not_widen_the_window
     assert_int_equal(node_of(f, 0)->queue.window.rounds[TRACK_MAIN].weights, 0);
 }
 
+static void test_waiting_scans_keep_their_order_while_other_work_passes(void **state)
+{
+    enum { SCANNER = 1, OTHER, SCANS = 7 };
+    struct ticket scans[SCANS], others[3];
+    const struct env env = {.queues_until_us = 1};
+    struct queue queue;
+    struct window_share running;
+    const struct fair_place *next;
+
+    (void)state;
+    queue_init(&queue, &env);
+    running = window_enter_scan(&queue.window, TRACK_MAIN, WINDOW_MIN, 0);
+    for (unsigned i = 0; i < SCANS; i++) {
+        scans[i] = (struct ticket){
+            .is_scan = true, .deadline_ms = PATIENT_MS, .turn = leave_queue, .owner = &queue};
+        queue_add(&queue, &scans[i], 0, SCANNER, i);
+    }
+    add_ticket(&queue, &others[0], TICKET_SINGLE, 0, SCANNER);
+    add_ticket(&queue, &others[1], TICKET_FIRST_KEY, 0, OTHER);
+    add_ticket(&queue, &others[2], TICKET_SINGLE, 0, OTHER);
+    while (queue_advance(&queue))
+        continue;
+    for (unsigned i = 0; i < 2; i++) { /* Batches may begin in a row if only scans wait. */
+        add_ticket(&queue, &others[0], TICKET_FIRST_KEY, 0, OTHER);
+        assert_true(queue_advance(&queue));
+    }
+    assert_int_equal(queue.count, SCANS);
+    next = fair_queue_next(&queue.tracks[TRACK_MAIN].work, 0, false);
+    window_leave_scan(&queue.window, &running);
+    while (queue_advance(&queue))
+        continue;
+    queue_fini(&queue);
+    assert_ptr_equal(next, &scans[0].place);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -527,6 +562,7 @@ int main(void)
         TEST(test_scans_wait_for_the_window_and_listings_do_not),
         TEST(test_scans_that_wait_do_not_count_toward_the_limit_on_pages),
         TEST(test_slow_scans_leave_room_for_a_get_which_does_not_widen_the_window),
+        cmocka_unit_test(test_waiting_scans_keep_their_order_while_other_work_passes),
         TEST(test_a_scan_that_waits_for_a_new_index_holds_nobody_up),
     };
 
