@@ -21,11 +21,6 @@ struct fair_line {
     struct fair_key *key; /* only in the line of a key */
     unsigned sits_out;    /* for a connection: the turns that it has yet to miss */
     bool overrun;         /* for a connection: its newest keys go first */
-
-    /* A connection lists its keys a second time, without the scans, of which it may have a
-     * thousand. */
-    struct fair_places without_scans;
-    struct fair_place second_place; /* for a key: its place there; `line` is NULL for a scan */
 };
 
 static struct fair_line *line_at(struct fair_place *place)
@@ -66,7 +61,6 @@ static struct fair_line *line_new(struct map *lines, uint64_t name)
 
     line->name = name;
     TAILQ_INIT(&line->places);
-    TAILQ_INIT(&line->without_scans);
     map_set(lines, name, line);
     return line;
 }
@@ -93,18 +87,12 @@ bool fair_queue_has_line(const struct fair_queue *queue, const uint64_t names[st
 void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
                     const uint64_t names[static FAIR_LEVELS])
 {
-    const bool is_scan = place->is_scan;
-
     for (unsigned level = FAIR_LEVELS; level-- > 0; place = &place->line->place) {
         const uint64_t name = line_name(names, level);
         struct fair_line *known = map_get(&queue->lines[level], name);
 
         place->line = known ? known : line_new(&queue->lines[level], name);
         join(&place->line->places, place);
-        if (level == FAIR_CONNECTION && !is_scan) {
-            line_at(place)->second_place.line = place->line;
-            join(&place->line->without_scans, &line_at(place)->second_place);
-        }
         if (known)
             return;
         if (level == FAIR_KEY)
@@ -113,27 +101,27 @@ void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
     join(&queue->tokens, place);
 }
 
-static struct fair_place *send_back(struct fair_places *places, struct fair_place *place)
+static struct fair_line *send_back(struct fair_places *places, struct fair_place *place)
 {
     TAILQ_REMOVE(places, place, in_line);
     TAILQ_INSERT_TAIL(places, place, in_line);
-    return place;
+    return line_at(place);
 }
 
-/* Returns the first place, and sends it to the back. */
-static struct fair_place *take_turn(struct fair_places *places)
+/* Returns the first line, and sends it to the back. */
+static struct fair_line *take_turn(struct fair_places *places)
 {
     return send_back(places, TAILQ_FIRST(places));
 }
 
-/* Returns the last place, and sends it to the front. */
-static struct fair_place *take_newest(struct fair_places *places)
+/* Returns the last line, and sends it to the front. */
+static struct fair_line *take_newest(struct fair_places *places)
 {
     struct fair_place *last = TAILQ_LAST(places, fair_places);
 
     TAILQ_REMOVE(places, last, in_line);
     TAILQ_INSERT_HEAD(places, last, in_line);
-    return last;
+    return line_at(last);
 }
 
 static bool newest_go_first(struct fair_line *connection, uint64_t now_ms)
@@ -144,13 +132,10 @@ static bool newest_go_first(struct fair_line *connection, uint64_t now_ms)
     return connection->overrun;
 }
 
-static struct fair_line *take_key(struct fair_line *connection, uint64_t now_ms, bool skips_scans)
+static struct fair_line *take_key(struct fair_line *connection, uint64_t now_ms)
 {
-    struct fair_places *keys = skips_scans ? &connection->without_scans : &connection->places;
-    struct fair_place *key =
-        newest_go_first(connection, now_ms) ? take_newest(keys) : take_turn(keys);
-
-    return skips_scans ? CONTAINER_OF(key, struct fair_line, second_place) : line_at(key);
+    return newest_go_first(connection, now_ms) ? take_newest(&connection->places)
+                                               : take_turn(&connection->places);
 }
 
 static bool misses_turn(unsigned *sits_out)
@@ -161,18 +146,15 @@ static bool misses_turn(unsigned *sits_out)
     return true;
 }
 
-struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms, bool skips_scans)
+struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms)
 {
     assert(!fair_queue_is_empty(queue));
     for (;;) {
-        struct fair_line *token = line_at(take_turn(&queue->tokens));
-        struct fair_line *connection = line_at(take_turn(&token->places)), *line;
+        struct fair_line *connection = take_turn(&take_turn(&queue->tokens)->places), *line;
 
-        if (skips_scans && TAILQ_EMPTY(&connection->without_scans))
-            continue;
         if (misses_turn(&connection->sits_out))
             continue;
-        line = take_key(connection, now_ms, skips_scans);
+        line = take_key(connection, now_ms);
         if (!misses_turn(&line->key->sits_out))
             return TAILQ_FIRST(&line->places);
     }
@@ -198,7 +180,7 @@ struct fair_place *fair_queue_next_if(struct fair_queue *queue, uint64_t now_ms,
             if (connection == TAILQ_FIRST(&line_at(token)->places))
                 (void)send_back(&queue->tokens, token);
             (void)send_back(&line_at(token)->places, connection);
-            return TAILQ_FIRST(&take_key(line, now_ms, false)->places);
+            return TAILQ_FIRST(&take_key(line, now_ms)->places);
         }
     }
     return NULL;
@@ -236,8 +218,6 @@ void fair_queue_remove(struct fair_queue *queue, struct fair_place *place, uint3
         struct fair_line *above = line->place.line;
 
         TAILQ_REMOVE(above ? &above->places : &queue->tokens, &line->place, in_line);
-        if (line->second_place.line)
-            TAILQ_REMOVE(&line->second_place.line->without_scans, &line->second_place, in_line);
         if (line->key && --line->key->lines == 0)
             mem_free(map_remove(&queue->keys, line->key->name));
         mem_free(map_remove(&queue->lines[level], line->name));

@@ -22,7 +22,6 @@ struct fair_place {
     struct fair_line *line;
     TAILQ_ENTRY(fair_place) in_line;
     uint64_t old_ms; /* for a request: when it will have waited for half as long as it may */
-    bool is_scan;    /* for a request; it then needs a key of its own */
 };
 
 TAILQ_HEAD(fair_places, fair_place);
@@ -38,10 +37,8 @@ void fair_queue_fini(struct fair_queue *queue); /* it must be empty */
 /* `names` are the numbers of the request's token, connection and key. */
 void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
                     const uint64_t names[static FAIR_LEVELS]);
-/* Returns the request whose turn it is. Unless the caller removes it, it has missed that turn.
- * With `skips_scans`, the scans of each connection keep their order, and another request must be
- * waiting. */
-struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms, bool skips_scans);
+/* Returns the request whose turn it is. Unless the caller removes it, it has missed that turn. */
+struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms);
 /* The same, but it passes over each connection whose next request is not `wanted`. Those keep their
  * places, and so do their tokens. Returns NULL if no connection is left. */
 struct fair_place *fair_queue_next_if(struct fair_queue *queue, uint64_t now_ms,

@@ -36,8 +36,7 @@ static const char *order_at(uint64_t now_ms)
     static char order[WAITERS_MAX + 1];
 
     for (unsigned i = 0; i < count; i++) {
-        struct waiter *next =
-            CONTAINER_OF(fair_queue_next(&queue, now_ms, false), struct waiter, place);
+        struct waiter *next = CONTAINER_OF(fair_queue_next(&queue, now_ms), struct waiter, place);
 
         order[i] = next->name;
         fair_queue_remove(&queue, &next->place, next->weight);

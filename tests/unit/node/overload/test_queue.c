@@ -476,65 +476,6 @@ static void test_a_scan_that_waits_for_a_new_index_holds_nobody_up(void **state)
     assert_string_equal(code(f, scan), "");
 }
 
-/* The first scan fills the window and waits for the disk, and the second one waits for the first.
- */
-static void test_slow_scans_leave_room_for_a_get_which_does_not_widen_the_window(void **state)
-{
-    const struct rpc_options values = {.set = RPC_OPTION_RETURN_BODY, .return_body = true};
-    struct fixture *f = *state;
-
-    form(f, 1, 1);
-    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "");
-    (void)node_rig_ask(&f->rig, 0, RPC_SCAN, NULL); /* It builds the index. */
-    node_rig_run(&f->rig, 5000);
-    f->rig.machines[0].busy_us = ENV_QUEUE_US;
-    f->rig.machines[0].reads_stall = true;
-    for (unsigned i = 0; i < 2; i++)
-        (void)node_rig_ask(&f->rig, 0, RPC_SCAN, &values);
-    assert_int_equal(node_of(f, 0)->queue.count, 1);
-    node_of(f, 0)->queue.window.latency_us = PATIENT_MS * UINT64_C(1000); /* as after slow scans */
-    node_of(f, 0)->queue.overrun_until_ms = UINT64_MAX;
-    assert_string_equal(code(f, node_rig_get(&f->rig, 0, "absent", NULL)), "");
-    assert_int_equal(node_of(f, 0)->queue.count, 1);
-    assert_int_equal(node_of(f, 0)->queue.window.rounds[TRACK_MAIN].successes, 0);
-    assert_int_equal(node_of(f, 0)->queue.window.rounds[TRACK_MAIN].weights, 0);
-}
-
-static void test_waiting_scans_keep_their_order_while_other_work_passes(void **state)
-{
-    enum { SCANNER = 1, OTHER, SCANS = 7 };
-    struct ticket scans[SCANS], others[3];
-    const struct env env = {.queues_until_us = 1};
-    struct queue queue;
-    struct window_share running;
-    const struct fair_place *next;
-
-    (void)state;
-    queue_init(&queue, &env);
-    running = window_enter_scan(&queue.window, TRACK_MAIN, WINDOW_MIN, 0);
-    for (unsigned i = 0; i < SCANS; i++) {
-        scans[i] = (struct ticket){
-            .is_scan = true, .deadline_ms = PATIENT_MS, .turn = leave_queue, .owner = &queue};
-        queue_add(&queue, &scans[i], 0, SCANNER, i);
-    }
-    add_ticket(&queue, &others[0], TICKET_SINGLE, 0, SCANNER);
-    add_ticket(&queue, &others[1], TICKET_FIRST_KEY, 0, OTHER);
-    add_ticket(&queue, &others[2], TICKET_SINGLE, 0, OTHER);
-    while (queue_advance(&queue))
-        continue;
-    for (unsigned i = 0; i < 2; i++) { /* Batches may begin in a row if only scans wait. */
-        add_ticket(&queue, &others[0], TICKET_FIRST_KEY, 0, OTHER);
-        assert_true(queue_advance(&queue));
-    }
-    assert_int_equal(queue.count, SCANS);
-    next = fair_queue_next(&queue.tracks[TRACK_MAIN].work, 0, false);
-    window_leave_scan(&queue.window, &running);
-    while (queue_advance(&queue))
-        continue;
-    queue_fini(&queue);
-    assert_ptr_equal(next, &scans[0].place);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -561,8 +502,6 @@ int main(void)
         TEST(test_a_node_may_end_while_a_batch_and_a_scan_wait),
         TEST(test_scans_wait_for_the_window_and_listings_do_not),
         TEST(test_scans_that_wait_do_not_count_toward_the_limit_on_pages),
-        TEST(test_slow_scans_leave_room_for_a_get_which_does_not_widen_the_window),
-        cmocka_unit_test(test_waiting_scans_keep_their_order_while_other_work_passes),
         TEST(test_a_scan_that_waits_for_a_new_index_holds_nobody_up),
     };
 
