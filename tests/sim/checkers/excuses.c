@@ -110,7 +110,7 @@ static const struct {
         "A page with `incomplete` can miss a register that one owner has lost, if the other "
         "owners that answered have missed it too."},
     [EXCUSE_RENEWED_LATE] = {"renewed_late", "reads", REGISTERS,
-        "So a register that it has left out as expired can still turn out to be renewed, if that "
+        "So a register that it has left out as expired can still turn out to be renewed, if a "
         "renewal was under way, or if a clock was behind."},
     [EXCUSE_TYPED_SILENT_LOSS] = {"typed_silent_loss", "overlaps", GUARANTEES,
         "It fetches them from the other owners when it returns, and its answers count while it "
