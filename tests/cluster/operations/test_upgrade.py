@@ -540,7 +540,7 @@ def test_a_member_is_given_up_only_when_the_last_old_one_is_upgraded(cluster):
 
 
 @pytest.mark.old_releases
-def test_clients_remove_from_a_map_for_which_an_old_node_gives_no_context(cluster):
+def test_clients_remove_from_a_map_for_which_an_old_node_gives_no_context(cluster, patient_clients):
     def fill():
         node.call('change', 'b', 'k', 'map',
                   msgpack.packb({'add': {f'{i}': 1 for i in range(4000)}}), {'force': True})
