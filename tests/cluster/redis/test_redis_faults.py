@@ -61,10 +61,12 @@ def test_a_write_in_doubt_is_repeated_under_its_id_or_called_unknown(cluster):
     assert redis.receive() == 2 and redis('get', 'n') == b'2'
 
     proxy.faults['register_put'] = ['unavailable', 'planted', {'may_apply': False}]
-    assert redis('set', 'k', 1).code == 'UNAVAILABLE'
+    write = redis('set', 'k', 1)
+    assert write.code == 'UNAVAILABLE' and 'planted' in write, write
     proxy.faults['register_put'] = ['timeout', 'planted', {'may_apply': True}]
     write, other = redis.pipeline('set k 1', 'get n')
-    assert write.code == 'UNKNOWN' and 'planted' in write and other == b'2', write
+    # The text is that of the last repeat, which may run out of time before the proxy answers.
+    assert write.code == 'UNKNOWN' and other == b'2', write
 
 
 def test_only_unknown_is_said_of_a_write_that_may_have_counted(cluster):
