@@ -23,7 +23,7 @@ enum {
  * the measurement. */
 static const struct usual_shares {
     unsigned seeds, bystanders;
-} below_capacity = {4, 7}, beyond_capacity = {7, 39};
+} below_capacity = {4, 7}, beyond_capacity = {12, 39};
 enum { GOODPUT_MEDIAN_MIN = 90 };
 
 enum span { BEFORE, DURING, AFTER, SPANS };
