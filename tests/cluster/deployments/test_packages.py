@@ -99,6 +99,7 @@ def test_installing_starts_nothing(shell):
         cd /usr/share
         ls man/man1/shoal-get.1.gz man/man8/shoald.8.gz bash-completion/completions/shoal
         ls -L doc/shoal-server/INSTALL.md doc/shoal-server/manual/README.md doc/shoal-tools/CHANGELOG.md
+        (cd doc/shoal-tools/examples && ls moving_in/convert.py moving_in/mirror.py sqlite_copy.py cache.mjs)
         zgrep -q 'What you will notice' doc/shoal-server/changelog.gz''')
 
 
