@@ -9,6 +9,7 @@ goes on where the one before it ended."""
 import contextlib
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -99,8 +100,16 @@ def test_installing_starts_nothing(shell):
         cd /usr/share
         ls man/man1/shoal-get.1.gz man/man8/shoald.8.gz bash-completion/completions/shoal
         ls -L doc/shoal-server/INSTALL.md doc/shoal-server/manual/README.md doc/shoal-tools/CHANGELOG.md
-        (cd doc/shoal-tools/examples && ls moving_in/convert.py moving_in/mirror.py sqlite_copy.py cache.mjs)
         zgrep -q 'What you will notice' doc/shoal-server/changelog.gz''')
+
+
+def test_the_manual_finds_the_files_that_are_installed_beside_it(root):
+    manual = root / 'usr/share/doc/shoal-tools/manual'
+    targets = [page.parent / link for page in manual.glob('*/*.md') if not page.is_symlink()
+               for link in re.findall(r'\]\((\.\./[^)#]*)', page.read_text())
+               if re.search('examples/|BACKUP_FORMAT|FAILOVER|ORDER', link)]
+    assert {'convert.py', 'mirror.py', 'sqlite_copy.py', 'cache.mjs'} <= {file.name for file in targets}
+    assert [file for file in targets if not file.exists()] == []
 
 
 def test_three_nodes_form_a_cluster(shell, root):
