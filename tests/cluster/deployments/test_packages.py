@@ -103,14 +103,13 @@ def test_installing_starts_nothing(shell):
         zgrep -q 'What you will notice' doc/shoal-server/changelog.gz''')
 
 
-def test_links_lead_to_the_installed_files(root):
-    docs = root / 'usr/share/doc/shoal-tools'
-    files = [file for file in docs.rglob('*.*') if not file.is_symlink()]
-    names = {file.name for file in files} - {'README.md'}  # Many folders of the source tree have one.
-    targets = [page.parent / link for page in files if page.suffix == '.md'
-               for link in re.findall(r'\]\(([^)#:]+)[)#]', page.read_text())]
-    assert {'convert.py', 'mirror.py', 'sqlite_copy.py', 'cache.mjs'} <= names & {to.name for to in targets}
-    assert [to for to in targets if to.name in names and not to.exists()] == []
+def test_the_manual_finds_the_pages_and_examples_that_it_links_to(root):
+    manual = root / 'usr/share/doc/shoal-tools/manual'
+    targets = [page.parent / link for page in manual.rglob('*.md') if not page.is_symlink()
+               for link in re.findall(r'\]\(([^)#:]+)[)#]', page.read_text())
+               if link.endswith('.md') or 'examples/' in link]
+    assert {'convert.py', 'FAILOVER.md', 'DESIGN.md'} <= {file.name for file in targets}
+    assert [file for file in targets if not file.exists()] == []
 
 
 def test_three_nodes_form_a_cluster(shell, root):
