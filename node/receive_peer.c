@@ -13,7 +13,7 @@ static void serve_ping(struct node *node, uint64_t link, const struct message *r
     struct message pong = {.kind = MESSAGE_PONG, .id = request->id};
 
     if (!(request->flags & MESSAGE_PROBE))
-        pong.payload = repair_status_answer(&node->background, request);
+        repair_status_answer(&node->background, request, &pong);
     peers_note_complaint(&node->peers, link, request->flags & MESSAGE_SLOW);
     cluster_time_tell(&node->peers, &pong);
     peers_send(&node->peers, link, &pong, (struct after){0});

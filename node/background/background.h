@@ -162,8 +162,10 @@ void hint_delivery_reply(struct background *background, struct handoff_item *ite
                          const struct message *message);
 void handover_reply(struct background *background, const struct call_for *call,
                     const struct message *reply);
-/* Handles the flags of a ping, and returns the payload for its pong, which lies in env->scratch. */
-struct bytes repair_status_answer(struct background *background, const struct message *ping);
+/* Handles the flags of a ping, and gives its pong the report and the tally. Both lie in
+ * env->scratch. */
+void repair_status_answer(struct background *background, const struct message *ping,
+                          struct message *pong);
 void repair_status_pong(struct background *background, struct peer *peer,
                         const struct message *pong);
 void repair_status_link_gone(struct background *background, uint64_t link);

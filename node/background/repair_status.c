@@ -544,28 +544,34 @@ enum tally_source repair_status_tally(const struct background *background, uint6
     return told->has_tally ? TALLY_COUNTED : TALLY_UNCOUNTED;
 }
 
-struct bytes repair_status_answer(struct background *background, const struct message *ping)
+void repair_status_answer(struct background *background, const struct message *ping,
+                          struct message *pong)
 {
     const struct reporting *reporting = &background->reporting;
     const struct report_parts parts = {.behind = buffer_bytes(&reporting->behind),
                                        .figures = ping->flags & MESSAGE_FIGURES
                                                       ? buffer_bytes(&reporting->figures)
                                                       : bytes_of(NULL, 0),
-                                       .findings = buffer_bytes(&reporting->findings),
-                                       .tally = repair_status_own_tally(background)};
+                                       .findings = buffer_bytes(&reporting->findings)};
+    struct buffer *scratch = &background->env->scratch;
     struct repair_report report;
+    size_t report_size;
 
     assert(ping->kind == MESSAGE_PING);
     if (ping->flags & MESSAGE_REPAIR)
         note_repair_command(background, ping->flags & MESSAGE_GIVE_UP);
     if (ping->flags & MESSAGE_RESUME)
         background_end_pauses(background);
-    buffer_clear(&background->env->scratch);
     /* After a stall, only the next tick finds out that this node may have missed writes. */
-    if (background->env->now_ms < background->peers->ticked_ms + QUIET_MS &&
-        repair_status_of_node(background, &report))
-        repair_report_encode(&report, parts, &background->env->scratch);
-    return buffer_bytes(&background->env->scratch);
+    if (background->env->now_ms >= background->peers->ticked_ms + QUIET_MS ||
+        !repair_status_of_node(background, &report))
+        return;
+    buffer_clear(scratch);
+    repair_report_encode(&report, parts, scratch);
+    report_size = scratch->size;
+    repair_tally_encode(repair_status_own_tally(background), scratch);
+    pong->payload = bytes_of(scratch->data, report_size);
+    pong->tally = bytes_of(scratch->data + report_size, scratch->size - report_size);
 }
 
 void repair_status_pong(struct background *background, struct peer *peer,
@@ -589,8 +595,7 @@ void repair_status_pong(struct background *background, struct peer *peer,
     if (first || !bytes_equal(parts.behind, buffer_bytes(&told->behind)))
         background->reporting.outdated = true;
     told->at_ms = background->env->now_ms;
-    told->tally = parts.tally;
-    told->has_tally = parts.has_tally;
+    told->has_tally = repair_tally_decode(pong->tally, &told->tally);
     buffer_clear(&told->behind);
     buffer_append(&told->behind, parts.behind.data, parts.behind.size);
     buffer_clear(&told->findings);

@@ -4,7 +4,7 @@
 #include "proto/base/varint.h"
 
 static_assert(REPORT_DAMAGED == 16, "those before it have a bit of the mask each");
-static_assert(REPORT_FIELDS == 19, "a new field must follow the tally on the wire");
+static_assert(REPORT_FIELDS == 19, "a new field must follow the findings on the wire");
 
 void repair_report_add(struct repair_report *sum, const struct repair_report *part)
 {
@@ -30,6 +30,8 @@ static void append_sized(struct buffer *buffer, struct bytes bytes)
 void repair_report_encode(const struct repair_report *report, struct report_parts parts,
                           struct buffer *buffer)
 {
+    const bool copies = report->of[REPORT_COPIED_BYTES] || report->of[REPORT_BYTES_PER_S] ||
+                        parts.findings.size > 0;
     unsigned mask = 0;
 
     for (unsigned i = 0; i < REPORT_DAMAGED; i++)
@@ -39,13 +41,14 @@ void repair_report_encode(const struct repair_report *report, struct report_part
         buffer_append_u64(buffer, report->of[__builtin_ctz(mask)]);
     buffer_append_u16(buffer, (uint16_t)parts.behind.size);
     buffer_append(buffer, parts.behind.data, parts.behind.size);
-    buffer_append_u64(buffer, report->of[REPORT_DAMAGED]);
-    append_sized(buffer, parts.figures);
-    for (unsigned i = REPORT_COPIED_BYTES; i < REPORT_FIELDS; i++)
+    if (report->of[REPORT_DAMAGED] || parts.figures.size > 0 || copies)
+        buffer_append_u64(buffer, report->of[REPORT_DAMAGED]);
+    if (parts.figures.size > 0 || copies)
+        append_sized(buffer, parts.figures);
+    for (unsigned i = REPORT_COPIED_BYTES; copies && i < REPORT_FIELDS; i++)
         buffer_append_u64(buffer, report->of[i]);
-    append_sized(buffer, parts.findings);
-    for (unsigned i = 0; i < TALLY_FIELDS; i++)
-        buffer_append_varint(buffer, parts.tally.of[i]);
+    if (parts.findings.size > 0)
+        append_sized(buffer, parts.findings);
 }
 
 static struct bytes read_sized(struct reader *reader)
@@ -69,8 +72,20 @@ bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
          i < REPORT_FIELDS && reader.rest.size >= sizeof(uint64_t); i++)
         ret_report->of[i] = reader_u64(&reader);
     ret_parts->findings = read_sized(&reader);
-    ret_parts->has_tally = reader.rest.size >= TALLY_FIELDS;
+    return !reader.failed;
+}
+
+void repair_tally_encode(struct repair_tally tally, struct buffer *buffer)
+{
     for (unsigned i = 0; i < TALLY_FIELDS; i++)
-        ret_parts->tally.of[i] = ret_parts->has_tally ? reader_varint(&reader) : 0;
+        buffer_append_varint(buffer, tally.of[i]);
+}
+
+bool repair_tally_decode(struct bytes bytes, struct repair_tally *ret_tally)
+{
+    struct reader reader = {.rest = bytes};
+
+    for (unsigned i = 0; i < TALLY_FIELDS; i++)
+        ret_tally->of[i] = reader_varint(&reader);
     return !reader.failed;
 }

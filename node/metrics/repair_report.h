@@ -8,13 +8,11 @@
  *     size u16, bytes    bit p % 8 of byte p / 8: the answering loop owns partition p and has no
  *                        good copy of it; missing bytes are 0. The bit for p plus the number of
  *                        partitions: it owns p, and does not vote on its registers
- *     damaged u64        the unreadable records and damage markers
- *     size u32, bytes    the figures (node/io/admin/figures.h); empty unless the ping asked
- *     two u64            the copied bytes and the rate
- *     size u32, bytes    the node's findings (node/status/advice.h), from 0.9 on
- *     four varints       enum tally_field, from 0.11 on. Later versions may append more
- *
- * A node before 0.11 may stop after any part from the third on, if the rest is 0 or empty. */
+ *     damaged u64        left out if it is 0 and nothing follows
+ *     size u32, bytes    the figures (node/io/admin/figures.h), only if the ping asked for them
+ *     two u64            the copied bytes and the rate; left out if they are 0 and nothing follows
+ *     size u32, bytes    the node's findings (node/status/advice.h); left out if it has none, and
+ *                        before 0.9. Later versions may append more */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -76,8 +74,22 @@ struct loop_report {
 void repair_report_add(struct repair_report *sum, const struct repair_report *part);
 void repair_report_age(struct repair_report *report, uint64_t passed_ms);
 
+/* The parts of a pong beside the numbers. Each may be empty. */
+struct report_parts {
+    struct bytes behind; /* a bit for each partition; it may end early */
+    struct bytes figures, findings;
+};
+
+void repair_report_encode(const struct repair_report *report, struct report_parts parts,
+                          struct buffer *buffer);
+/* Decodes a report, and skips what later versions have appended. The parts point into `bytes`. */
+MUST_CHECK bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
+                                     struct report_parts *ret_parts);
+
 /* What a node has done for each kind of repair since its start, and the hints that it holds now.
- * The order is that on the wire. */
+ * A pong's field `tally` has one varint for each, in this order; later versions may append more.
+ * At the end of the report, the tally would force a healthy node to send all the empty parts too,
+ * and pings are most frequent when a link is nearly full. */
 enum tally_field {
     TALLY_HINTS_PENDING,
     TALLY_HINTS_DELIVERED,
@@ -90,16 +102,6 @@ struct repair_tally {
     uint64_t of[TALLY_FIELDS];
 };
 
-/* The parts of a pong beside the numbers. Each may be empty. */
-struct report_parts {
-    struct bytes behind; /* a bit for each partition; it may end early */
-    struct bytes figures, findings;
-    struct repair_tally tally;
-    bool has_tally; /* Decoding sets it, unless the sender is older than 0.11. */
-};
-
-void repair_report_encode(const struct repair_report *report, struct report_parts parts,
-                          struct buffer *buffer);
-/* Decodes a report, and skips what later versions have appended. The parts point into `bytes`. */
-MUST_CHECK bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
-                                     struct report_parts *ret_parts);
+void repair_tally_encode(struct repair_tally tally, struct buffer *buffer);
+/* Returns false if the bytes hold no whole tally. A node before 0.11 sends none. */
+MUST_CHECK bool repair_tally_decode(struct bytes bytes, struct repair_tally *ret_tally);

@@ -53,7 +53,8 @@
     ROW(34, start, U64, 0, UINT64_C(1) << 62)                                                      \
     ROW(35, known_start, U64, 0, UINT64_C(1) << 62)                                                \
     ROW(36, age_ms, U32, 0, UINT32_MAX)                                                            \
-    ROW(37, time_ms, U64, 0, UINT64_C(1) << 52)
+    ROW(37, time_ms, U64, 0, UINT64_C(1) << 52)                                                    \
+    ROW(38, tally, BYTES, 1, FRAME_SIZE_MAX)
 
 #define FIELD_NUMBER(key, member, type, min, max) FIELD_##member = (key),
 enum field { FIELD_TABLE(FIELD_NUMBER) FIELD_END };

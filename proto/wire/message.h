@@ -30,7 +30,7 @@ enum {
     /* The payload is that of node/metrics/repair_report.h. */                                     \
     ROW(ping, INTERACTIVE, 0,                                                                      \
         (PING, 3, F(id), F(flags)),                                                                \
-        (PONG, 4, F(id), F(payload) | F(clock_ms) | F(wall_ms) | F(time_ms)))                                   \
+        (PONG, 4, F(id), F(payload) | F(clock_ms) | F(wall_ms) | F(time_ms) | F(tally)))           \
     /* Merges an object into a replica. With `target`, a fallback keeps it as a hint. */           \
     ROW(apply, INTERACTIVE, 0,                                                                     \
         (APPLY, 5, F(id) | F(cluster_id) | F(key) | F(object),                                     \
@@ -246,6 +246,7 @@ struct message {
     /* REFUSED: the reason, in one sentence. The result of a gather (node/listing/gather.h): why it
      * may lack registers. */
     struct bytes text;
+    struct bytes tally; /* PONG: the counts of repairs (node/metrics/repair_report.h) */
     /* HELLO */
     uint32_t version_min, version_max;
     uint64_t features;

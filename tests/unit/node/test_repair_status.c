@@ -198,20 +198,45 @@ static void test_a_report_may_have_later_fields_but_not_be_cut(void **state)
         assert_false(repair_report_decode(bytes_of(later, size), &report, &parts));
 }
 
-static void test_a_report_from_before_0_11_has_no_tally(void **state)
+static void test_a_tally_may_have_later_fields_but_not_be_cut(void **state)
 {
-    const struct report_parts sent = {.findings = text("found"), .tally.of = {1, 0, 3, 4}};
-    CLEANUP(buffer_fini) struct buffer pong = {0};
-    struct repair_report report = {0};
-    struct report_parts parts;
+    const struct repair_tally sent = {.of = {1, 0, UINT64_MAX, 300}};
+    CLEANUP(buffer_fini) struct buffer encoded = {0};
+    struct repair_tally tally;
 
     (void)state;
-    repair_report_encode(&report, sent, &pong);
-    assert_true(repair_report_decode(buffer_bytes(&pong), &report, &parts) && parts.has_tally);
-    assert_memory_equal(&parts.tally, &sent.tally, sizeof(sent.tally));
-    assert_true(
-        repair_report_decode(bytes_of(pong.data, pong.size - TALLY_FIELDS), &report, &parts));
-    assert_true(!parts.has_tally && bytes_equal(parts.findings, sent.findings));
+    repair_tally_encode(sent, &encoded);
+    for (size_t size = 0; size < encoded.size; size++)
+        assert_false(repair_tally_decode(bytes_of(encoded.data, size), &tally));
+    buffer_append_u16(&encoded, 7);
+    assert_true(repair_tally_decode(buffer_bytes(&encoded), &tally));
+    assert_memory_equal(&tally, &sent, sizeof(sent));
+}
+
+static bool note_largest_pong(void *context, unsigned from, unsigned to,
+                              const struct message *message)
+{
+    size_t *largest = context;
+
+    (void)from, (void)to;
+    if (message->kind == MESSAGE_PONG)
+        *largest = MAX(*largest, message->payload.size + message->tally.size);
+    return true;
+}
+
+/* A late peer is pinged three times a second, so pongs take a large share of a narrow link. */
+static void test_a_healthy_pong_has_no_empty_parts(void **state)
+{
+    enum { REPORT_SIZE = 20 }; /* the mask, the partitions, the oldest comparison, and a size */
+    struct fixture *f = filled(state, 3, 3);
+    size_t largest = 0;
+
+    f->rig.filter = note_largest_pong;
+    f->rig.filter_context = &largest;
+    node_rig_run(&f->rig, 20000);
+    f->rig.filter = NULL;
+    f->rig.filter_context = NULL;
+    assert_int_equal(largest, REPORT_SIZE + TALLY_FIELDS);
 }
 
 int main(void)
@@ -227,7 +252,8 @@ int main(void)
         TEST(test_the_report_counts_what_an_awaited_member_fetches),
         TEST(test_a_peer_without_shared_partitions_is_not_asked_last_for_ever),
         cmocka_unit_test(test_a_report_may_have_later_fields_but_not_be_cut),
-        cmocka_unit_test(test_a_report_from_before_0_11_has_no_tally),
+        cmocka_unit_test(test_a_tally_may_have_later_fields_but_not_be_cut),
+        TEST(test_a_healthy_pong_has_no_empty_parts),
     };
 
     if (hash_start() < 0)
