@@ -259,8 +259,10 @@ static struct counter_value change_counter(struct edit *edit, const struct item_
         counter_join_encoded(hit->version ? counter : &editor->seen, hit->payload);
         versions += hit->version != NULL;
     }
-    if (change->removes && versions > 0 && hits.at + versions < hits.end)
+    if (change->removes && versions > 0 && hits.at + versions < hits.end) {
+        editor->saw_lost |= counter_base_lacks(counter, &editor->seen.added);
         resets = counter_reset(counter, &editor->seen.added, rules->epoch) || versions > 1;
+    }
     if (change->removes && rules->seen && rules->seen->abridged)
         editor->unsure |= counter_value(counter).shows;
     if (!adds && !resets)
@@ -461,7 +463,7 @@ static void begin(struct editor *editor)
     buffer_clear(&editor->fresh);
     buffer_clear(&editor->values);
     editor->named = NULL;
-    editor->unsure = false;
+    editor->unsure = editor->saw_lost = false;
     editor->folds = editor->unfolded = 0;
 }
 
