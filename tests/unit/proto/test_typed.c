@@ -502,6 +502,36 @@ static void test_a_delete_notices_lost_increments_of_folded_epochs(void **state)
     assert_int_equal(value(b), 7);
 }
 
+/* Node a has lost two increments, and gets them back from a copy of its data directory. */
+static void test_a_new_context_is_never_refused_for_a_loss(void **state)
+{
+    (void)state;
+    add(a, 1);
+    pull(b, a);
+    add(a, 10);
+    add(a, 100);
+    enter(5, 1);
+    delete_all(b);
+    pull(b, a);
+    delete_all(b);
+    assert_int_equal(first_item(b, 0).kind, 0);
+}
+
+static void test_a_delete_that_takes_nothing_is_not_refused_for_a_loss(void **state)
+{
+    (void)state;
+    add(a, 1);
+    pull(b, a);
+    add(a, 10);
+    enter(5, 1);
+    add(b, 100);
+    delete_all(b);
+    add(b, 7);
+    context_of(&seen, &a->object);
+    delete_seen(b);
+    assert_int_equal(value(b), 7);
+}
+
 static void test_an_old_context_is_not_mistaken_for_a_loss(void **state)
 {
     (void)state;
@@ -548,6 +578,8 @@ int main(void)
         TEST(test_a_counter_decodes_only_whole),
         TEST(test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones),
         TEST(test_a_delete_notices_lost_increments_of_folded_epochs),
+        TEST(test_a_new_context_is_never_refused_for_a_loss),
+        TEST(test_a_delete_that_takes_nothing_is_not_refused_for_a_loss),
         TEST(test_an_old_context_is_not_mistaken_for_a_loss),
     };
 
