@@ -226,21 +226,6 @@ void counter_add(struct counter *counter, struct share increments)
     share->total += increments.total;
 }
 
-bool counter_base_lacks(const struct counter *counter, const struct counter_tally *seen)
-{
-    const struct tally_base *base = &counter->added.base;
-    CLEANUP(tally_fini) struct counter_tally folded = {0};
-    struct share sum;
-
-    if (base->through == 0 || seen->base.through > base->through)
-        return false;
-    tally_join(&folded, seen);
-    forget_before(&folded, base->since);
-    folded.count = share_index(&folded, &(struct share){.epoch = base->through + 1});
-    sum = tally_measure(&folded);
-    return sum.count > base->count || (sum.count == base->count && sum.total != base->total);
-}
-
 /* Increments in `seen` that the counter lacks, because they were purged or lost, are left out. An
  * actor's increments arrive in order, so if `seen` has more of them, it includes all that the
  * counter has. */

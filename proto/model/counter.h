@@ -49,9 +49,6 @@ void counter_join(struct counter *counter, const struct counter *other);
 struct counter_value counter_value(const struct counter *counter);
 /* Adds `increments` to the subtotal of the same epoch and actor. */
 void counter_add(struct counter *counter, struct share increments);
-/* Whether `seen` certainly has increments from the base's epochs that the base lacks, because they
- * were lost. A reset with it can take later increments in their place. */
-bool counter_base_lacks(const struct counter *counter, const struct counter_tally *seen);
 /* Deletes those increments in `seen` that the counter has. Returns false if that changed
  * nothing. */
 bool counter_reset(struct counter *counter, const struct counter_tally *seen, uint64_t epoch);

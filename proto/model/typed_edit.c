@@ -250,7 +250,7 @@ static struct counter_value change_counter(struct edit *edit, const struct item_
     struct counter *counter = &editor->counter;
     struct counter_value value;
     unsigned versions = 0;
-    bool resets = false, has_empty = false;
+    bool resets = false;
     size_t start;
 
     counter_clear(counter);
@@ -258,16 +258,9 @@ static struct counter_value change_counter(struct edit *edit, const struct item_
     for (const struct hit *hit = hits.at; hit < hits.end; hit++) {
         counter_join_encoded(hit->version ? counter : &editor->seen, hit->payload);
         versions += hit->version != NULL;
-        has_empty |= hit->version && (hit->version->flags & VERSION_DELETED);
     }
-    if (change->removes && versions > 0 && hits.at + versions < hits.end) {
-        const bool takes = counter_reset(counter, &editor->seen.added, rules->epoch);
-
-        /* Contexts leave out empty versions. If the base lies in one, a new context would be
-         * refused again, and nobody could delete the key. */
-        editor->saw_lost |= takes && !has_empty && counter_base_lacks(counter, &editor->seen.added);
-        resets = takes || versions > 1;
-    }
+    if (change->removes && versions > 0 && hits.at + versions < hits.end)
+        resets = counter_reset(counter, &editor->seen.added, rules->epoch) || versions > 1;
     if (change->removes && rules->seen && rules->seen->abridged)
         editor->unsure |= counter_value(counter).shows;
     if (!adds && !resets)
@@ -468,7 +461,7 @@ static void begin(struct editor *editor)
     buffer_clear(&editor->fresh);
     buffer_clear(&editor->values);
     editor->named = NULL;
-    editor->unsure = editor->saw_lost = false;
+    editor->unsure = false;
     editor->folds = editor->unfolded = 0;
 }
 

@@ -52,8 +52,7 @@ struct editor {
 
     const struct version *named; /* the new version that has the request's id, or NULL */
     bool minted, minted_counter;
-    bool unsure;   /* the context omits a counter that has changed since; discard the result */
-    bool saw_lost; /* the context has increments that were lost; discard the result */
+    bool unsure; /* the context omits a counter that has changed since; discard the result */
     unsigned folds;
     unsigned unfolded; /* the highest counter_unfolded of the written counters */
 };

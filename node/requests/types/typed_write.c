@@ -240,11 +240,6 @@ enum request_next typed_end(struct requests *requests, struct request *request,
                             "the key's counters are too large for a context, and one has changed "
                             "since the read; read again, or delete the key with `lww`");
     }
-    if (editor->saw_lost) {
-        return request_fail(requests, request, RPC_CONTEXT_EXPIRED, &RPC_NOT_APPLIED,
-                            "the context saw increments that only a lost or removed node had; read "
-                            "the key again, and use the new context");
-    }
     if (editor->named && rules->flags)
         replica_add_news(requests->replica, editor->named);
     note_edit(requests, editor, change, rules);

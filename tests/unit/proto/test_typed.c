@@ -85,7 +85,6 @@ static void set_field(struct copy *copy, const char *value, uint64_t stamp)
 static void delete_seen(struct copy *copy)
 {
     edit_delete(&editor, &copy->object, &copy->rules);
-    assert_false(editor.saw_lost);
     store(copy);
 }
 
@@ -481,77 +480,6 @@ static void test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones(void 
     assert_int_equal(counter_value(&left).sum, 30);
 }
 
-static void test_a_delete_notices_lost_increments_of_folded_epochs(void **state)
-{
-    (void)state;
-    add(b, 30);
-    enter(5, 1);
-    add(b, 100);
-    a->rules.epoch = 1;
-    a->rules.complete = 0;
-    /* First the context has as many increments as the base, and then more. */
-    for (unsigned i = 0; i < 2; i++) {
-        add(a, 15);
-        context_of(&seen, &a->object);
-        edit_delete(&editor, &b->object, &b->rules);
-        assert_true(editor.saw_lost);
-        assert_true(object_decode(&b->object, buffer_bytes(&b->bytes)));
-    }
-    delete_all(b);
-    add(b, 7);
-    assert_int_equal(value(b), 7);
-}
-
-/* Node a has lost two increments, and gets them back from a copy of its data directory. */
-static void test_a_new_context_is_never_refused_for_a_loss(void **state)
-{
-    (void)state;
-    add(a, 1);
-    pull(b, a);
-    add(a, 10);
-    add(a, 100);
-    enter(5, 1);
-    delete_all(b);
-    pull(b, a);
-    delete_all(b);
-    assert_int_equal(first_item(b, 0).kind, 0);
-}
-
-static void test_a_delete_that_takes_nothing_is_not_refused_for_a_loss(void **state)
-{
-    (void)state;
-    add(a, 1);
-    pull(b, a);
-    add(a, 10);
-    enter(5, 1);
-    add(b, 100);
-    delete_all(b);
-    add(b, 7);
-    context_of(&seen, &a->object);
-    delete_seen(b);
-    assert_int_equal(value(b), 7);
-}
-
-static void test_an_old_context_is_not_mistaken_for_a_loss(void **state)
-{
-    (void)state;
-    add(a, 1);
-    add(a, 10);
-    enter(2, 0);
-    add(a, 100);
-    context_of(&seen, &a->object);
-    enter(5, 1);
-    add(a, 1000);
-    delete_seen(a);
-    assert_int_equal(value(a), 1000);
-    enter(9, 0);
-    add(b, 3); /* it has purged the counter */
-    enter(13, 9);
-    add(b, 4);
-    delete_seen(b);
-    assert_int_equal(value(b), 7);
-}
-
 #define TEST(test) cmocka_unit_test_setup_teardown(test, begin, end)
 
 int main(void)
@@ -577,10 +505,6 @@ int main(void)
         TEST(test_a_lifetime_hides_the_whole_key_and_only_a_purge_drops_it),
         TEST(test_a_counter_decodes_only_whole),
         TEST(test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones),
-        TEST(test_a_delete_notices_lost_increments_of_folded_epochs),
-        TEST(test_a_new_context_is_never_refused_for_a_loss),
-        TEST(test_a_delete_that_takes_nothing_is_not_refused_for_a_loss),
-        TEST(test_an_old_context_is_not_mistaken_for_a_loss),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
