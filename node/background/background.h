@@ -55,9 +55,6 @@ struct member_figures {
     uint64_t clock_offset_ms; /* this node's monotonic clock minus the member's, modulo 2^64 */
 };
 
-/* What a member's last pong had: no report, one without a tally (before 0.11), or both. */
-enum tally_source { TALLY_UNREPORTED, TALLY_UNCOUNTED, TALLY_COUNTED };
-
 /* An owner's copy of a partition, from the worst to the best. */
 enum copy { COPY_AWAY, COPY_BEHIND, COPY_GOOD };
 
@@ -162,8 +159,8 @@ void hint_delivery_reply(struct background *background, struct handoff_item *ite
                          const struct message *message);
 void handover_reply(struct background *background, const struct call_for *call,
                     const struct message *reply);
-/* Handles the flags of a ping, and gives its pong the report and the tally. Both lie in
- * env->scratch. */
+/* Handles the flags of a ping, and gives its pong the report, and the tally if the ping asks for
+ * it. Both lie in env->scratch. */
 void repair_status_answer(struct background *background, const struct message *ping,
                           struct message *pong);
 void repair_status_pong(struct background *background, struct peer *peer,
@@ -187,10 +184,10 @@ enum copy repair_status_copy(const struct background *background, unsigned membe
 void repair_status_set_figures(struct background *background, struct bytes figures);
 /* This node's tally, summed over its loops. */
 struct repair_tally repair_status_own_tally(const struct background *background);
-/* Gives the tally from another member's last pong, and its age, if the result is TALLY_COUNTED. */
-enum tally_source repair_status_tally(const struct background *background, uint64_t id,
-                                      struct repair_tally *ret_tally, uint64_t *ret_age_ms);
-/* Pings the members whose report is more than a second old, so that the next `status` is fresh. */
+/* Gives another member's latest tally, and its age. False: it is away, or has sent none. */
+MUST_CHECK bool repair_status_tally(const struct background *background, uint64_t id,
+                                    struct repair_tally *ret_tally, uint64_t *ret_age_ms);
+/* Pings the members whose tally is more than a second old, so that the next `status` is fresh. */
 void repair_status_refresh(struct background *background);
 /* Returns the member's figures for the dashboard, or NULL if it is away or has sent none. */
 const struct member_figures *repair_status_figures(const struct background *background,

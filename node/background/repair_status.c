@@ -17,6 +17,9 @@ enum {
     FINDINGS_MS = 2000, /* the time between two pings to a peer that has reported problems */
     FIGURES_MS = 2000,  /* the time between two pings for a member's figures */
     WATCHED_MS = 10000, /* Those pings go on for this long after the dashboard's last request. */
+    /* The least time between two tallies that nobody waits for. A late peer is pinged three times a
+     * second, and a tally in each of those pongs would overfill a link of a few kB/s. */
+    TALLY_MS = 5000,
 };
 
 /* What one loop of another node said in its last pong. */
@@ -25,6 +28,7 @@ struct report_peer {
     struct buffer behind;        /* the partitions in which that loop is behind */
     struct buffer findings;      /* of its whole node */
     struct repair_tally tally;   /* of its whole node */
+    uint64_t tally_ms;           /* when the tally arrived, which may be before the last pong */
     bool has_tally;
     uint64_t at_ms;
     struct member_figures figures;
@@ -465,9 +469,11 @@ void repair_status_refresh(struct background *background)
     MAP_FOR_EACH (struct peer, peer, &background->peers->table) {
         const struct report_peer *told = told_by(background, peer);
 
-        if (told && background->env->now_ms > told->at_ms + ASK_MS && compares(peer) &&
-            background->env->phase == NODE_SERVING && peer == peer_of(background->peers, peer->id))
-            ask_for_report(background, peer);
+        if (!told || !told->has_tally || background->env->now_ms <= told->tally_ms + ASK_MS ||
+            background->env->phase != NODE_SERVING || peer != peer_of(background->peers, peer->id))
+            continue;
+        peer->interactive.tally_due_ms = 0; /* If no ping may go now, the next one asks. */
+        ask_for_report(background, peer);
     }
 }
 
@@ -532,16 +538,16 @@ struct bytes repair_status_findings(const struct background *background, uint64_
     return told ? buffer_bytes(&told->findings) : bytes_of(NULL, 0);
 }
 
-enum tally_source repair_status_tally(const struct background *background, uint64_t id,
-                                      struct repair_tally *ret_tally, uint64_t *ret_age_ms)
+bool repair_status_tally(const struct background *background, uint64_t id,
+                         struct repair_tally *ret_tally, uint64_t *ret_age_ms)
 {
     const struct report_peer *told = told_by(background, peer_of(background->peers, id));
 
-    if (!told)
-        return TALLY_UNREPORTED;
+    if (!told || !told->has_tally)
+        return false;
     *ret_tally = told->tally;
-    *ret_age_ms = background->env->now_ms - told->at_ms;
-    return told->has_tally ? TALLY_COUNTED : TALLY_UNCOUNTED;
+    *ret_age_ms = background->env->now_ms - told->tally_ms;
+    return true;
 }
 
 void repair_status_answer(struct background *background, const struct message *ping,
@@ -569,7 +575,8 @@ void repair_status_answer(struct background *background, const struct message *p
     buffer_clear(scratch);
     repair_report_encode(&report, parts, scratch);
     report_size = scratch->size;
-    repair_tally_encode(repair_status_own_tally(background), scratch);
+    if (ping->flags & (MESSAGE_TALLY | MESSAGE_FIGURES))
+        repair_tally_encode(repair_status_own_tally(background), scratch);
     pong->payload = bytes_of(scratch->data, report_size);
     pong->tally = bytes_of(scratch->data + report_size, scratch->size - report_size);
 }
@@ -581,6 +588,7 @@ void repair_status_pong(struct background *background, struct peer *peer,
     struct report_peer *told = told_by(background, peer);
     const bool first = !told;
     struct report_parts parts;
+    struct repair_tally tally;
 
     assert(peer_usable(peer));
     if (first) {
@@ -590,12 +598,18 @@ void repair_status_pong(struct background *background, struct peer *peer,
     }
     if (!repair_report_decode(pong->payload, &told->report, &parts)) {
         repair_status_link_gone(background, peer->interactive.link);
+        peer->interactive.tally_due_ms = 0;
         return;
     }
     if (first || !bytes_equal(parts.behind, buffer_bytes(&told->behind)))
         background->reporting.outdated = true;
     told->at_ms = background->env->now_ms;
-    told->has_tally = repair_tally_decode(pong->tally, &told->tally);
+    if (repair_tally_decode(pong->tally, &tally)) {
+        told->has_tally = true;
+        told->tally = tally;
+        told->tally_ms = told->at_ms;
+        peer->interactive.tally_due_ms = told->at_ms + TALLY_MS;
+    }
     buffer_clear(&told->behind);
     buffer_append(&told->behind, parts.behind.data, parts.behind.size);
     buffer_clear(&told->findings);

@@ -103,5 +103,5 @@ struct repair_tally {
 };
 
 void repair_tally_encode(struct repair_tally tally, struct buffer *buffer);
-/* Returns false if the bytes hold no whole tally. A node before 0.11 sends none. */
+/* Returns false if the bytes hold no whole tally. Most pongs have none. */
 MUST_CHECK bool repair_tally_decode(struct bytes bytes, struct repair_tally *ret_tally);

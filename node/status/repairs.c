@@ -3,15 +3,14 @@
  * The entry `repairs` of `status`: what each kind of repair has done in the whole cluster. */
 #include "node/status/status.h"
 
-/* A member that answers but has no report is starting, unless it is too old to send any. */
-static const char *why_left_out(const struct node *node, uint64_t id, enum tally_source source)
+/* A member that answers but has sent no tally is starting, unless it is too old to send one. */
+static const char *why_left_out(const struct node *node, uint64_t id)
 {
     const struct peer *peer = peer_of(&node->peers, id);
 
     if (!peer_usable(peer))
         return "away";
-    return source == TALLY_UNCOUNTED || !peer_serves(peer, MESSAGE_EXCHANGE) ? "old_version"
-                                                                             : "starting";
+    return peer->features & MESSAGE_FEATURE_TALLY ? "starting" : "old_version";
 }
 
 void repairs_pack(const struct node *node, struct buffer *buffer)
@@ -30,13 +29,11 @@ void repairs_pack(const struct node *node, struct buffer *buffer)
     for (unsigned i = 0; i < member_count; i++) {
         const struct layout_member *member = members[i];
         struct repair_tally tally;
-        enum tally_source source;
         uint64_t age_ms;
 
         if (member->removed || member->id == node->env.config.node_id)
             continue;
-        source = repair_status_tally(&node->background, member->id, &tally, &age_ms);
-        if (source == TALLY_COUNTED) {
+        if (repair_status_tally(&node->background, member->id, &tally, &age_ms)) {
             for (unsigned field = 0; field < TALLY_FIELDS; field++)
                 sum.of[field] += tally.of[field];
             oldest_ms = MAX(oldest_ms, age_ms);
@@ -44,7 +41,7 @@ void repairs_pack(const struct node *node, struct buffer *buffer)
         }
         pack_map(&left_out, 2);
         pack_entry_str(&left_out, "name", member->name);
-        pack_entry_str(&left_out, "reason", why_left_out(node, member->id, source));
+        pack_entry_str(&left_out, "reason", why_left_out(node, member->id));
         left_out_count++;
     }
     pack_entry_map(buffer, "repairs", TALLY_FIELDS + 2);

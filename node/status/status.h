@@ -63,7 +63,7 @@
  *   `handed_off` and `fetched` (by anti-entropy) since the start.
  * - `repairs`: sums over the members of `hints_pending`, and of `hints_delivered`, `read_repairs`
  *   and `records_fetched` since each member's start. `age_ms` is the age of the oldest part, at
- *   most about 10 s; each request renews the parts for the next one. `left_out` has the `name`
+ *   most about 15 s; each request renews the parts for the next one. `left_out` has the `name`
  *   and the `reason` (away, starting or old_version) of each member that the sums lack. A node
  *   before 0.11 omits this entry.
  * - `layout`: nil, or `version`, `digest`, `partitions`, `n_max` and `zones_shared` (some partition

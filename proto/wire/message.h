@@ -129,6 +129,7 @@ enum {
     MESSAGE_FEATURE_DELTAS = 1 << 14,         /* it takes a delta as the object of a JOIN */
     MESSAGE_FEATURE_REGISTER_SCANS = 1 << 15, /* it takes a SCAN of registers */
     MESSAGE_FEATURE_FOR_DELETE = 1 << 16,     /* it heeds MESSAGE_FOR_DELETE */
+    MESSAGE_FEATURE_TALLY = 1 << 17,          /* it heeds MESSAGE_TALLY */
     MESSAGE_FEATURES_OF_REQUESTS = 0 MESSAGE_TABLE(MESSAGE_FEATURE),
 };
 
@@ -157,6 +158,7 @@ enum message_flag {
     MESSAGE_DIGEST = 1 << 1,     /* READ: a digest will do; READ_REPLY: it is one */
     MESSAGE_CAUGHT_UP = 1 << 2,  /* READ_REPLY: counts towards r and pr; JOINED: it votes */
     MESSAGE_OWNER = 1 << 3,      /* READ_REPLY, APPLIED: from an owner (else from hints) */
+    MESSAGE_TALLY = 1 << 3,      /* PING: the pong should have the counts of repairs */
     MESSAGE_HANDOFF = 1 << 4,    /* APPLY: delivers a hint to its owner */
     MESSAGE_REPAIR = 1 << 5,     /* APPLY: read repair, may be shed; PING: compare everything;
                                     RELAY: the write-back of a get */

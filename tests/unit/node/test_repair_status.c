@@ -239,6 +239,74 @@ static void test_a_healthy_pong_has_no_empty_parts(void **state)
     assert_int_equal(largest, REPORT_SIZE + TALLY_FIELDS);
 }
 
+static bool count_tallies(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    unsigned *tallies = context;
+
+    *tallies += from == 1 && to == 0 && message->tally.size > 0;
+    return true;
+}
+
+/* Machine 0 pings machine 1 as often as it may, as it does with a late peer. */
+static void ping_often(struct fixture *f, unsigned ms)
+{
+    for (unsigned i = 0; i < ms / 100; i++) {
+        peer_of(&node_of(f, 0)->peers, node_rig_id(1))->slowness.suspected = true;
+        node_rig_run(&f->rig, 100);
+    }
+}
+
+static uint64_t tally_age_ms(struct fixture *f)
+{
+    struct repair_tally tally;
+    uint64_t age_ms = 0;
+
+    assert_true(repair_status_tally(&node_of(f, 0)->background, node_rig_id(1), &tally, &age_ms));
+    return age_ms;
+}
+
+static void ask_status(struct fixture *f)
+{
+    assert_string_equal(code(f, node_rig_ask(&f->rig, 0, RPC_STATUS, NULL)), "");
+}
+
+static void test_frequent_pongs_seldom_have_a_tally(void **state)
+{
+    struct fixture *f = filled(state, 3, 3);
+    unsigned tallies = 0;
+
+    f->rig.filter = count_tallies;
+    f->rig.filter_context = &tallies;
+    f->rig.frames[MESSAGE_PONG] = 0;
+    ping_often(f, 20000);
+    f->rig.filter = NULL;
+    f->rig.filter_context = NULL;
+    assert_true(f->rig.frames[MESSAGE_PONG] > 50);
+    assert_in_range(tallies, 3, 4);
+}
+
+static void test_a_status_renews_the_tally_although_other_pings_take_every_turn(void **state)
+{
+    struct fixture *f = filled(state, 3, 3);
+
+    for (unsigned round = 0; round < 6; round++) {
+        ping_often(f, 1600);
+        ask_status(f);
+        ping_often(f, 400);
+        assert_in_range(tally_age_ms(f), 0, 400);
+    }
+}
+
+static void test_a_new_link_brings_a_tally_at_once(void **state)
+{
+    struct fixture *f = filled(state, 3, 3);
+
+    ask_status(f);
+    node_rig_run(&f->rig, 400);
+    restart(f, 1, false);
+    assert_in_range(tally_age_ms(f), 0, SOON_MS);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -254,6 +322,9 @@ int main(void)
         cmocka_unit_test(test_a_report_may_have_later_fields_but_not_be_cut),
         cmocka_unit_test(test_a_tally_may_have_later_fields_but_not_be_cut),
         TEST(test_a_healthy_pong_has_no_empty_parts),
+        TEST(test_frequent_pongs_seldom_have_a_tally),
+        TEST(test_a_status_renews_the_tally_although_other_pings_take_every_turn),
+        TEST(test_a_new_link_brings_a_tally_at_once),
     };
 
     if (hash_start() < 0)
