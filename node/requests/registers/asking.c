@@ -77,19 +77,16 @@ bool asking_reaches_quorum(const struct requests *requests, const struct propose
                            reachable_owners(requests, &proposer->preflist, &proposer->voters));
 }
 
-bool asking_quorum_lends_reserve(const struct requests *requests, const struct proposer *proposer)
+bool asking_owners_lend_reserve(const struct requests *requests, const struct proposer *proposer)
 {
-    owner_bits lenders = owner_bit((unsigned)proposer->preflist.self);
-    struct round round;
-
     for (unsigned i = 0; i < proposer->voters.count; i++) {
         const struct peer *peer = peer_of_voter(requests, proposer, i);
 
-        if (peer_usable(peer) && (peer->features & MESSAGE_FEATURE_FOR_DELETE))
-            lenders |= owner_bit(i);
+        if ((int)i != proposer->preflist.self && peer_usable(peer) &&
+            !(peer->features & MESSAGE_FEATURE_FOR_DELETE))
+            return false;
     }
-    round_init(&round, ROUND_PREPARE, &proposer->voters);
-    return round_is_quorum(&round, lenders);
+    return asking_reaches_quorum(requests, proposer);
 }
 
 unsigned proposing_missing_regions(const struct requests *requests,

@@ -284,7 +284,7 @@ static void prepare(struct requests *requests, struct proposer *proposer,
                                        .run = replica_ballot_run(requests->replica)};
     proposer->outbid = false;
     proposer->prepares_delete = cohort_removes_value(requests, proposer, own) &&
-                                asking_quorum_lends_reserve(requests, proposer);
+                                asking_owners_lend_reserve(requests, proposer);
     promise = (struct register_record){.promised = proposer->ballot};
     if (!register_join(own, &promise)) { /* the record's promise is from a later epoch */
         fail_turn(requests, proposer);

@@ -476,6 +476,12 @@ static void test_only_the_promise_for_a_delete_uses_the_reserve(void **state)
     assert_string_equal(outcome_of(f, RPC_REGISTER_DELETE, NULL), "");
 }
 
+static void take_for_0_10(struct fixture *f, unsigned machine, unsigned peer)
+{
+    peer_of(&node_of(f, machine)->peers, node_rig_id(peer))->features &=
+        ~(uint64_t)MESSAGE_FEATURE_FOR_DELETE;
+}
+
 static void test_a_delete_beside_full_owners_before_0_11_leaves_no_promise(void **state)
 {
     struct fixture *f = formed(state, NULL);
@@ -483,11 +489,31 @@ static void test_a_delete_beside_full_owners_before_0_11_leaves_no_promise(void 
     put(f, first, "k", text("v"));
     restart_on_full_disks(f, 1); /* the others lend nothing, like nodes before 0.11 */
     set_free_bytes(f, first, 1 << 20);
-    peer_of(&node_of(f, first)->peers, node_rig_id(second))->features &=
-        ~(uint64_t)MESSAGE_FEATURE_FOR_DELETE;
-    peer_of(&node_of(f, first)->peers, node_rig_id(third))->features &=
-        ~(uint64_t)MESSAGE_FEATURE_FOR_DELETE;
+    take_for_0_10(f, first, second);
+    take_for_0_10(f, first, third);
     assert_string_equal(outcome_of(f, RPC_REGISTER_DELETE, NULL), "disk_full");
+    assert_string_equal(outcome_of(f, RPC_REGISTER_GET, NULL), "");
+}
+
+static bool drop_joins_to_third(void *context, unsigned from, unsigned to,
+                                const struct message *message)
+{
+    (void)context, (void)from;
+    return to != third || message->kind != MESSAGE_JOIN;
+}
+
+static void test_a_delete_beside_an_old_and_a_hung_owner_leaves_no_promise(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+
+    put(f, first, "k", text("v"));
+    restart_on_full_disks(f, 1 << 20);
+    set_free_bytes(f, second, 1); /* it lends nothing, like a node before 0.11 */
+    take_for_0_10(f, first, second);
+    take_for_0_10(f, third, second);
+    f->rig.filter = drop_joins_to_third;
+    assert_string_not_equal(outcome_of(f, RPC_REGISTER_DELETE, NULL), "");
+    f->rig.filter = NULL;
     assert_string_equal(outcome_of(f, RPC_REGISTER_GET, NULL), "");
 }
 
@@ -555,6 +581,7 @@ int main(void)
         TEST(test_a_node_before_0_8_gets_whole_records),
         TEST(test_only_the_promise_for_a_delete_uses_the_reserve),
         TEST(test_a_delete_beside_full_owners_before_0_11_leaves_no_promise),
+        TEST(test_a_delete_beside_an_old_and_a_hung_owner_leaves_no_promise),
         TEST(test_a_register_expires_on_full_disks),
         TEST(test_a_large_delete_waits_for_room),
         TEST(test_a_get_beside_a_full_owner_waits_for_one_that_restarts),
