@@ -82,7 +82,8 @@ bool asking_owners_lend_reserve(const struct requests *requests, const struct pr
     for (unsigned i = 0; i < proposer->voters.count; i++) {
         const struct peer *peer = peer_of_voter(requests, proposer, i);
 
-        if ((int)i != proposer->preflist.self && peer_usable(peer) &&
+        /* A peer's features are those of its last hello, or 0 if there was none. */
+        if ((int)i != proposer->preflist.self && peer && peer->features &&
             !(peer->features & MESSAGE_FEATURE_FOR_DELETE))
             return false;
     }

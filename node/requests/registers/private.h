@@ -125,8 +125,8 @@ void cohort_fail_without_quorum(struct requests *requests, struct proposer *prop
 /* asking.c */
 void asking_find_voters(const struct requests *requests, struct proposer *proposer);
 bool asking_reaches_quorum(const struct requests *requests, const struct proposer *proposer);
-/* Whether the reachable owners make a quorum, and all of them heed MESSAGE_FOR_DELETE, which those
- * before 0.11 ignore. */
+/* Whether the reachable owners make a quorum, and no owner is known to be older than 0.11, even
+ * one that is away. Such an owner ignores MESSAGE_FOR_DELETE. */
 bool asking_owners_lend_reserve(const struct requests *requests, const struct proposer *proposer);
 /* Lets the next accept round send `proposal` as a delta from the state `base`, if that is
  * worthwhile. `base` is invalid afterwards. */

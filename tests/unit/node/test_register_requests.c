@@ -517,6 +517,19 @@ static void test_a_delete_beside_an_old_and_a_hung_owner_leaves_no_promise(void 
     assert_string_equal(outcome_of(f, RPC_REGISTER_GET, NULL), "");
 }
 
+static void test_a_delete_borrows_nothing_while_an_old_owner_is_away(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+
+    put(f, first, "k", text("v"));
+    restart_on_full_disks(f, 1 << 20);
+    take_for_0_10(f, first, second);
+    take_for_0_10(f, third, second);
+    node_rig_kill(&f->rig, second);
+    node_rig_run(&f->rig, 1000);
+    assert_string_equal(outcome_of(f, RPC_REGISTER_DELETE, NULL), "disk_full");
+}
+
 static void test_a_register_expires_on_full_disks(void **state)
 {
     struct fixture *f = formed(state, NULL);
@@ -582,6 +595,7 @@ int main(void)
         TEST(test_only_the_promise_for_a_delete_uses_the_reserve),
         TEST(test_a_delete_beside_full_owners_before_0_11_leaves_no_promise),
         TEST(test_a_delete_beside_an_old_and_a_hung_owner_leaves_no_promise),
+        TEST(test_a_delete_borrows_nothing_while_an_old_owner_is_away),
         TEST(test_a_register_expires_on_full_disks),
         TEST(test_a_large_delete_waits_for_room),
         TEST(test_a_get_beside_a_full_owner_waits_for_one_that_restarts),
