@@ -81,6 +81,21 @@ static void cancel(const struct cancel_run *run)
     operator_send(run->cluster, run->asked, &(struct command){.method = RPC_CANCEL});
 }
 
+/* A node that is still planning the change refuses a cancel, and tells the operator to try again.
+ * Without a second attempt, the change would be completed instead. */
+static bool run_until_cancelled(const struct cancel_run *run)
+{
+    struct sim_cluster *cluster = run->cluster;
+    const unsigned refused = cluster->admin.refused;
+
+    while (cluster->membership.epoch->stage == EPOCH_COPYING && operator_waits(cluster))
+        if (!cluster_run(cluster, heap_next_us(&cluster->heap)))
+            return false;
+    if (cluster->admin.refused > refused)
+        cancel(run);
+    return run_to_stage(cluster, EPOCH_STABLE);
+}
+
 /* A member that crashes now and then, or whose disk fails, could still take part in epochs. */
 static void leave(const struct cancel_run *run)
 {
@@ -106,7 +121,7 @@ static bool change_and_leave(const struct cancel_run *run, enum moment moment)
         return false;
     if (moment >= WHILE_CANCELLING)
         cancel(run);
-    if (moment == AFTER_THE_CANCEL && !run_to_stage(cluster, EPOCH_STABLE))
+    if (moment == AFTER_THE_CANCEL && !run_until_cancelled(run))
         return false;
     if (moment != BEFORE_THE_CHANGE)
         leave(run);
