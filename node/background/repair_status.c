@@ -17,8 +17,9 @@ enum {
     FINDINGS_MS = 2000, /* the time between two pings to a peer that has reported problems */
     FIGURES_MS = 2000,  /* the time between two pings for a member's figures */
     WATCHED_MS = 10000, /* Those pings go on for this long after the dashboard's last request. */
-    /* The least time between two tallies that nobody waits for. A late peer is pinged three times a
-     * second, and a tally in each of those pongs would overfill a link of a few kB/s. */
+    /* The least time between two tallies, unless a client or a dashboard asks for the status. A
+     * late peer is pinged three times a second, and a tally in each of those pongs would overfill a
+     * link of a few kB/s. */
     TALLY_MS = 5000,
 };
 

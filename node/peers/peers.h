@@ -48,8 +48,8 @@ struct lane {
     uint64_t incarnation;      /* of the process that said hello on this link */
     uint64_t heard_awake_ms;   /* when the last byte arrived */
     uint64_t pinged_awake_ms;
-    /* From this time on, each ping asks for the peer's counts of repairs, whoever sends it. The
-     * pong that brings them sets a later time (background/repair_status.c). */
+    /* From this time on, lane_ping sets MESSAGE_TALLY in every ping, to ask for the peer's repair
+     * counts. background/repair_status.c moves the time forward when the counts arrive. */
     uint64_t tally_due_ms;
     /* The size of the calls that have ended since the last tick. */
     uint64_t ended_bytes;
