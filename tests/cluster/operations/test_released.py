@@ -13,7 +13,8 @@ From 7520a05 on, there are also registers and data types, and node4 with the onl
 4287676 adds the spare slots of the small files, and the cursor of a follower that began at the present.
 e7dbcc7 adds no format.
 4fc1306 adds the tags of buckets to the checkpoints.
-00e2aa6 adds a key whose version vector has marks of trimming."""
+00e2aa6 adds a key whose version vector has marks of trimming.
+b14a0dd adds no format."""
 import base64
 import json
 import operator
