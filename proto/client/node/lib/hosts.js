@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The addresses of nodes. Each address of a name is a node of its own, so that it fails on its own.
-import dns from 'node:dns';
 import { isIP } from 'node:net';
 import { Health, Zone } from './health.js';
 import { splitAddress } from './layout.js';
+import { lookUp } from './lookups.js';
 
 /** @import { Connection } from './connection.js' */
 
@@ -59,12 +59,7 @@ export class Host {
   }
 
   /** @returns {Promise<string[]>} */
-  lookUp() {
-    return new Promise((resolve, reject) => {
-      dns.lookup(this.name, { all: true }, (error, found) => {
-        if (error) return reject(error);
-        resolve(found.map(({ address: ip }) => `${ip.includes(':') ? `[${ip}]` : ip}:${this.port}`));
-      });
-    });
+  async lookUp() {
+    return (await lookUp(this.name)).map((ip) => `${ip.includes(':') ? `[${ip}]` : ip}:${this.port}`);
   }
 }
