@@ -4,6 +4,7 @@
 #include "proto/gateway/serve.h"
 #include "proto/io/core_dump.h"
 #include "proto/tool/cli/tool.h"
+#include "proto/tool/io/terminal.h"
 
 #include <string.h>
 
@@ -54,5 +55,6 @@ enum exit_code tool_gateway(struct tool *tool)
     if (!settings.redis_bucket)
         settings.redis_bucket = "redis";
     core_dump_forbid(); /* a dump would hold the clients' tokens */
+    terminal_begin_log();
     return gateway_serve(&settings, &program) ? TOOL_OK : TOOL_ERROR;
 }

@@ -2,6 +2,7 @@
 #include "proto/tool/io/terminal.h"
 
 #include "proto/base/bytes.h"
+#include "proto/tool/io/log.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -17,7 +18,7 @@ enum { COLUMNS_DEFAULT = 80, COLUMNS_MIN = 20, CHARACTER_SIZE_MAX = 4, DRAIN_PAU
 struct output {
     int fd;
     int error; /* errno of the first failed write; nothing is written after it */
-    bool terminal;
+    bool terminal, is_log;
     struct buffer pending; /* the start of a character that the next write may complete */
 };
 
@@ -26,6 +27,10 @@ static struct output standard_error = {.fd = STDERR_FILENO};
 
 static void write_all(struct output *output, struct bytes bytes)
 {
+    if (output->is_log) {
+        log_offer(bytes);
+        return;
+    }
     while (bytes.size > 0 && !output->error) {
         const ssize_t written = write(output->fd, bytes.data, bytes.size);
 
@@ -111,6 +116,12 @@ bool terminal_begin(void)
             return false;
     }
     return replace_stream(&standard_output, &stdout) && replace_stream(&standard_error, &stderr);
+}
+
+void terminal_begin_log(void)
+{
+    log_begin();
+    standard_error.is_log = true;
 }
 
 static void flush(struct output *output, FILE *stream)
