@@ -181,11 +181,16 @@ static void keep_watch(struct watch *watch)
     }
 }
 
-__attribute__((noreturn)) static void exec_command(char *const *program, pid_t guard)
+/* The variable is set only here, because in the tool a lookup's thread may read the environment. */
+__attribute__((noreturn)) static void exec_command(char *const *program, uint64_t token,
+                                                   pid_t guard)
 {
+    char text[24];
     int error;
 
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || getppid() != guard)
+    (void)snprintf(text, sizeof(text), "%" PRIu64, token);
+    if (setenv("SHOAL_FENCING_TOKEN", text, 1) < 0 || prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 ||
+        getppid() != guard)
         _exit(CODE_ERROR);
     signals_restore();
     (void)execvp(program[0], program);
@@ -194,7 +199,7 @@ __attribute__((noreturn)) static void exec_command(char *const *program, pid_t g
     _exit(error == ENOENT ? CODE_NOT_FOUND : CODE_CANNOT_RUN);
 }
 
-__attribute__((noreturn)) static void be_guard(int fd, char *const *program,
+__attribute__((noreturn)) static void be_guard(int fd, char *const *program, uint64_t token,
                                                const struct guard_order *order)
 {
     struct watch watch = {.tool_fd = STDIN_FILENO, .order = *order};
@@ -206,7 +211,7 @@ __attribute__((noreturn)) static void be_guard(int fd, char *const *program,
     (void)signal(SIGCHLD, SIG_DFL);
     watch.command = prctl(PR_SET_CHILD_SUBREAPER, 1) < 0 ? -1 : fork();
     if (watch.command == 0)
-        exec_command(program, self);
+        exec_command(program, token, self);
     if (watch.command < 0) {
         (void)fprintf(stderr, "shoal: cannot start %s: %s\n", program[0], strerror(errno));
         watch.command = 0;
@@ -228,19 +233,16 @@ __attribute__((noreturn)) static void be_guard(int fd, char *const *program,
 int guard_start(struct guard *guard, char *const *program, uint64_t token,
                 const struct guard_order *order)
 {
-    char text[24];
     int fds[2], r;
 
-    (void)snprintf(text, sizeof(text), "%" PRIu64, token);
-    if (setenv("SHOAL_FENCING_TOKEN", text, 1) < 0 ||
-        socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0)
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0)
         return -errno;
     *guard = (struct guard){.id = fork(), .fd = fds[0]};
     r = guard->id < 0 ? -errno : 0;
     if (guard->id <= 0)
         (void)close(fds[0]);
     if (guard->id == 0)
-        be_guard(fds[1], program, order);
+        be_guard(fds[1], program, token, order);
     (void)close(fds[1]);
     return r;
 }

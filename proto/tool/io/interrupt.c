@@ -2,6 +2,7 @@
 #include "proto/tool/io/interrupt.h"
 
 #include "proto/base/base.h"
+#include "proto/io/first_process.h"
 
 #include <signal.h>
 #include <time.h>
@@ -10,6 +11,8 @@ static volatile sig_atomic_t deferred;
 
 static void end_with(int number)
 {
+    if (getpid() == 1)
+        first_process_end(number);
     (void)signal(number, SIG_DFL);
     (void)raise(number);
 }
