@@ -138,7 +138,8 @@ static void release_threads(struct threads *threads)
             released = false;
     }
     control_free(threads->control);
-    if (control_loop_fini(&threads->control_loop) && released)
+    control_loop_fini(&threads->control_loop);
+    if (released)
         mem_free(threads);
 }
 

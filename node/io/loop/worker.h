@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A helper thread for calls that may block, such as syncs, reads from the disk and name lookups. It
+ * A helper thread for calls that may block, such as syncs and reads from the disk. It
  * runs its jobs one after the other, and hands each finished job back to the event loop. */
 #pragma once
 
