@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/io/net/address_watch.h"
+
+#include "node/io/loop/errand.h"
+#include "node/io/loop/timer.h"
+#include "node/io/net/net.h"
+#include "proto/base/memory.h"
+
+#include <string.h>
+
+enum { LOOK_S = 1 };
+
+struct address_watch {
+    struct errand look;
+    ev_timer again;
+    struct feed *feed;
+    struct own_address *own;
+    /* The errand's thread uses only the remaining fields. */
+    struct address advertised;
+    bool asks_name;
+    int found; /* the result of net_resolve */
+    struct address named[LOCAL_ADDRESSES_MAX];
+    struct local_addresses local;
+    char name[];
+};
+
+/* The list comes last, because the lost address may return during a slow lookup. */
+static void look(struct errand *errand)
+{
+    struct address_watch *watch = CONTAINER_OF(errand, struct address_watch, look);
+
+    watch->found =
+        watch->asks_name ? net_resolve(watch->name, watch->named, ARRAY_SIZE(watch->named)) : 0;
+    local_addresses_list(&watch->advertised, &watch->local);
+}
+
+static void decide(struct errand *errand)
+{
+    struct address_watch *watch = CONTAINER_OF(errand, struct address_watch, look);
+    struct own_address *own = watch->own;
+
+    timer_start(errand->loop, &watch->again, LOOK_S);
+    watch->asks_name = own_address_note(own, &watch->local);
+    if (!own_address_may_move(own, &watch->local, &own->next))
+        own->next.port = 0;
+    for (int i = 0; i < watch->found && own->next.port == 0; i++) {
+        if (own_address_may_move(own, &watch->local, &watch->named[i]))
+            own->next = watch->named[i];
+    }
+    if (own->next.port != 0)
+        feed_event(watch->feed,
+                   (struct event){.kind = EVENT_ADDRESS_CHANGED, .address = own->next});
+}
+
+static void on_again(struct ev_loop *loop, ev_timer *timer, int events)
+{
+    (void)events;
+    if (errand_start(&CONTAINER_OF(timer, struct address_watch, again)->look) < 0)
+        timer_start(loop, timer, LOOK_S);
+}
+
+struct address_watch *address_watch_new(const char *name, struct own_address *own,
+                                        struct ev_loop *loop, struct feed *feed)
+{
+    struct address_watch *watch = mem_alloc(sizeof(*watch) + strlen(name) + 1);
+
+    watch->look = (struct errand){.loop = loop, .run = look, .done = decide};
+    watch->feed = feed;
+    watch->own = own;
+    watch->advertised = own->advertised;
+    memcpy(watch->name, name, strlen(name) + 1);
+    ev_init(&watch->again, on_again);
+    timer_start(loop, &watch->again, 0.);
+    return watch;
+}
+
+void address_watch_free(struct address_watch *watch)
+{
+    if (!watch)
+        return;
+    ev_timer_stop(watch->look.loop, &watch->again);
+    errand_free(&watch->look);
+}
