@@ -24,6 +24,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+/* The remedy for a file system that lacks something which the store needs. */
+#define USE_LOCAL_DISK "move data_dir with all its files to a local disk, or into a Docker volume"
+
 const char *data_dir_file_name(enum node_file file)
 {
     switch (file) {
@@ -43,17 +46,28 @@ static int file_directory(const struct data_dir *data, enum node_file file)
     return file == NODE_FILE_CLUSTER ? data->directory : data->store;
 }
 
+/* File systems differ in how they say that they lack an operation. */
+static bool is_unsupported(int r)
+{
+    return r == -EINVAL || r == -ENOSYS || r == -EOPNOTSUPP;
+}
+
+/* With `create`, it returns -EOPNOTSUPP if the file system cannot sync directories. */
 static int open_directory(int at, const char *path, bool create)
 {
-    const int r = create ? directory_make(at, path) : 0;
+    int r = create ? directory_make(at, path) : 0;
     const int fd = r < 0 ? r : directory_open(at, path);
 
-    if (fd < 0)
+    if (fd < 0 || !create)
         return fd;
     /* The syncs make the new directory's name survive a power loss. */
-    if (create && directory_sync(fd) == 0 && at != AT_FDCWD)
+    r = directory_sync(fd);
+    if (r == 0 && at != AT_FDCWD)
         (void)directory_sync(at);
-    return fd;
+    if (!is_unsupported(r))
+        return fd;
+    directory_close(&fd);
+    return -EOPNOTSUPP;
 }
 
 /* Returns the remedy for a directory, or a file in it, that cannot be opened. */
@@ -76,6 +90,8 @@ static const char *open_advice(int error, bool create)
         return ": make room on the disk, which has no free block or no free inode";
     case EDQUOT:
         return ": raise the disk quota";
+    case EOPNOTSUPP:
+        return ": its file system cannot sync a directory (fsync); " USE_LOCAL_DISK;
     default:
         return "";
     }
@@ -165,13 +181,17 @@ static int take_lock(struct data_dir *data, char *ret_error)
         return node_refuse(ret_error, "%s/lock: %s%s", data->path, strerror(error),
                            open_advice(error, true));
     }
-    if (flock(data->lock, LOCK_EX | LOCK_NB) < 0) {
+    if (flock(data->lock, LOCK_EX | LOCK_NB) == 0)
+        return 0;
+    if (errno == EWOULDBLOCK || errno == EACCES) { /* SMB reports a taken lock as EACCES */
         return node_refuse(ret_error,
                            "%s is in use by another shoald: stop it, or give this one a "
                            "data_dir of its own",
                            data->path);
     }
-    return 0;
+    return node_refuse(ret_error,
+                       "%s/lock: %s: its file system cannot lock files (flock); " USE_LOCAL_DISK,
+                       data->path, strerror(errno));
 }
 
 static int check_switch(const struct data_dir *data, int r, char *ret_error)
@@ -424,7 +444,7 @@ int secret_file_create(int directory, const char *path, struct bytes bytes)
         return -errno;
     r = whole_file_write(fd, bytes, false);
     if (r == 0 && linkat(directory, fresh, directory, path, 0) < 0)
-        r = -errno;
+        r = errno == EPERM || is_unsupported(-errno) ? -EOPNOTSUPP : -errno;
     (void)unlinkat(directory, fresh, 0);
     return r;
 }
@@ -507,9 +527,11 @@ static int make_identity(struct data_dir *data, const char *name, struct identit
     r = secret_file_create(data->directory, "identity", buffer_bytes(&text));
     if (r == 0 && fsync(data->directory) < 0)
         r = -errno;
-    if (r < 0)
+    if (r < 0) {
         return node_refuse(ret_error, "%s/identity cannot be written: %s", data->path,
-                           strerror(-r));
+                           r == -EOPNOTSUPP ? "its file system has no hard links; " USE_LOCAL_DISK
+                                            : strerror(-r));
+    }
     return 0;
 }
 
@@ -530,16 +552,29 @@ static int decode_identity(const struct data_dir *data, struct bytes text, const
 }
 
 /* Kubernetes opens every file of a volume to the pod's group, each time it mounts the volume. */
-static void protect_identity(const struct data_dir *data)
+static int protect_identity(const struct data_dir *data, char *ret_error)
 {
-    struct stat status;
+    struct stat before, after;
 
-    if (fstatat(data->directory, "identity", &status, 0) == 0 && S_ISREG(status.st_mode) &&
-        (status.st_mode & (S_IRWXG | S_IRWXO)) != 0 &&
-        fchmodat(data->directory, "identity", S_IRUSR, 0) == 0) {
-        log_write(LOG_WARNING, "mode-corrected file=identity from=%03o to=400",
-                  status.st_mode & 0777U);
+    if (fstatat(data->directory, "identity", &before, 0) < 0 || !S_ISREG(before.st_mode) ||
+        (before.st_mode & (S_IRWXG | S_IRWXO)) == 0)
+        return 0;
+    (void)fchmodat(data->directory, "identity", S_IRUSR, 0);
+    if (fstatat(data->directory, "identity", &after, 0) < 0)
+        return 0;
+    if (!secret_mode_is_safe(after.st_mode, after.st_uid)) {
+        return node_refuse(
+            ret_error,
+            "%.200s/identity holds a secret and others may open it (mode %03o), and "
+            "chmod 400 has no effect. Give it to the user that shoald runs as; or, if "
+            "its file system keeps no permissions, " USE_LOCAL_DISK,
+            data->path, after.st_mode & 0777U);
     }
+    if (after.st_mode != before.st_mode) {
+        log_write(LOG_WARNING, "mode-corrected file=identity from=%03o to=400",
+                  before.st_mode & 0777U);
+    }
+    return 0;
 }
 
 int data_dir_identity(struct data_dir *data, const char *name, struct identity *ret_identity,
@@ -547,10 +582,13 @@ int data_dir_identity(struct data_dir *data, const char *name, struct identity *
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
     char inner[NODE_ERROR_SIZE];
+    int r;
 
     if (faccessat(data->directory, "identity", F_OK, 0) < 0 && errno == ENOENT)
         return make_identity(data, name, ret_identity, ret_error);
-    protect_identity(data);
+    r = protect_identity(data, ret_error);
+    if (r != 0)
+        return r;
     if (secret_file_read(data->directory, "identity", SECRET_FILE_SIZE_MAX, &text, inner) != 0)
         return node_refuse(ret_error, "in %.200s: %.250s", data->path, inner);
     return decode_identity(data, buffer_bytes(&text), name, ret_identity, ret_error);
