@@ -11,6 +11,7 @@ enum {
     /* After this many conflicts in a row (a minute), two processes surely share an id: gossip would
      * have noticed a dead one by then. */
     CONFLICTS_CERTAIN = 120,
+    ELSEWHERE_PAUSE_MS = 1000,
     HELD_SIZE_MAX = 4096,
     STRANGERS_MAX = GOSSIP_MEMBERS_MAX,
 };
@@ -44,6 +45,7 @@ struct stranger {
      * its record. They can differ, as behind NAT. */
     uint64_t id;
     struct address source, advertised;
+    uint64_t elsewhere_ms; /* the earliest time at which to report again that they differ */
 };
 
 static_assert(GOSSIP_SEEDS_MAX <= 32, "a view has a bit for each seed");
@@ -101,6 +103,16 @@ static bool lives_elsewhere(const struct member *member, const struct address *a
            !address_equal(&member->is.address, address);
 }
 
+static void note_heard(const struct gate *gate, struct stranger *admitted)
+{
+    if (address_equal(&admitted->source, &admitted->advertised) ||
+        gate->now_ms < admitted->elsewhere_ms)
+        return;
+    admitted->elsewhere_ms = gate->now_ms + ELSEWHERE_PAUSE_MS;
+    gate->effects->heard_elsewhere(gate->effects->gossip.context, admitted->id, &admitted->source);
+}
+
+/* Call it only for a datagram that has just arrived. */
 static bool may_pass(const struct gate *gate, uint64_t id, const struct address *source)
 {
     const struct member *member = members_find(&gate->gossip->members, id);
@@ -108,11 +120,13 @@ static bool may_pass(const struct gate *gate, uint64_t id, const struct address 
     if (member != NULL && address_equal(&member->is.address, source))
         return true;
     for (unsigned i = 0; i < gate->count; i++) {
-        const struct stranger *stranger = gate->strangers[i];
+        struct stranger *stranger = gate->strangers[i];
 
         if (stranger->id == id && address_equal(&stranger->source, source) &&
-            !lives_elsewhere(member, &stranger->advertised))
+            !lives_elsewhere(member, &stranger->advertised)) {
+            note_heard(gate, stranger);
             return true;
+        }
     }
     return false;
 }
@@ -369,6 +383,7 @@ static bool on_view(struct gate *gate, struct stranger *stranger, const struct d
     stranger->view = (struct view){0};
     stranger->duplicate = (struct address){0};
     stranger->conflicts = 0;
+    note_heard(gate, stranger);
     return true;
 }
 

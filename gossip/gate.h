@@ -35,8 +35,11 @@ struct gate_refusal {
 };
 
 struct gate_effects {
-    struct gossip_effects gossip; /* `refused` also gets `gossip.context` */
+    struct gossip_effects gossip; /* The functions below also get `gossip.context`. */
     void (*refused)(void *context, const struct gate_refusal *refusal);
+    /* An admitted node sends from another address than it advertises. This is reported at most once
+     * a second for each node. */
+    void (*heard_elsewhere)(void *context, uint64_t id, const struct address *source);
 };
 
 struct gate;

@@ -191,6 +191,7 @@ void peers_tick(struct peers *peers)
         check_bulk(peers, peer, &room);
         backlog_tick(peers, peer, passed_ms);
         tcp_check_tick(peers, peer);
+        address_check_tick(peers, peer);
     }
     connectivity_tick(peers);
     slowness_tick(peers);

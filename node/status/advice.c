@@ -26,6 +26,7 @@ struct adviser {
     struct loss loss;        /* what those removals would lose */
     unsigned region_up[REGIONS_MAX];
     bool member_away;
+    struct bytes findings;
     struct buffer *list;
 };
 
@@ -91,6 +92,11 @@ static bool stays(const struct adviser *adviser, unsigned index)
 {
     return !adviser->layout->members[index].removed &&
            !changes_remove(&adviser->removals, adviser->layout->members[index].id);
+}
+
+static bool has_wrong_address(const struct adviser *adviser, const char *name)
+{
+    return advice_has_topic(adviser->findings, "address", name);
 }
 
 static void survey(struct adviser *adviser, const struct loop_status *sum)
@@ -313,7 +319,8 @@ static void advise_on_broken_links(struct adviser *adviser, const struct layout_
     for (unsigned i = 0; i < adviser->layout->member_count; i++) {
         const struct layout_member *other = &adviser->layout->members[i];
 
-        if (connectivity_link_is_broken(&adviser->node->cluster, member->id, other->id)) {
+        if (connectivity_link_is_broken(&adviser->node->cluster, member->id, other->id) &&
+            !has_wrong_address(adviser, other->name)) {
             advise(adviser, (struct subject){text->about, member->name, true}, "",
                    "%s and %s have no working connection, so they miss each other's writes, and "
                    "requests go around %s where they can. %s",
@@ -335,8 +342,13 @@ static void advise_on_fitness(struct adviser *adviser, unsigned index)
         return;
     if (unfit & UNFIT_READ_ONLY)
         unfit &= ~UNFIT_DISK_FULL;
+    if (has_wrong_address(adviser, member->name))
+        unfit &= ~(UNFIT_BROKEN_LINK | UNFIT_CUT_OFF);
     for (unsigned reason = 1U << (UNFIT_REASONS - 1); reason > 0; reason >>= 1) {
         const struct unfit_text *text = unfit_text_of(reason);
+        const char *cure = reason == UNFIT_CUT_OFF && advice_has_alarm(adviser->findings, "address")
+                               ? "First correct the addresses that they advertise"
+                               : text->cure;
 
         if (unfit & reason & UNFIT_BROKEN_LINK) {
             advise_on_broken_links(adviser, member, text);
@@ -347,7 +359,7 @@ static void advise_on_fitness(struct adviser *adviser, unsigned index)
                    reason == UNFIT_CUT_OFF && member->id == adviser->node->env.config.node_id
                        ? OF_ABSENCE
                        : "",
-                   "%s%s%s. %s", text->before_name, member->name, text->after_name, text->cure);
+                   "%s%s%s. %s", text->before_name, member->name, text->after_name, cure);
         }
     }
 }
@@ -640,7 +652,8 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
 
         advise_on_fitness(adviser, i);
         if (stays(adviser, i) && !advise_on_opening(adviser, i) && adviser->doubts.silent[i] &&
-            !advise_on_udp(adviser, member) && adviser->region_up[member->region] > 0)
+            !has_wrong_address(adviser, member->name) && !advise_on_udp(adviser, member) &&
+            adviser->region_up[member->region] > 0)
             advise_on_member(adviser, i);
         if (flags_of(adviser, i) & MEMBER_ASIDE && !member->removed) {
             advise(
@@ -654,9 +667,11 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
     }
 }
 
-bool advise_on_members(const struct node *node, const struct loop_status *sum, struct buffer *list)
+bool advise_on_members(const struct node *node, const struct loop_status *sum,
+                       struct bytes findings, struct buffer *list)
 {
-    struct adviser adviser = {.node = node, .layout = node->cluster.layout, .list = list};
+    struct adviser adviser = {
+        .node = node, .layout = node->cluster.layout, .findings = findings, .list = list};
 
     advise_on_all(&adviser, sum);
     changes_fini(&adviser.removals);

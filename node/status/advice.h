@@ -50,6 +50,7 @@ advice_add(struct buffer *list, struct advice_topic topic, const char *format, .
 /* Adds a node's findings, except those whose `about` and `name` the list has already. So a problem
  * that all members see is shown once. Malformed bytes end the findings. */
 void advice_merge(struct buffer *list, struct bytes findings);
+bool advice_has_topic(struct bytes list, const char *about, const char *name);
 enum verdict advice_gravest(struct bytes list);
 /* Whether the list has an alarm whose field `about` is this word. */
 bool advice_has_alarm(struct bytes list, const char *about);
@@ -68,8 +69,10 @@ struct rough_time {
 struct rough_time rough_time(uint64_t ms);
 
 /* These functions append advice to `list`. The first three may be called only while the node
- * serves. advise_on_members returns whether some member is away. */
-bool advise_on_members(const struct node *node, const struct loop_status *sum, struct buffer *list);
+ * serves. advise_on_members returns whether some member is away. It guesses no cause for what the
+ * members' `findings` explain. */
+bool advise_on_members(const struct node *node, const struct loop_status *sum,
+                       struct bytes findings, struct buffer *list);
 void advise_on_cluster(const struct node *node, const struct loop_status *sum, bool member_away,
                        struct buffer *list);
 void advise_on_quorums(const struct node *node, const struct loop_status *sum, bool member_away,

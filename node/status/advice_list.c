@@ -91,6 +91,12 @@ static bool has_topic(struct bytes list, const struct piece *wanted)
     return false;
 }
 
+bool advice_has_topic(struct bytes list, const char *about, const char *name)
+{
+    return has_topic(
+        list, &(struct piece){.about = bytes_of_string(about), .name = bytes_of_string(name)});
+}
+
 void advice_merge(struct buffer *list, struct bytes findings)
 {
     const size_t known = list->size;

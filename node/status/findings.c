@@ -250,6 +250,31 @@ static void find_for_other_regions(const struct node *node, const struct loop_st
     }
 }
 
+/* The advice is named after the unreachable node. That node cannot see the problem, but its own
+ * links work, so it gets this finding too. */
+static void find_wrong_addresses(const struct node *node, struct buffer *list)
+{
+    for (unsigned i = 0; i < node->cluster.member_count; i++) {
+        const struct cluster_member *member = &node->cluster.members[i];
+        const struct peer *peer = peer_of(&node->peers, member->id);
+        struct advice_topic topic = {
+            .level = VERDICT_ALARM, .about = "address", .name = member->meta.name};
+        char advertised[ADDRESS_TEXT_SIZE], source[ADDRESS_TEXT_SIZE];
+
+        if (!peer_has_wrong_address(peer))
+            continue;
+        if (cluster_is_stray(&node->cluster, member->id))
+            topic.level = VERDICT_ATTENTION;
+        address_text(&peer->address, advertised);
+        address_text(&peer->address_check.source, source);
+        advice_add(list, topic,
+                   "%s sends from %s, but advertises %s, where %s cannot reach it. If its name "
+                   "gave an old address at its start, a restart mends that. "
+                   "Otherwise correct its advertise_node, or the forwarding of that port",
+                   topic.name, source, advertised, node->env.config.name);
+    }
+}
+
 void findings_add(const struct node *node, const struct loop_status *sum, struct buffer *list)
 {
     struct repair_report report;
@@ -261,6 +286,7 @@ void findings_add(const struct node *node, const struct loop_status *sum, struct
         advice_add(list, own(node, VERDICT_ALARM, "connections"), "%s is not ready: %s",
                    node->env.config.name, node->findings.driver.refusal);
     }
+    find_wrong_addresses(node, list);
     find_bad_files(node, list);
     find_in_store(node, sum, list);
     find_ending_counts(node, sum, list);

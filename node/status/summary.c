@@ -86,17 +86,17 @@ void verdict_pack(const struct node *node, const struct loop_status *sum, struct
                   struct buffer *buffer)
 {
     const bool serves = node->env.phase == NODE_SERVING;
-    CLEANUP(buffer_fini) struct buffer list = {0}, own = {0}, absence = {0};
-    const bool member_away = serves && advise_on_members(node, sum, &list);
+    CLEANUP(buffer_fini) struct buffer list = {0}, findings = {0}, absence = {0};
     struct wording wording;
-    bool has_absence;
+    bool member_away = false, has_absence;
 
-    if (serves)
+    findings_add(node, sum, &findings);
+    if (serves) {
+        merge_members_findings(node, &findings);
+        member_away = advise_on_members(node, sum, buffer_bytes(&findings), &list);
         advise_on_cluster(node, sum, member_away, &list);
-    findings_add(node, sum, &own);
-    advice_merge(&list, buffer_bytes(&own));
-    if (serves)
-        merge_members_findings(node, &list);
+    }
+    advice_merge(&list, buffer_bytes(&findings));
     has_absence = member_away && word_absence(node, sum, buffer_bytes(&list), &absence);
     advice_pack(buffer_bytes(&list), viewer, has_absence, buffer);
     wording = wording_of(node, buffer_bytes(&list), member_away);

@@ -83,6 +83,7 @@ struct node_rig {
     unsigned fast;         /* machines, by bit: the links between two of these have no limit */
     uint32_t delay_ms;     /* each way, on the links between groups of `group_size` machines */
     unsigned group_size;
+    uint16_t forwarded_port; /* a second port at which each machine is reached, as behind NAT */
     struct node_rig_link {
         unsigned ends[2]; /* [0] dialled */
         bool up[2];

@@ -14,13 +14,20 @@ struct address rig_address_of(unsigned machine)
 
 static unsigned machine_at(const struct address *address)
 {
+    struct address own = *address;
     unsigned machine = 0;
 
-    for (struct address at = rig_address_of(0); !address_equal(address, &at);
+    own.port = PORT;
+    for (struct address at = rig_address_of(0); !address_equal(&own, &at);
          at = rig_address_of(machine))
         machine++;
     assert(machine < NODE_RIG_NODES);
     return machine;
+}
+
+static bool is_open(const struct node_rig *rig, const struct address *address)
+{
+    return address->port == PORT || address->port == rig->forwarded_port;
 }
 
 /* --- queues ---------------------------------------------------------------------------------- */
@@ -144,7 +151,7 @@ void rig_dial(struct node_rig *rig, unsigned machine, const struct effect *effec
     TAILQ_INIT(&link->waiting[0]);
     TAILQ_INIT(&link->waiting[1]);
     if (!rig->cut[link->ends[0]][link->ends[1]] && !rig->cut[link->ends[1]][link->ends[0]] &&
-        rig->machines[link->ends[1]].node)
+        rig->machines[link->ends[1]].node && is_open(rig, &effect->address))
         dialled(rig, link);
 }
 
@@ -189,7 +196,8 @@ void rig_send_datagram(struct node_rig *rig, unsigned from, const struct effect 
     struct event datagram = {
         .kind = EVENT_DATAGRAM, .address = rig_address_of(from), .bytes = bytes};
 
-    if (!rig->cut[from][to] && !(rig->gets_no_udp >> to & 1) && to != from)
+    if (!rig->cut[from][to] && !(rig->gets_no_udp >> to & 1) && to != from &&
+        is_open(rig, &effect->address))
         node_rig_deliver(rig, to, &datagram);
 }
 

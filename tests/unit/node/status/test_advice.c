@@ -175,6 +175,81 @@ static void test_the_second_loss_in_a_zone_is_advised_with_force(void **state)
     assert_true(status_has(f, A, " --force --plan") && status_has(f, B, " --force --plan"));
 }
 
+enum { OUTER_PORT = 8000 };
+
+static void put_c_behind_nat(struct node_config *config)
+{
+    if (config->node_id == node_rig_id(C))
+        config->node_address.port = OUTER_PORT;
+}
+
+static void form_with_nat(struct fixture *f)
+{
+    node_rig_init(&f->rig, 3, 3);
+    f->rig.configure = put_c_behind_nat;
+    f->rig.forwarded_port = OUTER_PORT;
+    node_rig_form(&f->rig);
+}
+
+static void run_without_blaming_the_address(struct fixture *f, unsigned ms)
+{
+    for (unsigned passed = 0; passed < ms; passed += 250) {
+        node_rig_run(&f->rig, 250);
+        assert_false(status_has(f, A, "advertise"));
+    }
+}
+
+static void cut_c_off(struct fixture *f, bool cut)
+{
+    for (unsigned other = A; other <= B; other++)
+        f->rig.cut[other][C] = f->rig.cut[C][other] = cut;
+    node_rig_release(&f->rig);
+}
+
+static void test_the_address_of_a_node_behind_nat_is_not_blamed_for_its_absence(void **state)
+{
+    struct fixture *f = *state;
+
+    form_with_nat(f);
+    for (unsigned away_ms = 2000; away_ms <= 32000; away_ms *= 4) {
+        run_without_blaming_the_address(f, DEAD_MS);
+        node_rig_kill(&f->rig, C);
+        run_without_blaming_the_address(f, away_ms);
+        f->rig.machines[C].reads_stall = true;
+        node_rig_start(&f->rig, C);
+        run_without_blaming_the_address(f, away_ms);
+        f->rig.machines[C].reads_stall = false;
+        node_rig_release(&f->rig);
+        run_without_blaming_the_address(f, DEAD_MS);
+        assert_false(status_has(f, A, "does not answer"));
+        cut_c_off(f, true);
+        run_without_blaming_the_address(f, away_ms);
+        cut_c_off(f, false);
+    }
+    run_without_blaming_the_address(f, DEAD_MS);
+}
+
+static void test_an_unreachable_address_is_named_only_while_its_node_runs(void **state)
+{
+    struct fixture *f = *state;
+
+    form_with_nat(f);
+    node_rig_kill(&f->rig, C);
+    f->rig.forwarded_port = 0;
+    node_rig_start(&f->rig, C);
+    node_rig_run(&f->rig, 20000);
+    for (unsigned second = 0; second < 30; second++) {
+        node_rig_run(&f->rig, 1000);
+        for (unsigned machine = A; machine <= C; machine++) {
+            assert_true(status_has(f, machine, "10.0.0.3:7000, but advertises 10.0.0.3:8000"));
+            assert_false(status_has(f, machine, "start it") || status_has(f, machine, "firewall"));
+        }
+    }
+    node_rig_kill(&f->rig, C);
+    node_rig_run(&f->rig, 20000);
+    assert_true(status_has(f, A, "gamma does not answer") && !status_has(f, A, "advertise"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -185,6 +260,8 @@ int main(void)
         TEST(test_a_member_may_have_the_last_copy_of_a_damaged_key),
         TEST(test_a_minority_needs_force_to_give_a_region_up_and_can_take_that_back),
         TEST(test_the_second_loss_in_a_zone_is_advised_with_force),
+        TEST(test_the_address_of_a_node_behind_nat_is_not_blamed_for_its_absence),
+        TEST(test_an_unreachable_address_is_named_only_while_its_node_runs),
     };
 
     if (hash_start() < 0)
