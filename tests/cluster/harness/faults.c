@@ -16,6 +16,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -49,6 +50,8 @@ static struct controls {
         no_space; /* not 0: the errno of each mkdirat and each write to a file, as on a full ZFS */
     int64_t read_ms; /* each read that may wait takes so much longer */
     int64_t gvisor;  /* not 0: TCP sockets tell as little as those of gVisor */
+    /* What a shared folder may lack. If not 0, each is the errno of the call that needs it. */
+    int64_t no_locks, no_directory_syncs, no_links, no_modes;
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -95,8 +98,44 @@ int fdatasync(int fd)
     return (int)syscall(SYS_fdatasync, fd);
 }
 
+static int fail_with(int64_t error)
+{
+    errno = (int)error;
+    return -1;
+}
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int flock(int fd, int operation)
+{
+    if (controls && controls->no_locks)
+        return fail_with(controls->no_locks);
+    return (int)syscall(SYS_flock, fd, operation);
+}
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int linkat(int from, const char *name, int to, const char *new_name, int flags)
+{
+    if (controls && controls->no_links)
+        return fail_with(controls->no_links);
+    return (int)syscall(SYS_linkat, from, name, to, new_name, flags);
+}
+
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int fchmodat(int directory, const char *name, mode_t mode, int flags)
+{
+    (void)flags;
+    if (controls && controls->no_modes)
+        return fail_with(controls->no_modes);
+    return (int)syscall(SYS_fchmodat, directory, name, mode);
+}
+
 int fsync(int fd)
 {
+    struct stat status;
+
+    if (controls && controls->no_directory_syncs && fstat(fd, &status) == 0 &&
+        S_ISDIR(status.st_mode))
+        return fail_with(controls->no_directory_syncs);
     wait_for_disk(false);
     if (controls && __atomic_load_n(&controls->fsyncs_fail, __ATOMIC_RELAXED)) {
         errno = EIO;

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What does not fit together is refused in words that name it, by both sides where there are two;
 and the healthy cluster goes on."""
+import errno
 import os
 import re
 import shutil
@@ -440,6 +441,27 @@ def test_an_identity_that_others_can_read_is_closed_to_them(cluster):
     node.start()
     check_serves([node])
     assert 'mode-corrected file=identity from=644' in node.log()
+
+
+@pytest.mark.parametrize('lack, error, words', [
+    ('no_locks', errno.ENOLCK, 'cannot lock files'),
+    ('no_directory_syncs', errno.EINVAL, 'cannot sync a directory'),
+    ('no_links', errno.EPERM, 'has no hard links'),
+    ('no_modes', errno.EPERM, 'keeps no permissions')])
+def test_a_file_system_that_lacks_something_is_named(cluster, lack, error, words):
+    node = cluster.add('a')
+    faults = Faults(node)
+    if lack != 'no_links':  # Only the first start makes a link.
+        check_serves([node.start()])
+        node.stop()
+        os.chmod(node.data / 'identity', 0o777)
+    setattr(faults, lack, error)
+    assert node.start().wait_ended() == 1
+    said = node.log_end(1)
+    assert f'its file system {words}' in said and 'with all its files to a local disk' in said
+    assert 'another shoald' not in said and 'away' not in said
+    setattr(faults, lack, 0)
+    check_serves([node.start()])
 
 
 @pytest.mark.slow
