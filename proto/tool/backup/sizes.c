@@ -3,7 +3,7 @@
 
 #include "proto/base/map.h"
 #include "proto/base/memory.h"
-#include "proto/tool/backup/files/dir.h"
+#include "proto/tool/backup/files/layer.h"
 
 struct size {
     uint64_t keys, cluster;
@@ -12,12 +12,12 @@ struct size {
 
 /* Whether a backup is far smaller than one from another directory or cluster. Within one directory
  * only the mark GENERATION_SHRUNK counts, because --force may have accepted the loss. */
-static bool has_shrunk_unnoticed(const struct size *before, const struct size *size,
-                                 uint64_t damaged)
+static bool has_shrunk_unnoticed(struct backup_dir *dir, const struct manifest *manifest,
+                                 const struct size *before, const struct size *size)
 {
     const bool is_stranger = before->series != size->series || before->cluster != size->cluster;
 
-    return is_stranger && backup_has_shrunk(before->keys, size->keys + damaged);
+    return is_stranger && manifest_has_shrunk(dir, manifest, before->keys);
 }
 
 /* A backup is compared with the last backup of the same buckets that has not shrunk. The first
@@ -27,14 +27,15 @@ struct size_verdict *sizes_of_backups(struct backup_dir *dir)
 {
     struct size_verdict *verdicts = mem_alloc((dir->count + 1) * sizeof(*verdicts));
     CLEANUP(mem_freep) struct size *sizes = mem_alloc((dir->count + 1) * sizeof(*sizes));
-    CLEANUP(mem_freep) struct backup_info *info = mem_alloc(sizeof(*info));
+    CLEANUP(mem_freep) struct manifest *manifest = mem_alloc(sizeof(*manifest));
+    const struct backup_info *info = &manifest->info;
     CLEANUP(map_fini) struct map baselines = {0}; /* maps each scope_key to its baseline */
     size_t last = 0; /* the latest baseline, whichever buckets it covers */
 
     for (size_t i = 0; i < dir->count; i++) {
         size_t baseline;
 
-        if (!backup_info(dir, i, info))
+        if (!dir_load(dir, i, manifest))
             continue;
         sizes[i] = (struct size){info->keys, backup_cluster_key(info),
                                  generation_series(info->generation)};
@@ -44,7 +45,7 @@ struct size_verdict *sizes_of_backups(struct backup_dir *dir)
         verdicts[i].baseline = baseline;
         verdicts[i].shrunk =
             (info->generation & GENERATION_SHRUNK) ||
-            (baseline && has_shrunk_unnoticed(&sizes[baseline - 1], &sizes[i], info->damaged));
+            (baseline && has_shrunk_unnoticed(dir, manifest, &sizes[baseline - 1], &sizes[i]));
         if (!verdicts[i].shrunk) {
             last = i + 1;
             map_set_number(&baselines, scope_key(&info->scope), (uint32_t)last);

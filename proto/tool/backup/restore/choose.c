@@ -165,15 +165,16 @@ static bool check_size(struct search *search, const struct backup_info *info)
     struct backup_dir *dir = search->dir;
     CLEANUP(mem_freep) struct size_verdict *sizes = sizes_of_backups(dir);
     const struct size_verdict verdict = sizes[search->index];
-    const struct backup_info *earlier = &search->manifest.info;
+    CLEANUP(mem_freep) struct backup_info *earlier = mem_alloc(sizeof(*earlier));
     const bool is_named =
         search->at_ms / 1000 == info->ended_ms / 1000 && !has_own_number(dir, info);
     char earlier_name[UTC_TEXT_SIZE], name[UTC_TEXT_SIZE];
 
     if (is_named || (!verdict.shrunk && !generation_is_of_0_4(info->generation)))
         return true;
-    if (!verdict.baseline || !dir_load(dir, verdict.baseline - 1, &search->manifest) ||
-        !backup_has_shrunk(earlier->keys, info->keys + info->damaged))
+    if (!verdict.baseline || !backup_info(dir, verdict.baseline - 1, earlier) ||
+        !dir_load(dir, search->index, &search->manifest) ||
+        !manifest_has_shrunk(dir, &search->manifest, earlier->keys))
         return true;
     (void)name_of(dir, earlier, earlier_name);
     (void)name_of(dir, info, name);
