@@ -264,6 +264,21 @@ func TestAnIteratorKeepsTheWarningOfAnEarlierPage(t *testing.T) {
 	equal(t, []any{it.Next(), it.Err(), it.Incomplete()}, []any{false, nil, "why"})
 }
 
+func TestADropThatMayHaveMissedRegistersGoesOnAndThenFails(t *testing.T) {
+	c := startMock(t, nil, func(call heard) {
+		if call.option("cursor").text() == "c" {
+			call.answer("\x82\xa7dropped\x02\xa6cursor\xc0")
+		} else {
+			call.answer("\x83\xa7dropped\x01\xa6cursor\xc4\x01c\xaaincomplete\xa3why")
+		}
+	})
+	dropped, failure := c.Registers("b").Drop(context.Background())
+	var err *Error
+	if dropped != 3 || !errors.As(failure, &err) || err.Code != "unavailable" || !err.MayApply {
+		t.Error(dropped, failure)
+	}
+}
+
 func TestWaitingInVainForANodeIsATimeout(t *testing.T) {
 	paused, err := net.Listen("tcp", "127.0.0.1:0") // It never answers.
 	if err != nil {

@@ -198,7 +198,8 @@ func (p *parser) listedRegister(r *request, entry value) Register {
 	return register
 }
 
-// Drop is [Bucket.Drop] for registers. It takes [Prefix].
+// Drop is [Bucket.Drop] for registers. It takes [Prefix]. If too few owners vote, it deletes all that
+// it finds, and returns that number with [ErrUnavailable].
 func (g *Registers) Drop(ctx context.Context, opts ...Option) (int, error) {
 	r, err := g.request(ctx, "Registers.Drop", opts, forAll|1<<optPrefix)
 	if err != nil {

@@ -81,6 +81,8 @@ void tool_print_quoted(struct shoal_bytes bytes);
 /* Prints one line of `shoal list`. */
 void tool_print_listed(const struct arguments *arguments, const struct shoal_entry *entry,
                        enum shoal_type type);
+/* Prints the result of `list --count`. */
+void tool_print_count(const struct arguments *arguments, uint64_t count, bool may_lack_registers);
 void tool_print_typed(const struct shoal_reply *reply, const struct shoal_typed *typed);
 /* Prints what --verbose and --explain ask for: which nodes answered, and how. */
 void tool_print_details(const struct tool *tool, const struct shoal_reply *reply);

@@ -58,6 +58,7 @@ enum registers_found find_registers(const struct tool *tool, const char *prefix)
                                  .options = arguments->options,
                                  .once = true};
     struct shoal_page page = {0};
+    enum registers_found if_empty = REGISTERS_NONE;
 
     list.options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
     list.options.set |= SHOAL_OPTION_REGISTERS;
@@ -68,8 +69,10 @@ enum registers_found find_registers(const struct tool *tool, const char *prefix)
         if (interrupted() || shoal_call(tool->shoal, &list, &reply) != 0 ||
             !shoal_page_open(&reply, &page))
             return REGISTERS_UNKNOWN;
+        if (shoal_page_incomplete(&reply).size > 0)
+            if_empty = REGISTERS_UNKNOWN;
     } while (page.count == 0 && page.cursor_size > 0);
-    return page.count > 0 ? REGISTERS_SOME : REGISTERS_NONE;
+    return page.count > 0 ? REGISTERS_SOME : if_empty;
 }
 
 void hint_at_registers(const struct tool *tool, const char *prefix, const char *remedy)

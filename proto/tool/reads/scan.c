@@ -71,5 +71,5 @@ enum exit_code tool_scan(struct tool *tool)
     /* The prefix is left out, because with it the nodes might read all registers of the bucket. */
     if (left == limit)
         hint_at_registers(tool, NULL, "--registers scans them");
-    return TOOL_OK;
+    return patience.incomplete ? TOOL_INCOMPLETE : TOOL_OK;
 }

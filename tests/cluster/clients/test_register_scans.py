@@ -42,8 +42,9 @@ if (!last.unsettled) {
   await assert.rejects(all(events.scan({ limit: 1.5 })), { code: 'bad_request' });
 }
 await all(events.list());
+await all(events.list());
 await new Promise(setImmediate);
-assert.equal(warnings, last.unsettled ? 2 : 0);
+assert.equal(warnings, last.unsettled ? 3 : 0);
 await db.close();
 """
 
@@ -112,7 +113,7 @@ def test_registers_are_scanned_in_order_by_all_clients(cluster):
         assert keys_of(db, r='all') == KEYS[401:]
 
 
-def test_every_client_is_told_of_an_unsettled_register(cluster):
+def test_every_client_is_told_of_an_unsettled_register(cluster, caplog):
     a, b, c = nodes = cluster.start('abc', partitions=16)
     wait_voting(nodes)
     fill(a, [b'ann/0299'])
@@ -125,10 +126,12 @@ def test_every_client_is_told_of_an_unsettled_register(cluster):
     with shoal.Client(c.address, timeout_ms=REQUEST_TIMEOUT_MS) as db:
         events = db.bucket('events', codec=json, consistency='one').registers  # The level must not apply.
         for entries in events.scan(values=True), events.list(values=True):
+            caplog.clear()
             with pytest.warns(RuntimeWarning, match='may lack registers, because too few owners vote'):
                 assert [(entry.value, entry.unsettled) for entry in entries] == [(299, True)]
+            assert 'may lack registers' in caplog.text
     execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS, c.address, 'true')
-    assert '"events" "ann/0299": unsettled' in tool(c, 'scan', 'events', '--registers').stderr
+    assert '"events" "ann/0299": unsettled' in tool(c, 'scan', 'events', '--registers', code=3).stderr
     http = Gateway(cluster, [c]).start().http()
     for route in 'scan', 'list':
         page = http(200, 'GET', f'/v1/{route}/events?registers=true').json

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Registers can be deleted on full disks, and exports and backups say when they may lack some."""
+"""Registers can be deleted on full disks, and listings, drops and backups say when they may miss some."""
 import contextlib
 import errno
+import json
 import random
 import shutil
 
@@ -9,8 +10,19 @@ import pytest
 
 from harness import redis_port
 from harness.backups import Backups
-from harness.cluster import mounted, refused, wait_until, wait_voting
+from harness.client_rules import CLIENTS, execute
+from harness.cluster import REQUEST_TIMEOUT_MS, mounted, refused, wait_until, wait_voting
 from harness.exports import tool
+from harness.python_client import shoal
+
+NODE_JS_DROP = """
+import assert from 'node:assert/strict';
+import { Client } from './lib/client.js';
+const db = new Client(process.argv[1], { timeoutMs: 30000 });
+await assert.rejects(db.registers.drop('js', { limit: 1 }),
+  { code: 'unavailable', mayApply: true, message: /may have missed registers, because too few/ });
+await db.close();
+"""
 
 
 def fill(path):
@@ -75,8 +87,9 @@ def test_exports_and_backups_say_that_they_may_lack_registers(cluster):
     assert '"plain"' in done.stdout and 'may lack registers' in done.stderr, done
     assert 'b must first compare' in done.stderr and 'a is down' in done.stderr, done
     assert 'may be left' in tool(c, 'drop', 'b', '--registers', code=2).stderr
-    exact = backups.run('restore', '--exact', '--retry-seconds', '0')
+    exact = backups.run('restore', '--exact', '--retry-seconds', '0', '--json')
     assert exact.returncode == 3 and 'new registers may be left' in exact.stderr, exact
+    assert json.loads(exact.stdout)['may_lack_registers']
     for _ in range(2):
         taken = backups.take('--retry-seconds', '0', code=3)
         assert (taken['keys'], taken['damaged'], taken['may_lack_registers']) == (1, 1, True)
@@ -84,8 +97,78 @@ def test_exports_and_backups_say_that_they_may_lack_registers(cluster):
     listed = backups.run('backups', '--verify')
     assert listed.returncode == 0 and listed.stdout.count('(may lack registers)') == 1, listed
     assert 'may lack registers' in tool(c, 'export', '--backup', backups.path, code=3).stderr
+    for source in ('--backup', backups.path), ('--retry-seconds', '0'):
+        counted = tool(c, 'list', 'b', '--registers', '--count', '--json', *source, code=3)
+        assert json.loads(counted.stdout) == {'count': 0, 'may_lack_registers': True}
+    assert json.loads(tool(c, 'drop', 'other', '--json').stdout)['registers_left'] is None
 
     a.start()
     wait_voting(nodes)
     assert backups.json('restore', '--exact', code=3)['deleted'] == 0
     assert backups.take_exact()['keys'] == 6
+
+
+def take_votes_away(absent, restored, asked):
+    absent.kill()
+    restored.stop()
+    shutil.copytree(restored.data.rename(restored.data.with_name('original')), restored.data)
+    restored.start()
+    wait_until('all partitions answer', lambda: asked.call('list', 'none')['cursor'] is None)
+
+
+def test_an_empty_backup_that_may_lack_registers_displaces_no_good_one(cluster):
+    def listed():
+        return [(each['keys'], each['shrunk'], each['may_lack_registers'])
+                for each in backups.json('backups')['backups']]
+
+    nodes = a, b, c = cluster.start('abc', partitions=16)
+    wait_voting(nodes)
+    a.call('put', 'b', 'plain', 'v', {'w': 3})
+    backups, new_disk = Backups(cluster, c), Backups(cluster, c, name='new disk')
+    backups.take()
+    tool(c, 'drop', 'b', '--w', '3')
+    take_votes_away(a, b, c)
+    done = backups.run('backup', '--retry-seconds', '0')
+    assert done.returncode == 3 and 'as incomplete' in done.stderr and 'as shrunk' in done.stderr, done
+    backups.refuses('has only 0 keys', 'restore', '--plan')
+
+    new_disk.take('--retry-seconds', '0', code=3)
+    a.start()
+    wait_voting(nodes)
+    backups.take('--keep', '1')
+    assert listed() == [(1, False, False), (0, True, False)]
+    shutil.copytree(new_disk.path, backups.path, dirs_exist_ok=True)
+    assert (0, True, True) in listed()
+
+
+def test_drops_delete_what_they_can_and_then_fail_if_too_few_owners_vote(cluster):
+    def is_healthy(bucket, key):
+        owners = c.call('locate', bucket, key, {'registers': True})['owners']
+        return not {'a', 'b'} <= {owner['name'] for owner in owners}
+
+    nodes = a, b, c, _ = cluster.start('abcd', partitions=16)
+    wait_voting(nodes)
+    names = [(bucket, f'k{i}') for bucket in ('python', 'js', 'redis') for i in range(30)
+             if is_healthy(bucket, f'k{i}')]
+    for name in names:
+        c.call('register_put', *name, 'v')
+    take_votes_away(a, b, c)
+    with shoal.Client(c.address, timeout_ms=REQUEST_TIMEOUT_MS) as db:
+        with pytest.raises(shoal.Unavailable, match='may have missed registers, because too few') as raised:
+            db.registers.drop('python', limit=1)
+    assert raised.value.may_apply
+    execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS_DROP, c.address)
+    gateway = redis_port.add_gateway(cluster, [c]).start()
+    commands = {'FLUSHDB': 'UNKNOWN', 'FLUSHALL': 'UNKNOWN',
+                **dict.fromkeys(['DBSIZE', 'KEYS *', 'SCAN 0 COUNT 5000'], 'UNAVAILABLE')}
+    connections = {command: gateway.connect() for command in commands}
+    for command, redis in connections.items():  # side by side, because the listings wait for votes
+        redis.send(command.split())
+    for command, redis in connections.items():
+        answer = str(redis.receive())
+        assert answer.startswith(commands[command]) and 'too few owners vote' in answer, (command, answer)
+    assert {c.call('register_get', *name)['value'] for name in names} == {None}
+
+    a.start()
+    wait_voting(nodes)
+    assert redis.pipeline('FLUSHDB', 'DBSIZE') == ['OK', 0]

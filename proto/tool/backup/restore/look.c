@@ -90,10 +90,9 @@ static enum exit_code print_list(struct look *look)
         if (!arguments->count)
             tool_print_listed(arguments, &entry.listed, entry.typed.type);
     }
-    if (arguments->count && arguments->json)
-        json_print(json_pack("{s:I}", "count", (json_int_t)count));
-    else if (arguments->count)
-        printf("%" PRIu64 "\n", count);
+    if (arguments->count)
+        tool_print_count(arguments, count,
+                         arguments->registers && look->records.may_lack_registers);
     return TOOL_OK;
 }
 
