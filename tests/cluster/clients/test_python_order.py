@@ -172,3 +172,17 @@ def test_greenlets_may_be_killed_and_inherited(node):
         assert os.waitpid(child, 0)[1] == 0
         print('done')
     """, first=GEVENT)
+
+
+@pytest.mark.parametrize('threads, expected', [(True, "[b'4']\n"), (False, 'warned\n')])
+def test_greenlets_keep_their_order_or_get_a_warning(node, threads, expected):
+    says(node, expected, """
+        import warnings
+        with warnings.catch_warnings(record=True) as caught:
+            work('k')
+            gevent.joinall([gevent.spawn(db.put_many, 'b', {key: 'v'}) for key in 'xy'], raise_error=True)
+            assert not caught
+            gevent.joinall([gevent.spawn(db.put, 'b', 'k', value, overwrite=True) for value in '1234'])
+        warned = any('thread=False' in str(each.message) for each in caught)
+        print('warned' if warned else db.get('b', 'k').values)
+    """, first=GEVENT.replace('()', f'(thread={threads})'))

@@ -3,6 +3,7 @@
 import _thread
 import contextlib
 import errno
+import inspect
 import os
 import select
 import socket
@@ -37,6 +38,11 @@ else:
 
 def new_request_id() -> bytes:
     return (time.time_ns() // 1_000_000).to_bytes(6, 'big') + os.urandom(10)
+
+
+def greenlets_share_thread_id() -> bool:
+    """Whether gevent or eventlet has patched the waits for sockets, but not the threads."""
+    return inspect.isbuiltin(_thread.get_ident) and not inspect.isbuiltin(select.select)
 
 
 def _look_up(cluster: Cluster, host: Host) -> None:
