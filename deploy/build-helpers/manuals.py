@@ -2,10 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Writes man pages and bash completion from the programs' --help and the sample configuration.
 
-    deploy/build-helpers/manuals.py SHOAL SHOALD DIRECTORY [MAN_DIRECTORY]
+    deploy/build-helpers/manuals.py SHOAL SHOALD DIRECTORY
 
-`meson install` runs this. DIRECTORY is one such as /usr/local/share, and the man pages go into its folder
-`man`, unless you name another. If DESTDIR is set, it goes before both.
+The build runs this. It makes the folders man1, man5, man8 and completions in DIRECTORY.
 """
 import os
 import pathlib
@@ -138,29 +137,29 @@ def completion(program: str, overview: str, commands: dict[str, str]) -> str:
     return script
 
 
-def main(shoal: str, shoald: str, directory: str, man_directory: str = '') -> None:
+def main(shoal: str, shoald: str, directory: str) -> None:
     tool, daemon = output(shoal, '--help'), output(shoald, '--help')
     commands = {name: output(shoal, name, '--help') for name, _ in COMMAND.findall(tool)}
     version = output(shoal, '--version').split()[1]
     date = time.strftime('%F', time.gmtime(int(os.environ.get('SOURCE_DATE_EPOCH', time.time()))))
-    files = {f'{directory}/bash-completion/completions/shoal': completion('shoal', tool, commands),
-             f'{directory}/bash-completion/completions/shoald': completion('shoald', daemon, {})}
+    files = {'completions/shoal': completion('shoal', tool, commands),
+             'completions/shoald': completion('shoald', daemon, {})}
     for file, (summary, sections) in pages(tool, commands, daemon).items():
         name, _, number = file.rpartition('.')
         others = [page for page in ('shoal(1)', 'shoald.conf(5)', 'shoald(8)') if page != f'{name}({number})']
         sections = {'NAME': f'{name} \\- {escape(summary)}\n', **sections,
                     'SEE ALSO': ', '.join(others) + '\n'}
-        files[f'{man_directory or directory + "/man"}/man{number}/{file}'] = (
+        files[f'man{number}/{file}'] = (
             f'.TH {name.upper()} {number} {date} "Shoal {version}"\n.nh\n.ad l\n'
             + ''.join(f'.SH "{title}"\n{text}' for title, text in sections.items()))
-    os.umask(0o022)  # as for the files that meson installs itself
     for file, text in files.items():
-        path = pathlib.Path(os.environ.get('DESTDIR', '') + os.path.abspath(file))
+        path = pathlib.Path(directory, file)
         path.parent.mkdir(parents=True, exist_ok=True)
+        path.unlink(missing_ok=True)  # this also changes the folder's time, at which ninja looks
         path.write_text(text)
 
 
 if __name__ == '__main__':
-    if len(sys.argv) not in (4, 5):
+    if len(sys.argv) != 4:
         sys.exit(__doc__)
     main(*sys.argv[1:])

@@ -34,7 +34,8 @@ def test_a_release_build_has_benchmarks_and_installs_only_the_product(cluster):
         'bin/shoal', 'bin/shoald', 'include/shoal.h', 'include/shoal_batch.h',
         'include/shoal_follow.h',
         'include/shoal_register.h', 'include/shoal_scan.h', 'include/shoal_types.h', 'include/shoal_watch.h',
-        'lib/libshoal', 'lib/libshoal.a', 'lib/pkgconfig/shoal.pc'}, installed
+        'lib/libshoal', 'lib/libshoal.a', 'lib/pkgconfig/shoal.pc',
+        'share/man/man1', 'share/man/man5', 'share/man/man8', 'share/bash-completion/completions'}, installed
 
 
 def test_a_build_does_not_need_liburing(cluster):
@@ -103,14 +104,13 @@ def test_checkouts_and_archives_know_their_commit(cluster):
 def test_man_pages_and_completion_follow_the_help(cluster):
     def page(name):
         return execute('sh', '-c', 'groff -man -ww -Tascii -P-cbou "$0" 2>&1',
-                       cluster.directory / f'man/man{name[-1]}/{name}')
+                       cluster.directory / f'man{name[-1]}/{name}')
 
     def complete(line):
         words = line.split(' ')
         script = ('. "$0"; COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); "_$1" "$1" "${@: -1}" "${@: -2:1}"; '
                   'echo "${COMPREPLY[@]}"')
-        return execute('bash', '-c', script, cluster.directory / 'bash-completion/completions' / words[0],
-                       *words).split()
+        return execute('bash', '-c', script, cluster.directory / 'completions' / words[0], *words).split()
 
     execute(ROOT / 'deploy/build-helpers/manuals.py', SHOAL, SHOALD, cluster.directory)
     commands = complete('shoal ')
