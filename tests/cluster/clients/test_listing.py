@@ -200,7 +200,10 @@ def test_a_mangled_file_stores_nothing_and_a_resaved_one_all(cluster):
             (text.replace('"check"', '"chuck"'), 'chuck'), (text.replace(':1}', ':3}', 1), 'formats 1'),
             (json.dumps({'shoal_export': 1}, indent=2), 'jq -c'), (gzip.compress(text.encode()), 'gunzip'),
             (export_of(('k', {'value_base64': '?'})), 'base64'), (export_of(('', {'value': ''})), '0 bytes'),
-            (export_of(('k', {'value': '', 'expires_ms': '1'})), 'expires_ms')):
+            (export_of(('k', {'value': '', 'expires_ms': '1'})), 'another type'),
+            (export_of(('k', {'value': '', 'ttl': 1})), 'not these fields: ttl'),
+            (header + '{"end": true, "rows": 0}', 'not these fields: rows'),
+            (export_of(('k', {'value': 'a\0'})), 'give it in base64')):
         path.write_bytes(content.encode() if isinstance(content, str) else content)
         said = tool(node, 'import', path, code=2).stderr
         assert words in said and contents([node]) == [], (words, said)

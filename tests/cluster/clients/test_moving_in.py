@@ -161,6 +161,7 @@ def test_a_backfill_replaces_no_newer_value_and_undoes_no_delete(cluster):
     (r'"CORP\\tom",1,0x01,', 'two meanings'), (r'"two\nlines",1,0x01,', 'two meanings'),
     (r'a\"b,"1,\\\\2",0x01,', 'two meanings'), ('ann,2,,', 'NULL'), ('ann,2,0x01', 'one field for each'),
     (',2,0x01,', 'key is empty'), ('ann,2,0x01,tomorrow', 'tomorrow'),
+    ('ann,2,0x01,2030-01-01T00:00:00Z', 'such as 2030-12-31 23:59'),
     ('"say ""hi"" twice",2,0x01,', 'doubled quotes')])
 def test_a_row_without_one_clear_meaning_stops_the_conversion(cluster, line, cause):
     project = Project(cluster, [cluster.add('a')])
@@ -175,6 +176,10 @@ def test_a_file_that_is_no_export_is_refused(cluster):
     scan, packed = {'Items': [item('ann', 1)]}, gzip.compress(table.encode())
     for name, data, cause in [
             ('empty.csv', b'', 'no rows'), ('semicolons.csv', b'customer;number\nann;1\n', 'with commas'),
+            ('capitals.csv', table.title().encode(), "'Data', 'Expires']; capitals"),
+            ('spaces.csv', table.replace(',', ', ').encode(), "' data'"),
+            ('title.csv', f'Orders,,,\n{table}'.encode(), 'header must come first'),
+            ('short-title.csv', f'Orders\n{table}'.encode(), 'the first line'),
             ('wide.csv', table.encode('utf-16'), 'UTF-8'), ('windows.csv', table.encode('cp1252'), 'UTF-8'),
             ('packed.csv', packed, '*.gz'), ('table.txt', table.encode(), '*.csv'),
             ('unpacked.csv.gz', table.encode(), 'Not a gzipped'), ('cut.csv.gz', packed[:-9], 'ended before'),

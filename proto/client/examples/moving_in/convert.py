@@ -60,7 +60,11 @@ def cassandra_row(row: dict[str, Any]) -> Row:
 
     if not re.fullmatch('0x[0-9a-fA-F]*', row['data'] or ''):
         raise ValueError('data is NULL, or is no blob such as 0x00ff')
-    expires = row['expires'] and datetime.strptime(row['expires'], '%Y-%m-%d %H:%M:%S.%f%z')
+    try:
+        expires = row['expires'] and datetime.strptime(row['expires'], '%Y-%m-%d %H:%M:%S.%f%z')
+    except ValueError:
+        raise ValueError(f'expires is {row["expires"]!r}, but must be a time in the form of cqlsh, such as '
+                         '2030-12-31 23:59:00.000+0000') from None
     return (make_key(part('customer'), part('number')),
             bytes.fromhex(row['data'][2:]), expiry_ms(expires.timestamp()) if expires else None)
 
@@ -80,7 +84,7 @@ def cqlsh_rows(file: Iterable[str]) -> Iterator[dict[str, Any]]:
     csv.field_size_limit(1 << 30)
     for row in csv.DictReader(map(checked, file), escapechar='\\', doublequote=False):
         if None in row or None in row.values():
-            raise ValueError('it does not have one field for each column of the header')
+            raise ValueError('it does not have one field for each column that the first line names')
         if len(row) < 2:
             raise ValueError('the first line must name the columns, with commas between them')
         yield {name: text(field) for name, field in row.items()}
@@ -101,7 +105,11 @@ def rows(path: str) -> Iterator[Row]:
           open(path, encoding='utf-8-sig')) as file:
         is_csv = path.lower().endswith(('.csv', '.csv.gz'))
         for row in cqlsh_rows(file) if is_csv else map(json_row, filter(str.strip, file)):
-            yield dynamodb_row(row['Item']) if 'Item' in row else cassandra_row(row)
+            try:
+                yield dynamodb_row(row['Item']) if 'Item' in row else cassandra_row(row)
+            except KeyError as error:
+                raise ValueError(f'there is no column {error} among {list(row.get("Item", row))}; capitals '
+                                 'and spaces count' + is_csv * ', and the header must come first') from None
 
 
 def main() -> None:
@@ -124,8 +132,6 @@ def main() -> None:
             sys.exit(f'{path} cannot be read: {error}')
         except UnicodeDecodeError:
             sys.exit(f'{path} is not in UTF-8; save it so, or name it *.gz if it is compressed')
-        except KeyError as error:
-            sys.exit(f'{path}, row {count - before + 1}: there is no column {error}')
         except ValueError as error:
             sys.exit(f'{path}, row {count - before + 1}: {error}')
         except (TypeError, AttributeError) as error:
