@@ -171,6 +171,7 @@ static void test_unknown_keys_and_flags_are_errors_with_a_suggestion(void **stat
     assert_error(fixture, read_text(fixture, "consistency = all\n"),
                  "file:1: 'consistency' belongs below a line such as [bucket NAME]");
     assert_error(fixture, read_flags(fixture, "--sed=x", NULL), "did you mean 'seed'?");
+    assert_error(fixture, read_text(fixture, "seed = a:7501, b:7501\n"), "repeat the line");
     assert_error(fixture, read_text(fixture, "cluster_key = x\n"),
                  "did you mean 'cluster_key_file'?");
     assert_error(fixture, read_flags(fixture, "--conf=x", NULL), "did you mean 'config'?");
@@ -300,12 +301,13 @@ static void test_all_variables_and_flags_that_are_wrong_are_told_at_once(void **
 
     assert_int_equal(config_read_variables(&fixture->config, variables, fixture->error),
                      CONFIG_E_INVALID);
-    assert_string_equal(fixture->error,
-                        "SHOAL_WEIGHT: weight = heavy: must be a number from 0 to 1000\n"
-                        "SHOAL_EXPECT: expect = a;: must be 1 to 63 printable characters of "
-                        "UTF-8 without spaces or \" = , ; #; another is another line\n"
-                        "SHOAL_EXPECT: expect = c;: must be 1 to 63 printable characters of "
-                        "UTF-8 without spaces or \" = , ; #; another is another line");
+    assert_string_equal(
+        fixture->error,
+        "SHOAL_WEIGHT: weight = heavy: must be a number from 0 to 1000\n"
+        "SHOAL_EXPECT: expect = a;: must be 1 to 63 printable characters of "
+        "UTF-8 without spaces or \" = , ; #; for several, repeat the line or the flag\n"
+        "SHOAL_EXPECT: expect = c;: must be 1 to 63 printable characters of "
+        "UTF-8 without spaces or \" = , ; #; for several, repeat the line or the flag");
     assert_string_equal(fixture->config.node.zone, "b");
     assert_int_equal(
         config_read_flags(&fixture->config, ARRAY_SIZE(arguments), arguments, fixture->error),
