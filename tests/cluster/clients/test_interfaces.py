@@ -35,13 +35,14 @@ def functions_in(code):
 
 
 def c_probe(headers):
-    """C source whose debugging information has every function, struct and constant of these headers."""
+    """C source whose debugging information has every function, type and constant of these headers."""
     code = code_of(headers)
     constants = set(re.findall(r'\bSHOAL_\w+', code)) - set(re.findall(r'^#define (\w+)', code, re.M))
     return '\n'.join([
         *(f'#include <{header.name}>' for header in sorted(headers.glob('shoal*.h'))),
         *(f'__typeof__({name}) *function_{name};' for name in sorted(functions_in(code))),
         *(f'struct {name} struct_{name};' for name in re.findall(r'^struct (\w+) {', code, re.M)),
+        *(f'enum {name} enum_{name};' for name in re.findall(r'^enum (\w+) {', code, re.M)),
         'enum constants {', *(f'value_of_{name} = {name},' for name in sorted(constants)), '} constants;'])
 
 
@@ -65,21 +66,32 @@ def compare_c(old, new, scratch):
     return sorted(macros[0] - macros[1]) + (changes if done.returncode else [])
 
 
+def raised_minimum(old, new, file, prefix):
+    """A library must not ask for a later version of its language."""
+    before, after = (re.search(prefix + r'([\d.]+)', (clients / file).read_text(), re.M)[1]
+                     for clients in (old, new))
+    is_raised = [*map(int, after.split('.'))] > [*map(int, before.split('.'))]
+    return [f'{file} asks for {after} instead of {before}'] if is_raised else []
+
+
 def compare_go(old, new, _):
     program = build(HELPERS, 'compare_go', 'build', GO111MODULE='off', GOPATH='/usr/share/gocode')
-    return execute(HELPERS, program, old / 'go', new / 'go').splitlines()
+    findings = execute(HELPERS, program, old / 'go', new / 'go').splitlines()
+    return findings + raised_minimum(old, new, 'go/go.mod', '^go ')
 
 
 def compare_typescript(old, new, _):
     install_tools()
-    return execute(HELPERS, 'node', 'compare.mjs', old / 'node', new / 'node',
-                   PACKAGE / 'node_modules/typescript').splitlines()
+    findings = execute(HELPERS, 'node', 'compare.mjs', old / 'node', new / 'node',
+                       PACKAGE / 'node_modules/typescript').splitlines()
+    return findings + raised_minimum(old, new, 'node/package.json', '"node": ">=')
 
 
 def compare_python(old, new, _):
     before, after = (set(execute(HELPERS, sys.executable, 'signatures.py', clients / 'python').splitlines())
                      for clients in (old, new))
-    return [f'no longer true: {fact}' for fact in sorted(before - after)]
+    findings = [f'no longer true: {fact}' for fact in sorted(before - after)]
+    return findings + raised_minimum(old, new, 'python/pyproject.toml', '^requires-python = ">=')
 
 
 def released_clients(folder):
@@ -114,24 +126,47 @@ PLANTED = [
                  ('shoal_register.h', r'<< 63', '<< 62', 'SHOAL_TTL_KEEP')]),
     (compare_c, [('shoal.h', r'int32_t pr, pw;', 'int32_t pr, renamed;', 'renamed')]),
     (compare_c, [('shoal.h', r'void shoal_close\(', 'void shoal_shut(', 'shoal_close')]),
+    (compare_c, [('shoal.h', r'^enum shoal_quorum {', 'enum shoal_renamed {', 'shoal_quorum')]),
     (compare_c, [('shoal.h', r'^enum shoal_option {', r'\g<0> SHOAL_OPTION_NEW = 0,', None),
                  ('shoal.h', r'^void shoal_close\(', r'void shoal_new(void);\n\g<0>', None)]),
     (compare_go, [('go/registers.go', r'^type Register struct {', r'\g<0>\nPlanted int', 'Planted'),
                   ('go/client.go', r'^func \(c \*Client\) Close\(', r'\g<0>more int', 'Close'),
+                  ('go/go.mod', r'^go [\d.]+', 'go 1.100', 'go.mod asks for 1.100'),
                   ('go/registers.go', r'^var DeleteRegister\b', 'var deleteRegister', 'DeleteRegister')]),
     (compare_go, [('go/registers.go', r'\Z', 'func (Register) New() {}\ntype NewType struct{}\n', None)]),
     (compare_typescript, [('node/index.d.ts', r'^export interface Registers {', r'\g<0> planted(): void;',
                            'planted'),
                           ('node/testing.d.ts', r'\.\.\.flags: string\[\]', 'flags: string[]', 'throwaway'),
                           ('node/index.d.ts', r'^  unsettled\?: true;', '', 'unsettled')]),
+    (compare_typescript, [('node/package.json', r'"\./testing"', '"./tests"', './testing default throwaway'),
+                          ('node/package.json', r'"require": {.*?},', '', '. require default Client'),
+                          ('node/package.json', r'">=\d+', '">=100', 'package.json asks for 100'),
+                          ('node/lib/client.js', r'^export { sessionStore.*?$', '', '. default sessionStore'),
+                          ('node/index.d.ts', r'^export (class Timeout)', r'declare \1', 'Timeout has lost'),
+                          ('node/index.d.ts', r'class Client\b', r'abstract \g<0>', 'Client has lost'),
+                          ('node/index.d.ts', r'class Full\b', 'interface Full', 'Full has lost'),
+                          ('node/lib/client.js', r'^  (async )?ping\b', r'\g<0>s', 'lost Client.ping'),
+                          ('node/lib/bucket.js', r'^  (async )?touch\b', r'\g<0>s', 'BucketRegisters.touch'),
+                          ('node/lib/session_store.js', r'async touch\b', r'\g<0>s', 'SessionStore.touch'),
+                          ('node/lib/testing.js', r', stop }', ', end: stop }', 'lost Throwaway.stop'),
+                          ('node/lib/errors.js', r'this\.code =', 'this.kind =', 'lost ShoalError.code')]),
     (compare_typescript, [('node/index.d.ts', r'^export interface Registers {', r'\g<0> new?: 1;', None),
+                          ('node/lib/client.js', r'\Z', 'export const more = 1;', None),
+                          ('node/lib/request.js', r'^  isBulk\b', '  renamed', None),
                           ('node/index.d.ts', r'^export class Client {', r'\g<0> more(): void;', None)]),
     (compare_python, [('python/shoal/_sync.py', r'def put\(self, ', r'\g<0>more: int, ', 'Client.put needs'),
                       ('python/shoal/_types.py', r'^    overwrite: .*?$', '', 'takes overwrite'),
                       ('python/shoal/_types.py', r'^class Sum:.*?^    value:',
                        'class Sum:\n    planted:', 'Sum.value'),
+                      ('python/shoal/_errors.py', r'self\.code =', 'self.kind =', 'ShoalError.code is an'),
+                      ('python/shoal/_errors.py', r'@property\s+(def region)', r'\1', 'Error.region is an'),
+                      ('python/shoal/_errors.py', r'(version\(self\) ->) int', r'\1 str', 'Conflict.version'),
+                      ('python/shoal/_sync.py', r'-> list\[Read]', '-> Iterator[Read]', 'get_many returns'),
+                      ('python/pyproject.toml', r'">=3\.\d+', '">=3.100', 'pyproject.toml asks for 3.100'),
                       ('python/shoal/__init__.py', r"'Lock', ", '', 'shoal.Lock exists')]),
-    (compare_python, [('python/shoal/_types.py', r'^    overwrite: .*?$', r'\g<0>\n    new: int', None)]),
+    (compare_python, [('python/shoal/_types.py', r'^    overwrite: .*?$', r'\g<0>\n    new: int', None),
+                      ('python/shoal/_sync.py', r'-> Read:', "-> 'Read':", None),
+                      ('python/shoal/_errors.py', r'self\.code =', r'\g<0> self.new =', None)]),
 ]
 
 

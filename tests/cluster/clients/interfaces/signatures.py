@@ -3,6 +3,8 @@
 
 A compatible change only adds lines. griffe would be the usual tool, but Debian's skips names that a
 package imports from its private modules, which are all of ours."""
+import ast
+import functools
 import importlib
 import inspect
 import pathlib
@@ -24,9 +26,22 @@ def is_public(name: str) -> bool:
     return not re.match('_[^_]', name)
 
 
+def type_name(annotation: object) -> str:
+    """Leaves out modules and quotes, which can change without harm."""
+    return re.sub(r"\w+\.|'", '', inspect.formatannotation(annotation))
+
+
+@functools.cache
+def assigned_by_methods(kind: type) -> list[str]:
+    return [node.attr for node in ast.walk(ast.parse(inspect.getsource(kind)))
+            if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)
+            and ast.unparse(node.value) == 'self']
+
+
 def of_function(name: str, function: Callable[..., object]) -> Iterator[str]:
     parameters = inspect.signature(function).parameters.values()
     yield f'{name} is {"a coroutine" if inspect.iscoroutinefunction(function) else "a function"}'
+    yield f'{name} returns {type_name(inspect.signature(function).return_annotation)}'
     needed = [each.name for each in parameters
               if each.default is each.empty and each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
     yield f'{name} needs only {needed}'
@@ -48,16 +63,22 @@ def of_function(name: str, function: Callable[..., object]) -> Iterator[str]:
 
 def of_class(name: str, kind: type) -> Iterator[str]:
     yield from (f'{name} is a {base.__name__}' for base in kind.__mro__ if is_public(base.__name__))
-    members = {key: value for base in reversed(kind.__mro__) if is_ours(base)
-               for key, value in {**vars(base).get('__annotations__', {}), **vars(base)}.items()
+    bases = [base for base in reversed(kind.__mro__) if is_ours(base)]
+    types = {key: value for base in bases for key, value in inspect.get_annotations(base).items()}
+    attributes = dict.fromkeys([*types, *(key for base in bases for key in assigned_by_methods(base))])
+    members = {key: value for each in (attributes, *map(vars, bases)) for key, value in each.items()
                if is_public(key) and (not key.startswith('__') or inspect.isfunction(value))}
     if typing.Protocol in kind.__bases__:  # programs implement it, so it must not grow either
         yield f'{name} asks only for {sorted(members)}'
     for key, value in members.items():
-        yield f'{name}.{key} exists'
         function = getattr(value, '__func__', value)
+        yield f'{name}.{key} is {"a method" if inspect.isfunction(function) else "an attribute"}'
         if inspect.isfunction(function) and is_ours(function):
             yield from of_function(f'{name}.{key}', function)
+        elif isinstance(value, property):
+            yield f'{name}.{key} has the type {type_name(value.fget.__annotations__["return"])}'
+        elif key in types:
+            yield f'{name}.{key} has the type {type_name(types[key])}'
 
 
 def of_module(name: str) -> Iterator[str]:
