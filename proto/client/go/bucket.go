@@ -57,8 +57,9 @@ type Written struct {
 	// Siblings is the number of values that the key has now.
 	Siblings int
 	// Context is for your next write of the key. It is empty if the key has values that you have
-	// not seen, and read-only if the write was left out (see [Overwrite]). Get the key before you
-	// write in these cases.
+	// not seen; get the key before you write then. If the write was left out for a later one (see
+	// [Overwrite]), Context covers no value: a put with it adds a sibling, and a delete with it
+	// removes nothing.
 	Context CausalContext
 	// Values has the key's present values, with the option [ReturnValues].
 	Values  [][]byte
