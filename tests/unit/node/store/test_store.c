@@ -329,6 +329,48 @@ static void test_deletes_leave_room_for_compaction(void **state)
     rig_fini(&rig);
 }
 
+/* Leaves a closed segment that is too full to be compacted while the disk has room. */
+static void open_with_some_waste(struct rig *rig)
+{
+    rig_init(rig, SEGMENT);
+    rig_open(rig);
+    for (unsigned key = 0; key < 30; key++)
+        assert_put(rig, STORE_OWN, key, 200);
+    for (unsigned key = 0; key < 2; key++)
+        assert_put(rig, STORE_OWN, key, 200);
+    rig_settle(rig, 100);
+}
+
+static bool begins_compaction(struct rig *rig)
+{
+    for (unsigned i = 0; i < 10 && rig->store->compaction.state == COMPACTION_IDLE; i++)
+        rig_turn(rig);
+    return rig->store->compaction.state != COMPACTION_IDLE;
+}
+
+static void test_deletes_take_no_room_that_compaction_counts_on(void **state)
+{
+    struct rig rig;
+
+    (void)state;
+    open_with_some_waste(&rig);
+    store_set_space(rig.store, SEGMENT, 1000000);
+    assert_true(begins_compaction(&rig));
+    assert_in_range(borrow_all(&rig, SEGMENT), 1, SEGMENT - rig.store->compaction.victims.live);
+    rig_fini(&rig);
+}
+
+static void test_compaction_counts_on_no_room_that_deletes_have_taken(void **state)
+{
+    struct rig rig;
+
+    (void)state;
+    open_with_some_waste(&rig);
+    assert_true(borrow_all(&rig, SEGMENT) > SEGMENT / 3);
+    assert_false(begins_compaction(&rig));
+    rig_fini(&rig);
+}
+
 static void test_free_space_limits(void **state)
 {
     struct rig rig;
@@ -617,6 +659,8 @@ int main(void)
         cmocka_unit_test(test_copies_for_others_take_little_time_and_no_memory_when_they_are_gone),
         cmocka_unit_test(test_limits_refuse),
         cmocka_unit_test(test_alone_a_record_may_pass_the_limit),
+        cmocka_unit_test(test_deletes_take_no_room_that_compaction_counts_on),
+        cmocka_unit_test(test_compaction_counts_on_no_room_that_deletes_have_taken),
         cmocka_unit_test(test_free_space_limits),
         cmocka_unit_test(test_deletes_leave_room_for_compaction),
         cmocka_unit_test(test_objects_larger_than_a_read_and_a_segment),
