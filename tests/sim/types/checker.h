@@ -14,8 +14,8 @@
  * its way has a bit of its own in its amount, so a share's growth tells which ones it has gained.
  * From then on the checker knows each share, base and reset as a set of adds.
  *
- * If a delete saw an increment whose copies were all destroyed, it can take too much. From then on
- * the key is *excused*, and only its end is checked. */
+ * If a delete saw an increment whose copies were all destroyed, and the counter has no sign of that
+ * loss, it can take too much. From then on the key is *excused*, and only its end is checked. */
 #pragma once
 
 #include "proto/base/map.h"
@@ -148,7 +148,6 @@ struct types_key {
     struct add_set minted;    /* elements and values that were applied */
     struct add_set removable; /* a remove had the right to take them, or they expired */
     struct add_set replaced;  /* by some mint */
-    struct add_set reset;     /* by some version of their counter */
     struct {
         unsigned open;
         uint64_t until_us;
@@ -256,6 +255,8 @@ MUST_CHECK bool types_read_shown(const struct types_key *key, const msgpack_obje
 /* end.c. The first judges a quiet cluster and deletes some keys; the second follows the purges. */
 bool types_checker_end(struct sim_cluster *cluster);
 bool types_checker_erased(struct sim_cluster *cluster);
+/* Whether the write was acknowledged by more nodes than may have lost it. */
+bool types_is_promised(const struct sim_cluster *cluster, const struct types_op *op);
 /* In a quiet cluster: no add that was acknowledged between these times is lost. */
 void types_check_arrived(struct sim_cluster *cluster, uint64_t since_us, uint64_t until_us);
 

@@ -290,9 +290,64 @@ static void excuse(struct reading *reading)
     reading->held->excused = true;
 }
 
+/* Whether a remove has seen the increment, with a context whose loss the version vector does not
+ * show: of each actor, the object has all that the context saw, or nothing. */
+static bool was_seen_without_trace(const struct types_key *held, const struct object *object,
+                                   unsigned add)
+{
+    for (const struct types_op *op = held->ops; op < held->ops + held->op_count; op++) {
+        bool lacks_actor = false, has_trace = false;
+
+        if (op->state == OP_REFUSED || !adds_have(&op->seen, add))
+            continue;
+        for (unsigned i = 0; i < op->clock.count; i++) {
+            const struct dot dot = op->clock.at[i];
+            const uint64_t own = version_vector_counter(&object->clock, dot.actor);
+
+            lacks_actor |= actor_holds_counters(dot.actor) && own == 0;
+            has_trace |= actor_holds_counters(dot.actor) && own > 0 && own < dot.counter;
+        }
+        if (lacks_actor && !has_trace)
+            return true;
+    }
+    return false;
+}
+
+/* The exception of the manual, with all its conditions. Each of the `absent` increments was lost
+ * with its nodes, has left no trace, and belongs to a folded epoch. And the base has enough other
+ * increments to take their place. */
+static bool is_masked_loss(struct reading *reading, const struct object *object,
+                           const struct counter *counter, const struct add_set *absent)
+{
+    const struct types_key *held = reading->held;
+    struct add_set folded = {0};
+    uint64_t count = 0;
+
+    for (unsigned i = 0; i < counter->reset_count; i++) {
+        struct counter_tally old = counter->resets[i].seen;
+
+        while (old.count > 0 && old.shares[old.count - 1].epoch > counter->added.base.through)
+            old.count--;
+        read_tally(reading, &old, &folded);
+    }
+    ADDS_FOR_EACH(add, absent)
+    {
+        const struct types_op *op = &held->ops[held->adds[add].op];
+
+        if (!types_losers(reading->cluster, op) || types_is_promised(reading->cluster, op) ||
+            !adds_have(&folded, add) || !was_seen_without_trace(held, object, add))
+            return false;
+    }
+    ADDS_FOR_EACH(add, &folded)
+    count++;
+    return count < counter->added.base.count ||
+           (count == counter->added.base.count &&
+            types_sum(held, &folded) == counter->added.base.total);
+}
+
 /* Resets take only increments that the counter has and that a remove has seen. */
-static void check_value(struct reading *reading, const struct counter *counter,
-                        const struct types_counter *sets)
+static void check_value(struct reading *reading, const struct object *object,
+                        const struct counter *counter, const struct types_counter *sets)
 {
     const struct counter_value value = counter_value(counter);
     struct types_key *held = reading->held;
@@ -301,23 +356,16 @@ static void check_value(struct reading *reading, const struct counter *counter,
     adds_take(&left, &sets->reset);
     adds_take(&unseen, &held->removable);
     adds_take(&absent, &sets->added);
-    ADDS_FOR_EACH(add, &absent)
-    {
-        const struct types_op *op = &held->ops[held->adds[add].op];
-        /* A node that was given up may have been the only one to have the reset, too. */
-        const bool was_alone =
-            reading->cluster->absences.removals > 0 && op->owners + op->fallbacks <= 1;
-
-        if ((!adds_have(&held->reset, add) || was_alone) && types_losers(reading->cluster, op))
+    if (adds_next(&unseen, 0) < TYPES_ADDS)
+        reading->wrong = "a reset takes an increment that no remove has seen";
+    if (!reading->wrong && adds_next(&absent, 0) < TYPES_ADDS) {
+        if (is_masked_loss(reading, object, counter, &absent))
             excuse(reading);
         reading->wrong = "a reset takes an increment that the counter does not have";
     }
-    if (adds_next(&unseen, 0) < TYPES_ADDS)
-        reading->wrong = "a reset takes an increment that no remove has seen";
     if (!reading->wrong && ((uint64_t)value.sum != types_sum(held, &left) ||
                             value.shows != (adds_next(&left, 0) < TYPES_ADDS)))
         reading->wrong = "a counter's value is not the sum of the increments that are left";
-    adds_join(&held->reset, &sets->reset);
     adds_list(&held->resets, &sets->reset);
 }
 
@@ -359,7 +407,7 @@ unsigned types_check_counters(struct sim_cluster *cluster, unsigned machine, uns
             reading.wrong = "a counter cannot be decoded";
         sets = read_counter(&reading, &counter);
         learn_version(&reading, object->versions[i].dot, &sets);
-        check_value(&reading, &counter, &sets);
+        check_value(&reading, object, &counter, &sets);
         if (counter.added.base.through > 0 && !(cluster->checker.outsiders >> machine & 1))
             check_base(&reading, &counter.added.base);
         gained += report(&reading, machine);
@@ -371,7 +419,7 @@ unsigned types_check_counters(struct sim_cluster *cluster, unsigned machine, uns
         if (!join_versions(object, i, &counter))
             continue;
         sets = read_counter(&reading, &counter);
-        check_value(&reading, &counter, &sets);
+        check_value(&reading, object, &counter, &sets);
         buffer_append(&reading.held->tallies, &sets, sizeof(sets));
         (void)report(&reading, machine);
     }

@@ -114,7 +114,7 @@ static void find_remains(struct sim_cluster *cluster, unsigned key, const struct
     }
 }
 
-static bool is_promised(const struct sim_cluster *cluster, const struct types_op *op)
+bool types_is_promised(const struct sim_cluster *cluster, const struct types_op *op)
 {
     const struct sites *sites = &cluster->checker.sites;
 
@@ -155,7 +155,7 @@ static void check_removed(struct sim_cluster *cluster, unsigned key, const struc
         }
         if (!is_back && adds_have(&held->minted, add) && adds_have(&remains->live, add))
             excuse_count(EXCUSE_REPEATED_ADD);
-        if (is_back && !excused(EXCUSE_COPIES_LOST, !is_promised(cluster, op)) &&
+        if (is_back && !excused(EXCUSE_COPIES_LOST, !types_is_promised(cluster, op)) &&
             !excused(EXCUSE_RESCUED_ITEM, escapes_by_rescue(held, op, add)))
             types_broken(cluster, key, "add %u is back, which the write at %.6f removed", add,
                          (double)op->begin_us / 1e6);
@@ -175,7 +175,7 @@ static void check_writes(struct sim_cluster *cluster, unsigned key, const struct
         if (!adds_have(&remains->live, add) && !adds_have(&remains->replaced, add) &&
             held->adds[add].applied && op->state == OP_DONE &&
             !types_may_be_gone(cluster, key, add) &&
-            !excused(EXCUSE_COPIES_LOST, !is_promised(cluster, op)))
+            !excused(EXCUSE_COPIES_LOST, !types_is_promised(cluster, op)))
             types_broken(cluster, key, "add %u is lost, although no remove has seen it", add);
     }
     for (unsigned i = 0; i < held->op_count; i++)

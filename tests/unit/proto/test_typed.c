@@ -363,6 +363,63 @@ static void test_sets_that_grew_apart_join(void **state)
     assert_int_equal(typed_size(&a->object, DATA_SET, 0), ARRAY_SIZE(names));
 }
 
+/* Whether `b` refuses a delete with a context from `a`. It stays as it was. */
+static bool refuses_context_of_a(void)
+{
+    context_of(&seen, &a->object);
+    b->rules.seen_is_gone = !context_covered(&seen, &b->object);
+    edit_delete(&editor, &b->object, &b->rules);
+    assert_true(object_decode(&b->object, buffer_bytes(&b->bytes)));
+    return editor.unmatched;
+}
+
+static void fold_first_epoch(struct copy *copy)
+{
+    copy->rules.epoch = 5;
+    copy->rules.complete = 1;
+    add(copy, 100);
+    assert_int_equal(base(copy).through, 1);
+}
+
+static void test_the_sums_show_lost_increments(void **state)
+{
+    (void)state;
+    add(b, 30);
+    fold_first_epoch(b);
+    add(a, 15);
+    assert_true(refuses_context_of_a()); /* the same number, with another total */
+    add(a, 15);
+    assert_true(refuses_context_of_a()); /* the same total, of more increments */
+}
+
+static void test_the_version_vector_shows_lost_increments(void **state)
+{
+    (void)state;
+    add(a, 1);
+    pull(b, a);
+    add(a, 1);
+    add(b, 30);
+    add(b, 30);
+    assert_false(refuses_context_of_a()); /* shares can be matched exactly */
+    fold_first_epoch(b);
+    assert_true(refuses_context_of_a());
+}
+
+static void test_an_old_context_is_not_mistaken_for_a_loss(void **state)
+{
+    (void)state;
+    add(a, 1);
+    pull(b, a);
+    fold_first_epoch(b);
+    assert_false(refuses_context_of_a());
+    pull(a, b);
+    object_clear(&b->object); /* a purge */
+    b->rules.actor.run = 9;
+    enter(9, 0);
+    add(b, 3);
+    assert_false(refuses_context_of_a());
+}
+
 static void test_a_counter_decodes_only_whole(void **state)
 {
     CLEANUP(counter_fini) struct counter counter = {0};
@@ -503,6 +560,9 @@ int main(void)
         TEST(test_a_counter_that_two_deletes_emptied_is_joined_before_it_is_shed),
         TEST(test_a_version_that_a_trim_has_revived_goes_with_its_shed_successor),
         TEST(test_a_lifetime_hides_the_whole_key_and_only_a_purge_drops_it),
+        TEST(test_the_sums_show_lost_increments),
+        TEST(test_the_version_vector_shows_lost_increments),
+        TEST(test_an_old_context_is_not_mistaken_for_a_loss),
         TEST(test_a_counter_decodes_only_whole),
         TEST(test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones),
     };
