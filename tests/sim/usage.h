@@ -31,6 +31,7 @@ static const char sim_usage_of_features[] =
     "  --registers          competing proposers, late attempts and imports\n"
     "                       (checkers/register_checker.h)\n"
     "  --deltas *           with --registers, deltas even for registers with few receipts\n"
+    "  --comparisons *      with --registers, proposers often read as they do on full disks\n"
     "  --register-listings *\n"
     "                       registers, and a client that lists and scans them\n"
     "                       (world/register_listings.c)\n"

@@ -76,6 +76,7 @@ struct register_checker {
     int64_t ids_ahead_ms;        /* the same for request ids */
     /* what the run was worth */
     unsigned requests, unknown, states, purges, excused;
+    unsigned compared;       /* cohorts that a comparison has answered */
     unsigned excused_before; /* requests of histories that have ended */
 };
 

@@ -43,6 +43,11 @@ static bool read_at_once(const struct step *step)
     return succeeds(step, &order) && rounds[0] + rounds[1] + rounds[2] == before + 1;
 }
 
+static bool has_compared(const struct step *step)
+{
+    return step->cluster->register_checker.compared == step->command.number;
+}
+
 static bool is_emptied(const struct step *step)
 {
     return copy_of(step)->record.step > 0 && !copy_of(step)->view.has_value;
@@ -115,6 +120,7 @@ const struct verb register_verbs[REGISTER_VERBS] = {
     {"emptied", await_emptied, 0},        /* its record has lost the value */
     {"round_trip_ms", set_round_trip, 0}, /* between the sites of the subject and the object */
     {"contend", contend, 0},              /* the number is the timeout */
+    {"compared", has_compared, 0},        /* so many gets were answered by a comparison */
     {"list_registers", list, RPC_LIST},
     {"scan_registers", list, RPC_SCAN},
 };
@@ -135,6 +141,11 @@ const struct verb register_verbs[REGISTER_VERBS] = {
 #define A_RENEWS_LATE                                                                              \
     "A write 300; B scan_registers 3; A hold_accepts B C; A hold_repair B C; A begin_touch;"       \
     "wait 400; A freeze_ms 300;"
+
+/* The owners refuse puts, so proposers compare. The write of a get still fits. */
+#define WHILE_FULL(steps)                                                                          \
+    "A B C D E free_kib 80000; wait 2000; B is_full;" steps                                        \
+    "let_go; A B C D E free_kib 1000000; wait 5000;"
 
 #define LIST_AND_SCAN(who) who " list_registers;" who " scan_registers;"
 
@@ -214,6 +225,17 @@ const struct scenario scenarios_registers[] = {
     {"registers_reads_write_nothing",
      .script = "A write; wait 30; A B C read_at_once; C kill; wait 2000; A B read_at_once;"
                "C start; A kill; A start; wait 3000; A B C read_at_once;"},
+    {"registers_compared_beside_stray_promise",
+     .script = "A write; wait 30; A C hold_replies B; B try_write; let_go;" WHILE_FULL(
+         "A B C read; compared 3;") ALL_READ},
+    {"registers_compared_beside_failed_write", .script = A_FAILS WHILE_FULL("B read;") ALL_READ},
+    {"registers_compared_beside_silent_holder",
+     .script = A_FAILS WHILE_FULL("A hold_replies B C; B read;") ALL_READ},
+    {"registers_compared_beside_restored_owner",
+     .script = "A write; wait 200; A back_up; B C hold_repair A; A restore; wait 2000;" WHILE_FULL(
+         "B read; compared 0;") ALL_READ},
+    {"registers_compared_after_a_move",
+     .script = "A write; A drain A; members B C D E;" WHILE_FULL("B read; compared 0;")},
     {"registers_expire_while_member_is_away",
      .script = "A write 300; wait 30; C kill; A B emptied; C start; wait 2000;" ALL_READ},
     {"registers_expire_without_majority",

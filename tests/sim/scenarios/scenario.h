@@ -41,7 +41,7 @@ struct verb {
     unsigned variant;
 };
 
-enum { FITNESS_VERBS = 11, REGISTER_VERBS = 7, SICKNESS_VERBS = 28 };
+enum { FITNESS_VERBS = 11, REGISTER_VERBS = 8, SICKNESS_VERBS = 28 };
 extern const struct verb sickness_verbs[SICKNESS_VERBS];
 extern const struct verb fitness_verbs[FITNESS_VERBS];
 extern const struct verb register_verbs[REGISTER_VERBS];

@@ -53,6 +53,7 @@ struct cluster_options {
     bool groups;      /* most buckets have groups, and more are declared during the run */
     bool register_listings; /* the run has registers, and a client lists and scans them */
     bool deltas;            /* even small records of registers are sent as deltas */
+    bool comparisons;       /* registers are often read as if the disks were full */
     bool levels;            /* many requests name a consistency level */
     bool trimming;          /* even short version vectors are trimmed; faults leave time for it */
     bool wrong_clock;       /* one machine's clock is wrong by hours, and so is that of libshoal */
@@ -164,7 +165,7 @@ struct cluster_result {
     unsigned trimmed;    /* entries of version vectors */
     unsigned compressed; /* nodes that have had compressed records */
     unsigned reordered;  /* nodes that have reordered their logs */
-    unsigned register_requests, registers_excused;
+    unsigned register_requests, registers_excused, registers_compared;
 };
 
 /* 0: every promise was kept. */

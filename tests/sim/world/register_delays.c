@@ -3,7 +3,7 @@
  * Makes proposers compete and owners lag. Nodes disagree on the first owner only while links fail,
  * and a link delays all its messages alike, so the ordinary faults rarely cause the races of
  * rounds. Here a node can take a live owner for down, and single messages can be late. */
-#include "node/requests/private.h"
+#include "node/requests/registers/private.h"
 #include "proto/base/memory.h"
 #include "proto/model/register_delta.h"
 #include "repair/purge_private.h"
@@ -62,6 +62,48 @@ struct register_outcome watched_state_apply(struct register_state *state,
     if (running)
         register_checker_applied(running, &request->id, outcome.changed);
     return outcome;
+}
+
+static bool forces_comparison(void)
+{
+    return running && running->options.comparisons && prng_chance(&running->registers.prng, 900000);
+}
+
+bool real_finds_full(const struct requests *requests,
+                     const struct proposer *proposer) __asm__("__real_asking_finds_owners_full");
+bool feigned_finds_full(const struct requests *requests,
+                        const struct proposer *proposer) __asm__("__wrap_asking_finds_owners_full");
+
+/* Disks that are really full refuse the writes with which a comparison could race. */
+bool feigned_finds_full(const struct requests *requests, const struct proposer *proposer)
+{
+    return real_finds_full(requests, proposer) || forces_comparison();
+}
+
+enum round_result real_result(const struct round *round) __asm__("__real_round_result");
+enum round_result doubted_result(const struct round *round) __asm__("__wrap_round_result");
+
+/* Most read rounds fail as if they had met a stray promise, so that comparisons answer the gets. */
+enum round_result doubted_result(const struct round *round)
+{
+    const enum round_result result = real_result(round);
+
+    return result == ROUND_AGREED && round->kind == ROUND_READ && forces_comparison() &&
+                   is_stormy(running)
+               ? ROUND_REJECTED
+               : result;
+}
+
+void real_answer(struct requests *requests,
+                 struct proposer *proposer) __asm__("__real_cohort_answer");
+void watched_answer(struct requests *requests,
+                    struct proposer *proposer) __asm__("__wrap_cohort_answer");
+
+void watched_answer(struct requests *requests, struct proposer *proposer)
+{
+    if (running)
+        running->register_checker.compared += proposer->round.kind == ROUND_COMPARE;
+    real_answer(requests, proposer);
 }
 
 /* enum register_hold */
