@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -13,6 +14,7 @@ from harness.client_tables import HERE
 from harness.cluster import SLOW_S, environment
 from harness.go_client import driver
 from harness.mock_nodes import MockNodes
+from harness.python_client import shoal
 
 COMMANDS = {
     'libshoal': lambda: [f'{os.environ["BUILD"]}/tests/cluster/libshoal_choices'],
@@ -99,3 +101,35 @@ def test_a_node_that_would_refuse_a_report_gets_none(library):
         program.expire(300)
         program.work_past_the_report()
         assert not reports
+
+
+@pytest.mark.parametrize('stall_lasts', [True, False])
+def test_the_blocking_client_reports_the_calls_that_expire_in_its_pool(stall_lasts, monkeypatch):
+    """The report goes with the call that holds the pool, or else with a later one."""
+    def serve_until(is_done):
+        deadline = time.monotonic() + SLOW_S
+        while not is_done():
+            nodes.serve()
+            assert time.monotonic() < deadline, nodes.reports
+
+    def get(**options):
+        serve_until((call := threads.submit(db.get, 'b', 'k', **options)).done)
+        return call.exception()
+
+    monkeypatch.setattr(shoal._pool, '_WORKERS_MAX', 1)
+    if not stall_lasts:  # as in a client whose quick gets need no timer
+        for module in shoal._router, shoal._engine:
+            monkeypatch.setattr(module, 'TICK_S', 10 * SLOW_S)
+    with contextlib.closing(Listener(takes_reports=True)) as nodes, ThreadPoolExecutor() as threads, \
+            shoal.Client(nodes.addresses['a']) as db:
+        assert not get()
+        nodes.hold_s = SLOW_S
+        put = threads.submit(db.put, 'b', 'k', 'v')
+        serve_until(lambda: nodes._held)
+        assert [get(timeout_ms=ms).code for ms in (10, 30, 30)] == ['timeout'] * 3
+        if stall_lasts:
+            serve_until(lambda: sum(nodes.reports) >= 2)
+        nodes.release()
+        serve_until(put.done)
+        serve_until(lambda: not get() and sum(nodes.reports) >= 2)
+        assert sum(nodes.reports) == 2

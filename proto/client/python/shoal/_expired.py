@@ -11,6 +11,8 @@ _LATE_S = 5  # A blocking client cannot report between its calls, and an old rep
 
 
 class ExpiredCalls:
+    """The threads of a blocking client share one, and whichever runs at the time sends the report."""
+
     def __init__(self) -> None:
         self.report_at = math.inf
         self._count = 0
@@ -21,11 +23,12 @@ class ExpiredCalls:
             self._count += 1
             self.report_at = min(self.report_at, now + _GATHER_S)
 
-    def report_if_due(self, router: Router) -> None:
-        if router.now < self.report_at:
+    def report_if_due(self, router: Router, now: float) -> None:
+        if now < (due_at := self.report_at):
             return
-        if router.now < self.report_at + _LATE_S and (links := router.links_for_reports()):
+        count, self._count, self.report_at = self._count, 0, math.inf  # before another thread can send it too
+        if count and now < due_at + _LATE_S and (links := router.links_for_reports()):
+            router.now = now
             self._reports += 1
             link = links[self._reports % len(links)]
-            router.call(link, 'ping', ({'expired_calls': self._count},), lambda _: None)
-        self._count, self.report_at = 0, math.inf
+            router.call(link, 'ping', ({'expired_calls': count},), lambda _: None)
