@@ -81,7 +81,7 @@ def check(result):
 
 
 def take_turns(kind, rounds, run, clients):
-    """For each client, the microseconds a call of each round. A first round warms up."""
+    """Returns a row for each client, with its CPU microseconds per call in each round but the warm-up."""
     def measure(client):
         keys = list(itertools.islice(NEW_KEYS, len(KEYS))) if kind == 'put' else KEYS
         begun = time.process_time()

@@ -273,7 +273,7 @@ type slice struct {
 	ready    []*member // they have their turns, or need none
 	standIns []*member // they have their turns, and must go on if the call is canceled
 	waiting  []*member // they did not get their turns at once, so each goes alone
-	outage   *Error    // if it is set, all members are ready and fail with it
+	outage   *Error    // if set, nothing is sent: all members are in `ready`, and fail with this error
 }
 
 // reach returns the members for the items from begin on, except those that a later call has pulled

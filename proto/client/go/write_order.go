@@ -37,7 +37,7 @@ type writeOrder struct {
 	lines      map[keyName]*writeLine
 	claims     map[keyName]*claim // the latest one of each key
 	clock      func() moment
-	valueBytes atomic.Int64 // the limit that the last node has told
+	valueBytes atomic.Int64 // the maximum size of a value, from the latest answer to hello
 }
 
 type writeLine struct {
@@ -236,7 +236,8 @@ func (r *request) sendInTurn(p *writePlace, send func(*request) (Written, *Error
 	return written, err
 }
 
-// sendBeside sends a write that other callers rely on.
+// sendBeside sends a write in a goroutine of its own, so that it goes on if its call is canceled.
+// Earlier writes were left out for this one, and would otherwise fail with it.
 func (r *request) sendBeside(p *writePlace, send func(*request) (Written, *Error)) (Written, *Error) {
 	var written Written
 	var err *Error

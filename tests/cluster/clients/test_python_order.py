@@ -123,7 +123,7 @@ def test_a_key_that_a_batch_has_not_reached_needs_little_memory(node):
 
 
 def test_a_batch_does_not_loop_over_the_earlier_ones_for_each_key(node):
-    lines = []  # how many have run until each batch waits for its first slice
+    lines = []  # for each batch, the number of lines of Python that run before its first request
 
     def count(*_):
         lines[-1] += 1

@@ -36,8 +36,8 @@ static struct meters read_meters(const struct testbed *bed)
     return meters;
 }
 
-/* What the busiest node or line must do in a second at a plan's capacity: in all, and for the calls
- * alone. */
+/* How much of each resource the busiest node or link uses per second when a plan runs at its
+ * capacity. `all` includes the nodes' background work, and `calls` does not. */
 struct needs {
     uint64_t all[RESOURCES], calls[RESOURCES];
 };
