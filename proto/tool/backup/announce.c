@@ -45,11 +45,13 @@ static json_t *other_nodes(const struct tool *tool)
 void backup_announce(struct tool *tool, bool succeeded)
 {
     const uint32_t option = succeeded ? SHOAL_OPTION_BACKUP_DONE : SHOAL_OPTION_BACKUP_FAILED;
-    const struct shoal_request first = {.method = SHOAL_PING, .options.set = option};
+    struct shoal_request first = {.method = SHOAL_PING,
+                                  .options = tool_within(tool, SHOAL_TIMEOUT_MS_DEFAULT)};
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     json_auto_t *nodes = NULL;
     uint64_t end_us;
 
+    first.options.set |= option;
     (void)!shoal_call(tool->shoal, &first, &reply);
     end_us = shoal_now_us() + PATIENCE_US;
     nodes = other_nodes(tool);
