@@ -143,6 +143,27 @@ static void test_does_not_blame_a_node_for_a_slow_lookup(void **state)
     finish(&f);
 }
 
+static void test_a_dial_outlasts_a_slow_lookup_in_the_background(void **state)
+{
+    struct fixture f;
+    uint64_t link, id;
+
+    (void)state;
+    start(&f, 1, false);
+    id = submit(&f, SHOAL_GET, "k");
+    link = effect_of(&f, CLIENT_DIAL);
+    client_note_lookup(&f.client, link, true, f.now_us);
+    wait_us(&f, CLIENT_DIAL_US);
+    assert_int_equal(f.client.endpoints.at[0].failures, 1); /* so others are preferred */
+    client_note_lookup(&f.client, link, false, f.now_us);
+    wait_us(&f, CLIENT_DIAL_US - 1);
+    assert_int_equal(effect_of(&f, CLIENT_HANG_UP), 0);
+    wait_us(&f, 1);
+    assert_int_equal(effect_of(&f, CLIENT_HANG_UP), link);
+    expect_reply(&f, id, "unreachable");
+    finish(&f);
+}
+
 static void test_two_writes_have_different_request_ids(void **state)
 {
     struct fixture f;
@@ -471,6 +492,7 @@ int main(void)
         cmocka_unit_test(test_tries_each_address_of_a_name_before_it_gives_up),
         cmocka_unit_test(test_passes_quickly_over_silent_addresses_of_a_name),
         cmocka_unit_test(test_does_not_blame_a_node_for_a_slow_lookup),
+        cmocka_unit_test(test_a_dial_outlasts_a_slow_lookup_in_the_background),
         cmocka_unit_test(test_two_writes_have_different_request_ids),
         cmocka_unit_test(test_a_request_id_begins_with_the_time),
         cmocka_unit_test(test_repeats_an_unknown_write_after_a_pause),
