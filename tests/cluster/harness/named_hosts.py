@@ -28,7 +28,7 @@ from collections.abc import Callable, Iterator
 from harness.cluster import ANSWER_S, SLOW_S, Client, Cluster, Node, Skipped, wait_voting
 from harness.regions import CLONE_NEWNET, ip
 
-CLONE_FS, CLONE_NEWNS = 0x200, 0x20000
+CLONE_FS, CLONE_NEWNS, CLONE_NEWPID = 0x200, 0x20000, 0x20000000
 MS_BIND, MS_REC, MS_PRIVATE = 0x1000, 0x4000, 0x40000
 NETWORKS = {'admin': 1, 'default': 2, 'proxy': 3}  # by the alphabet, one on each side of `default`
 CLIENT_PORT, NODE_PORT = 7401, 7501
@@ -53,6 +53,18 @@ def returning_to_this_network() -> Iterator[None]:
             yield
         finally:
             checked(_libc.setns(home.fileno(), CLONE_NEWNET))
+
+
+@contextlib.contextmanager
+def first_process() -> Iterator[None]:
+    """The one program that is started in this block is process 1, as in a container. The kernel drops the
+    signals for which such a process has no handler. LeakSanitizer does not work there."""
+    with open('/proc/thread-self/ns/pid', 'rb') as home:
+        checked(_libc.unshare(CLONE_NEWPID))
+        try:
+            yield
+        finally:
+            checked(_libc.setns(home.fileno(), CLONE_NEWPID))
 
 
 @contextlib.contextmanager

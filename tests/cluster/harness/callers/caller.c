@@ -4,6 +4,7 @@
  *
  *     caller CLIENTS NODE... */
 #include <assert.h>
+#include <dlfcn.h>
 #include <poll.h>
 #include <shoal.h>
 #include <shoal_batch.h>
@@ -170,6 +171,16 @@ static void step(struct shoal *shoal)
     (void)fflush(stdout);
 }
 
+/* Releases before 0.12 lack this call. */
+static void allow_threads(struct shoal *shoal)
+{
+    void (*allow)(struct shoal *);
+
+    *(void **)&allow = dlsym(RTLD_DEFAULT, "shoal_allow_threads");
+    if (allow)
+        allow(shoal);
+}
+
 int main(int count, char **arguments)
 {
     const unsigned total = (unsigned)strtoul(arguments[1], NULL, 10);
@@ -182,6 +193,7 @@ int main(int count, char **arguments)
     for (unsigned i = 0; i < total; i++) {
         if (shoal_open(&config, &clients[i]))
             abort();
+        allow_threads(clients[i]);
         watched[i] = (struct pollfd){.fd = shoal_fd(clients[i]), .events = POLLIN};
     }
     watched[total] = (struct pollfd){.fd = STDIN_FILENO, .events = POLLIN};
