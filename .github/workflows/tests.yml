@@ -31,7 +31,7 @@ jobs:
           - unit sim corpus
           - cluster
           - timed soak upgrade
-          - gcc slow slow-cluster memory demo
+          - gcc slow slow-cluster surroundings memory demo
           - compose
     env:
       SUITES: ${{ matrix.suites }}

@@ -127,6 +127,11 @@ suite_soak()
     pytest_marked soak -m 'soak and not idle' && return "$status"
 }
 
+suite_surroundings()
+{
+    BUILD=build/quick tests/cluster/surroundings.py --seeds 10
+}
+
 suite_upgrade()
 {
     end_beside upgrade >/dev/null # If that build has failed, the tests repeat it and show why.
@@ -195,6 +200,11 @@ suite_bare()
 suite_new_soak()
 {
     TESTS_SEED=$new_seed suite_soak
+}
+
+suite_new_surroundings()
+{
+    BUILD=build/quick tests/cluster/surroundings.py --seed "$new_seed" --seeds "${TESTS_CASES:-100}"
 }
 
 suite_new_seeds()
