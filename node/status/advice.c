@@ -13,6 +13,9 @@
 #include <stdio.h>
 
 enum { TEXT_SIZE = 512 };
+enum {
+    PARTITION_MS = 5 * 60 * 1000
+}; /* A shorter silence is more often the network than a loss. */
 
 #define ONLY_THE_PLAN " --force --plan"
 /* In place of a command: there is none, and the advice only follows from members being away. */
@@ -404,6 +407,21 @@ static void advise_to_replace(struct adviser *adviser, const struct layout_membe
            step);
 }
 
+/* Whether the member has fallen silent lately, and nothing shows that its process has ended or that
+ * an operator is replacing it. */
+static bool may_be_cut_off(const struct adviser *adviser, unsigned index)
+{
+    const struct layout_member *member = &adviser->layout->members[index];
+    const struct peers *peers = &adviser->node->peers;
+    const struct peer *peer = peer_of(peers, member->id);
+
+    if (is_in_state(adviser, index, "left") || (peer && peer->interactive.port_closed) ||
+        has_new_namesake(adviser, member->name) || successor_of(adviser, member) != member->name ||
+        is_second_loss(adviser, member))
+        return false;
+    return peers->awake_ms < (peer ? peer->interactive.heard_awake_ms : 0) + PARTITION_MS;
+}
+
 static void advise_on_member(struct adviser *adviser, unsigned index)
 {
     const struct layout_member *member = &adviser->layout->members[index];
@@ -426,6 +444,11 @@ static void advise_on_member(struct adviser *adviser, unsigned index)
     if (is_joining(adviser, index) && !held) {
         advise(adviser, subject, "cancel", START_IT ". If this new node is lost, give it up with",
                member->name);
+        return;
+    }
+    if (may_be_cut_off(adviser, index)) {
+        advise(adviser, subject, OF_ABSENCE,
+               "%s does not answer: check the network, and that it runs", member->name);
         return;
     }
     advise_to_replace(adviser, member);

@@ -70,6 +70,7 @@ static void as_copy(struct node_config *config)
 static void check_second_loss(struct fixture *f, bool wiped)
 {
     form(f, 3, 3);
+    f->rig.machines[C].refuses = true;
     node_rig_kill(&f->rig, C);
     node_rig_run(&f->rig, DEAD_MS);
     assert_int_equal(stopped(f, A), 0);
@@ -165,6 +166,7 @@ static void test_the_second_loss_in_a_zone_is_advised_with_force(void **state)
     f->rig.configure = set_zone;
     node_rig_form(&f->rig);
     node_rig_run(&f->rig, 3000);
+    f->rig.machines[C].refuses = true;
     node_rig_kill(&f->rig, C);
     node_rig_kill(&f->rig, D);
     node_rig_run(&f->rig, DEAD_MS);
@@ -250,6 +252,22 @@ static void test_an_unreachable_address_is_named_only_while_its_node_runs(void *
     assert_true(status_has(f, A, "gamma does not answer") && !status_has(f, A, "advertise"));
 }
 
+static void test_no_replacement_is_offered_in_the_first_minutes_of_a_partition(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    node_rig_run(&f->rig, 60000);
+    cut_c_off(f, true);
+    for (unsigned ms = DEAD_MS; ms < 285000; ms += DEAD_MS) {
+        node_rig_run(&f->rig, DEAD_MS);
+        assert_true(status_has(f, A, "gamma does not answer: check the network"));
+        assert_false(status_has(f, A, "replace") || status_has(f, C, "replace"));
+    }
+    node_rig_run(&f->rig, 3 * (uint64_t)DEAD_MS);
+    assert_true(status_has(f, A, "replace gamma gamma") && !status_has(f, C, "replace"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -262,6 +280,7 @@ int main(void)
         TEST(test_the_second_loss_in_a_zone_is_advised_with_force),
         TEST(test_the_address_of_a_node_behind_nat_is_not_blamed_for_its_absence),
         TEST(test_an_unreachable_address_is_named_only_while_its_node_runs),
+        TEST(test_no_replacement_is_offered_in_the_first_minutes_of_a_partition),
     };
 
     if (hash_start() < 0)
