@@ -54,9 +54,8 @@ bool advice_has_topic(struct bytes list, const char *about, const char *name);
 enum verdict advice_gravest(struct bytes list);
 /* Whether the list has an alarm whose field `about` is this word. */
 bool advice_has_alarm(struct bytes list, const char *about);
-/* Appends the texts of the alarms that are `of_absence`, each as a further sentence. Returns false
- * if there are none. */
-bool advice_append_absence(struct bytes list, struct buffer *text);
+/* The same, for the alarms that are `of_absence`. */
+bool advice_has_absence(struct bytes list, const char *about);
 /* Appends the map entry `advice`. It names only the buckets and tokens that `top` would show to
  * this viewer. `has_absence` says whether the verdict covers the pieces that are `of_absence`. */
 void advice_pack(struct bytes list, struct top_viewer viewer, bool has_absence,

@@ -118,41 +118,31 @@ enum verdict advice_gravest(struct bytes list)
     return gravest;
 }
 
+static bool is_alarm_about(const struct piece *piece, const char *about)
+{
+    return piece->level == VERDICT_ALARM && bytes_equal(piece->about, bytes_of_string(about));
+}
+
 bool advice_has_alarm(struct bytes list, const char *about)
 {
     struct reader reader = {.rest = list};
 
     for (struct piece piece; read_piece(&reader, &piece);) {
-        if (piece.level == VERDICT_ALARM && bytes_equal(piece.about, bytes_of_string(about)))
+        if (is_alarm_about(&piece, about))
             return true;
     }
     return false;
 }
 
-/* A text that begins with a member's name keeps the spelling of that name. */
-static uint8_t capital_of(const struct piece *piece)
+bool advice_has_absence(struct bytes list, const char *about)
 {
-    const uint8_t first = piece->text.data[0];
-
-    if (piece->name.size > 0 && piece->name.size <= piece->text.size &&
-        memcmp(piece->text.data, piece->name.data, piece->name.size) == 0)
-        return first;
-    return first >= 'a' && first <= 'z' ? (uint8_t)(first - 'a' + 'A') : first;
-}
-
-bool advice_append_absence(struct bytes list, struct buffer *text)
-{
-    const size_t size_before = text->size;
     struct reader reader = {.rest = list};
 
     for (struct piece piece; read_piece(&reader, &piece);) {
-        if (!piece.of_absence || piece.level != VERDICT_ALARM)
-            continue;
-        buffer_append(text, ". ", 2);
-        buffer_append_u8(text, capital_of(&piece));
-        buffer_append(text, piece.text.data + 1, piece.text.size - 1);
+        if (piece.of_absence && is_alarm_about(&piece, about))
+            return true;
     }
-    return text->size > size_before;
+    return false;
 }
 
 /* Another node may have written the text, so it is made readable. */

@@ -66,20 +66,35 @@ static unsigned name_absent(const struct node *node, const struct loop_status *s
     return count;
 }
 
-/* A network partition causes several alarms, and a line for each absent member. This puts them into
- * one text, which ends with a zero byte. Returns false if there is nothing to join. */
+/* A network partition causes several alarms, and a line for each absent member. This sums them up
+ * in one short text, which ends with a zero byte. Returns false if there is nothing to join. */
 static bool word_absence(const struct node *node, const struct loop_status *sum, struct bytes list,
                          struct buffer *text)
 {
-    static const char advice[] = " do not answer: check that they run, and their network";
+    static const struct {
+        const char *about, *words;
+    } results[] = {
+        {"link", ". This node is cut off"},
+        {"majority", ". This side has no majority"},
+        {"quorum", ". Some keys have no quorum"},
+        {"registers", ". Some registers are unavailable"},
+    };
+    const char *advice = advice_has_alarm(list, "address")
+                             ? " do not answer"
+                             : " do not answer: check the network, and that they run";
+    bool has_alarm = false;
 
     if (name_absent(node, sum, text) < 2)
         return false;
     buffer_append(text, advice, strlen(advice));
-    if (!advice_append_absence(list, text))
-        return false;
+    for (size_t i = 0; i < ARRAY_SIZE(results); i++) {
+        if (!advice_has_absence(list, results[i].about))
+            continue;
+        buffer_append(text, results[i].words, strlen(results[i].words));
+        has_alarm = true;
+    }
     buffer_append_u8(text, 0);
-    return true;
+    return has_alarm;
 }
 
 void verdict_pack(const struct node *node, const struct loop_status *sum, struct top_viewer viewer,

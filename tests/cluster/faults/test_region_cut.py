@@ -66,7 +66,7 @@ def check_words_during_the_cut(firsts):
 def check_advice_during_the_cut(eu, ap):
     most, least = command(eu, 'status'), command(ap, 'status')
     assert 'ap: away' in most and 'region remove ap --lost' in most and 'no majority' not in most, most
-    assert 'Only 3 of 9 members answer, which is no majority' in least and '--lost' not in least, least
+    assert 'This side has no majority' in least and '--lost' not in least, least
     assert 'start it' not in most + least, most + least
     assert 'a majority of the regions' in command(ap, 'register get shared leader --timeout-ms 3000', code=2)
 

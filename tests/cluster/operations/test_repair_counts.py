@@ -50,7 +50,7 @@ def test_one_alarm_names_the_nodes_on_the_other_side(cluster):
         alarms = [line for line in status_text(nodes[0]).splitlines() if 'do not answer' in line or
                   line.split()[:1] in (['ALARM'], ['advice'])]
         return len(alarms) == 1 and all(words in alarms[0] for words in (
-            'ALARM', 'd, e, f do not answer', 'Only 3 of 6', 'less than a quorum', 'Registers'))
+            'ALARM', 'd, e, f do not answer', 'no majority', 'no quorum', 'registers'))
     wait_until('the tool shows one alarm', one_alarm)
     answer = answer_of(nodes[0])
     lines = [text for text, _ in evaluated(answer, 'verdictOf(real)')[2] if ' answer' in text]

@@ -268,6 +268,19 @@ static void test_no_replacement_is_offered_in_the_first_minutes_of_a_partition(v
     assert_true(status_has(f, A, "replace gamma gamma") && !status_has(f, C, "replace"));
 }
 
+static void test_the_alarm_of_a_node_that_is_cut_off_is_short(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    cut_c_off(f, true);
+    node_rig_run(&f->rig, DEAD_MS);
+    assert_true(status_has(
+        f, C,
+        "alpha, beta do not answer: check the network, and that they run. This node is cut off. "
+        "This side has no majority. Some keys have no quorum. Some registers are unavailable"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -281,6 +294,7 @@ int main(void)
         TEST(test_the_address_of_a_node_behind_nat_is_not_blamed_for_its_absence),
         TEST(test_an_unreachable_address_is_named_only_while_its_node_runs),
         TEST(test_no_replacement_is_offered_in_the_first_minutes_of_a_partition),
+        TEST(test_the_alarm_of_a_node_that_is_cut_off_is_short),
     };
 
     if (hash_start() < 0)
