@@ -659,7 +659,9 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
     }
     advise_on_registers(adviser, sum);
     advise_on_removal(adviser);
-    advise_on_absence(adviser);
+    /* A node that nobody reaches hears no announcements, and so takes the others for absent. */
+    if (!has_wrong_address(adviser, adviser->node->env.config.name))
+        advise_on_absence(adviser);
     advise_on_room(adviser);
     advise_on_slow_copy(adviser);
     for (unsigned i = 0; i < adviser->node->cluster.epoch->given_up.count; i++)

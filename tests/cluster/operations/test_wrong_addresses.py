@@ -33,6 +33,7 @@ def test_every_node_names_each_wrong_address_until_a_restart_has_mended_it(clust
         status = good.status()
         assert status['verdict']['title'] == 'Alarm'
         assert not re.search('firewall|replace|start it', str([status['advice'], status['verdict']]))
+        assert 'give_up' not in [each['about'] for node in wrong for each in node.status()['advice']]
 
         for node in wrong:
             node.stop()
