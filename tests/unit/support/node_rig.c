@@ -30,6 +30,7 @@ static void take_line(struct node_rig *rig, unsigned index, struct bytes line)
         printf("%6llu %s %.*s\n", (unsigned long long)rig->now_ms, names[index], size, text);
     if (size > 15 && memcmp(text, "request-refused", 15) == 0)
         (void)snprintf(machine->refused_line, sizeof(machine->refused_line), "%.*s", size, text);
+    machine->state_lines += size > 7 && memcmp(text, "member ", 7) == 0;
     machine->conflicts += size > 16 && memcmp(text, "forming conflict", 16) == 0;
     if (size < 12 || memcmp(text, "request-slow", 12) != 0)
         return;

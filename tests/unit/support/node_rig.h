@@ -60,8 +60,9 @@ struct node_rig_machine {
     bool answers_pile_up;
     uint32_t slow_request_ms;
     bool admin_shows_names;
-    unsigned conflicts;  /* lines of the log that say "forming conflict" */
-    unsigned slow_lines; /* of the log, and the last of them */
+    unsigned conflicts;   /* lines of the log that say "forming conflict" */
+    unsigned state_lines; /* lines of the log on a member's state */
+    unsigned slow_lines;  /* of the log, and the last of them */
     char slow_line[1024];
     char refused_line[512]; /* the last that says "request-refused" */
     uint64_t reload;        /* id of the request that asks for it: answer with EVENT_RELOADED */

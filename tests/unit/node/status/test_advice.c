@@ -240,6 +240,7 @@ static void test_an_unreachable_address_is_named_only_while_its_node_runs(void *
     f->rig.forwarded_port = 0;
     node_rig_start(&f->rig, C);
     node_rig_run(&f->rig, 20000);
+    f->rig.machines[A].state_lines = 0;
     for (unsigned second = 0; second < 30; second++) {
         node_rig_run(&f->rig, 1000);
         for (unsigned machine = A; machine <= C; machine++) {
@@ -247,6 +248,7 @@ static void test_an_unreachable_address_is_named_only_while_its_node_runs(void *
             assert_false(status_has(f, machine, "start it") || status_has(f, machine, "firewall"));
         }
     }
+    assert_in_range(f->rig.machines[A].state_lines, 0, 6);
     node_rig_kill(&f->rig, C);
     node_rig_run(&f->rig, 20000);
     assert_true(status_has(f, A, "gamma does not answer") && !status_has(f, A, "advertise"));
