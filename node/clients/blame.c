@@ -72,10 +72,24 @@ static void add_failure(struct blame_tally *tally, enum rpc_error code)
     tally->codes |= UINT64_C(1) << code;
 }
 
+/* Whether a queue for syncs, whose sign lasts until `until_us`, can have caused this failure. Plain
+ * reads wait for no sync, but may be refused for the writes that do. */
+static bool syncs_explain(const struct env *env, uint64_t until_us, const struct outcome *outcome)
+{
+    enum { BETWEEN_SIGNS_US = 1000000 }; /* The sign pauses whenever a sync ends. */
+    const bool is_plain_read = rpc_method_is(outcome->method, RPC_READS_KEY | RPC_PAGED) &&
+                               !rpc_method_is(outcome->method, RPC_ON_REGISTER);
+
+    return until_us > 0 && env->now_us < until_us + BETWEEN_SIGNS_US &&
+           (outcome->code == RPC_OVERLOADED || (outcome->code == RPC_TIMEOUT && !is_plain_read));
+}
+
 /* A client that has left is told of no failure, so its requests do not count. */
 static bool count_failure(struct clients *clients, const struct outcome *outcome)
 {
     struct blame *blame = &clients->blame;
+    struct blame_step *step = &blame->steps[blame->step];
+    const struct env *env = clients->env;
     const struct client *client;
 
     if (!(cluster_codes >> outcome->code & 1) || outcome->excused || !blame->counting ||
@@ -86,7 +100,9 @@ static bool count_failure(struct clients *clients, const struct outcome *outcome
         return false;
     clients->env->counters.failures[outcome->method]++;
     client->tenant->failures[blame->step]++;
-    add_failure(&blame->steps[blame->step].methods[outcome->method], outcome->code);
+    add_failure(&step->methods[outcome->method], outcome->code);
+    step->sync_failures += syncs_explain(env, env->sync_queues_until_us, outcome);
+    step->peer_sync_failures += syncs_explain(env, env->peer_sync_queues_until_us, outcome);
     return true;
 }
 
@@ -227,8 +243,11 @@ void blame_observe(const struct clients *clients, struct loop_status *status)
             status->failure_codes[method] |= blame->steps[i].methods[method].codes;
         }
     }
-    for (unsigned i = 0; i < BLAME_STEPS; i++)
+    for (unsigned i = 0; i < BLAME_STEPS; i++) {
         status->recent_expired_calls += blame->steps[i].expired_calls;
+        status->sync_failures += blame->steps[i].sync_failures;
+        status->peer_sync_failures += blame->steps[i].peer_sync_failures;
+    }
     for (unsigned i = 0; i < blame->suspect_count; i++)
         observe_suspect(clients, &blame->suspects[i], &status->failure_sources);
     observe_tokens(clients, &status->failure_sources.token);

@@ -51,6 +51,7 @@ struct blame {
         /* Here `answers` is the number of all answers before the step. */
         struct blame_tally methods[METRICS_METHODS];
         uint64_t expired_calls;
+        uint64_t sync_failures, peer_sync_failures; /* as in struct loop_status */
     } steps[BLAME_STEPS];
     unsigned suspect_count;
     struct blame_suspect suspects[BLAME_SUSPECTS_MAX];

@@ -56,20 +56,21 @@ static void describe(enum rpc_method method, struct blame_tally tally, struct bu
     }
 }
 
+/* A disk need not explain most of the failures, because its sign ends when slow syncs have become
+ * usual. */
 static const char *remedy_for(const struct loop_status *sum, uint64_t codes)
 {
-    const bool overloaded = codes & UINT64_C(1) << RPC_OVERLOADED;
-    const bool late = overloaded || codes & UINT64_C(1) << RPC_TIMEOUT;
+    const uint64_t failures = sum_of_methods(sum->recent_failures);
 
-    if (late && sum->syncs_queued > 0) {
+    if (failures_are_many(sum->sync_failures, failures, FAILURES_ALARM_PERCENT)) {
         return ". Writes have queued for the syncs of its disk, so check that disk, its limits, "
                "and what else uses it; `shoal top` shows which keys and clients are busiest";
     }
-    if (late && sum->peer_syncs_queued > 0) {
+    if (failures_are_many(sum->peer_sync_failures, failures, FAILURES_ALARM_PERCENT)) {
         return ". Writes have queued for the syncs of another owner's disk, so check the disks of "
                "the other nodes; `shoal top` shows which keys and clients are busiest";
     }
-    if (overloaded) {
+    if (codes & UINT64_C(1) << RPC_OVERLOADED) {
         return ". It gets more than it can serve; `shoal top` shows which keys and clients are "
                "busiest. It uses one core for each event loop, so if its machine has idle cores, "
                "raise `loops` before you add nodes";
