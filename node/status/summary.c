@@ -23,6 +23,7 @@ static struct wording wording_of(const struct node *node, struct bytes list, boo
 {
     const char *state = observe_state(node);
     const enum verdict least = member_away ? VERDICT_DEGRADED : VERDICT_HEALTHY;
+    const enum verdict verdict = MAX(advice_gravest(list), least);
 
     if (strcmp(state, "removed") == 0)
         return (struct wording){"Removed", "This node is no longer a member. You may stop it."};
@@ -33,7 +34,13 @@ static struct wording wording_of(const struct node *node, struct bytes list, boo
             "Alarm", "Some keys have no quorum of good replicas, so requests for them may fail."};
     if (advice_has_alarm(list, "requests"))
         return (struct wording){"Alarm", "Many requests fail."};
-    return wordings[MAX(advice_gravest(list), least)];
+    /* A busy cluster often has a few hints. If they do not move, a finding says so. */
+    if (verdict == VERDICT_HEALTHY && repairs_have_hints(node)) {
+        return (struct wording){
+            "Healthy",
+            "All members answer. Some writes are still on their way to a replica, as hints."};
+    }
+    return wordings[verdict];
 }
 
 static void merge_members_findings(const struct node *node, struct buffer *list)
