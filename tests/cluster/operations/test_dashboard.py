@@ -27,7 +27,7 @@ def use_the_keyboard(page):
 
 
 def check_changed_answers(page):
-    """Member b sends no figures, like an older version. Node a has hints, and refills at a known rate.
+    """Member b sends no figures. Node a has hints, and refills at a known rate.
     Member c counts no levels. There is a second region."""
     page.execute_script('''window.realJson = Response.prototype.json;
         Response.prototype.json = async function () {
@@ -48,7 +48,7 @@ def check_changed_answers(page):
           Object.assign(answer.cluster.recent, { ms: 10010, gets: 0, writes: 0, others: 90, errors: 1 });
           return answer;
         };''')
-    page.wait_for('#nodes', 'no figures: it runs an older version')
+    page.wait_for('#nodes', 'waiting for its figures')
     page.wait_for('#coverage', '2 of 3 nodes, without b')
     page.wait_for('#tiles', 'Requests per second\n0\n0 reads · 0 writes\nErrors per second\n0.1\n')
     page.wait_for('#levels-coverage', 'c (older version)')

@@ -100,11 +100,10 @@ function dashboardOf({ cluster }, member) {
   return isLoopback(target) === isLoopback(location.hostname) ? `${location.protocol}//${target}:${port}/` : '';
 }
 
-/** @param {Answer} answer @param {Member} member */
-function whyNoFigures({ cluster }, member) {
+/** @param {Member} member */
+function whyNoFigures(member) {
   if (isAway(member) || member.stray) return facts('no figures', member.refusal);
-  if (cluster.gathering) return 'waiting for its figures';
-  return 'no figures: it runs an older version, or has just started';
+  return 'waiting for its figures';
 }
 
 /** @param {Answer} answer @param {Member} member */
@@ -116,7 +115,7 @@ function nodeRow(answer, member) {
     timeOrDash(has.get_p99_us), timeOrDash(has.write_p99_us), exact(has.keys), percent(diskUsed(has)),
     bytes(has.memory_bytes), has.cpu_us ? shareOfCore(cpuOf(has)) : '–',
   ].map((text) => element('td', text))
-    : [Object.assign(element('td.quiet.none', whyNoFigures(answer, member)), { colSpan: 8 })];
+    : [Object.assign(element('td.quiet.none', whyNoFigures(member)), { colSpan: 8 })];
   return element('tr',
     element('td', href ? Object.assign(element('a', member.name), { href }) : element('b', member.name), ' ',
       element('small', facts(member.address, member.id === status.id && 'this node',

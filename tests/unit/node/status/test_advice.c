@@ -283,6 +283,22 @@ static void test_the_alarm_of_a_node_that_is_cut_off_is_short(void **state)
         "This side has no majority. Some keys have no quorum. Some registers are unavailable"));
 }
 
+static void test_the_dashboard_gets_the_figures_of_a_member_that_answers_late(void **state)
+{
+    struct fixture *f = *state;
+    struct background *background;
+
+    form(f, 3, 3);
+    background = &node_of(f, A)->background;
+    f->rig.group_size = 2;
+    f->rig.delay_ms = 50; /* to and from C */
+    node_rig_run(&f->rig, 25000);
+    repair_status_set_figures(&node_of(f, C)->background, text("figures"));
+    background->reporting.watched_ms = background->env->now_ms;
+    node_rig_run(&f->rig, 2000);
+    assert_non_null(repair_status_figures(background, node_rig_id(C)));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -297,6 +313,7 @@ int main(void)
         TEST(test_an_unreachable_address_is_named_only_while_its_node_runs),
         TEST(test_no_replacement_is_offered_in_the_first_minutes_of_a_partition),
         TEST(test_the_alarm_of_a_node_that_is_cut_off_is_short),
+        TEST(test_the_dashboard_gets_the_figures_of_a_member_that_answers_late),
     };
 
     if (hash_start() < 0)
