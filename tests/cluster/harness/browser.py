@@ -10,6 +10,11 @@ from selenium.webdriver.chrome.service import Service
 from harness.cluster import wait_until
 
 VIEWS = (1200, 'light'), (340, 'dark')
+CUT_EVENTS = '''[...document.querySelectorAll('#events li > *')].filter((text) => {
+    const { top, bottom } = text.getBoundingClientRect();
+    const edge = text.closest('ul').getBoundingClientRect().bottom;
+    return top < edge - 1 && bottom > edge + 1;
+  }).map((text) => text.innerText)'''
 
 
 class Page(webdriver.Chrome):
@@ -47,6 +52,7 @@ class Page(webdriver.Chrome):
             assert self.value('document.documentElement.scrollWidth') == width
             red = self.value('parseInt(getComputedStyle(document.body).backgroundColor.slice(4))')
             assert (red < 128) == (scheme == 'dark')
+            assert not self.value(CUT_EVENTS)
             if directory := os.environ.get('SCREENSHOTS'):
                 self.resize(width, self.value('document.body.scrollHeight'))
                 self.save_screenshot(f'{directory}/{state}-{scheme}.png')

@@ -46,6 +46,7 @@ def check_changed_answers(page):
           Object.assign(answer.cluster.figures.find((figures) => figures.id === answer.status.id),
             { ms: 2000, moved_records: 60, moved_bytes: 4096 });
           Object.assign(answer.cluster.recent, { ms: 10010, gets: 0, writes: 0, others: 90, errors: 1 });
+          answer.events = Array(20).fill(answer.events[0]);
           return answer;
         };''')
     page.wait_for('#nodes', 'waiting for its figures')
