@@ -16,7 +16,7 @@ from harness.cluster import environment, shoal, wait_until
 from harness.compose import (IMAGE, LABEL, NAMES, PAGE, PROJECT, SECOND_PAGE, SHARED_IMAGE, ComposeReader,
                              compose_project, own_project)
 from harness.engine import BASE, ROOT, compose_command, last_line, run
-from harness.last_release import GIT, V0_8, V0_9, V0_10
+from harness.last_release import GIT, V0_8, V0_9, V0_10, V0_11
 from harness.manual import read, snippet
 from harness.reader import ALIAS
 
@@ -149,20 +149,48 @@ def test_an_application_starts_if_the_nodes_refuse_the_service_that_waits(compos
     assert 'the nodes run, but this service cannot ask them' in said, said
 
 
-@pytest.mark.parametrize('release, version', [(V0_8, '0.8.0'), (V0_9, '0.9.0'), (V0_10, '0.10.0')])
-def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_path, release, version):
+def vendor(reader, release):
+    """Puts that release where the manual has the clone, as a link, and returns the link."""
     if run(*GIT, 'cat-file', '-e', release, check=False).returncode:
         pytest.skip("this needs git's history")
+    old, clone = reader.directory / 'old', reader.cwd / '.vendor/shoal'
+    old.mkdir()
+    run(*GIT, 'archive', '--output', f'{old}.tar', release)
+    run('tar', '-xf', f'{old}.tar', '-C', old)
+    clone.parent.mkdir()
+    clone.symlink_to(old)
+    reader.seconds = 3000  # That release is compiled.
+    return clone
+
+
+def test_a_small_project_upgrades_with_one_command_and_runs_until_then(composed, tmp_path):
+    with own_project(tmp_path, 'shop') as reader:
+        clone = vendor(reader, V0_11)
+        reader.environment.update(COMPOSE_FILE=f'{clone}/deploy/compose-small.yaml', SHOAL_PORT_PREFIX='1')
+        reader.must('docker compose up -d && docker compose cp cluster:/host/shoal .')
+        reader.must('./shoal put orders first nails --consistency all')
+
+        def version_after(command):
+            reader.must(command)
+            wait_until('all nodes answer', lambda: reader.type(
+                './shoal get orders first --consistency all') == (0, 'nails\n'), 120)
+            return reader.must('docker compose exec node2 shoald --version')
+        clone.unlink()
+        clone.symlink_to(ROOT)
+        assert '0.11.0' in version_after('docker compose up -d')  # the new file, with the old image
+        if os.environ.get('TESTS_IMAGE'):
+            run('docker', 'tag', IMAGE, f'{IMAGE}-shop')
+        assert '0.11.0' not in version_after(reader.adapt('docker compose up --build -d'))
+
+
+@pytest.mark.parametrize('release, version',
+                         [(V0_8, '0.8.0'), (V0_9, '0.9.0'), (V0_10, '0.10.0'), (V0_11, '0.11.0')])
+def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_path, release, version):
     names = [name for name in NAMES if name != 'node4']
     with own_project(tmp_path, 'shop') as reader:
         def compose(words):
             return reader.must(f'docker compose {words}')
-        shop, clone = reader.cwd, reader.cwd / '.vendor/shoal'
-        (tmp_path / 'old').mkdir()
-        run(*GIT, 'archive', '--output', tmp_path / 'old.tar', release)
-        run('tar', '-xf', tmp_path / 'old.tar', '-C', tmp_path / 'old')
-        clone.parent.mkdir()
-        clone.symlink_to(tmp_path / 'old')
+        shop, clone = reader.cwd, vendor(reader, release)
         (shop / 'shoal-settings').mkdir()
         (shop / 'shoal-settings/shoald.conf').write_text(snippet(PAGE, 'ini'))
         (shop / 'compose.yaml').write_text('include: [.vendor/shoal/deploy/compose.yaml]\n')
@@ -170,7 +198,6 @@ def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_
         if compose_command() == ['docker-compose']:  # It lacks `include`.
             reader.environment.update(line.split('=') for line in (shop / '.env').read_text().split())
             reader.environment['COMPOSE_FILE'] = '.vendor/shoal/deploy/compose.yaml'
-        reader.seconds = 3000  # That release is compiled.
         compose('up -d')
         assert version in compose('exec node1 shoald --version')
         compose('exec cluster shoal put orders first nails --consistency all')
