@@ -3,7 +3,7 @@
 # Shoal from source: the two programs, the libraries they need, and a shell and openssl for the script
 # that makes key, tokens and certificates. 15 MB, of which OpenSSL is half. It is linked
 # dynamically, so that the programs share one copy. deploy/compose.yaml shows how it is run.
-# Its services need `sleep` and `nc`, and `rm` is there to remove the files of a stopped node.
+# Its services need `sleep`, `nc` and `getent`, and `rm` is there to remove the files of a stopped node.
 #
 #   docker build -f deploy/Dockerfile -t shoal .
 
@@ -45,7 +45,8 @@ COPY deploy/portable-shoald /scripts/
 # packages that it comes from, with their versions and sources. Their copyright files refer to the texts
 # in common-licenses. OpenSSL looks for the certificate authorities in
 # /usr/lib/ssl, and programs in Go, such as an added rclone, in /etc/ssl/certs.
-RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/nc /bin/rm /bin/sleep"; \
+RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /usr/bin/getent \
+        /bin/dash /bin/nc /bin/rm /bin/sleep"; \
     libraries=$(ldd $programs | grep -o '/[^ ]*\.so[^ ]*' | sort -u) && \
     mkdir -p /image/etc /image/usr/share/doc/shoal && \
     cp --parents --dereference $programs $libraries /image && \
@@ -56,7 +57,8 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /bin/dash /bin/nc 
     ln -s /usr/lib/ssl/cert.pem /image/etc/ssl/certs/ca-certificates.crt && \
     : >/image/usr/lib/ssl/openssl.cnf && \
     cp /src/deploy/LICENSE /image/usr/share/doc/shoal/ && \
-    packages=$(for file in /bin/dash /bin/sleep /usr/bin/openssl $(realpath /bin/nc $libraries); do \
+    packages=$(for file in /bin/dash /bin/sleep /usr/bin/openssl /usr/bin/getent \
+            $(realpath /bin/nc $libraries); do \
         dpkg-query -S "$file" "${file#/usr}" 2>/dev/null | head -n 1 | cut -d : -f 1; \
     done | sort -u) && \
     for package in $packages ca-certificates node-llhttp; do \
