@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Python client, against real nodes."""
 import asyncio
+import itertools
 import json
 import logging
 import multiprocessing
@@ -207,3 +208,24 @@ def test_a_bucket_has_defaults_and_a_codec(cluster):
         fails('TypeError', 'tll', db.bucket, 'carts', tll=1)
         fails('BadRequest', '`w`', db.bucket('carts', w=2).put, 'k', 'v')
     asyncio.run(with_asyncio())
+
+
+def test_a_lookup_that_succeeds_at_any_moment_does_not_make_a_call_give_up():
+    """The lookup's thread may run between any two lines of the caller's."""
+    def trace(*_):
+        if next(steps) == moment:
+            known.looked_up(known.hosts['name:7401'], ['127.0.0.1'], 2)
+        return trace
+
+    for moment in itertools.count():
+        with shoal.Client('name:7401') as db:
+            known, steps, tracer = db._cluster, itertools.count(), sys.gettrace()
+            known.hosts['name:7401'].lookup_begun = 1
+            sys.settrace(trace)
+            try:
+                since = known.failing_since()
+            finally:
+                sys.settrace(tracer)
+            assert since < 0, moment
+            if not known.nodes():  # The moment came after the last line.
+                break
