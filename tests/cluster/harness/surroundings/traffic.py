@@ -71,7 +71,8 @@ class Traffic(threading.Thread):
         return call
 
     def wait_for(self, calls: list[Call]) -> None:
-        wait_until('the calls have ended', lambda: not self.is_alive() or all(call.outcome for call in calls))
+        for call in calls:
+            wait_until(f'a call through {call.way} ends', lambda: call.outcome or not self.is_alive())
         assert self.is_alive(), 'a client program has ended'
 
     def failures_at_all(self, puts: int, timeout_ms: int = TIMEOUT_MS) -> dict[str, str]:
