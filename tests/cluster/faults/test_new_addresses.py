@@ -3,6 +3,7 @@
 more cases in which it must stay."""
 import contextlib
 import itertools
+import socket
 
 import pytest
 
@@ -51,9 +52,11 @@ def test_silent_seeds_delay_neither_a_move_nor_a_stop(cluster):
         nodes[1].stop()
 
 
-def test_a_node_does_not_follow_its_name_into_its_second_network(cluster):
+@pytest.mark.parametrize('settings', [
+    {}, {'listen_node': f'n1:{NODE_PORT}'}, {'listen_node': f'n1:{NODE_PORT}', 'advertise_node': None}])
+def test_a_node_does_not_follow_its_name_into_its_second_network(cluster, settings):
     with named_hosts(cluster) as site:
-        node = site.add_node('n1')
+        node = site.add_node('n1', **settings)
         node.host.connect('proxy')
         wait_until('it serves', node.start().serves)
         site.names.answers['n1'] = [node.host.addresses['proxy']]
@@ -64,6 +67,7 @@ def test_a_node_does_not_follow_its_name_into_its_second_network(cluster):
         site.names.answers['n1'].append(node.host.addresses['default'])
         wait_healed([node], [2])
         assert f'node_address={node.host.addresses["default"]}:' in node.log()
+        socket.create_connection((node.host.addresses['default'], NODE_PORT)).close()
 
 
 def test_a_node_with_a_failed_disk_moves_only_when_its_writes_are_safe(cluster):
