@@ -443,10 +443,21 @@ int secret_file_create(int directory, const char *path, struct bytes bytes)
     if (fd < 0)
         return -errno;
     r = whole_file_write(fd, bytes, false);
+    if (is_unsupported(r))
+        r = -EOPNOTSUPP;
     if (r == 0 && linkat(directory, fresh, directory, path, 0) < 0)
-        r = errno == EPERM || is_unsupported(-errno) ? -EOPNOTSUPP : -errno;
+        r = errno == EPERM || is_unsupported(-errno) ? -EMLINK : -errno;
     (void)unlinkat(directory, fresh, 0);
     return r;
+}
+
+const char *secret_file_error(int r)
+{
+    if (r == -EMLINK)
+        return "its file system has no hard links; choose a local disk";
+    if (r == -EOPNOTSUPP)
+        return "its file system cannot sync files (fsync); choose a local disk";
+    return strerror(-r);
 }
 
 static const char *secret_remedy(int error)
@@ -529,8 +540,7 @@ static int make_identity(struct data_dir *data, const char *name, struct identit
         r = -errno;
     if (r < 0) {
         return node_refuse(ret_error, "%s/identity cannot be written: %s", data->path,
-                           r == -EOPNOTSUPP ? "its file system has no hard links; " USE_LOCAL_DISK
-                                            : strerror(-r));
+                           secret_file_error(r));
     }
     return 0;
 }

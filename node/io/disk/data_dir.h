@@ -89,9 +89,10 @@ uint64_t data_dir_spare_bytes(const struct data_dir *data);
 MUST_CHECK bool data_dir_make_room(const struct data_dir *data, int directory);
 
 /* Creates a file with these bytes that only its owner may read. The file is synced, and appears
- * either complete or not at all. Returns 0 or -errno, and fails if `path` exists already.
- * -EOPNOTSUPP means that the file system has no hard links. */
+ * either complete or not at all. Returns 0 or -errno, and fails if `path` exists already. */
 MUST_CHECK int secret_file_create(int directory, const char *path, struct bytes bytes);
+/* Explains a failure of secret_file_create. */
+const char *secret_file_error(int r);
 enum { SECRET_FILE_SIZE_MAX = 4096 }; /* for the identity and the cluster's keys */
 /* Reads a file that holds a secret. It refuses the file if other users may open it, or if it has
  * more than `size_max` bytes. */

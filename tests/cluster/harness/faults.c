@@ -51,7 +51,7 @@ static struct controls {
     int64_t read_ms; /* each read that may wait takes so much longer */
     int64_t gvisor;  /* not 0: TCP sockets tell as little as those of gVisor */
     /* What a shared folder may lack. If not 0, each is the errno of the call that needs it. */
-    int64_t no_locks, no_directory_syncs, no_links, no_modes;
+    int64_t no_locks, no_directory_syncs, no_links, no_modes, no_file_syncs;
 } * controls;
 
 __attribute__((constructor)) static void start(void)
@@ -136,6 +136,8 @@ int fsync(int fd)
     if (controls && controls->no_directory_syncs && fstat(fd, &status) == 0 &&
         S_ISDIR(status.st_mode))
         return fail_with(controls->no_directory_syncs);
+    if (controls && controls->no_file_syncs && fstat(fd, &status) == 0 && S_ISREG(status.st_mode))
+        return fail_with(controls->no_file_syncs);
     wait_for_disk(false);
     if (controls && __atomic_load_n(&controls->fsyncs_fail, __ATOMIC_RELAXED)) {
         errno = EIO;

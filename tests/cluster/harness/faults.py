@@ -8,7 +8,8 @@ import struct
 NAMES = ('syncs_fail', 'sync_ms', 'reads_fail', 'no_nowait', 'clock_s', 'refused_port', 'syncs',
          'reads_waited', 'reads_failed', 'lookups_fail', 'write_ms', 'suspended_s', 'missing_ip',
          'lookup_ms', 'lookups_stale', 'only_port', 'writes_fail', 'fsyncs_fail',
-         'no_space', 'read_ms', 'gvisor', 'no_locks', 'no_directory_syncs', 'no_links', 'no_modes')
+         'no_space', 'read_ms', 'gvisor', 'no_locks', 'no_directory_syncs', 'no_links', 'no_modes',
+         'no_file_syncs')
 
 
 class Faults:

@@ -447,18 +447,22 @@ def test_an_identity_that_others_can_read_is_closed_to_them(cluster):
     ('no_locks', errno.ENOLCK, 'cannot lock files'),
     ('no_directory_syncs', errno.EINVAL, 'cannot sync a directory'),
     ('no_links', errno.EPERM, 'has no hard links'),
+    ('no_file_syncs', errno.EINVAL, 'cannot sync files'),
+    ('no_file_syncs', errno.EOPNOTSUPP, 'cannot sync files'),
     ('no_modes', errno.EPERM, 'keeps no permissions')])
 def test_a_file_system_that_lacks_something_is_named(cluster, lack, error, words):
     node = cluster.add('a')
     faults = Faults(node)
-    if lack != 'no_links':  # Only the first start makes a link.
+    has_data = lack not in ('no_links', 'no_file_syncs')  # The first start notices these two.
+    if has_data:
         check_serves([node.start()])
         node.stop()
         os.chmod(node.data / 'identity', 0o777)
     setattr(faults, lack, error)
     assert node.start().wait_ended() == 1
     said = node.log_end(1)
-    assert f'its file system {words}' in said and 'with all its files to a local disk' in said
+    assert f'its file system {words}' in said
+    assert ('with all its files to a local disk' if has_data else 'choose a local disk') in said
     assert 'another shoald' not in said and 'away' not in said
     setattr(faults, lack, 0)
     check_serves([node.start()])
