@@ -112,7 +112,9 @@ def test_man_pages_and_completion_follow_the_help(cluster):
                   'echo "${COMPREPLY[@]}"')
         return execute('bash', '-c', script, cluster.directory / 'completions' / words[0], *words).split()
 
+    (cluster.directory / 'man1').mkdir(0o700)  # as under a strict umask
     execute(ROOT / 'deploy/build-helpers/manuals.py', SHOAL, SHOALD, cluster.directory)
+    assert (cluster.directory / 'man1').stat().st_mode & 0o777 == 0o755
     commands = complete('shoal ')
     assert {'get', 'key', 'repair'} < set(commands)
     assert re.findall(r'shoal-(\S+)\(1\)', page('shoal.1')) == commands
