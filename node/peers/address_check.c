@@ -2,7 +2,8 @@
  *
  * Tells a node that advertises a wrong address from one that is down. Its gossip keeps arriving
  * from another address, while no dial finds it at the advertised one. Neither sign is enough alone:
- * a working node behind NAT gives the first, and a stopped node the second. */
+ * a working node behind NAT gives the first, and a stopped node the second. A firewall in front of
+ * a node with several addresses gives both, so the advice must allow for that. */
 #include "node/peers/private.h"
 
 enum {

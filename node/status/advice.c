@@ -350,7 +350,7 @@ static void advise_on_fitness(struct adviser *adviser, unsigned index)
     for (unsigned reason = 1U << (UNFIT_REASONS - 1); reason > 0; reason >>= 1) {
         const struct unfit_text *text = unfit_text_of(reason);
         const char *cure = reason == UNFIT_CUT_OFF && advice_has_alarm(adviser->findings, "address")
-                               ? "First correct the addresses that they advertise"
+                               ? "Check the addresses that they advertise, and its network"
                                : text->cure;
 
         if (unfit & reason & UNFIT_BROKEN_LINK) {

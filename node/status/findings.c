@@ -268,9 +268,9 @@ static void find_wrong_addresses(const struct node *node, struct buffer *list)
         address_text(&peer->address, advertised);
         address_text(&peer->address_check.source, source);
         advice_add(list, topic,
-                   "%s sends from %s, but advertises %s, where %s cannot reach it. If its name "
-                   "gave an old address at its start, a restart mends that. "
-                   "Otherwise correct its advertise_node, or the forwarding of that port",
+                   "%s sends from %s, but advertises %s, where %s cannot reach it. If that address "
+                   "is old, a restart looks it up again. If it is wrong, correct advertise_node. "
+                   "If it is right, let TCP pass between the two nodes",
                    topic.name, source, advertised, node->env.config.name);
     }
 }

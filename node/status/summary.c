@@ -86,9 +86,7 @@ static bool word_absence(const struct node *node, const struct loop_status *sum,
         {"quorum", ". Some keys have no quorum"},
         {"registers", ". Some registers are unavailable"},
     };
-    const char *advice = advice_has_alarm(list, "address")
-                             ? " do not answer"
-                             : " do not answer: check the network, and that they run";
+    static const char advice[] = " do not answer: check the network, and that they run";
     bool has_alarm = false;
 
     if (name_absent(node, sum, text) < 2)

@@ -2,7 +2,7 @@
 """The status names a node that its peers cannot reach at the address that it advertises."""
 import re
 
-from harness.cluster import wait_until
+from harness.cluster import wait_until, wait_whole
 from harness.named_hosts import NODE_PORT, named_hosts
 
 
@@ -29,7 +29,7 @@ def test_every_node_names_each_wrong_address_until_a_restart_has_mended_it(clust
         for name, text in on_addresses(good).items():
             source = f'{site.hosts[name].addresses["default"]}:{NODE_PORT}'
             assert f'{name} sends from {source}, but advertises {advertised[name]},' in text
-            assert 'advertise_node' in text and 'a restart mends' in text
+            assert 'advertise_node' in text and 'a restart' in text
         status = good.status()
         assert status['verdict']['title'] == 'Alarm'
         assert not re.search('firewall|replace|start it', str([status['advice'], status['verdict']]))
@@ -44,3 +44,20 @@ def test_every_node_names_each_wrong_address_until_a_restart_has_mended_it(clust
             node.start()
         wait_until('all nodes are healthy', lambda: all(
             node.status()['verdict']['title'] == 'Healthy' for node in nodes))
+
+
+def test_the_advice_allows_for_a_firewall_between_hosts_with_several_addresses(cluster):
+    with named_hosts(cluster) as site:
+        *others, blocked = nodes = site.add_group(partitions=64)
+        for node in others:
+            second = site.address('default', 100 + node.host.number)
+            node.host.ip(f'address add {second}/24 dev eth2')
+            node.settings['advertise_node'] = f'{second}:{NODE_PORT}'
+        wait_whole([node.start() for node in nodes])
+        blocked.stop()
+        blocked.host.ip(f'rule add ipproto tcp dport {NODE_PORT} blackhole')
+        blocked.start()
+
+        wait_until('it names the others', lambda: on_addresses(blocked).keys() == {'n1', 'n2'})
+        assert all('let TCP pass' in text for text in on_addresses(blocked).values())
+        assert 'check the network' in blocked.status()['verdict']['absence']
