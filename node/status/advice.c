@@ -13,9 +13,8 @@
 #include <stdio.h>
 
 enum { TEXT_SIZE = 512 };
-enum {
-    PARTITION_MS = 5 * 60 * 1000
-}; /* A shorter silence is more often the network than a loss. */
+/* A shorter silence is more often the network than a loss. */
+enum { PARTITION_MS = 5 * 60 * 1000 };
 
 #define ONLY_THE_PLAN " --force --plan"
 /* In place of a command: there is none, and the advice only follows from members being away. */
@@ -185,8 +184,9 @@ static void advise_on_region(struct adviser *adviser, unsigned region)
     }
     advise(adviser, subject,
            command_with("region remove", subject.name, "--lost" ONLY_THE_PLAN).words,
-           "no member of the region %s answers. It catches up when it returns. Giving it up loses "
-           "the writes that only it has; if it is lost for good, see the risk with",
+           "no member of the region %s answers: check the network. The region catches up when it "
+           "returns. Giving it up loses the writes that only it has; if it is lost for good, see "
+           "the risk with",
            subject.name);
 }
 

@@ -131,6 +131,7 @@ static void test_a_minority_needs_force_to_give_a_region_up_and_can_take_that_ba
 
     lose_region(f, A);
     assert_true(status_has(f, A, "only 1 of 3 members answer") && !status_has(f, A, "--lost"));
+    assert_true(status_has(f, B, "region a answers: check the network"));
     assert_true(status_has(f, B, "region remove a --lost --force --plan"));
     assert_true(stopped(f, A) > 0 && stopped(f, B) == 0);
     assert_true(answer_has(f, give_up(f, RPC_REGION, "b", 0), "only 1 of them answer"));
