@@ -9,11 +9,16 @@ import shutil
 import subprocess
 import time
 
+import pytest
+
 from harness.admin import metrics, start_with_admin
 from harness.backup_files import key_file, overwrite, start_for_backups
 from harness.backups import Backups, call_all
-from harness.cluster import SLOW_S, TOOL, Skipped, environment, mounted, obey_modes, wait_until, wait_whole
+from harness.c_programs import run_program
+from harness.cluster import (SHOAL, SLOW_S, TOOL, Skipped, environment, mounted, obey_modes, wait_until,
+                             wait_whole)
 from harness.faults import Faults
+from harness.named_hosts import named_hosts
 from harness.purging import FAST, wait_purged
 from harness.restoring import content, each_kind, send
 
@@ -151,6 +156,20 @@ def test_a_backup_under_a_wrong_clock_affects_no_other(cluster):
     assert backups.json('restore', '--plan', '--at', ended_ms)['backup'] == 4
     assert backups.json('restore', '--plan')['backup'] == 5
     assert {2, 4} <= set(backups.numbers('--keep', 2))
+
+
+@pytest.mark.timed
+def test_an_age_counts_from_the_time_of_a_cluster_that_is_reached_late(cluster):
+    with named_hosts(cluster) as site:
+        node, backups, shift = with_clock(cluster)
+        overwrite(node, range(5))
+        for days in 4, 2:
+            shift(-days * DAY_S)
+            backups.take()
+        site.names.answers['slow'], site.names.delay_s = ['127.0.0.1'], 3.5  # The first request times out.
+        done = run_program(SHOAL, '--node', f'slow:{node.client_port}', '--timeout-ms', 3000, '--json',
+                           'restore', backups.path, '--plan', '--at', '1d')
+        assert json.loads(done.stdout)['backup'] == 1
 
 
 def test_old_backups_are_neither_restored_nor_removed_by_a_slip(cluster):
