@@ -3,17 +3,16 @@
 
 #include "node/io/clock.h"
 #include "node/io/log_limit.h"
+#include "proto/io/log_writer.h"
 
-#include <errno.h>
 #include <limits.h>
-#include <poll.h>
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <time.h>
-#include <unistd.h>
 
 enum { LINE_SIZE_MAX = 2048, HEAD_SIZE_MAX = 64, TAIL_SIZE_MAX = 64 };
+static_assert(HEAD_SIZE_MAX + LINE_SIZE_MAX + TAIL_SIZE_MAX <= PIPE_BUF, "a pipe splits no line");
 
 /* `level` is atomic. The mutex protects the rest. */
 static struct {
@@ -41,30 +40,6 @@ static const char *level_text(enum log_level level)
         return "debug";
     }
     return "unknown";
-}
-
-/* A broken log or a stuck reader must not stop the node. A line is written only if there is room
- * for PIPE_BUF bytes, so the write does not block. */
-static void write_out(const char *line, size_t size)
-{
-    struct pollfd room = {.fd = STDERR_FILENO, .events = POLLOUT};
-
-    static_assert(HEAD_SIZE_MAX + LINE_SIZE_MAX + TAIL_SIZE_MAX <= PIPE_BUF, "a line fits");
-    if (poll(&room, 1, 0) == 0) {
-        the_log.lost++;
-        return;
-    }
-    the_log.lost = 0;
-    while (size > 0) {
-        ssize_t written = write(STDERR_FILENO, line, size);
-
-        if (written < 0 && errno == EINTR)
-            continue;
-        if (written <= 0)
-            return;
-        line += written;
-        size -= (size_t)written;
-    }
 }
 
 static size_t head(char *line, enum log_level level)
@@ -111,7 +86,7 @@ static void write_line(enum log_level level, struct bytes text)
     if (the_log.lost > 0)
         size += tail(line + size, "lost", the_log.lost);
     line[size++] = '\n';
-    write_out(line, size);
+    the_log.lost = log_writer_offer(bytes_of(line, size)) ? 0 : the_log.lost + 1;
 }
 
 void log_line(enum log_level level, struct bytes text)

@@ -2,7 +2,7 @@
 #include "proto/tool/io/terminal.h"
 
 #include "proto/base/bytes.h"
-#include "proto/tool/io/log.h"
+#include "proto/io/log_writer.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -25,10 +25,23 @@ struct output {
 static struct output standard_output = {.fd = STDOUT_FILENO};
 static struct output standard_error = {.fd = STDERR_FILENO};
 
+/* If `line` is empty, only the number of lost lines is written. */
+static void write_log(struct bytes line)
+{
+    static unsigned lost;
+    char notice[64];
+
+    (void)snprintf(notice, sizeof(notice), "shoal: warning: lost lines of the log: %u\n", lost);
+    if (lost > 0 && log_writer_offer(bytes_of_string(notice)))
+        lost = 0;
+    if (line.size > 0 && (lost > 0 || !log_writer_offer(line)))
+        lost++;
+}
+
 static void write_all(struct output *output, struct bytes bytes)
 {
     if (output->is_log) {
-        log_offer(bytes);
+        write_log(bytes);
         return;
     }
     while (bytes.size > 0 && !output->error) {
@@ -120,7 +133,7 @@ bool terminal_begin(void)
 
 void terminal_begin_log(void)
 {
-    log_begin();
+    (void)signal(SIGPIPE, SIG_IGN);
     standard_error.is_log = true;
 }
 

@@ -14,7 +14,7 @@
  * False: the streams cannot be created. */
 MUST_CHECK bool terminal_begin(void);
 
-/* Makes standard error the log of a server (log.h): from now on, it neither blocks nor fails. */
+/* Makes standard error the log of a server: from now on, it neither blocks nor fails. */
 void terminal_begin_log(void);
 
 /* Flushes and closes the output. If some of it was lost, this returns false, and prints the reason

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import pathlib
+import re
 import signal
 import subprocess
 
@@ -51,3 +52,22 @@ def test_a_second_signal_ends_a_node_whose_log_is_full(cluster):
         faults.sync_ms = 600000  # so the first signal cannot end it
         wait_until('it has ended', has_ended)
         assert process.returncode == 1
+
+
+def test_a_terminal_that_nobody_reads_does_not_stop_a_node(cluster):
+    """Unlike a pipe, a terminal reports room even if only a part of the line fits."""
+    def reports_loss():
+        node.call('reload')
+        shown.extend(screen.read() or b'')
+        return re.search(rb'\n\S+Z \w+ [^Z\n]* lost=\d', shown)
+
+    node, shown = cluster.add('a'), bytearray()
+    reader, writer = os.openpty()
+    os.set_blocking(reader, False)
+    with open(reader, 'rb', 0) as screen, open(writer, 'wb') as log, started(node, log) as process:
+        wait_until('it serves', lambda: node.status()['state'] == 'serving')
+        for number in range(200):
+            node.call('list', f'{number:0200}', {'return_body': True})  # Each one is audited.
+        wait_until('a line of its own counts the lost ones', reports_loss)
+        process.terminate()
+        assert process.wait(SLOW_S) == 0
