@@ -118,7 +118,8 @@ COMMAND(LIST, tool_list, ROUTES, "list", "BUCKET", 1, 1,
     "list fruit --prefix a",
     "One key on each line, unsorted. With --json each line is an object with the key\n"
     "in base64: use that for keys that may contain line ends. The nodes read all\n"
-    "records of the bucket for this, also with --prefix; scan does not.\n")
+    "records of the bucket for this, also with --prefix; scan does not.\n"
+    "Exit code 3: registers may be missing, because too few owners vote.\n")
 COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
     "consistency r prefix after before reverse limit values registers retry-seconds",
     "prints keys of a bucket in byte order",
@@ -129,7 +130,8 @@ COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
     "keys that may contain line ends. The first scan of a bucket waits until the nodes\n"
     "have built its sorted index, which they keep in memory.\n"
     "A set or map is printed as MessagePack; shoal get shows it readably.\n"
-    "With --registers and --json, each object also has the register's version.\n")
+    "With --registers and --json, each object also has the register's version.\n"
+    "Exit code 3: registers may be missing, because too few owners vote.\n")
 COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,
     "consistency prefix values cursor-file print-cursor from-now wait-ms retry-seconds",
     "prints all keys of a bucket, and then their changes",

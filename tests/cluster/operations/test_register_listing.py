@@ -107,7 +107,7 @@ def test_registers_that_cannot_be_settled_stop_no_listing_but_fail_an_export(clu
     b.start()
     found = wait_until('b lists', lambda: registers([c], 'b'))
     assert [(held['value'], held['unsettled']) for held in found.values()] == [(b'v', True)] * 3
-    listed = tool(c, 'list', 'b', '--registers', '--retry-seconds', '0')
+    listed = tool(c, 'list', 'b', '--registers', '--retry-seconds', '0', code=3)
     exported = tool(c, 'export', 'b', '--retry-seconds', '0', code=2)
     assert sorted(listed.stdout.split()) == names
     for name in names:
