@@ -40,7 +40,7 @@ def reader(image, tmp_path):
 
 
 def start(reader, names=THREE, file=SMALL, **override):
-    (reader.cwd / 'override.yaml').write_text(yaml.safe_dump({'services': {}, **override}))
+    (reader.cwd / 'override.yaml').write_text(yaml.safe_dump({'services': {'node1': {}}, **override}))
     reader.must(f'export COMPOSE_FILE={ROOT}/deploy/{file}:override.yaml')
     reader.must(f'docker compose up -d {" ".join(names)}')
 
