@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <netdb.h>
 #include <poll.h>
+#include <resolv.h>
 #include <semaphore.h>
 #include <shoal.h>
 #include <signal.h>
@@ -29,6 +30,7 @@ int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints
         return EAI_NONAME;
     }
     assert(pthread_sigmask(SIG_BLOCK, NULL, &blocked) == 0 && sigismember(&blocked, SIGTERM));
+    assert(!(_res.options & RES_INIT) && res_init() == 0); /* a child inherits no resolver */
     on_threads++;
     assert(sem_post(&begun) == 0 && sem_wait(&may_end) == 0 && sem_post(&may_end) == 0);
     return EAI_NONAME;
