@@ -13,6 +13,9 @@ from harness.surroundings.world import World
 
 LATE_S = 1
 HEAL_S = 60
+# The system waits so long for the answer to a lost query. The clients of a process share their lookups, so
+# even a new client may feel a silence that has ended.
+QUERY_S = 5
 PROBES = 8  # keys, so that each node owns one
 
 
@@ -35,8 +38,9 @@ def unserved_calls(world: World, calls: list[Call]) -> Iterator[str]:
     """While only one node has been away, the old clients are surely connected to a quorum of each key.
     A new client reads at the level `one`, so it needs one name, and one of the key's three owners."""
     def is_owed(call: Call) -> bool:
-        steps = [step for step in world.steps if step.began <= call.began][-1:]
-        steps += [step for step in world.steps if call.began < step.began <= call.ended]
+        since = call.began - QUERY_S
+        steps = [step for step in world.steps if step.began <= since][-1:]
+        steps += [step for step in world.steps if since < step.began <= call.ended]
         if call.is_first:
             return all(step.findable and step.intact >= len(world.nodes) - 2 for step in steps)
         return all(step.intact >= len(world.nodes) - 1 for step in steps)
