@@ -79,4 +79,8 @@ def draw(seed: int) -> Plan:
     for name in 'gateway', *absent:
         if chance.random() < 0.3:
             add_fault(chance.choice(('stall_log', 'stall_log', 'close_log')), 'read_log', name)
-    return Plan(len(names), chance.random() < 0.2, second, sorted(events))
+    ipv6 = chance.random() < 0.2
+    # Being offline silences only the names of absent nodes, so it often lasts for all absences.
+    if all(event.action != 'break_names' for event in events) and chance.random() < 0.7:
+        events += [Event(0, 'break_names', ('offline',)), Event(last_s + 1, 'mend_names', ('offline',))]
+    return Plan(len(names), ipv6, second, sorted(events))
