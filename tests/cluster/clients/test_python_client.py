@@ -211,7 +211,7 @@ def test_a_bucket_has_defaults_and_a_codec(cluster):
 
 
 def test_a_lookup_that_succeeds_at_any_moment_does_not_make_a_call_give_up():
-    """The lookup's thread may run between any two lines of the caller's."""
+    # The lookup's thread may run between any two lines of the caller's.
     def trace(*_):
         if next(steps) == moment:
             known.looked_up(known.hosts['name:7401'], ['127.0.0.1'], 2)
