@@ -187,6 +187,23 @@ bool judge_seed(const struct plan *plan, const struct outcomes *outcomes, bool l
     return !failed && !harmed && !broken;
 }
 
+static unsigned percent_good(const struct plan *plan, const struct tally shipped[static SLOTS],
+                             const struct tally other[static SLOTS])
+{
+    const unsigned possible = sum(other, 0, plan_length_us(plan)).good;
+
+    return possible == 0 ? 100 : 100 * sum(shipped, 0, plan_length_us(plan)).good / possible;
+}
+
+struct served judge_served(const struct plan *plan, const struct outcomes *outcomes)
+{
+    return (struct served){
+        .workload = plan->beyond_capacity
+                        ? goodput(plan, outcomes, AFTER)
+                        : percent_good(plan, outcomes->shipped.slots, outcomes->witness.slots),
+        .bystander = percent_good(plan, outcomes->shipped.bystander, outcomes->alone.bystander)};
+}
+
 static int compare_numbers(const void *left, const void *right)
 {
     const unsigned *a = left, *b = right;
