@@ -5,6 +5,9 @@
 
 /* Limits the turns that a line misses, because skipping each one takes a little work. */
 enum { SITS_OUT_MAX = 256 };
+/* One search for a light request visits at most so many connections. The next goes on from there.
+ */
+enum { LIGHT_VISITS_MAX = 8 };
 
 /* The state of one key, which the lines of all connections for that key share. */
 struct fair_key {
@@ -18,9 +21,12 @@ struct fair_line {
     struct fair_place place;
     struct fair_places places;
     uint64_t name;
-    struct fair_key *key; /* only in the line of a key */
-    unsigned sits_out;    /* for a connection: the turns that it has yet to miss */
-    bool overrun;         /* for a connection: its newest keys go first */
+    struct fair_key *key;                /* only in the line of a key */
+    unsigned sits_out;                   /* for a connection: the turns that it has yet to miss */
+    bool overrun;                        /* for a connection: its newest keys go first */
+    unsigned lights;                     /* for a connection: how many of its requests are light */
+    struct fair_lines light_connections; /* for a token: those that have such a request */
+    TAILQ_ENTRY(fair_line) in_light;
 };
 
 static struct fair_line *line_at(struct fair_place *place)
@@ -32,6 +38,7 @@ void fair_queue_init(struct fair_queue *queue)
 {
     *queue = (struct fair_queue){0};
     TAILQ_INIT(&queue->tokens);
+    TAILQ_INIT(&queue->light_tokens);
 }
 
 void fair_queue_fini(struct fair_queue *queue)
@@ -61,6 +68,7 @@ static struct fair_line *line_new(struct map *lines, uint64_t name)
 
     line->name = name;
     TAILQ_INIT(&line->places);
+    TAILQ_INIT(&line->light_connections);
     map_set(lines, name, line);
     return line;
 }
@@ -84,8 +92,8 @@ bool fair_queue_has_line(const struct fair_queue *queue, const uint64_t names[st
 
 /* Adds the request to its key's line, and creates any missing lines for its key, connection and
  * token. */
-void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
-                    const uint64_t names[static FAIR_LEVELS])
+static void join_lines(struct fair_queue *queue, struct fair_place *place,
+                       const uint64_t names[static FAIR_LEVELS])
 {
     for (unsigned level = FAIR_LEVELS; level-- > 0; place = &place->line->place) {
         const uint64_t name = line_name(names, level);
@@ -101,17 +109,49 @@ void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
     join(&queue->tokens, place);
 }
 
-static struct fair_line *send_back(struct fair_places *places, struct fair_place *place)
+static void join_light(struct fair_queue *queue, struct fair_line *connection)
 {
-    TAILQ_REMOVE(places, place, in_line);
-    TAILQ_INSERT_TAIL(places, place, in_line);
-    return line_at(place);
+    struct fair_line *token = connection->place.line;
+
+    if (TAILQ_EMPTY(&token->light_connections))
+        TAILQ_INSERT_TAIL(&queue->light_tokens, token, in_light);
+    TAILQ_INSERT_TAIL(&token->light_connections, connection, in_light);
+}
+
+static void leave_light(struct fair_queue *queue, struct fair_line *connection)
+{
+    struct fair_line *token = connection->place.line;
+
+    TAILQ_REMOVE(&token->light_connections, connection, in_light);
+    if (TAILQ_EMPTY(&token->light_connections))
+        TAILQ_REMOVE(&queue->light_tokens, token, in_light);
+}
+
+void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
+                    const uint64_t names[static FAIR_LEVELS])
+{
+    join_lines(queue, place, names);
+    if (place->light && place->line->place.line->lights++ == 0)
+        join_light(queue, place->line->place.line);
 }
 
 /* Returns the first line, and sends it to the back. */
 static struct fair_line *take_turn(struct fair_places *places)
 {
-    return send_back(places, TAILQ_FIRST(places));
+    struct fair_place *first = TAILQ_FIRST(places);
+
+    TAILQ_REMOVE(places, first, in_line);
+    TAILQ_INSERT_TAIL(places, first, in_line);
+    return line_at(first);
+}
+
+static struct fair_line *take_light_turn(struct fair_lines *lines)
+{
+    struct fair_line *first = TAILQ_FIRST(lines);
+
+    TAILQ_REMOVE(lines, first, in_light);
+    TAILQ_INSERT_TAIL(lines, first, in_light);
+    return first;
 }
 
 /* Returns the last line, and sends it to the front. */
@@ -138,6 +178,16 @@ static struct fair_line *take_key(struct fair_line *connection, uint64_t now_ms)
                                                : take_turn(&connection->places);
 }
 
+/* Returns the first request of the key that take_key would return. */
+static struct fair_place *peek(struct fair_line *connection, uint64_t now_ms)
+{
+    struct fair_place *key = newest_go_first(connection, now_ms)
+                                 ? TAILQ_LAST(&connection->places, fair_places)
+                                 : TAILQ_FIRST(&connection->places);
+
+    return TAILQ_FIRST(&line_at(key)->places);
+}
+
 static bool misses_turn(unsigned *sits_out)
 {
     if (*sits_out == 0)
@@ -146,7 +196,8 @@ static bool misses_turn(unsigned *sits_out)
     return true;
 }
 
-struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms)
+struct fair_place *fair_queue_next_if(struct fair_queue *queue, uint64_t now_ms,
+                                      fair_filter *wanted, void *context)
 {
     assert(!fair_queue_is_empty(queue));
     for (;;) {
@@ -154,34 +205,29 @@ struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms)
 
         if (misses_turn(&connection->sits_out))
             continue;
+        if (wanted && !wanted(context, peek(connection, now_ms)))
+            return NULL;
         line = take_key(connection, now_ms);
         if (!misses_turn(&line->key->sits_out))
             return TAILQ_FIRST(&line->places);
     }
 }
 
-struct fair_place *fair_queue_next_if(struct fair_queue *queue, uint64_t now_ms,
-                                      bool (*wanted)(void *context, struct fair_place *place),
-                                      void *context)
+struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms)
 {
-    struct fair_place *token, *connection;
+    return fair_queue_next_if(queue, now_ms, NULL, NULL);
+}
 
-    TAILQ_FOREACH(token, &queue->tokens, in_line)
-    {
-        TAILQ_FOREACH(connection, &line_at(token)->places, in_line)
-        {
-            struct fair_line *line = line_at(connection);
-            struct fair_place *key = newest_go_first(line, now_ms)
-                                         ? TAILQ_LAST(&line->places, fair_places)
-                                         : TAILQ_FIRST(&line->places);
+struct fair_place *fair_queue_next_light(struct fair_queue *queue, uint64_t now_ms,
+                                         fair_filter *wanted, void *context)
+{
+    for (unsigned i = 0; i < LIGHT_VISITS_MAX && !TAILQ_EMPTY(&queue->light_tokens); i++) {
+        struct fair_line *connection =
+            take_light_turn(&take_light_turn(&queue->light_tokens)->light_connections);
+        struct fair_place *next = peek(connection, now_ms);
 
-            if (!wanted(context, TAILQ_FIRST(&line_at(key)->places)))
-                continue;
-            if (connection == TAILQ_FIRST(&line_at(token)->places))
-                (void)send_back(&queue->tokens, token);
-            (void)send_back(&line_at(token)->places, connection);
-            return TAILQ_FIRST(&take_key(line, now_ms)->places);
-        }
+        if (next->light && wanted(context, next))
+            return TAILQ_FIRST(&take_key(connection, now_ms)->places);
     }
     return NULL;
 }
@@ -212,6 +258,8 @@ void fair_queue_remove(struct fair_queue *queue, struct fair_place *place, uint3
     struct fair_line *line = place->line;
 
     TAILQ_REMOVE(&line->places, place, in_line);
+    if (place->light && --line->place.line->lights == 0)
+        leave_light(queue, line->place.line);
     if (weight > 0)
         charge(line, weight);
     for (unsigned level = FAIR_KEY; line && TAILQ_EMPTY(&line->places); level--) {

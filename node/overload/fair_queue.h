@@ -22,15 +22,19 @@ struct fair_place {
     struct fair_line *line;
     TAILQ_ENTRY(fair_place) in_line;
     uint64_t old_ms; /* for a request: when it will have waited for half as long as it may */
+    bool light;      /* for a request: fair_queue_next_light may return it */
 };
 
 TAILQ_HEAD(fair_places, fair_place);
 
 struct fair_queue {
     struct fair_places tokens;
-    struct map lines[FAIR_LEVELS]; /* struct fair_line, by name */
-    struct map keys;               /* struct fair_key, by name */
+    TAILQ_HEAD(fair_lines, fair_line) light_tokens; /* those that have a light request */
+    struct map lines[FAIR_LEVELS];                  /* struct fair_line, by name */
+    struct map keys;                                /* struct fair_key, by name */
 };
+
+typedef bool fair_filter(void *context, struct fair_place *place);
 
 void fair_queue_init(struct fair_queue *queue);
 void fair_queue_fini(struct fair_queue *queue); /* it must be empty */
@@ -39,11 +43,15 @@ void fair_queue_add(struct fair_queue *queue, struct fair_place *place,
                     const uint64_t names[static FAIR_LEVELS]);
 /* Returns the request whose turn it is. Unless the caller removes it, it has missed that turn. */
 struct fair_place *fair_queue_next(struct fair_queue *queue, uint64_t now_ms);
-/* The same, but it passes over each connection whose next request is not `wanted`. Those keep their
- * places, and so do their tokens. Returns NULL if no connection is left. */
+/* The same, but returns NULL if that request is not `wanted`. It then stays the next one of its
+ * connection. */
 struct fair_place *fair_queue_next_if(struct fair_queue *queue, uint64_t now_ms,
-                                      bool (*wanted)(void *context, struct fair_place *place),
-                                      void *context);
+                                      fair_filter *wanted, void *context);
+/* Gives an extra turn to a connection whose next request is light and `wanted`. These turns go
+ * round separately, so they cost no token or connection its place. Returns NULL if it finds none.
+ */
+struct fair_place *fair_queue_next_light(struct fair_queue *queue, uint64_t now_ms,
+                                         fair_filter *wanted, void *context);
 /* Whether a request waits in the line of this connection, or in that of this key within it. */
 bool fair_queue_has_line(const struct fair_queue *queue, const uint64_t names[static FAIR_LEVELS],
                          enum fair_level level);

@@ -217,6 +217,7 @@ static void do_read(struct node_rig *rig, unsigned index, const struct node_rig_
     event.bytes.data = copy; /* so that a sanitizer sees its end */
     event.took_us = (rig->now_ms - held->at_ms) * 1000;
     step(rig, index, &event);
+    rig->machines[index].reads_done++;
 }
 
 /* Carries out one effect that need not wait any more; false: there is none. */

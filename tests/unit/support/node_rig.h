@@ -47,6 +47,7 @@ struct node_rig_machine {
     unsigned wipes;             /* a new store gets another id after each */
     bool frozen;                /* the process stands still; what arrives waits */
     bool refuses;               /* dials that fail are refused, and do not time out */
+    unsigned reads_done;
     bool writes_stall, reads_stall;
     bool reads_fail;      /* for a while: what is on the disk is whole */
     unsigned writes_fail; /* so many of the next writes */

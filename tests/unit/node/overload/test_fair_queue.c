@@ -4,6 +4,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -19,12 +20,13 @@ static struct fair_queue queue;
 static struct waiter waiters[WAITERS_MAX];
 static unsigned count;
 
-/* A connection belongs to the token with its number of tens. */
+/* A connection belongs to the token with its number of tens. The names L to N are light. */
 static struct waiter *add(char name, uint64_t connection, uint64_t key)
 {
     struct waiter *waiter = &waiters[count++];
 
     *waiter = (struct waiter){.name = name, .weight = 1, .place.old_ms = OLD_MS};
+    waiter->place.light = name >= 'L' && name <= 'N';
     fair_queue_add(&queue, &waiter->place,
                    (const uint64_t[]){connection / 10 + 1, connection, key * 1000});
     return waiter;
@@ -114,23 +116,38 @@ static void test_a_hot_key_gets_one_share_however_many_ask_for_it(void **state)
     assert_string_equal(order_at(0), "HxHxHxHxHHHH");
 }
 
-static bool is_capital(void *context, struct fair_place *place)
+static bool is_wanted(void *names, struct fair_place *place)
 {
-    (void)context;
-    return CONTAINER_OF(place, struct waiter, place)->name <= 'Z';
+    return strchr(names, CONTAINER_OF(place, struct waiter, place)->name) != NULL;
 }
 
-/* Otherwise a token's small batches would keep its larger ones from ever having a turn. */
-static void test_a_connection_that_is_passed_over_keeps_the_turn_of_its_token(void **state)
+static void test_light_turns_go_by_token_and_cost_nobody_a_place(void **state)
 {
-    struct waiter *passing;
+    char all[] = "aLMN";
 
     (void)state;
     (void)add('a', 1, 1);
-    (void)add('x', 10, 2);
-    passing = add('B', 2, 3);
-    assert_ptr_equal(fair_queue_next_if(&queue, 0, is_capital, NULL), &passing->place);
-    assert_string_equal(order_at(0), "axB");
+    (void)add('L', 2, 2);
+    (void)add('M', 3, 3);
+    (void)add('N', 10, 4);
+    for (const char *name = "LNMNL"; *name; name++) {
+        struct fair_place *place = fair_queue_next_light(&queue, 0, is_wanted, all);
+
+        assert_int_equal(CONTAINER_OF(place, struct waiter, place)->name, *name);
+    }
+    assert_string_equal(order_at(0), "aNLM");
+}
+
+static void test_a_connection_that_cannot_use_a_turn_keeps_its_order(void **state)
+{
+    char all[] = "aL", none[] = "";
+
+    (void)state;
+    (void)add('a', 1, 1);
+    (void)add('L', 1, 2);
+    assert_null(fair_queue_next_light(&queue, 0, is_wanted, all));
+    assert_null(fair_queue_next_if(&queue, 0, is_wanted, none));
+    assert_string_equal(order_at(0), "aL");
 }
 
 int main(void)
@@ -142,7 +159,8 @@ int main(void)
         cmocka_unit_test(test_one_key_keeps_its_order_and_lets_others_pass),
         cmocka_unit_test(test_a_heavy_request_costs_its_connection_turns),
         cmocka_unit_test(test_a_hot_key_gets_one_share_however_many_ask_for_it),
-        cmocka_unit_test(test_a_connection_that_is_passed_over_keeps_the_turn_of_its_token),
+        cmocka_unit_test(test_light_turns_go_by_token_and_cost_nobody_a_place),
+        cmocka_unit_test(test_a_connection_that_cannot_use_a_turn_keeps_its_order),
     };
 
     fair_queue_init(&queue);
