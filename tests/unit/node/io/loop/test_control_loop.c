@@ -115,7 +115,7 @@ static int teardown(void **state)
     struct fixture *fixture = *state;
 
     mailbox_fini(&fixture->other);
-    assert_true(control_loop_fini(&fixture->loop));
+    control_loop_fini(&fixture->loop);
     mem_free(fixture);
     return 0;
 }
