@@ -537,6 +537,22 @@ static void test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones(void 
     assert_int_equal(counter_value(&left).sum, 30);
 }
 
+static void test_a_reset_records_nothing_of_epochs_that_are_deleted_already(void **state)
+{
+    CLEANUP(counter_fini) struct counter lost = {0};
+    CLEANUP(counter_fini) struct counter left = {0};
+
+    (void)state;
+    counter_add(&lost, (struct share){.epoch = 1, .actor = 1, .count = 1, .total = 5});
+    counter_add(&left, (struct share){.epoch = 1, .actor = 2, .count = 1, .total = 30});
+    assert_true(counter_fold(&left, 1));
+    assert_true(counter_reset(&left, &left.added, 4));
+    counter_add(&left, (struct share){.epoch = 5, .actor = 2, .count = 1, .total = 7});
+    assert_false(counter_reset(&left, &lost.added, 5));
+    assert_int_equal(left.resets[left.reset_count - 1].seen.count, 0);
+    assert_int_equal(counter_value(&left).sum, 7);
+}
+
 #define TEST(test) cmocka_unit_test_setup_teardown(test, begin, end)
 
 int main(void)
@@ -565,6 +581,7 @@ int main(void)
         TEST(test_an_old_context_is_not_mistaken_for_a_loss),
         TEST(test_a_counter_decodes_only_whole),
         TEST(test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones),
+        TEST(test_a_reset_records_nothing_of_epochs_that_are_deleted_already),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
