@@ -119,6 +119,7 @@ struct types_add {
     unsigned op, item;
     uint64_t amount;            /* of an increment */
     uint64_t epoch, expires_ms; /* of an increment that was applied */
+    uint64_t actor;             /* of the share that counts it */
     uint64_t rescue_epoch; /* in which a node that had been given up delivered it; 0: none did */
     bool applied;
 };

@@ -79,6 +79,7 @@ static bool gain(struct reading *reading, struct part *part, const struct share 
 
         held->pending[__builtin_ctzll(left)] = 0;
         held->adds[add].epoch = share->epoch;
+        held->adds[add].actor = share->actor;
         held->adds[add].expires_ms = reading->expires_ms;
         adds_put(&part->increments, add);
         types_note_applied(reading->cluster, reading->key, add, NULL);
@@ -291,7 +292,8 @@ static void excuse(struct reading *reading)
 }
 
 /* Whether a remove has seen the increment, with a context whose loss the version vector does not
- * show: of each actor, the object has all that the context saw, or nothing. */
+ * show. The object has nothing of the increment's own actor. Of each other actor, it has all that
+ * the context saw, or nothing. */
 static bool was_seen_without_trace(const struct types_key *held, const struct object *object,
                                    unsigned add)
 {
@@ -304,8 +306,10 @@ static bool was_seen_without_trace(const struct types_key *held, const struct ob
             const struct dot dot = op->clock.at[i];
             const uint64_t own = version_vector_counter(&object->clock, dot.actor);
 
-            lacks_actor |= actor_holds_counters(dot.actor) && own == 0;
-            has_trace |= actor_holds_counters(dot.actor) && own > 0 && own < dot.counter;
+            if (!actor_holds_counters(dot.actor))
+                continue;
+            lacks_actor |= dot.actor.run == held->adds[add].actor && own == 0;
+            has_trace |= own > 0 && own < dot.counter;
         }
         if (lacks_actor && !has_trace)
             return true;
