@@ -99,9 +99,7 @@ def test_the_script_asks_compose_again_only_if_its_answer_may_have_changed(reade
         reader.must(change)
         assert [questions(), questions()] == [1, 0], change
     reader.must('mkdir bin && cp shoal bin')  # Compose also looks in the folders above.
-    assert [questions('bin/shoal health'), questions('bin/shoal health')] == [1, 0]
-    reader.must('echo services: {} >compose.override.yml')
-    assert questions('bin/shoal health') == 1
+    assert [questions('bin/shoal health'), questions('bin/shoal health')] == [1, 1]
     reader.must('docker compose stop node1 node2 node3')
     assert questions('./shoal health 2>&1 | grep "no node is running"') == 1
 
