@@ -551,6 +551,9 @@ static void test_a_reset_records_nothing_of_epochs_that_are_deleted_already(void
     assert_false(counter_reset(&left, &lost.added, 5));
     assert_int_equal(left.resets[left.reset_count - 1].seen.count, 0);
     assert_int_equal(counter_value(&left).sum, 7);
+    /* A fold ignores the resets of later epochs, so an earlier one must keep its shares. */
+    assert_false(counter_reset(&left, &lost.added, 3));
+    assert_int_equal(left.resets[0].seen.count, 1);
 }
 
 #define TEST(test) cmocka_unit_test_setup_teardown(test, begin, end)
