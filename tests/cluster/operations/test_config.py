@@ -112,7 +112,7 @@ def test_what_cannot_be_right_is_refused_by_name(cluster):
     assert 'power of two' in file_error('partitions = 1000\n')
     assert 'weight' in file_error('weight = heavy\n')
     assert 'value_bytes_max' in file_error('value_bytes_max = 9 MiB\n')
-    assert 'another line' in file_error('expect = a, b\n')
+    assert 'repeat the line' in file_error('expect = a, b\n')
     assert 'there twice' in file_error('expect = a\nexpect = a\n')
     assert 'listen_client' in file_error('listen_client = nowhere\n')
     assert 'listen_node' in file_error('listen_node =\n')
