@@ -40,12 +40,12 @@ int errand_start(struct errand *errand)
     int r;
 
     assert(!errand_is_under_way(errand));
+    ev_async_init(&errand->wake, on_wake);
     mutex_lock(&mutex);
     r = thread_start(&thread, work, errand);
     if (r == 0) {
         (void)pthread_detach(thread);
         errand->running = true;
-        ev_async_init(&errand->wake, on_wake);
         ev_async_start(errand->loop, &errand->wake);
     }
     mutex_unlock(&mutex);
