@@ -351,8 +351,10 @@ def test_each_version_repairs_itself_from_the_other(cluster, release):
         away.start()
         wait_settled([old, new])
         check_reads(away, reads)
-    wait_until('the sums of repairs name the node that they lack',
-               lambda: new.status()['repairs']['left_out'] == [{'name': old.name, 'reason': 'old_version'}])
+    # Nodes report their repairs from 0.11 on.
+    left_out = [] if release == LAST else [{'name': old.name, 'reason': 'old_version'}]
+    wait_until('the sums of repairs name the nodes that they lack',
+               lambda: new.status()['repairs']['left_out'] == left_out)
 
 
 @pytest.mark.old_releases
