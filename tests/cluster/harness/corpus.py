@@ -15,7 +15,10 @@ RELEASES = FIRST, FIRST_WITH_EXPORT, *WITH_REGIONS = [
 
 
 def expected(release):
-    return json.loads((release / 'expected.json').read_text())
+    """Returns the release's expected.json, with the plain keys that it shares with other releases."""
+    shared = map(json.loads, (CORPUS / 'keys.jsonl').read_text().splitlines())
+    keys = [each for each in shared if CORPUS / each.pop('since') in RELEASES[:RELEASES.index(release) + 1]]
+    return {'keys': keys, **json.loads((release / 'expected.json').read_text())}
 
 
 def unpacked(cluster, release=FIRST):

@@ -2,9 +2,12 @@
 """Data that a released version stored opens whole.
 
 Each folder in corpus/ is named after a commit and is never changed. It has the data directories of
-three nodes, their throwaway cluster key, and the values that clients must find (expected.json, in
-base64). node2 has no checkpoint. node3 was down during the last puts and deletes. export.jsonl, where
-there is one, is that version's export from before node3 went down.
+three nodes, their throwaway cluster key, and what clients must find (expected.json). node2 has no
+checkpoint. node3 was down during the last puts and deletes. export.jsonl, where there is one, is that
+version's export from before node3 went down.
+
+Each release has all plain keys of the one before, so corpus/keys.jsonl lists them once, in base64. To add
+a release, append its commit to RELEASES, and its new keys to that file, with the commit as `since`.
 
 From 7520a05 on, there are also registers and data types, and node4 with the only copy in the region `far`.
 8311efd adds keys that expire as a whole, saved sorted indexes, and a directory of backups.
