@@ -56,15 +56,14 @@ def start_kvrocks(cluster: Cluster) -> list[Server]:
 
 
 class Peer:
-    """Servers that have all keys, and their load generator. With values of size 0 the keys are counters."""
+    """Servers that have all keys, and their load generator."""
 
     def __init__(self, servers: list[Server], keys: int, size: int) -> None:
         self.generator = Generator('redis', servers, keys, size)
         self.name, self.pids = servers[0].name, self.generator.pids
-        if size:
-            self.generator.fill()
+        self.generator.fill()
         wait_replicated(servers)
 
-    def run(self, workload: str, depth: int, seconds: int, keys: int = 0) -> Figures:
-        """The workload is "reads", "updates" or "increments". `keys` limits increments to the first keys."""
-        return self.generator.run(f'{workload} {depth} {1000 * seconds} {keys}')
+    def run(self, workload: str, depth: int, seconds: int) -> Figures:
+        """The workload is "reads" or "updates"."""
+        return self.generator.run(f'{workload} {depth} {1000 * seconds}')

@@ -4,7 +4,6 @@
 In such a round the servers read their logs from disk, which takes about three times the CPU."""
 import pathlib
 import re
-import statistics
 from typing import Callable, TypeVar
 
 REFAULTS_MAX = 256  # pages in a round; the counter is global, and other processes add a few a second
@@ -34,14 +33,3 @@ def undisturbed(measure: Callable[[], Result], wanted: int, attempts: int,
     if disturbed:
         return clean, f' ({len(disturbed)} of {len(clean) + len(disturbed)} rounds excluded)'
     return clean, ''
-
-
-def print_medians(title: str, measure: Callable[[], Figures], rounds: int,
-                  ratios: list[tuple[str, str]]) -> None:
-    results, note = undisturbed(measure, rounds, 2 * rounds)
-    print(f'{title}{note}')
-    for name in results[0]:
-        print(f'  {name:<60}{statistics.median(result[name] for result in results):10.1f}')
-    for name, base in ratios:
-        ratio = statistics.median(result[name] / result[base] for result in results)
-        print(f'  {f"{name} over {base}":<60}{ratio:10.2f}', flush=True)
