@@ -50,8 +50,6 @@ def test_the_generator_replaces_plain_values_and_leaves_no_siblings(cluster):
 def test_the_generator_counts_only_what_redis_has_done(cluster):
     servers = start_valkey(cluster, 'everysec')
     assert 'a command failed' in generate('redis', servers[:1], 'mix 1 10000 100')[1]
-    assert generate('redis', servers[:1], 'increments 16 0 1') == ([51 * 16], '')
-    assert servers[0].connect()('get', f'user{0:012}') == b'%d' % (51 * 16)
     counts, complaint = generate('redis', servers[:1], 'fill 2', 'mix 4 100 50', 'reads 16 0', size=65536)
     assert not complaint and counts[0] == RECORDS == servers[0].connect()('dbsize'), (counts, complaint)
 

@@ -25,7 +25,7 @@ def test_a_release_build_has_benchmarks_and_installs_only_the_product(cluster):
     execute(ROOT / 'deploy/configure', build)
     # Meson warns like this of a feature that the oldest version named in meson.build lacks.
     assert 'uses feature introduced in' not in (build / 'meson-logs/meson-log.txt').read_text()
-    execute('ninja', '-C', build, '-n', 'tests/bench/floor', 'tests/bench/bench_open',
+    execute('ninja', '-C', build, '-n', 'tests/bench/floor', 'tests/bench/bench_core',
             'tests/cluster/faults.so')
     assert ' -o tests/' not in execute('ninja', '-C', build, '-t', 'commands', 'install')
     assert '-Werror' not in execute('ninja', '-C', build, '-t', 'commands', 'node/io/shoald').split()
