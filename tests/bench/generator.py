@@ -55,12 +55,14 @@ class Generator:
 
     def take_turn(self, workload: str) -> Figures:
         """Begins with a warm cache. The CPU time and the MB read from disk include the background work
-        that follows the last request. So the next store also finds the machine quiet."""
+        that follows the last request. So the next store also finds the machine quiet, and has to share the
+        disk with no pages that this one has left unsynced."""
         page_cache.warm(self.servers)
         before, read = cpu_s(self.pids), page_cache.read_mb(self.pids)
         figures = self.run(workload)
         figures['cpu'] = (cpu_s_when_idle(self.pids) - before) / figures['requests'] * 1e6
         figures['read'] = page_cache.read_mb(self.pids) - read
+        os.sync()
         return figures
 
     def close(self) -> None:

@@ -6,10 +6,12 @@ conditional writes. Each store keeps three copies on disk, so TMPDIR must lie on
 It needs valkey-server, kvrocks and etcd on the PATH. If you have micromamba, tests/bench/run installs the
 first two from conda-forge into build/peers. On Debian, it unpacks the etcd of Debian 13 into build/etcd.
 
-Prints a table and draws a chart. With --publish, the chart and a summary replace those of the manual.
+Prints all figures and the ratios between the stores, and draws a chart. With --publish, the chart, the rates
+and their ratios replace those of the manual. The defaults are those of the published run.
 deploy/manual/reference/benchmarks.md explains the method and the settings of each store."""
 import argparse
 import contextlib
+import itertools
 import os
 import pathlib
 import re
@@ -23,15 +25,16 @@ from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[1:1] = [str(ROOT / 'tests/bench'), str(ROOT / 'tests/cluster')]
-from cpu_time import cpu_s_when_idle  # noqa: E402
 from etcd_peer import start_etcd  # noqa: E402
 from generator import CLIENTS, KEY_SIZE, Generator  # noqa: E402
 from harness.cluster import Cluster, Node, Skipped, wait_voting  # noqa: E402
 from manual_page import PAGE, publish  # noqa: E402
 from redis_peer import start_kvrocks, start_valkey, wait_replicated  # noqa: E402
-from report import Results, chart, summary, table  # noqa: E402
+from report import Results, chart, ratios, summary, table  # noqa: E402
+from rounds import Figures  # noqa: E402
 
 VALUE_SIZE = 1000
+WARM_UP_TURNS = 3  # A turn of the warm-up is as long as so many that count.
 # Each workload, and its line for the load generator.
 YCSB = {'YCSB A: 50 % reads, 50 % updates': 'mix 1 {ms} 50',
         'YCSB B: 95 % reads, 5 % updates': 'mix 1 {ms} 95', 'YCSB C: only reads': 'mix 1 {ms} 100'}
@@ -78,21 +81,29 @@ def fill(generators: dict[str, Generator], conditional: bool) -> None:
         generator.fill(conditional)
 
 
+def take_turn(generator: Generator, line: str, seconds: float) -> Figures:
+    figures = generator.take_turn(line.format(ms=max(1, round(1000 * seconds))))
+    figures['p50'], figures['p99'] = figures['p50'] / 1000, figures['p99'] / 1000
+    figures['disk'] = disk_bytes(generator.servers) / generator.records / (KEY_SIZE + VALUE_SIZE)
+    return figures
+
+
 def take_turns(generators: dict[str, Generator], workloads: dict[str, str],
                arguments: argparse.Namespace) -> Results:
-    """Each round measures every store once, so that a slow minute of the machine hits them all."""
+    """Each round measures every workload on every store, so that a slow minute of the machine hits them all.
+    The first round does not count: after loading, the kernel still writes pages back, and the servers
+    compact their files and touch their mappings for the first time."""
     results: Results = {workload: {store: [] for store in generators} for workload in workloads}
-    ms = max(1, round(1000 * arguments.seconds))
-    for generator in generators.values():
-        cpu_s_when_idle(generator.pids)  # the compaction that loading has caused
-    for workload, line in workloads.items():
-        for number in range(arguments.rounds):
-            tell_step(f'{workload}, round {number + 1} of {arguments.rounds}')
-            for store, generator in generators.items():
-                figures = generator.take_turn(line.format(ms=ms))
-                figures['p50'], figures['p99'] = figures['p50'] / 1000, figures['p99'] / 1000
-                figures['disk'] = disk_bytes(generator.servers) / arguments.records / (KEY_SIZE + VALUE_SIZE)
-                results[workload][store].append(figures)
+    turns = list(itertools.product(workloads, generators))
+    tell_step('warming up')
+    for workload, store in turns:
+        take_turn(generators[store], workloads[workload], WARM_UP_TURNS * arguments.seconds)
+    for number in range(arguments.rounds):
+        tell_step(f'round {number + 1} of {arguments.rounds}')
+        turns.reverse()  # so that no store always follows the same other one
+        for workload, store in turns:
+            results[workload][store].append(
+                take_turn(generators[store], workloads[workload], arguments.seconds))
     for generator in generators.values():
         generator.close()
     return results
@@ -108,9 +119,7 @@ def measure_ycsb(arguments: argparse.Namespace) -> Results:
         fill({store: each for store, each in generators.items() if store != 'Shoal, r=1'}, conditional=False)
         for servers in peers:
             wait_replicated(servers)
-        # Reads come first, so that only A and B measure the disk space that updates leave behind.
-        results = take_turns(generators, dict(reversed(YCSB.items())), arguments)
-    return dict(sorted(results.items()))
+        return take_turns(generators, YCSB, arguments)
 
 
 def measure_conditional(arguments: argparse.Namespace) -> Results:
@@ -153,10 +162,10 @@ def describe_machine() -> str:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('--seconds', type=float, default=30,
+    parser.add_argument('--seconds', type=float, default=1,
                         help="of each store's turn in a round (default: %(default)s)")
-    parser.add_argument('--rounds', type=int, default=3, help='default: %(default)s')
-    parser.add_argument('--records', type=int, default=1_000_000, help='default: %(default)s')
+    parser.add_argument('--rounds', type=int, default=20, help='default: %(default)s')
+    parser.add_argument('--records', type=int, default=200_000, help='default: %(default)s')
     parser.add_argument('--publish', action='store_true', help="replace the manual's chart and table")
     arguments = parser.parse_args()
     if not 0 < arguments.seconds < 1e6 or arguments.rounds < 1 or arguments.records < CLIENTS:
@@ -176,12 +185,13 @@ def main() -> None:
         sys.exit(f'compare: {reason}')
     tell_step('done')
     caption = textwrap.fill(conditions, 100) + '\n'
-    print(table(results), caption, sep='\n')
+    rates = ratios(results, 'rate', 'Ratio of the rates')
+    print(table(results), ratios(results, 'cpu', 'Ratio of the CPU times'), rates, caption, sep='\n')
     picture = PAGE.with_suffix('.svg') if arguments.publish else ROOT / 'build/benchmarks.svg'
     picture.write_text(chart(results, conditions), encoding='utf-8')
     print(f'The chart is {picture}.')
     if arguments.publish:
-        publish('compare', f'{summary(results)}\n{caption}')
+        publish('compare', f'{rates}\n{summary(results)}\n{caption}')
 
 
 if __name__ == '__main__':

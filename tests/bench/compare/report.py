@@ -26,6 +26,7 @@ COLUMNS = [Column('rate', 'Operations a second', 'more is better'),
            Column('disk', 'Disk over data', 'one copy; less is better'),
            Column('read', 'MB read from disk', 'in a turn')]
 CHART_COLUMNS = [column for column in COLUMNS if column.figure not in ('p50', 'read')]
+PAIRS = [('Shoal', 'Valkey'), ('Shoal, r=1', 'Valkey'), ('Shoal', 'Kvrocks'), ('Shoal', 'etcd')]
 COLOURS = {'Shoal': '#0b6bcb', 'Shoal, r=1': '#7db4ec'}
 OTHER_COLOUR, INK, FAINT_INK = '#aab2bd', '#1f2328', '#59636e'
 MARGIN, LABEL_WIDTH, COLUMN_WIDTH, BAR_WIDTH, ROW_HEIGHT = 16, 84, 190, 124, 21
@@ -71,6 +72,21 @@ def summary(results: Results) -> str:
     for workload, stores in results.items():
         rows.append([workload.partition(':')[0],
                      *(cell(stores[name]) if name in stores else '' for name in names)])
+    return markdown(rows)
+
+
+def ratios(results: Results, figure: str, title: str) -> str:
+    """Divides within each round. A cell has the median, and the range of the middle half of the rounds."""
+    def cell(ours: list[Figures], theirs: list[Figures]) -> str:
+        values = sorted(one[figure] / other[figure] for one, other in zip(ours, theirs))
+        quarter = len(values) // 4
+        return f'{statistics.median(values):.2f} ({values[quarter]:.2f}–{values[-1 - quarter]:.2f})'
+
+    rows = [[title, *map(' ÷ '.join, PAIRS)]]
+    for workload, stores in results.items():
+        rows.append([workload.partition(':')[0],
+                     *(cell(stores[ours], stores[theirs]) if theirs in stores else ''
+                       for ours, theirs in PAIRS)])
     return markdown(rows)
 
 
