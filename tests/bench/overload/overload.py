@@ -1,18 +1,20 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Goodput beyond capacity, through each way into the cluster, and beside Valkey and etcd. It needs root.
+"""Goodput beyond capacity. It needs root.
 
-Each row starts three servers, and limits their processor time or the links between them. It measures
-their capacity with callers that wait for each answer. Then it begins writes at 0.5, 1, 2, 5 and 10 times
-that rate, without waiting for earlier answers. Goodput is the rate of the writes that succeed within a
-second, as a percentage of the capacity.
+Each round of a case starts three nodes, and limits their processor time or the links between them. After a
+warm-up, it measures their capacity with callers that wait for each answer. Then it begins writes at 0.5, 1,
+2, 5 and 10 times that rate, without waiting for earlier answers. Goodput is the rate of the writes that
+succeed within a second, as a percentage of that round's capacity.
 
-Exits with 1 if a row of Shoal misses a goal. The goals are a goodput of 80 at two and five times the
-capacity, and 60 at ten times. No write may fail at half the capacity or five seconds after the burst, no
-probe may fail, and no node may be called unfit. A modest client beside a greedy one may lose 1 %.
+The defaults are those of the published run. With --publish, the chart and the summary replace those of the
+manual.
 
-The rows are all combinations of the flags' values. With --publish, the chart and the summary replace those
-of the manual."""
+With --check, it runs each combination of --limits, --ways, --kinds and --clients once, to find faults of
+single libraries and ports. All 75 take half an hour. It then exits with 1 if one misses a goal, as some of
+the hard ones do. The goals are a goodput of 80 at two and five times the capacity, and 60 at ten times. No
+write may fail at half the capacity or five seconds after the burst, no probe may fail, and no node may be
+called unfit. A modest client beside a greedy one may lose 1 %."""
 import argparse
 import contextlib
 import functools
@@ -24,24 +26,22 @@ import re
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 from typing import NamedTuple
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(1, str(HERE.parent / 'compare'))
 from compare import ROOT, servers_of_its_own  # noqa: E402
-from curves import LOADS, PEERS, Case, Row, chart, misses, summary, table  # noqa: E402
-from etcd_peer import start_etcd  # noqa: E402
+from curves import LOADS, PUBLISHED, Case, Row, chart, misses, summary, table  # noqa: E402
 from harness import go_client  # noqa: E402
 from harness.admin import ask, give_admin_port, start_with_admin  # noqa: E402
 from harness.certificates import Authority  # noqa: E402
-from harness.cluster import Cluster, Node, environment, free_port  # noqa: E402
+from harness.cluster import SHOALD, Cluster, Node, environment, free_port  # noqa: E402
 from harness.control_groups import processor_group  # noqa: E402
 from harness.redis_port import add_gateway  # noqa: E402
 from harness.regions import delaying, found  # noqa: E402
 from manual_page import PAGE, publish  # noqa: E402
-from redis_peer import start_valkey  # noqa: E402
 
 LIBRARIES, GATEWAYS = ['libshoal', 'go', 'python', 'node'], ['http', 'redis']
 LIMITS = ['processor', 'links', 'tls']
@@ -50,7 +50,7 @@ KINDS = ['plain', 'counters', 'registers']
 LINK_BYTES_PER_S = {'plain': 125_000, 'registers': 125_000, 'counters': 30_000, 'hot': 4_000_000}
 LINK_QUEUE_MS = 200
 GATEWAY_TIMEOUT_MS = 800  # somewhat below the callers' second, as the manual advises
-COSTLY = 10  # Costly writes get so many times the processor time, to reach a similar capacity.
+COSTLY = 10  # A hot key gets so many times the processor time, to reach a similar capacity.
 MODEST_SHARE = 0.1  # of the capacity
 RECOVERY_S = 5  # after the burst, before requests must succeed again
 JUDGED_AFTER_S = 2  # the seconds after the recovery that count
@@ -133,31 +133,25 @@ def start_gateways(case: Case, cluster: Cluster, nodes: list[Node], variables: d
 
 @contextlib.contextmanager
 def callers(case: Case, percent: float) -> Iterator[tuple[Caller, Caller | None, list[Node]]]:
-    """Starts the servers. Yields the caller that overloads them, a modest neighbour if that caller is a
-    single client, and the servers if they are Shoal's."""
+    """Starts the nodes. Yields the caller that overloads them, a modest neighbour if that caller is a
+    single client, and the nodes."""
     with contextlib.ExitStack() as groups, servers_of_its_own() as cluster, contextlib.ExitStack() as stack:
         def caller(case: Case, addresses: list[str]) -> Caller:
             return stack.enter_context(contextlib.closing(Caller(case, addresses, variables)))
 
-        servers: list[Node]
-        variables: dict[str, str] = {}
+        nodes, variables = start_shoal(case, cluster, stack)
+        addresses = [node.address for node in nodes]
         modest = None
-        if case.way in PEERS:
-            servers = [*(start_etcd(cluster) if case.way == 'etcd' else start_valkey(cluster, 'everysec'))]
-            addresses = [servers[0].address]
-        else:
-            servers, variables = start_shoal(case, cluster, stack)
-            addresses = [node.address for node in servers]
-            if case.clients == 1:
-                modest = caller(case._replace(way='go', kind='plain' if case.kind == 'hot' else case.kind),
-                                addresses)
-            if case.way in GATEWAYS:
-                addresses = start_gateways(case, cluster, servers, variables)
-        if case.way == 'etcd' or case.kind == 'hot':
+        if case.clients == 1:
+            modest = caller(case._replace(way='go', kind='plain' if case.kind == 'hot' else case.kind),
+                            addresses)
+        if case.way in GATEWAYS:
+            addresses = start_gateways(case, cluster, nodes, variables)
+        if case.kind == 'hot':
             percent *= COSTLY
-        for server in servers if case.limit != 'links' else []:
-            (groups.enter_context(processor_group(percent)) / 'cgroup.procs').write_text(str(server.pid))
-        yield caller(case, addresses), modest, [] if case.way in PEERS else servers
+        for node in nodes if case.limit != 'links' else []:
+            (groups.enter_context(processor_group(percent)) / 'cgroup.procs').write_text(str(node.pid))
+        yield caller(case, addresses), modest, nodes
 
 
 def count_false_alarms(nodes: list[Node], seconds: int) -> int:
@@ -167,7 +161,7 @@ def count_false_alarms(nodes: list[Node], seconds: int) -> int:
         return sum(len(ALARM.findall(node.log())) for node in nodes)
 
     before, failed, end = logged(), 0, time.monotonic() + seconds
-    while nodes and time.monotonic() < end:
+    while time.monotonic() < end:
         for node in nodes:
             begun = time.monotonic()
             failed += ask(node, '/healthz')[0] != 200 or time.monotonic() > begun + PROBE_S
@@ -179,6 +173,7 @@ def measure(case: Case, percent: float, step_s: int) -> Row:
     """Each load lasts `step_s` seconds, of which the first does not count."""
     loads = [load for load in LOADS for _ in range(step_s)] + [LOADS[0]] * (RECOVERY_S + JUDGED_AFTER_S)
     with callers(case, percent) as (caller, modest, nodes):
+        caller.capacity()  # the warm-up
         capacity = caller.capacity()
         assert capacity > 0, f'{case} serves nothing; give it more --percent'
         modest_rate = max(1, round(MODEST_SHARE * capacity)) if modest else 0
@@ -204,8 +199,6 @@ def measure(case: Case, percent: float, step_s: int) -> Row:
 def exists(case: Case) -> bool:
     """A Redis key is always a register. Only Go's caller has the kind `hot`, which adds to one large set.
     TLS and a hot key each need only one number of clients: a crowd, and one with a modest neighbour."""
-    if case.way in PEERS:
-        return (case.limit, case.kind, case.clients) == ('processor', 'plain', 1)
     if case.limit == 'tls' and (case.kind != 'plain' or case.clients == 1):
         return False
     if case.kind == 'hot':
@@ -213,32 +206,49 @@ def exists(case: Case) -> bool:
     return (case.way, case.kind) != ('redis', 'plain')
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    ways = [*LIBRARIES, *GATEWAYS, *PEERS]
-    parser.add_argument('--limits', nargs='+', default=LIMITS, choices=LIMITS,
-                        help='`tls` is `processor` with TLS')
-    parser.add_argument('--ways', nargs='+', default=ways, choices=ways)
-    parser.add_argument('--kinds', nargs='+', default=[*KINDS, 'hot'], choices=[*KINDS, 'hot'])
-    parser.add_argument('--clients', nargs='+', type=int, default=[1, 30])
-    parser.add_argument('--percent', type=float, default=2, help='of a core, for each server')
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    purpose = parser.add_mutually_exclusive_group()
+    purpose.add_argument('--publish', action='store_true')
+    purpose.add_argument('--check', action='store_true')
+    parser.add_argument('--percent', type=float, default=2, help='of a core, for each node')
     parser.add_argument('--seconds', type=int, default=4, choices=range(2, 31), metavar='N',
                         help='for each load')
-    parser.add_argument('--jobs', type=int, default=1, help='rows that are measured at the same time')
-    parser.add_argument('--publish', action='store_true')
-    given = parser.parse_args()
-    cases = filter(exists, itertools.starmap(Case, itertools.product(
-        given.limits, given.ways, given.kinds, given.clients)))
-    # Each row has a new process, which takes ports of its own and may change its network namespace.
-    with ProcessPoolExecutor(given.jobs, max_tasks_per_child=1) as pool:
+    parser.add_argument('--rounds', type=int, default=8, choices=range(1, 100), metavar='N',
+                        help='of each published case')
+    parser.add_argument('--jobs', type=int, help='clusters at the same time (default: 4, or 2 with --check)')
+    cases, ways = parser.add_argument_group('the cases of --check'), [*LIBRARIES, *GATEWAYS]
+    cases.add_argument('--limits', nargs='+', default=LIMITS, choices=LIMITS,
+                       help='`tls` is `processor` with TLS')
+    cases.add_argument('--ways', nargs='+', default=ways, choices=ways)
+    cases.add_argument('--kinds', nargs='+', default=[*KINDS, 'hot'], choices=[*KINDS, 'hot'])
+    cases.add_argument('--clients', nargs='+', type=int, default=[1, 30])
+    return parser.parse_args()
+
+
+def measure_all(cases: Iterable[Case], jobs: int, given: argparse.Namespace) -> list[Row]:
+    """Each row has a new process, which takes ports of its own and may change its network namespace."""
+    with ProcessPoolExecutor(jobs, max_tasks_per_child=1) as pool:
         rows = list(pool.map(functools.partial(measure, percent=given.percent, step_s=given.seconds), cases))
-    print(table(rows))
-    if any(row.case.way not in PEERS for row in rows):
-        print('\n' + summary(rows))
+    print(table(sorted(rows, key=lambda row: row.case)))
+    return rows
+
+
+def main() -> int:
+    given = parse_arguments()
+    if given.check:
+        cases = filter(exists, itertools.starmap(Case, itertools.product(
+            given.limits, given.ways, given.kinds, given.clients)))
+        return any(map(misses, measure_all(cases, given.jobs or 2, given)))
+    rows = measure_all([*PUBLISHED] * given.rounds, given.jobs or len(PUBLISHED), given)
+    version = subprocess.check_output([SHOALD, '--version'], text=True).split()[1]
+    figures = f'{summary(rows)}\nShoal {version}, {given.rounds} rounds.\n'
+    print(figures)
     (PAGE.parent if given.publish else ROOT / 'build').joinpath('overload.svg').write_text(chart(rows))
     if given.publish:
-        publish('overload', summary(rows) + '\n')
-    return any(misses(row) for row in rows if row.case.way not in PEERS)
+        publish('overload', figures)
+    return 0
 
 
 if __name__ == '__main__':

@@ -5,7 +5,6 @@ package main
 import (
 	"bufio"
 	"context"
-	"encoding/base64"
 	"fmt"
 	"io"
 	"net"
@@ -75,27 +74,21 @@ func (c *connection) request(method, path, body string) (bool, error) {
 	return answer.StatusCode < 300, err
 }
 
-// commands sends a pipeline of Redis commands, each of which is answered with one line.
-func (c *connection) commands(commands ...[]string) (bool, error) {
+// command sends a Redis command that is answered with one line.
+func (c *connection) command(words ...string) (bool, error) {
 	var text strings.Builder
-	for _, words := range commands {
-		fmt.Fprintf(&text, "*%d\r\n", len(words))
-		for _, word := range words {
-			fmt.Fprintf(&text, "$%d\r\n%s\r\n", len(word), word)
-		}
+	fmt.Fprintf(&text, "*%d\r\n", len(words))
+	for _, word := range words {
+		fmt.Fprintf(&text, "$%d\r\n%s\r\n", len(word), word)
 	}
-	_, err := io.WriteString(c, text.String())
-	succeeded := true
-	for i := 0; i < len(commands) && err == nil; i++ {
-		var line string
-		line, err = c.answers.ReadString('\n')
-		succeeded = succeeded && !strings.HasPrefix(line, "-")
+	if _, err := io.WriteString(c, text.String()); err != nil {
+		return false, err
 	}
-	return succeeded, err
+	line, err := c.answers.ReadString('\n')
+	return !strings.HasPrefix(line, "-"), err
 }
 
 func exchangeFor(way, kind string) exchange {
-	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 	return func(c *connection, key string) (bool, error) {
 		switch way + " " + kind {
 		case "http plain":
@@ -105,13 +98,9 @@ func exchangeFor(way, kind string) exchange {
 		case "http registers":
 			return c.request("PUT", "/v1/registers/b/"+key, value)
 		case "redis counters":
-			return c.commands([]string{"INCR", key})
+			return c.command("INCR", key)
 		case "redis registers":
-			return c.commands([]string{"SET", key, value})
-		case "valkey plain":
-			return c.commands([]string{"SET", key, value}, []string{"WAIT", "1", "0"})
-		case "etcd plain":
-			return c.request("POST", "/v3/kv/put", fmt.Sprintf(`{"key":%q,"value":%q}`, encode(key), encode(value)))
+			return c.command("SET", key, value)
 		}
 		panic("there is no " + way + " " + kind)
 	}
