@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 enum { HANG_CHECK_S = 5, HUNG_CHECKS = DISK_HUNG_MS / 1000 / HANG_CHECK_S };
 
@@ -104,9 +103,7 @@ static int run_control(struct threads *threads)
  * can no longer report the hang. */
 static void join_loop(const struct thread *thread, unsigned loop)
 {
-    const struct timespec until = {.tv_sec = time(NULL) + HANG_CHECK_S};
-
-    if (pthread_timedjoin_np(thread->id, NULL, &until) != ETIMEDOUT)
+    if (thread_join(thread->id, HANG_CHECK_S))
         return;
     log_hung_loop(loop);
     (void)pthread_join(thread->id, NULL);

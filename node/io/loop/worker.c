@@ -101,6 +101,16 @@ int thread_start(pthread_t *ret_thread, void *(*run)(void *), void *argument)
     return -r;
 }
 
+bool thread_join(pthread_t thread, unsigned seconds)
+{
+    struct timespec until;
+    int r = clock_gettime(CLOCK_MONOTONIC, &until);
+
+    assert(r == 0);
+    until.tv_sec += seconds;
+    return pthread_clockjoin_np(thread, NULL, CLOCK_MONOTONIC, &until) == 0;
+}
+
 int worker_start(struct worker *worker, struct ev_loop *loop)
 {
     int r;
@@ -142,16 +152,11 @@ void worker_add(struct worker *worker, struct job *job)
 
 bool worker_stop(struct worker *worker, unsigned seconds)
 {
-    struct timespec until;
-    int r = clock_gettime(CLOCK_REALTIME, &until);
-
-    assert(r == 0);
-    until.tv_sec += seconds;
     mutex_lock(&worker->mutex);
     worker->stopping = true;
     (void)pthread_cond_signal(&worker->changed);
     mutex_unlock(&worker->mutex);
-    if (pthread_timedjoin_np(worker->thread, NULL, &until) != 0)
+    if (!thread_join(worker->thread, seconds))
         return false;
     ev_async_stop(worker->loop, &worker->wake);
     collect(worker);

@@ -39,6 +39,8 @@ struct worker {
  * Signals for faults, such as SIGBUS, stay unblocked. Otherwise the kernel would end the process
  * instead of calling the handler that mapped_segment.h needs. */
 MUST_CHECK int thread_start(pthread_t *ret_thread, void *(*run)(void *), void *argument);
+/* Returns false if the thread has not ended in time. A change of the wall clock has no effect. */
+MUST_CHECK bool thread_join(pthread_t thread, unsigned seconds);
 
 MUST_CHECK int worker_start(struct worker *worker, struct ev_loop *loop);
 void worker_add(struct worker *worker, struct job *job);
