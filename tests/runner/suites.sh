@@ -36,7 +36,8 @@ side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 6 ? 3 * jobs : 16))}" -
 # The marks of the files that have suites of their own, also for their slow and timed tests.
 elsewhere='ailments or long_use or soak or upgrade or compose or kubernetes or manifests or debian or redis or java'
 elsewhere+=' or downloads or compose_projects'
-slow_cases="slow and not (timed or $elsewhere)"
+quick_cases='quick and not (slow or timed)'
+slow_cases="not ($quick_cases) and not (timed or memory or $elsewhere)"
 
 # The nightly suites draw from this seed. It follows from the date, so no two nights share one.
 new_seed=${TESTS_SEED:-$(date -u +%y%m%d)0000}
@@ -49,6 +50,12 @@ pytest_marked()
     local files
     mapfile -t files < <(grep -lE "pytest[.]mark[.]$1\b" tests/cluster/*/test_*.py)
     counted pytest-3 --quiet -m "$1" "${@:2}" "${files[@]}"
+}
+
+# pytest_all MARKS: the tests of all files that have these marks, side by side.
+pytest_all()
+{
+    counted pytest-3 --quiet -m "$1" "${side_by_side[@]}" tests/cluster
 }
 
 check_tree()
@@ -89,7 +96,7 @@ suite_slow_sanitized()
     local status=0
     meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test "${slow_part[@]}" \
         --logbase slow || status=1
-    BUILD=build/test pytest_marked slow -m "$slow_cases" --numprocesses "$jobs" --dist loadfile || status=1
+    BUILD=build/test pytest_all "$slow_cases" || status=1
     BUILD=build/test pytest_marked memory -m 'memory and not timed' && return "$status"
 }
 
@@ -100,19 +107,16 @@ suite_corpus()
 
 suite_cluster()
 {
-    local others="timed or $elsewhere"
-    [[ -n $coverage ]] || others+=" or slow or memory"
-    if [[ -n $quick ]]; then
-        echo "with --quick, the suite cluster runs only the files that have the mark quick"
-        pytest_marked quick -m 'quick and not (slow or timed)' "${side_by_side[@]}"
+    if [[ -n $coverage && -z $quick ]]; then
+        pytest_all "not (timed or $elsewhere)"
     else
-        counted pytest-3 --quiet -m "not ($others)" "${side_by_side[@]}" tests/cluster
+        pytest_marked quick -m "$quick_cases" "${side_by_side[@]}"
     fi
 }
 
 suite_slow_cluster()
 {
-    BUILD=build/quick pytest_marked slow -m "$slow_cases" "${side_by_side[@]}"
+    BUILD=build/quick pytest_all "$slow_cases"
 }
 
 suite_timed()
