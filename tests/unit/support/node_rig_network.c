@@ -155,18 +155,23 @@ void rig_dial(struct node_rig *rig, unsigned machine, const struct effect *effec
         dialled(rig, link);
 }
 
+static void fail_dial(struct node_rig *rig, struct node_rig_link *link)
+{
+    struct event down = {.kind = EVENT_LINK_DOWN, .peer = link->peer, .lane = link->lane};
+
+    link->dial_ms = 0;
+    down.address = rig_address_of(link->ends[1]);
+    down.error = rig->machines[link->ends[1]].refuses ? ECONNREFUSED : 0;
+    node_rig_deliver(rig, link->ends[0], &down);
+}
+
 void rig_check_dials(struct node_rig *rig)
 {
     for (unsigned i = 0; i < rig->link_count; i++) {
         struct node_rig_link *link = &rig->links[i];
-        struct event down = {.kind = EVENT_LINK_DOWN, .peer = link->peer, .lane = link->lane};
 
-        if (link->dial_ms == 0 || rig->now_ms < link->dial_ms + DIAL_MS)
-            continue;
-        link->dial_ms = 0;
-        down.address = rig_address_of(link->ends[1]);
-        down.error = rig->machines[link->ends[1]].refuses ? ECONNREFUSED : 0;
-        node_rig_deliver(rig, link->ends[0], &down);
+        if (link->dial_ms != 0 && rig->now_ms >= link->dial_ms + DIAL_MS)
+            fail_dial(rig, link);
     }
 }
 
