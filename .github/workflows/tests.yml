@@ -30,7 +30,7 @@ jobs:
           - tidy lint mutants
           - unit sim corpus
           - cluster
-          - timed soak upgrade
+          - timed upgrade
           - gcc slow slow-cluster surroundings memory demo
           - compose
     env:

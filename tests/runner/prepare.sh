@@ -135,7 +135,7 @@ run_one_test()
     name=${name#test_}
     file=$(compgen -G "tests/cluster/*/test_${name%.py}.py" | head -n 1)
     install_packages unit && configure "$main" || exit 1
-    if [[ -n $file ]] && grep -q 'mark[.]quick' "$file" && ! grep -q 'mark[.]slow' "$file"; then
+    if [[ -n $file ]] && grep -q 'mark[.]quick' "$file" && ! grep -qE 'mark[.](slow|nightly)' "$file"; then
         deploy/install-packages quick || exit 1
     elif [[ -n $file ]]; then
         install_for_cluster_tests && wait || exit 1

@@ -16,14 +16,9 @@ meson_test=(env "ASAN_OPTIONS=quarantine_size_mb=16:malloc_context_size=8:${ASAN
 fast_part=(-C "$out" --no-suite slow)
 [[ -z $coverage || -n $quick ]] || fast_part=(-C "$out")
 
-# For the same reason, the suite `sim` runs only the first seeds of each series, as --quick does. The
-# suite `slow` runs all of them, or only the others if both suites are wanted.
-slow_part=(--suite slow --suite series)
+# The suites `sim` and `slow` run only the first seeds of each series, as --quick does.
 # shellcheck disable=SC2034  # tests/run uses it.
 first_seeds=(env "TESTS_QUICK=$([[ -n $coverage && -z $quick ]] || echo 1)")
-other_seeds=(env)
-# shellcheck disable=SC2034  # tests/run uses it.
-[[ $main != test ]] || ! is_wanted sim || other_seeds=(env TESTS_OTHER_SEEDS=1)
 
 # A test in the background may wait long for a processor, so tests/yielding limits its processor time
 # instead. Meson splits the wrapper at spaces that are not quoted.
@@ -36,8 +31,9 @@ side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 6 ? 3 * jobs : 16))}" -
 # The marks of the files that have suites of their own, also for their slow and timed tests.
 elsewhere='ailments or long_use or soak or upgrade or compose or kubernetes or manifests or debian or redis or java'
 elsewhere+=' or downloads or compose_projects'
-quick_cases='quick and not (slow or timed)'
+quick_cases='quick and not (slow or nightly or timed)'
 slow_cases="not ($quick_cases) and not (timed or memory or $elsewhere)"
+timed_cases="timed and not ($elsewhere)"
 
 # The nightly suites draw from this seed. It follows from the date, so no two nights share one.
 new_seed=${TESTS_SEED:-$(date -u +%y%m%d)0000}
@@ -94,9 +90,10 @@ suite_slow()
 suite_slow_sanitized()
 {
     local status=0
-    meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test "${slow_part[@]}" \
-        --logbase slow || status=1
+    meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test --suite slow \
+        --suite series --logbase slow || status=1
     BUILD=build/test pytest_all "$slow_cases" || status=1
+    BUILD=build/test pytest_marked timed -m "$timed_cases" || status=1
     BUILD=build/test pytest_marked memory -m 'memory and not timed' && return "$status"
 }
 
@@ -116,12 +113,12 @@ suite_cluster()
 
 suite_slow_cluster()
 {
-    BUILD=build/quick pytest_all "$slow_cases"
+    BUILD=build/quick pytest_all "$slow_cases and not nightly"
 }
 
 suite_timed()
 {
-    pytest_marked timed -m "timed and not ($elsewhere)"
+    BUILD=build/quick pytest_marked timed -m "$timed_cases"
 }
 
 suite_soak()
@@ -143,6 +140,11 @@ suite_upgrade()
 }
 
 suite_compose()
+{
+    BUILD=build/quick pytest_marked compose -m 'compose and not nightly' --exitfirst
+}
+
+suite_compose_whole()
 {
     pytest_marked compose --exitfirst
 }

@@ -18,7 +18,7 @@ static const char sim_usage[] =
     "  --keep-going         goes on after a run has failed\n"
     "  --twice              checks that each seed gives the same run again\n"
     "  --few-excuses        fails a series that excuses too many requests for registers\n"
-    "  --quick N, --series  which seeds tests/run takes; see the top of cluster_main.c\n"
+    "  --quick N            with TESTS_QUICK set, runs only the first N seeds\n"
     "  --scenarios          runs the scripted cases instead of random faults\n"
     "  --scenario PATTERN   only those whose names match, such as 'types_*'\n"
     "  --all-features       every run has regions, registers, types, waiters and scans\n"

@@ -246,7 +246,7 @@ def test_resets_are_counted_and_logged_with_their_cure(cluster):
 FOLLOWER = 'from recipe import *; keep_in_step(shoal.Client(), "b", sqlite3.connect("copy.db", timeout=60))'
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_the_table_of_the_recipe_ends_exactly_right_while_nodes_and_the_follower_are_killed(cluster):
     nodes = cluster.start('abcd', **PURGING)
     addresses = [node.address for node in nodes]

@@ -35,7 +35,7 @@ def test_the_lua_client_merges_siblings(cluster):
     assert said == 'bread milk tea', said
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_the_go_client_keeps_its_connection_after_an_error(cluster):
     cluster.start('a')
     compile_less = (f'GOCACHE={shlex.quote(str(CACHE))}/go '

@@ -19,8 +19,6 @@ from harness.go_client import PACKAGE, driver, go, run_own_tests
 from harness.tokens import start_with_tokens
 from harness.ways import Go
 
-pytestmark = pytest.mark.slow
-
 LONG_S = int(os.environ.get('SOAK_SECONDS', 0))  # set by tests/cluster/soak
 
 
@@ -40,6 +38,7 @@ def test_it_has_the_licence():
     assert (PACKAGE / 'LICENSE').read_text() == LICENCE
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('old_name', [False, True])
 def test_a_module_outside_the_checkout_follows_the_readme(cluster, old_name):
     node, = cluster.start('a')

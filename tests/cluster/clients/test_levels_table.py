@@ -114,7 +114,7 @@ def check_one_owner_down(ways, make, strict_key):
         assert make(ways[name], 'drop', {'w': 'all', 'pw': 'all'}).code == 'unavailable', name
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_every_call_meets_its_level_or_fails(cluster):
     def make(way, call, *options):
         if call == 'drop':
@@ -145,7 +145,6 @@ def test_every_call_meets_its_level_or_fails(cluster):
     assert not wrong, '\n'.join(wrong[:40])
 
 
-@pytest.mark.slow
 def test_pages_meet_a_level_that_spans_regions_or_fail(cluster):
     def codes(level):
         return {(name, call): way(call, 'b', 'k', {'consistency': level}).code for name, way in ways.items()

@@ -26,7 +26,7 @@ sessionStore({ Store: class {} }, new Client());
 """
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
     node, = cluster.start('a')
     programs = examples(PACKAGE, node)
@@ -63,7 +63,7 @@ new Client().get('b');
 """
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_typescript_finds_its_types_in_commonjs_and_in_modules(tmp_path):
     shutil.copytree(CLIENTS / 'node', tmp_path / 'node_modules/shoal-client',
                     ignore=shutil.ignore_patterns('node_modules'))

@@ -36,7 +36,7 @@ elif seen.type == 'set':
 """
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_it_installs_from_git_and_its_manual_runs_and_type_checks(cluster):
     node, = cluster.start('a')
     here = cluster.directory

@@ -13,6 +13,8 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
+import pytest
+
 from harness.certificates import Authority, openssl, use_tls
 from harness.client_rules import CLIENTS
 from harness.cluster import SLOW_S, environment, shoal as tool, wait_until, wait_whole
@@ -84,6 +86,7 @@ def expect(words, nodes, variables=None, **settings):
     assert all(each == 'ok' if words == 'ok' else words in each for each in said), (words, said)
 
 
+@pytest.mark.nightly
 def test_each_failure_names_its_cause(cluster):
     authority, other = Authority(cluster.directory), Authority(cluster.directory)
     own, ca = authority.issue(), authority.file

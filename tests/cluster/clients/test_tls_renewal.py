@@ -69,7 +69,7 @@ def shown(node):
         return client.socket.getpeercert()['subject'][0][0][1]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_no_request_fails_while_all_certificates_last_seconds(cluster):
     """Each round replaces the authority by the steps of deploy/manual/operate/tls.md, and restarts a node."""
     ca, own, live = (cluster.directory / f'{name}.pem' for name in ('ca', 'own', 'live'))

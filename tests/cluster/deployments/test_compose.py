@@ -2,7 +2,8 @@
 """deploy/compose.yaml, with a real engine: the image is built from source, a reader follows the
 tutorial, and then the six containers are stopped, killed and changed while writers on the host go on.
 
-    tests/run compose
+    tests/run compose           # without the tests marked `nightly`
+    tests/run compose-whole
 
 Each test goes on where the one before it ended. Where an engine, compose or the base image is missing
 they are skipped; with TESTS_ENGINE=install that is installed, and if it is not enough they fail.
@@ -280,6 +281,7 @@ def test_two_that_are_killed_and_come_back_at_other_addresses_lose_nothing(compo
     print(f'# {composed.check_nothing_lost()} acknowledged writes')
 
 
+@pytest.mark.nightly
 def test_an_application_starts_without_a_node_that_has_lost_its_volume(composed, tmp_path):
     composed.compose('rm', '-sf', 'node3')
     run('docker', 'volume', 'rm', f'{PROJECT}_data3')
@@ -297,6 +299,7 @@ def test_an_application_starts_without_a_node_that_has_lost_its_volume(composed,
     composed.check_nothing_lost()
 
 
+@pytest.mark.nightly
 def test_a_seventh_container_joins_and_leaves_under_load(composed):
     """The commands are those of deploy/manual/operate/compose-cluster.md."""
     seventh = Container(7)
@@ -334,6 +337,7 @@ def test_the_tool_asks_nobody_while_its_project_has_no_nodes(composed, tmp_path)
         run('docker', 'start', *composed.ids_of(['cluster']))
 
 
+@pytest.mark.nightly
 def test_the_gateway_is_healthy_only_once_a_node_answers(composed):
     """The nodes are still stopped."""
     composed.compose('up', '-d', '--no-deps', 'gateway')
@@ -361,6 +365,7 @@ def save(path, text):
     fresh.replace(path)
 
 
+@pytest.mark.nightly
 def test_settings_that_would_stop_the_nodes_or_have_no_effect_are_refused(composed, settings):
     def check(service, **variables):
         return run(*composed.command, 'run', '-T', '--rm', service, check=False,
@@ -412,6 +417,7 @@ def test_the_users_settings_hold_and_are_reloaded(composed, settings, tmp_path):
     node.call('put', 'orders', 'k', bytes(2000))
 
 
+@pytest.mark.nightly
 def test_a_stopped_container_is_given_up_and_comes_back_with_nobody_acting(composed):
     victim, others = composed.nodes[3], composed.nodes[:3] + composed.nodes[4:]
     container, = composed.ids_of([victim.name])
@@ -439,6 +445,7 @@ def test_the_profile_backup_saves_what_the_service_restore_brings_back(composed)
     assert node.call('get', 'dropped', 'k')['values'] == [b'v']
 
 
+@pytest.mark.nightly
 def test_the_key_is_replaced_by_the_service_that_is_for_it(composed):
     path = '/etc/shoal/cluster.key'
     old = composed.nodes[0].status()['members'][0]['keys'][0]
@@ -496,6 +503,7 @@ def check_gateway(composed, authority):
     composed.compose('--profile', 'gateway', 'rm', '-sf', 'gateway')
 
 
+@pytest.mark.nightly
 def test_the_profile_tls_makes_certificates_that_clients_verify(composed, tmp_path):
     """The commands are those of deploy/manual/operate/tls.md."""
     os.environ.update(SHOAL_TLS='required', SHOAL_CLIENT_AUTH_FILE='', SHOAL_PORT_1='7401')
@@ -518,6 +526,7 @@ def test_the_profile_tls_makes_certificates_that_clients_verify(composed, tmp_pa
     composed.start_over()
 
 
+@pytest.mark.nightly
 def test_a_node_serves_in_a_container_of_128_mib(composed):
     node = Container(1)
     node.client_port = free_port()

@@ -11,8 +11,6 @@ from harness.compose import PAGE
 from harness.go_client import go
 from harness.manual import ROOT, read, snippet
 
-pytestmark = pytest.mark.slow
-
 JS = '''import { Client } from 'shoal-client';
 %s
 console.log(await db.put('b', 'k', 'v').catch((error) => error.message));

@@ -188,7 +188,7 @@ class Killer:
             after_kill()
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_the_tool_is_killed_during_backups_thinning_and_restores(cluster):
     old, = started(cluster, 'a')
     new, _ = started(cluster, 'xy', partitions=32)

@@ -5,8 +5,6 @@ import random
 import threading
 import time
 
-import pytest
-
 from harness.cluster import Client, Refused, wait_delivered, wait_until, wait_whole
 from harness.faults import Faults
 
@@ -81,7 +79,6 @@ def wait_rounds(writers, but=None):
     wait_until('the writers go on', lambda: all(w.fault or w.rounds >= goal for w, goal in goals.items()))
 
 
-@pytest.mark.slow
 def test_eight_writers_count_and_fill_carts(cluster):
     nodes = cluster.add_group('abcd', io_uring=False, epoch_ms=100, purge_delay='1 s')
     faults = {node: Faults(node) for node in nodes}

@@ -225,7 +225,6 @@ def test_data_may_be_on_overlayfs(cluster):
         check_on(cluster, place / 'data')
 
 
-@pytest.mark.slow
 def test_a_full_disk_takes_deletes_and_space_returns(cluster):
     with mounted(cluster.directory / 'small', '-t', 'tmpfs', '-o', 'size=48m', 'none') as place:
         node = cluster.add('a', segment_bytes='1 MiB', data_dir=place / 'data').start()

@@ -228,7 +228,6 @@ def test_a_start_without_its_disk_does_not_shut_a_member_out(cluster):
     wait_returned(victim, [*nodes, later])
 
 
-@pytest.mark.slow
 def test_a_disk_that_holds_only_one_store_is_enough_for_the_return(cluster):
     *others, victim = nodes = cluster.add_group('abcd', **FAST, partitions=64)
     with contextlib.ExitStack() as stack:
@@ -246,7 +245,7 @@ def test_a_disk_that_holds_only_one_store_is_enough_for_the_return(cluster):
         victim.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_three_members_become_two_only_before_tombstones_fill_them_and_never_one(cluster):
     first, second, victim = nodes = cluster.start('abc', **FAST, memory_max='8 MiB')
     wait_recovered(nodes)

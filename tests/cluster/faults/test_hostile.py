@@ -9,7 +9,6 @@ import threading
 import time
 
 import msgpack
-import pytest
 
 from harness import node_port
 from harness.cluster import QUICK, SLOW_S, Refused, located, refused, wait_until, with_timeout
@@ -228,7 +227,6 @@ def flood(node, request, bytes_max):
     return other, sent
 
 
-@pytest.mark.slow
 def test_who_does_not_read_is_not_read_from(cluster):
     nodes = cluster.start('abcde', unsynced_bytes_max='32 MiB')
     keys = [f'big{i}' for i in range(20)]

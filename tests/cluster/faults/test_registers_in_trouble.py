@@ -32,7 +32,6 @@ def fill(path):
     assert error.value.errno == errno.ENOSPC
 
 
-@pytest.mark.slow
 def test_registers_are_deleted_on_full_disks_after_a_restart(cluster):
     """The large values are several times the room that is left, so compaction must keep up."""
     with contextlib.ExitStack() as stack:

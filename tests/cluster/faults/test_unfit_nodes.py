@@ -4,8 +4,6 @@ tests/sim/scenarios/fitness.c check the verdicts about the network."""
 import signal
 import time
 
-import pytest
-
 from harness.admin import ask, metrics, start_with_admin
 from harness.changes import LEAST_MEMORY, overfill
 from harness.cluster import refused, shoal, wait_until, wait_whole
@@ -61,7 +59,6 @@ def test_everybody_hears_of_a_full_memory_until_it_is_cured(cluster):
                'member-fit name=c' in b.log())
 
 
-@pytest.mark.slow
 def test_a_node_that_keeps_pausing_is_slow_in_the_log_and_the_metrics(cluster):
     a, b, c = nodes = start_with_admin(cluster)
 
@@ -84,7 +81,6 @@ def test_a_node_that_keeps_pausing_is_slow_in_the_log_and_the_metrics(cluster):
         wait_until('only c is slow, and its clients are told', pause_until_slow, steady=True)
 
 
-@pytest.mark.slow
 def test_a_rolling_restart_can_cure_nodes_that_are_all_full(cluster):
     nodes = start_with_admin(cluster)
     overfill(nodes[0])

@@ -5,6 +5,8 @@ import re
 import shutil
 import subprocess
 
+import pytest
+
 from harness.cluster import SLOW_S, not_installed, wait_until
 from harness.gateway import SPECIFICATION, Gateway
 
@@ -12,6 +14,7 @@ PROGRAM = pathlib.Path(__file__).with_name('generated_client.ts')
 MODULES = pathlib.Path(__file__).resolve().parents[3] / 'build/openapi/node_modules'
 
 
+@pytest.mark.nightly
 def test_a_generated_client_does_every_operation(cluster):
     if not (MODULES / 'oazapfts').exists():
         raise not_installed('oazapfts is missing; tests/run installs it from the npm registry')

@@ -18,6 +18,7 @@ TESTS = pathlib.Path(__file__).resolve().parents[1]
 INSTALL_PACKAGES = TESTS.parents[1] / 'deploy/install-packages'
 # These suites use programs from elsewhere too, such as a Docker engine, or install more while they run.
 UNCHECKED_MARKS = {'compose', 'compose_projects', 'kubernetes', 'manifests', 'debian', 'downloads', 'redis'}
+NOT_QUICK = {'slow', 'nightly', 'timed'}  # --quick leaves these tests of a quick file out
 # For the list `cluster`, tests/run unpacks these servers unless the machine has them.
 UNPACKED = {'nginx', 'haproxy', 'prometheus', 'promtool'}
 
@@ -43,7 +44,7 @@ def list_for(marks):
         return None
     if 'java' in marks:
         return 'java'
-    return 'quick' if 'soak' in marks or ('quick' in marks and not marks & {'slow', 'timed'}) else 'cluster'
+    return 'quick' if 'soak' in marks or ('quick' in marks and not marks & NOT_QUICK) else 'cluster'
 
 
 def output_of(*command):

@@ -210,7 +210,7 @@ def test_a_register_that_full_disks_cannot_settle_is_named_and_the_rest_is_saved
     assert Backups(cluster, a).take_exact()['damaged'] == 0
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_large_keys_are_saved(cluster):
     a, _, _ = cluster.start(partitions=16, value_bytes_max='8 MiB')
     for i, size in enumerate([1 << 20, 5 << 20]):
@@ -220,7 +220,7 @@ def test_large_keys_are_saved(cluster):
     assert backups.take_exact()['keys'] == 52 and backups.take()['changed'] == 0
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_a_part_with_more_keys_than_a_window_misses_none(cluster):
     a, = cluster.start('a', partitions=16, n_max=1)
     backups, count = Backups(cluster, a), 280_000

@@ -12,6 +12,8 @@ import socket
 import subprocess
 import time
 
+import pytest
+
 from harness.backup_files import overwrite
 from harness.backups import Backups
 from harness.cluster import SHOAL, SLOW_S, environment, free_port, not_installed, wait_until
@@ -256,5 +258,6 @@ def test_a_copy_by_rsync_survives_kills_and_restores_the_cluster(cluster):
     copy_and_restore(cluster, rsync_site, 'To another machine, with rsync', 0)
 
 
+@pytest.mark.nightly
 def test_a_copy_by_rclone_survives_kills_and_restores_the_cluster(cluster):
     copy_and_restore(cluster, rclone_site, 'To object storage, with rclone', 1)

@@ -8,6 +8,8 @@ import runpy
 import shutil
 import subprocess
 
+import pytest
+
 from harness.cluster import SHOAL, SHOALD, SLOW_S, environment
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -38,6 +40,7 @@ def test_a_release_build_has_benchmarks_and_installs_only_the_product(cluster):
         'share/man/man1', 'share/man/man5', 'share/man/man8', 'share/bash-completion/completions'}, installed
 
 
+@pytest.mark.nightly
 def test_a_build_does_not_need_liburing(cluster):
     build, packages = cluster.directory / 'release', cluster.directory / 'pkgconfig'
     packages.mkdir()
@@ -135,6 +138,7 @@ def test_man_pages_and_completion_follow_the_help(cluster):
         assert complete(line) == offered, line
 
 
+@pytest.mark.nightly
 def test_the_build_trains_once_and_survives_a_failed_training(cluster):
     tree = cluster.directory / 'small tree'
     shutil.copytree(ROOT / 'deploy', tree / 'deploy')

@@ -3,8 +3,6 @@
 catching up slow enough to be seen."""
 import re
 
-import pytest
-
 from harness.admin import ask, start_with_admin
 from harness.cluster import SLOW_S, free_port, shoal, wait_until, wait_whole
 
@@ -80,7 +78,6 @@ def test_a_node_with_the_only_copies_has_nothing_to_wait_for(cluster):
     assert a.status()['catching_up']
 
 
-@pytest.mark.slow
 def test_a_node_has_caught_up_when_it_has_the_sorted_indexes_in_use(cluster):
     a, b, c = start_with_admin(cluster)
     for bucket in 'scanned', 'declared':

@@ -87,7 +87,7 @@ def test_expired_values_are_erased(cluster):
     assert first.call('get', 'b', 'siblings')['values'] == [b'public']
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_dictionaries_are_replaced(cluster):
     nodes = first, *_ = cluster.start('abc', compression='true', loops=1, segment_bytes='1 MiB')
     keys = [f'acme{number}' for number in range(1200)]

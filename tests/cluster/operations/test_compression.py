@@ -69,7 +69,7 @@ def test_it_is_switched_on_and_off_and_lost_dictionaries_are_made_good(cluster):
     assert shoald('--check', one.data).returncode == 0
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_a_disk_that_is_too_small_for_plain_data_takes_it_compressed(cluster):
     count = 12000  # 26 MiB
     with contextlib.ExitStack() as stack:

@@ -10,8 +10,6 @@ import struct
 import threading
 import time
 
-import pytest
-
 from harness import node_port
 from harness.cluster import (QUICK, SLOW_S, Client, Refused, free_port, refused, shoal, shoald, wait_until,
                              wait_whole)
@@ -182,7 +180,6 @@ def test_commands_replace_the_key_of_all_nodes_under_load(cluster):
     wait_whole(nodes)
 
 
-@pytest.mark.slow
 def test_no_command_leaves_a_member_behind(cluster):
     old = make_key(cluster, 'old')
     nodes = cluster.add_group('abc')

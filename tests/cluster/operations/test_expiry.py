@@ -6,7 +6,6 @@ import re
 import time
 
 import msgpack
-import pytest
 
 from harness.admin import metrics, start_with_admin
 from harness.cluster import Refused, mounted, shoal, wait_until, wait_whole
@@ -47,7 +46,6 @@ def wait_for_room(nodes):
     wait_until('a put succeeds', lambda: nodes[0].call('put', 'other', 'key', LARGE))
 
 
-@pytest.mark.slow
 def test_full_disks_take_puts_again_while_a_member_is_away(cluster):
     """The values are small, so the records that replace them need much of the room that is left."""
     with on_small_disks(cluster, **NO_PURGE) as nodes:
@@ -62,7 +60,6 @@ def test_full_disks_take_puts_again_while_a_member_is_away(cluster):
         assert b.call('get', BUCKET, 'live')['values'] == [b'stays']
 
 
-@pytest.mark.slow
 def test_a_full_disk_does_not_wait_for_the_purge(cluster):
     with on_small_disks(cluster, purge_delay='200 ms', epoch_ms=3600000) as nodes:
         for number in range(1000):  # 20 MB

@@ -3,8 +3,6 @@
 answer is the same; what was acknowledged survives the death of the process."""
 import random
 
-import pytest
-
 from harness.cluster import (Client, Refused, patiently, refused, shoald, wait_delivered, wait_until,
                              wait_whole)
 from harness.loops import BUCKET, KEYS, add_with_loops, put_all, start_with_loops
@@ -48,7 +46,6 @@ def test_every_loop_answers_for_all(cluster):
         assert all(status['loops'] == 2 for status in statuses), statuses
 
 
-@pytest.mark.slow
 def test_an_answer_that_no_frame_holds_is_refused_and_head_helps(cluster):
     nodes = add_with_loops(cluster, [2, 2])
     for node in nodes:

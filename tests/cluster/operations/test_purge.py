@@ -123,7 +123,7 @@ def test_an_expired_sibling_goes_and_the_other_stays(cluster):
     assert node.call('get', BUCKET, 'key')['values'] == [b'stays']
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_tombstones_of_a_released_version_are_purged(cluster):
     for release in RELEASES:
         nodes = unpacked(cluster, release)

@@ -240,7 +240,6 @@ def answer_code(node):
         return refusal.code
 
 
-@pytest.mark.slow
 def test_a_copied_data_directory_is_told_from_its_original(cluster):
     nodes = cluster.start('abc')
     nodes[1].stop()
@@ -468,7 +467,6 @@ def test_a_file_system_that_lacks_something_is_named(cluster, lack, error, words
     check_serves([node.start()])
 
 
-@pytest.mark.slow
 def test_two_processes_that_start_with_one_identity_are_both_told(cluster):
     nodes = cluster.start('abc')
     nodes[1].stop()

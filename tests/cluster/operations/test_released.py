@@ -90,7 +90,7 @@ def test_clients_find_every_value_and_an_old_context_still_works(cluster):
             node.kill()
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_every_release_opens_with_compression_on_and_then_off(cluster):
     """The released stores are too small to be worth compressing, so documents are added to them."""
     def check(node, release):
@@ -123,6 +123,7 @@ def test_every_release_opens_with_compression_on_and_then_off(cluster):
             node.kill()
 
 
+@pytest.mark.slow
 def test_registers_and_data_types_of_two_regions_are_found_and_changed(cluster):
     for release in WITH_REGIONS:
         find_and_change_registers_and_data_types(cluster, release)
@@ -153,7 +154,7 @@ def find_and_change_registers_and_data_types(cluster, release):
     assert (fields['fields'], fields['counters']) == ([], [[b'visits', 9]])
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_a_store_is_whole_without_its_peers_and_with_more_loops(cluster):
     releases = {node: release for release in RELEASES for node in unpacked(cluster, release)
                 if node.name != 'node3'}
@@ -242,6 +243,7 @@ def test_an_export_file_imports_whole(cluster):
     import_whole(cluster, FIRST_WITH_EXPORT)
 
 
+@pytest.mark.slow
 def test_an_export_file_with_registers_and_data_types_imports_whole(cluster):
     for release in WITH_REGIONS:
         node = import_whole(cluster, release)

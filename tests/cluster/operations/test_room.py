@@ -32,7 +32,6 @@ def newcomer(stack, cluster, seed, name, mib, **more):
     return newcomers(cluster, seed, name, data_dir=disk(stack, cluster, name, mib), **SETTINGS, **more)[0]
 
 
-@pytest.mark.slow
 def test_a_loss_that_does_not_fit_is_refused_and_a_new_node_completes_it_if_forced(cluster):
     with contextlib.ExitStack() as stack:
         *nodes, lost = small_cluster(stack, cluster, 'abcd')
@@ -81,7 +80,6 @@ def fill_with_tombstones(node, code, key_size):
     return wait_until('the nodes are full', burst, 4 * SLOW_S, steady=True)
 
 
-@pytest.mark.slow
 def test_a_node_returns_only_when_its_disk_has_room(cluster):
     """Its old store is larger than what it must fetch. But other files have filled the disk so far that
     deleting that store would not let it copy."""
@@ -106,7 +104,7 @@ def test_a_node_returns_only_when_its_disk_has_room(cluster):
         wait_returned(away, nodes)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_reclaiming_long_keys_on_slow_disks_leaves_room_for_the_compaction(cluster):
     with contextlib.ExitStack() as stack:
         *nodes, lost = cluster.add_group('abc', **SETTINGS, **PURGING)
@@ -145,7 +143,7 @@ def test_the_advice_ends_an_outage_in_which_tombstones_fill_the_memory(cluster):
                       lambda: newcomers(cluster, first, 'c', **settings), 'c')
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_the_advice_ends_an_outage_in_which_tombstones_fill_the_disks(cluster):
     with contextlib.ExitStack() as stack:
         first, _, lost = small_cluster(stack, cluster, 'abc', **PURGING)
@@ -154,7 +152,6 @@ def test_the_advice_ends_an_outage_in_which_tombstones_fill_the_disks(cluster):
                           lambda: newcomer(stack, cluster, first, 'd', 24, **PURGING), 'd')
 
 
-@pytest.mark.slow
 def test_the_status_warns_of_a_loss_that_would_not_fit_in_memory(cluster):
     first, *_, last = start_with_admin(cluster, 'abcd', partitions=64, memory_max='3 MiB')
     assert metrics(first)['shoal_no_room_for_loss'] == 0
@@ -168,7 +165,7 @@ def test_the_status_warns_of_a_loss_that_would_not_fit_in_memory(cluster):
     assert 'memory_max' in command(first, 'remove d --lost', code=2)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_a_removal_ends_although_tombstones_leave_it_no_room(cluster):
     with contextlib.ExitStack() as stack:
         *nodes, lost = small_cluster(stack, cluster, 'abcd', **PURGING)

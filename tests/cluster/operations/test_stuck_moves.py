@@ -26,7 +26,7 @@ def weights(node):
     return {each['name']: each['weight'] for each in node.call('layout')['members']}
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.parametrize('words', ['remove d', 'add d'])
 def test_a_move_is_taken_back_when_tombstones_leave_it_no_room(cluster, words):
     nodes = cluster.start('abcd' if words == 'remove d' else 'abc', **CRAWLING)
@@ -60,7 +60,6 @@ def test_a_move_is_taken_back_when_tombstones_leave_it_no_room(cluster, words):
     assert all(not isinstance(each, Refused) and each['values'] == [VALUE] for each in in_bursts(first, gets))
 
 
-@pytest.mark.slow
 def test_a_slow_copy_among_tombstones_is_not_taken_for_a_lack_of_room(cluster):
     first, *_ = nodes = cluster.start('abcd', **CRAWLING, memory_max=LEAST_MEMORY, loops=1)
     assert failures(first, 'data', 200, VALUE, 'all') == 0

@@ -66,7 +66,6 @@ def test_openssl_speaks_both_versions_and_plain_text_is_told_why_not(cluster):
     assert fetch(node, '/', authority.context())[0] == fetch(node, '/readyz')[0] == 200
 
 
-@pytest.mark.slow
 def test_go_and_prometheus_need_no_help(cluster):
     authority = Authority(cluster.directory)
     node = start(cluster, authority)

@@ -53,7 +53,7 @@ def wait_for_events(node, name, *kinds):
         event['kind'] for event in answer_of(node)['events'] if event['name'] == name][:len(kinds)])
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stuck(cluster):
     if not shutil.which('node'):
         raise not_installed('needs Node.js')
