@@ -58,6 +58,7 @@ struct listing {
     struct timers pages, gathers, rounds;
     unsigned begun_pages[2]; /* those that have a share: other pages, and scans */
     unsigned settling_gets;  /* the gets that pages have under way (settle.c) */
+    unsigned quick_reads;    /* of scans, since the disk was last slow (scan_read.c) */
     uint64_t walks; /* counts the listings of registers whose first page came to this loop */
     struct owners_note notes[OWNERS_NOTES];
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */

@@ -19,6 +19,7 @@ struct replica_op {
      * STORE_E_ABSENT for an exclusive operation, so that any write replaces the marker, and
      * otherwise STORE_E_UNREADABLE. */
     bool has_damage_marker;
+    uint32_t disk_us; /* set before `run` if the record was not cached: how long the disk took */
     void (*run)(void *owner, struct replica_op *op, int outcome, const struct store_record *record);
     /* Optional. If it returns true, `item_hash` is enough, and `run` is called at once with
      * REPLICA_UNREAD. */
@@ -27,7 +28,7 @@ struct replica_op {
     void *owner;        /* the module that began the operation */
     uint64_t tag;
     uint64_t link;           /* for a peer's read: the link of the reply */
-    uint64_t deadline_ms;    /* for a peer's read: when the peer stops waiting, or 0 */
+    uint64_t deadline_ms;    /* when the asker stops waiting, or 0 */
     uint64_t large;          /* the bytes that it adds to the link's `unsent` */
     struct replica_op *next; /* the next operation that waits for the same key */
     /* The operation that holds the key's lock points here to the last waiter, or to itself if
