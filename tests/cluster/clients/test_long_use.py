@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each pattern of writes that the manual recommends is repeated on one key, through every way in. Neither
 the key's context nor its record may grow with the number of writes. The suite `long-use` does that
-thousands of times, and the suite `cluster` just often enough to show a growth of 16 bytes a write."""
+thousands of times, and the suite `slow-cluster` just often enough to show a growth of 16 bytes a write."""
 import contextlib
 
 import pytest
