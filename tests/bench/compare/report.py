@@ -33,10 +33,15 @@ MARGIN, LABEL_WIDTH, COLUMN_WIDTH, BAR_WIDTH, ROW_HEIGHT = 16, 84, 190, 124, 21
 WIDTH = 2 * MARGIN + LABEL_WIDTH + len(CHART_COLUMNS) * COLUMN_WIDTH
 
 
+def overall_cpu(rounds: list[Figures]) -> float:
+    """A median would leave out the compactions and log rewrites that fall into only a few turns."""
+    return statistics.fmean([each['cpu'] for each in rounds], [each['requests'] for each in rounds])
+
+
 def spread(rounds: list[Figures], figure: str) -> tuple[float, float, float]:
-    """The median, the lowest and the highest."""
+    """The median or the overall CPU time, the lowest and the highest."""
     values = [each[figure] for each in rounds]
-    return statistics.median(values), min(values), max(values)
+    return overall_cpu(rounds) if figure == 'cpu' else statistics.median(values), min(values), max(values)
 
 
 def number(value: float) -> str:
@@ -80,7 +85,8 @@ def ratios(results: Results, figure: str, title: str) -> str:
     def cell(ours: list[Figures], theirs: list[Figures]) -> str:
         values = sorted(one[figure] / other[figure] for one, other in zip(ours, theirs))
         quarter = len(values) // 4
-        return f'{statistics.median(values):.2f} ({values[quarter]:.2f}–{values[-1 - quarter]:.2f})'
+        middle = overall_cpu(ours) / overall_cpu(theirs) if figure == 'cpu' else statistics.median(values)
+        return f'{middle:.2f} ({values[quarter]:.2f}–{values[-1 - quarter]:.2f})'
 
     rows = [[title, *map(' ÷ '.join, PAIRS)]]
     for workload, stores in results.items():

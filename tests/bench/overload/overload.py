@@ -224,7 +224,11 @@ def parse_arguments() -> argparse.Namespace:
     cases.add_argument('--ways', nargs='+', default=ways, choices=ways)
     cases.add_argument('--kinds', nargs='+', default=[*KINDS, 'hot'], choices=[*KINDS, 'hot'])
     cases.add_argument('--clients', nargs='+', type=int, default=[1, 30])
-    return parser.parse_args()
+    given = parser.parse_args()
+    if not given.check and any(getattr(given, name) != parser.get_default(name)
+                               for name in ('limits', 'ways', 'kinds', 'clients')):
+        parser.error('--limits, --ways, --kinds and --clients choose among the cases of --check')
+    return given
 
 
 def measure_all(cases: Iterable[Case], jobs: int, given: argparse.Namespace) -> list[Row]:
