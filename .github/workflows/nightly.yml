@@ -28,6 +28,7 @@ jobs:
     env:
       SUITE: ${{ matrix.suite }}
       TESTS_ENGINE: install
+      TESTS_MISSING: fail
       TESTS_SEEDS: 2000
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl git

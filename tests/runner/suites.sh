@@ -48,10 +48,10 @@ pytest_marked()
     counted pytest-3 --quiet -m "$1" "${@:2}" "${files[@]}"
 }
 
-# pytest_all MARKS: the tests of all files that have these marks, side by side.
+# pytest_all MARKS [OPTION...]: the tests of all files that have these marks, side by side.
 pytest_all()
 {
-    counted pytest-3 --quiet -m "$1" "${side_by_side[@]}" tests/cluster
+    counted pytest-3 --quiet -m "$1" "${side_by_side[@]}" "${@:2}" tests/cluster
 }
 
 check_tree()
@@ -92,7 +92,7 @@ suite_slow_sanitized()
     local status=0
     meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test --suite slow \
         --suite series --logbase slow || status=1
-    BUILD=build/test pytest_all "$slow_cases" || status=1
+    BUILD=build/test pytest_all "$slow_cases" --numprocesses "$jobs" || status=1
     BUILD=build/test pytest_marked timed -m "$timed_cases" || status=1
     BUILD=build/test pytest_marked memory -m 'memory and not timed' && return "$status"
 }

@@ -476,7 +476,7 @@ def test_a_token_is_needed_and_can_be_revoked(composed):
 
 
 def test_starting_over_leaves_nothing_of_the_optional_services(composed):
-    """The next test shows that a new cluster forms."""
+    """At night, the next test shows that a new cluster forms."""
     composed.compose('up', '-d', '--no-deps', 'west1', 'gateway', 'backup')
     composed.start_over()
     for kind in (['ps', '-a'], ['volume', 'ls'], ['network', 'ls']):
