@@ -20,10 +20,10 @@ enum {
 };
 
 /* The shares that usually fail in a series of new seeds, in per cent. node/overload/README.md has
- * the measurement, from seed 2801010000 on, which is rounded up here. */
+ * the measurement, from seed 2901010000 on, which is rounded up here. */
 static const struct usual_shares {
     unsigned seeds, bystanders;
-} below_capacity = {6, 4}, beyond_capacity = {11, 41};
+} below_capacity = {3, 7}, beyond_capacity = {15, 35};
 enum { GOODPUT_MEDIAN_MIN = 90 };
 
 enum span { BEFORE, DURING, AFTER, SPANS };
