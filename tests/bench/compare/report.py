@@ -81,7 +81,8 @@ def summary(results: Results) -> str:
 
 
 def ratios(results: Results, figure: str, title: str) -> str:
-    """Divides within each round. A cell has the median, and the range of the middle half of the rounds."""
+    """Divides within each round. A cell has the median, or for CPU time the ratio of the means, and the
+    range of the middle half of the rounds."""
     def cell(ours: list[Figures], theirs: list[Figures]) -> str:
         values = sorted(one[figure] / other[figure] for one, other in zip(ours, theirs))
         quarter = len(values) // 4
@@ -141,7 +142,8 @@ def chart(results: Results, conditions: str) -> str:
                           if alike.keys() == stores.keys() for rounds in alike.values())
             parts += bars(x, y, stores, column.figure, largest)
         y += len(stores) * ROW_HEIGHT + 6
-    caption = f'A bar is the median, and the line below it spans all rounds. {conditions}'
+    caption = ('A bar is the median, or for CPU time the mean, and the line below it spans all rounds. '
+               f'{conditions}')
     for line in textwrap.wrap(caption, 135):
         y += 15
         parts.append(text(MARGIN, y, line, f'font-size="11" fill="{FAINT_INK}"'))

@@ -56,8 +56,8 @@ def test_the_generator_counts_only_what_redis_has_done(cluster):
 
 def test_the_report_shows_the_median_and_the_spread():
     def rounds(*rates):
-        return [{'rate': rate, 'p50': 0.512, 'p99': 9.96, 'cpu': 37.4, 'disk': 1.14, 'read': 12.3}
-                for rate in rates]
+        return [{'rate': rate, 'p50': 0.512, 'p99': 9.96, 'cpu': 37.4, 'disk': 1.14, 'read': 12.3,
+                 'requests': rate} for rate in rates]
 
     results = {'A: <half> & half': {'Shoal': rounds(10_040, 40_000, 20_010), 'Other': rounds(40_000)}}
     assert '| A | Shoal | 20,000 (10,000–40,000) | 0.51 | 10.0 | 37 | 1.1 | 12 |' in report.table(results)
