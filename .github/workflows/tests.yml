@@ -31,7 +31,7 @@ jobs:
           - unit sim corpus
           - cluster
           - timed upgrade
-          - gcc slow slow-cluster surroundings memory demo
+          - gcc slow slow-cluster surroundings
           - compose
     env:
       SUITES: ${{ matrix.suites }}

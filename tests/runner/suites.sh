@@ -25,8 +25,8 @@ first_seeds=(env "TESTS_QUICK=$([[ -n $coverage && -z $quick ]] || echo 1)")
 # shellcheck disable=SC2034  # tests/run uses it.
 yielding=(--timeout-multiplier 0 --wrapper "\"$PWD/tests/yielding\"")
 
-# The tests of real processes mostly wait, so three of them share a core.
-side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 6 ? 3 * jobs : 16))}" --dist loadfile)
+# The tests of real processes mostly wait, so four of them share a core.
+side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 4 ? 4 * jobs : 16))}" --dist loadfile)
 
 # The marks of the files that have suites of their own, also for their slow and timed tests.
 elsewhere='ailments or long_use or soak or upgrade or compose or kubernetes or manifests or debian or redis or java'
@@ -118,7 +118,7 @@ suite_slow_cluster()
 
 suite_timed()
 {
-    BUILD=build/quick pytest_marked timed -m "$timed_cases"
+    BUILD=build/quick pytest_marked timed -m "$timed_cases and not nightly"
 }
 
 suite_soak()

@@ -217,21 +217,26 @@ def table(request):
     return request.param
 
 
+@pytest.mark.nightly
 def test_libshoal(table):
     check(table, 'libshoal', f'{os.environ["BUILD"]}/tests/cluster/libshoal_choices')
 
 
+@pytest.mark.nightly
 def test_python(table):
     check(table, 'python', sys.executable, '-B', HERE / 'choices/python.py')
 
 
+@pytest.mark.nightly
 def test_asyncio(table):
     check(table, 'asyncio', sys.executable, '-B', HERE / 'choices/python.py', 'asyncio')
 
 
+@pytest.mark.nightly
 def test_node_js(table):
     check(table, 'node_js', 'node', HERE / 'choices/node.mjs')
 
 
+@pytest.mark.nightly
 def test_go(table):
     check(table, 'go', driver(race=False), 'choices')

@@ -9,6 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 from urllib.parse import urlencode
 
+import pytest
+
 from harness.cluster import REQUEST_TIMEOUT_MS, shoal as tool, shoald, wait_until, wait_whole
 from harness.node_client import NodeClient
 from harness.proxy import WITHHOLD, Proxy
@@ -193,6 +195,7 @@ def check_other_ways_to_name_regions(eu):
     assert 'or one, quorum, all, not' in tool('put', 'b', 'k', 'v', '--pw=each_quorum').stderr
 
 
+@pytest.mark.nightly
 def test_all_clients(cluster):
     def for_all(check, *more):
         for done in [pool.submit(check, name) for name in CLIENTS] + [pool.submit(*each) for each in more]:

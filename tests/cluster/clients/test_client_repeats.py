@@ -167,7 +167,7 @@ def test_node_js(cluster):
         check(cluster, with_package(connect), 0)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_go(cluster):
     def perform(nodes, request, context):
         name, _, variant = request.partition('-')

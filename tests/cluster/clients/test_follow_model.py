@@ -157,6 +157,7 @@ def play(library, proxy, seed, seen):
     raise AssertionError('it never catches up')
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('kind', [InPython, InNodeJs], ids=['python', 'node_js'])
 def test_the_copy_equals_the_model(cluster, kind):
     proxy, seen = behind_one_proxy(cluster), collections.Counter()

@@ -145,6 +145,7 @@ def test_every_call_meets_its_level_or_fails(cluster):
     assert not wrong, '\n'.join(wrong[:40])
 
 
+@pytest.mark.nightly
 def test_pages_meet_a_level_that_spans_regions_or_fail(cluster):
     def codes(level):
         return {(name, call): way(call, 'b', 'k', {'consistency': level}).code for name, way in ways.items()

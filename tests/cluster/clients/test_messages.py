@@ -72,7 +72,7 @@ def in_libraries(python, javascript, prefix=(), **variables):
         yield done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_a_huge_value_is_refused_with_the_limit_that_applies(cluster):
     node, = cluster.start('a')
     nodes, huge = {'SHOAL_NODES': node.address}, cluster.directory / 'huge'

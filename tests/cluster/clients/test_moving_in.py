@@ -123,6 +123,7 @@ def test_exports_keep_their_keys_bytes_and_expiry(cluster):
     assert "b'bob/2' [b'']" in project.python('leave.py')
 
 
+@pytest.mark.nightly
 def test_a_backfill_replaces_no_newer_value_and_undoes_no_delete(cluster):
     def application(items, deleted=(), mirrors=True, **variables):
         project.python('-c', f'import mirror, old_store\nfor key in old_store.change({items}, {deleted}):\n'

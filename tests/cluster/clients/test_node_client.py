@@ -191,6 +191,7 @@ def test_requests_are_pipelined(cluster):
     execute(PACKAGE, 'node', '--input-type=module', '-e', PIPELINE, cluster.start('a')[0].address)
 
 
+@pytest.mark.nightly
 def test_only_a_series_of_small_gets_may_go_to_any_node(cluster):
     proxies = behind_proxies(cluster, 'abcd')
 

@@ -53,6 +53,7 @@ def test_locks_are_renewed_and_their_loss_is_reported(cluster):
     play('node_registers.mjs', 'locks', [node.address], pid=node.pid)
 
 
+@pytest.mark.nightly
 def test_nothing_is_dropped_in_silence_and_contenders_take_turns(cluster):
     node, = cluster.start('a')
     reload(node, '[bucket latest]\nlww = true\n')
@@ -97,5 +98,6 @@ def test_writers_and_contenders_for_a_lock_outlast_the_first_owner(cluster):
     play_with_a_kill(cluster, 'node_registers.mjs', 'kill')
 
 
+@pytest.mark.nightly
 def test_a_logout_from_express_is_final_also_with_a_node_killed(cluster):
     play_with_a_kill(cluster, 'node_express.mjs', 'all')

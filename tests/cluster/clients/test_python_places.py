@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Python client in the places from which programs call it: threads, gevent, forks, signal
 handlers, destructors, the end of the interpreter, and one event loop after another."""
+import pytest
+
 from harness.python_client import GEVENT, says
 
 
+@pytest.mark.nightly
 def test_threads_share_a_bounded_pool_and_it_starts_none(cluster):
     node, = cluster.start('a', loops=1)
     says(node, 'True True\n', """
@@ -20,6 +23,7 @@ def test_threads_share_a_bounded_pool_and_it_starts_none(cluster):
     """)
 
 
+@pytest.mark.nightly
 def test_greenlets_work_side_by_side_and_after_a_fork(cluster):
     node, = cluster.start('a', loops=1)
     says(node, 'done\n', """

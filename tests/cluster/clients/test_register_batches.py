@@ -7,6 +7,8 @@ import time
 import types
 import warnings
 
+import pytest
+
 from harness.admin import metrics
 from harness.batches import KEYS, MIB, codes, fields, forget, heard, results
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
@@ -220,6 +222,7 @@ def test_python_splits_and_repeats_batches_of_registers(cluster, patient_clients
         assert fails('Timeout', 'lost', people.get_many, ['ann', 'bob']).results[0].value == {'age': 3}
 
 
+@pytest.mark.nightly
 def test_node_js_splits_and_repeats_batches_of_registers(cluster, patient_clients):
     proxies = behind_proxies(cluster)
     check_library(lambda nodes: NodeClient(nodes), 'node', proxies)

@@ -89,6 +89,7 @@ def check_tool_and_http(cluster, node):
     assert http(200, 'GET', f'{target}&cursor={page["cursor"]}').json['entries'][0]['key'] == 'bob/0298'
 
 
+@pytest.mark.nightly
 def test_registers_are_scanned_in_order_by_all_clients(cluster):
     nodes = add_with_loops(cluster, (1, 2, 3, 2))
     for node in nodes:

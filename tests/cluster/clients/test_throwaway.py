@@ -153,6 +153,7 @@ def test_pytest_finds_the_fixtures_of_the_installed_package(tmp_path):
     assert '5 passed in' in said
 
 
+@pytest.mark.nightly
 def test_jest_loads_the_package_with_its_default_settings(tmp_path):
     if not JEST.exists():
         raise not_installed('npm has not installed Jest')

@@ -124,6 +124,7 @@ def test_each_failure_names_its_cause(cluster):
                           'SHOAL_KEY_FILE': str(own.key)})
 
 
+@pytest.mark.nightly
 def test_all_clients_take_the_same_files(cluster):
     root = Authority(cluster.directory)
     middle = Authority(cluster.directory, root)
@@ -162,6 +163,7 @@ def test_all_clients_take_the_same_files(cluster):
         given(words, ca, certificate)
 
 
+@pytest.mark.nightly
 def test_nodes_from_the_layout_are_verified_under_their_own_names(cluster):
     """Node c has a valid certificate for the name of the first node, but not for its own."""
     authority = Authority(cluster.directory)
@@ -178,6 +180,7 @@ def test_nodes_from_the_layout_are_verified_under_their_own_names(cluster):
         assert [nodes[2].status()['tls'][name] for name in ('connections', 'plain_connections')] == [0, 1]
 
 
+@pytest.mark.nightly
 def test_a_running_cluster_switches_without_a_failed_request(cluster):
     authority = Authority(cluster.directory)
     nodes = cluster.start('abc')

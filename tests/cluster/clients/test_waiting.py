@@ -150,6 +150,7 @@ def test_waiters_get_large_values_and_lose_revoked_rights(cluster):
         refused('unauthorized', 'token', client.call, 'ping')
 
 
+@pytest.mark.nightly
 def test_a_client_that_reads_gets_more_answers_than_the_node_can_hold(cluster):
     node, = cluster.start('a', memory_max='128 MiB')
     for number in range(60):

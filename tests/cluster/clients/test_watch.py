@@ -9,6 +9,8 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from harness.client_rules import execute, fails
 from harness.cluster import SLOW_S, TOOL, environment, free_port, shoal as tool, wait_until
 from harness.proxy import Proxy
@@ -120,6 +122,7 @@ def check_interruptions(node, proxy):
         assert next(watch).values == [b'v']
 
 
+@pytest.mark.nightly
 def test_watches_and_locks_wait_at_new_nodes_and_poll_old_ones(cluster, patient_clients):
     port = free_port()
     node, = cluster.start('a', advertise_client=f'127.0.0.1:{port}', listen_admin=f'127.0.0.1:{free_port()}')

@@ -10,17 +10,13 @@ import pytest
 from harness.ailments import AILMENTS, COUNTED_S, WIDE_AILMENTS, WIDE_SIZE, compare, observe
 from harness.mixed_load import CROWDS, RATE, WAYS
 
-# They run alone, because a machine that cannot keep up with the load lets requests time out.
-FOR_EACH_CHANGE = {('cut_off', 3), ('disk_full', 3)}
 # Two runs may differ by so much, as a share of the requests. A node that everybody waits for, or that gets
 # the others' load, makes at least twice that difference.
 NOISE = 0.1
 
 
-@pytest.mark.parametrize('name, size', [
-    pytest.param(name, size,
-                 marks=pytest.mark.timed if (name, size) in FOR_EACH_CHANGE else pytest.mark.ailments)
-    for size in (3, 5) for name in AILMENTS])
+@pytest.mark.ailments
+@pytest.mark.parametrize('name, size', [(name, size) for size in (3, 5) for name in AILMENTS])
 def test_an_ailing_node_is_no_worse_than_a_dead_one(cluster, name, size):
     seen = observe(cluster, AILMENTS[name], size)
     requests = seen.requests
@@ -30,8 +26,7 @@ def test_an_ailing_node_is_no_worse_than_a_dead_one(cluster, name, size):
                               for request in requests if request.outcome != 'ok')
     assert {outcome for *_, outcome in bad} <= {*AILMENTS[name].worse.split()}, bad
     assert bad.total() <= len(requests) / 100, bad
-    if (name, size) not in FOR_EACH_CHANGE:  # On a busy machine, answers are late even after a kill.
-        assert seen.troubled_share() <= NOISE
+    assert seen.troubled_share() <= NOISE
 
 
 @pytest.mark.ailments

@@ -144,6 +144,7 @@ def check_restore(cluster, directory, number, during, keys):
         node.stop()
 
 
+@pytest.mark.nightly
 def test_every_key_has_a_value_that_it_had_during_its_backup(cluster):
     nodes, directory, runs = started(cluster, 'abc'), cluster.directory / 'backups', {}
     writers = [Writer(nodes) for _ in range(3)]

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A link between two regions, behind the packet relay, recovers after it was full."""
+import pytest
+
 from harness.cluster import SLOW_S, wait_until
 from harness.paced import Paced, answered, puts, share
 from harness.regions import delaying, lag_ms
@@ -7,6 +9,7 @@ from harness.regions import delaying, lag_ms
 RATE, SIZE = 500_000, 8000
 
 
+@pytest.mark.nightly
 def test_wide_writes_succeed_and_cross_once_after_a_gap_has_filled_the_link(cluster):
     def is_well():
         before, calls = wan.bytes_between('eu', 'us'), load.send_for(2)

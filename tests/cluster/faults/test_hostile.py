@@ -9,6 +9,7 @@ import threading
 import time
 
 import msgpack
+import pytest
 
 from harness import node_port
 from harness.cluster import QUICK, SLOW_S, Refused, located, refused, wait_until, with_timeout
@@ -227,6 +228,7 @@ def flood(node, request, bytes_max):
     return other, sent
 
 
+@pytest.mark.nightly
 def test_who_does_not_read_is_not_read_from(cluster):
     nodes = cluster.start('abcde', unsynced_bytes_max='32 MiB')
     keys = [f'big{i}' for i in range(20)]
@@ -353,6 +355,7 @@ def test_strangers_without_the_key_disturb_nobody(cluster):
     check_alive(nodes)
 
 
+@pytest.mark.nightly
 def test_strangers_with_the_key_disturb_nobody(cluster):
     nodes = cluster.start('abc')
     node = nodes[0]

@@ -2,6 +2,8 @@
 """Regions behind the packet relay: one is cut off and returns, and regions come and go under load."""
 import itertools
 
+import pytest
+
 from harness.changes import check_members, command, filled, plain_load
 from harness.cluster import SLOW_S, Refused, refused, wait_until, wait_whole
 from harness.regions import delaying, lag_ms, routed_around
@@ -118,6 +120,7 @@ def test_both_sides_of_a_cut_serve_and_every_write_ends_up_everywhere(cluster):
         assert ap('put', 'words', 'healed', 'v', EACH)['regions'].keys() == {'eu', 'us'}
 
 
+@pytest.mark.nightly
 def test_a_cluster_moves_to_a_new_region_under_load(cluster):
     with delaying(cluster, DELAY_MS) as wan:
         eu, = wan.form('eu', partitions=64)

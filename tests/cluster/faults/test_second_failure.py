@@ -4,6 +4,8 @@ member fails meanwhile."""
 import random
 import signal
 
+import pytest
+
 from harness.admin import ask, start_with_admin, wait_advice
 from harness.changes import command
 from harness.cluster import SLOW_S, patiently, refused, wait_until
@@ -54,6 +56,7 @@ def test_two_of_four_serve_during_a_removal_and_the_advice_ends_it(cluster):
     assert_serves(victim)
 
 
+@pytest.mark.nightly
 def test_three_that_became_two_keep_valid_requests_and_use_the_returning_member(cluster):
     first, second, victim = nodes = start_with_admin(cluster, **FAST, memory_max='8 MiB', partitions=64)
     fill(nodes)

@@ -4,6 +4,8 @@ tests/sim/scenarios/fitness.c check the verdicts about the network."""
 import signal
 import time
 
+import pytest
+
 from harness.admin import ask, metrics, start_with_admin
 from harness.changes import LEAST_MEMORY, overfill
 from harness.cluster import refused, shoal, wait_until, wait_whole
@@ -81,6 +83,7 @@ def test_a_node_that_keeps_pausing_is_slow_in_the_log_and_the_metrics(cluster):
         wait_until('only c is slow, and its clients are told', pause_until_slow, steady=True)
 
 
+@pytest.mark.nightly
 def test_a_rolling_restart_can_cure_nodes_that_are_all_full(cluster):
     nodes = start_with_admin(cluster)
     overfill(nodes[0])

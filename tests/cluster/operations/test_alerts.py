@@ -11,6 +11,7 @@ import shutil
 import subprocess
 
 import yaml
+import pytest
 
 from harness.cluster import not_installed
 
@@ -279,6 +280,7 @@ def write_alone(path, test):
     return path
 
 
+@pytest.mark.nightly
 def test_the_rules_fire_as_their_cases_say_whatever_labels_the_targets_have(cluster):
     if not shutil.which('promtool'):
         raise not_installed('needs promtool')

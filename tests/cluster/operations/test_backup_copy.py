@@ -93,6 +93,7 @@ def test_a_damaged_backup_displaces_no_good_one(cluster):
     assert site.copy.numbers('--verify') == [1, 3]
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('program', PROGRAMS)
 def test_backups_and_thinnings_go_on_beside_a_copy(cluster, program):
     site, target = Site(cluster), f'{program}:./copy'
@@ -138,6 +139,7 @@ def test_backups_of_another_key_are_copied_too(cluster):
     assert site.files('copy') == site.files('backups') and len(list(site.copy.path.glob('manifests/*'))) == 2
 
 
+@pytest.mark.nightly
 def test_a_copy_that_goes_elsewhere_is_not_up_to_date(cluster):
     site = Site(cluster)
     for words, targets in {

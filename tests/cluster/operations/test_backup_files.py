@@ -8,6 +8,8 @@ import resource
 import shutil
 import subprocess
 
+import pytest
+
 from harness.backup_files import key_file, overwrite, start_for_backups
 from harness.backups import Backups, call_all, exported
 from harness.cluster import SHOAL, SLOW_S, TOOL, environment, mounted
@@ -149,6 +151,7 @@ def test_a_backup_goes_on_after_a_full_disk(cluster):
     assert 0 < backups.take_exact()['changed'] < 900
 
 
+@pytest.mark.nightly
 def test_thinning_keeps_its_backups_whole_and_frees_the_rest(cluster):
     def is_whole(number):
         found = backups.keys(number).items()

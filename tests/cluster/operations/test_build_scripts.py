@@ -22,6 +22,7 @@ def execute(*command):
     return done.stdout
 
 
+@pytest.mark.nightly
 def test_a_release_build_has_benchmarks_and_installs_only_the_product(cluster):
     build = cluster.directory / 'release'
     execute(ROOT / 'deploy/configure', build)
@@ -55,6 +56,7 @@ def test_a_build_does_not_need_liburing(cluster):
     assert 'io_uring' not in execute('nm', build / transfer)
 
 
+@pytest.mark.nightly
 def test_a_moved_checkout_is_configured_again(cluster):
     old, new = cluster.directory / 'old', cluster.directory / 'new pläce'
     (old / 'deploy').mkdir(parents=True)

@@ -32,6 +32,7 @@ def put_secrets(node, keys, **options):
     send(node, [('put', 'b', key, SECRET * 700, options) for key in keys])
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('loops', [1, 2])
 def test_no_file_keeps_a_deleted_or_replaced_value(cluster, loops):
     nodes = first, *_, last = cluster.start('abcd', segment_bytes='1 MiB', loops=loops)

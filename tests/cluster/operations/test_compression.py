@@ -30,6 +30,7 @@ def damage(path):
     path.write_bytes(data)
 
 
+@pytest.mark.nightly
 def test_it_is_switched_on_and_off_and_lost_dictionaries_are_made_good(cluster):
     count = 1500
     nodes = one, both, plain = cluster.start('abc', segment_bytes='1 MiB', loops=1)

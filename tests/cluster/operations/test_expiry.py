@@ -6,6 +6,7 @@ import re
 import time
 
 import msgpack
+import pytest
 
 from harness.admin import metrics, start_with_admin
 from harness.cluster import Refused, mounted, shoal, wait_until, wait_whole
@@ -46,6 +47,7 @@ def wait_for_room(nodes):
     wait_until('a put succeeds', lambda: nodes[0].call('put', 'other', 'key', LARGE))
 
 
+@pytest.mark.nightly
 def test_full_disks_take_puts_again_while_a_member_is_away(cluster):
     """The values are small, so the records that replace them need much of the room that is left."""
     with on_small_disks(cluster, **NO_PURGE) as nodes:

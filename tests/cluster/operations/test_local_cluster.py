@@ -4,6 +4,8 @@ import re
 import socket
 import subprocess
 
+import pytest
+
 from harness.checkout import make_checkout
 from harness.cluster import SLOW_S, Client, free_block, is_free, wait_until
 
@@ -22,6 +24,7 @@ def copy_of_the_script(cluster, home):
     return script
 
 
+@pytest.mark.nightly
 def test_nodes_are_added_and_removed_and_their_numbers_used_again(cluster):
     home, port = cluster.directory / 'my nodes', PORT
     script = copy_of_the_script(cluster, home)
@@ -52,6 +55,7 @@ def test_nodes_are_added_and_removed_and_their_numbers_used_again(cluster):
         script('destroy')
 
 
+@pytest.mark.nightly
 def test_a_region_is_cut_off_and_healed(cluster):
     port = PORT
     script = copy_of_the_script(cluster, cluster.directory / 'my nodes')

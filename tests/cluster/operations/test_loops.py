@@ -3,6 +3,8 @@
 answer is the same; what was acknowledged survives the death of the process."""
 import random
 
+import pytest
+
 from harness.cluster import (Client, Refused, patiently, refused, shoald, wait_delivered, wait_until,
                              wait_whole)
 from harness.loops import BUCKET, KEYS, add_with_loops, put_all, start_with_loops
@@ -46,6 +48,7 @@ def test_every_loop_answers_for_all(cluster):
         assert all(status['loops'] == 2 for status in statuses), statuses
 
 
+@pytest.mark.nightly
 def test_an_answer_that_no_frame_holds_is_refused_and_head_helps(cluster):
     nodes = add_with_loops(cluster, [2, 2])
     for node in nodes:
@@ -115,6 +118,7 @@ def test_nodes_of_different_numbers_understand_each_other(cluster):
         check_all(node, b'third ', {'r': 'all'})
 
 
+@pytest.mark.nightly
 def test_kill_loses_nothing_acknowledged(cluster):
     nodes = start_with_loops(cluster, [2, 4, 2])
     acked = {}
@@ -147,6 +151,7 @@ def restart_with(node, loops):
     node.start()
 
 
+@pytest.mark.nightly
 def test_a_store_is_dealt_out_to_any_number_of_loops(cluster):
     nodes = start_with_loops(cluster, [1, 1, 1])
     put_all(nodes[0], b'first ', {'w': 'all'})

@@ -2,6 +2,8 @@
 """`shoal region` on real processes, and what nodes say about regions."""
 import struct
 
+import pytest
+
 from harness.admin import ask, metrics
 from harness.changes import (LEAST_MEMORY, command, filled, newcomers, overfill, paste_advice, plain_load,
                              wait_away)
@@ -56,6 +58,7 @@ def check_mistakes(first):
         refused('bad_request', '', first.call, 'region', parameter)
 
 
+@pytest.mark.nightly
 def test_a_released_cluster_gets_a_region_under_load_and_moves_there(cluster):
     near = unpacked(cluster, FIRST_WITH_EXPORT)
     start_unpacked(near)

@@ -243,7 +243,7 @@ def test_an_export_file_imports_whole(cluster):
     import_whole(cluster, FIRST_WITH_EXPORT)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_an_export_file_with_registers_and_data_types_imports_whole(cluster):
     for release in WITH_REGIONS:
         node = import_whole(cluster, release)
@@ -252,7 +252,9 @@ def test_an_export_file_with_registers_and_data_types_imports_whole(cluster):
         check_types(node, {'r': 'all'}, release)
 
 
-@pytest.mark.parametrize('release', RELEASES[3:], ids=lambda release: release.name)
+@pytest.mark.parametrize('release', [
+    RELEASES[3], *(pytest.param(release, marks=pytest.mark.nightly) for release in RELEASES[4:-1]),
+    RELEASES[-1]], ids=lambda release: release.name)
 def test_backups_restore_and_their_directories_take_new_ones(cluster, release):
     with tarfile.open(release / 'backups.tar.xz') as archive:
         archive.extractall(cluster.directory)

@@ -7,6 +7,8 @@ import re
 import signal
 import threading
 
+import pytest
+
 from harness.admin import ask, metrics, start_with_admin
 from harness.changes import LEAST_MEMORY, overfill
 from harness.cluster import Refused, free_port, patiently, refused, shoal, shoald, wait_until
@@ -131,6 +133,7 @@ def test_a_corrected_seed_is_used_without_a_restart(cluster):
     wait_until('it joins', lambda: len(first.call('layout')['members']) == 2)
 
 
+@pytest.mark.nightly
 def test_a_cluster_works_at_both_ends_of_the_ranges(cluster):
     least = {'epoch_ms': 100, 'siblings_max': 1, 'value_bytes_max': '1 KiB', 'object_bytes_max': '1 KiB',
              'inflight_bytes_max': '1 MiB', 'client_requests_max': 1, 'client_bytes_max': '1 KiB',

@@ -31,6 +31,7 @@ def context_sizes(node):
     return {key: len(node.call('get', 'b', key, {'typed': True})['context']) for key in KEYS}
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('rounds, epoch_ms', [
     (7, 100),
     # Epochs are counted only if each is long enough for the owners to compare their data.

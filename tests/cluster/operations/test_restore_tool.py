@@ -10,6 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import yaml
+import pytest
 
 from harness.admin import metrics, start_with_admin
 from harness.changes import command, newcomers, repeating
@@ -274,6 +275,7 @@ def test_a_node_dies_during_a_restore_into_two_regions(cluster):
     assert restored(far, directory, '--exact') == {'unchanged': len(before)}
 
 
+@pytest.mark.nightly
 def test_keys_past_the_size_of_one_request_and_past_the_limits(cluster):
     node, = started(cluster, 'a', value_bytes_max='5 MiB', object_bytes_max='16 MiB')
     send(node, [('put', 'b', 'huge', bytes([i]) * (5 << 20)) for i in range(2)])

@@ -32,6 +32,7 @@ def newcomer(stack, cluster, seed, name, mib, **more):
     return newcomers(cluster, seed, name, data_dir=disk(stack, cluster, name, mib), **SETTINGS, **more)[0]
 
 
+@pytest.mark.nightly
 def test_a_loss_that_does_not_fit_is_refused_and_a_new_node_completes_it_if_forced(cluster):
     with contextlib.ExitStack() as stack:
         *nodes, lost = small_cluster(stack, cluster, 'abcd')
@@ -152,6 +153,7 @@ def test_the_advice_ends_an_outage_in_which_tombstones_fill_the_disks(cluster):
                           lambda: newcomer(stack, cluster, first, 'd', 24, **PURGING), 'd')
 
 
+@pytest.mark.nightly
 def test_the_status_warns_of_a_loss_that_would_not_fit_in_memory(cluster):
     first, *_, last = start_with_admin(cluster, 'abcd', partitions=64, memory_max='3 MiB')
     assert metrics(first)['shoal_no_room_for_loss'] == 0

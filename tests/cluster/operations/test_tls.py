@@ -301,6 +301,7 @@ def test_requests_that_lay_unread_in_a_stall_do_not_age_later_ones(cluster):
     node.call('put', 'b', 'fresh', 'v', {'timeout_ms': 500})
 
 
+@pytest.mark.nightly
 def test_handshakes_and_connections_keep_to_their_limits(cluster):
     authority = Authority(cluster.directory)
     node = start(cluster, authority, memory_max='48 MiB')

@@ -2,6 +2,8 @@
 """Monitoring leaves out no method, and no node's trouble."""
 import re
 
+import pytest
+
 from harness.admin import ask, metrics, start_with_admin
 from harness.cluster import Refused, refused, wait_until
 from harness.reloading import reload, write
@@ -45,6 +47,7 @@ def test_pages_and_batches_have_latencies_and_are_logged_when_slow(cluster):
         assert re.search(f'request-slow method={method} bucket="b" ms=', node.log())
 
 
+@pytest.mark.nightly
 def test_the_trouble_of_one_node_shows_on_the_others(cluster):
     a, b = start_with_admin(cluster, 'ab')
 

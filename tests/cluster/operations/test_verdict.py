@@ -95,6 +95,7 @@ def links_of(node):
     return {(link['from']['name'], link['to']['name']): link for link in links}
 
 
+@pytest.mark.nightly
 def test_the_dashboard_shows_a_cut_between_two_other_regions(cluster):
     if not shutil.which('node'):
         raise not_installed('needs Node.js')
@@ -133,6 +134,7 @@ def test_the_colours_of_links_and_members_follow_the_advice_and_not_the_figures(
     assert states(('wan', 'us'), ('lag', 'us'), ('memory', 'b')) == ['full', 'lags', 'bad']
 
 
+@pytest.mark.nightly
 def test_a_link_leads_only_to_where_the_browser_can_go():
     for page, admin, machine, link in (('127.0.0.1', '127.0.0.1:7602', '127.0.0.1', 'http://127.0.0.1:7602/'),
                                        ('10.0.0.1', '0.0.0.0:7601', '10.0.0.2', 'http://10.0.0.2:7601/'),

@@ -4,6 +4,8 @@ answers with those of Redis."""
 import concurrent.futures
 import hashlib
 
+import pytest
+
 from harness.cluster import wait_until, wait_voting
 from harness.redis_port import Error, add_gateway, start, start_original
 from harness.tokens import start_with_tokens
@@ -139,6 +141,7 @@ def test_other_clients_overtake_a_pipeline_of_runaways(cluster):
     assert counts == list(range(1, 17)), counts
 
 
+@pytest.mark.nightly
 def test_a_short_script_gets_its_turn_among_runaways_on_new_connections(cluster):
     _, gateway = start(cluster, names='a')
     workers, ended = 8, []
