@@ -141,7 +141,6 @@ def test_it_names_what_keeps_it_from_starting(tmp_path):
     assert 'needs --throwaway' in shoald('--http-port=0').stderr
 
 
-@pytest.mark.nightly
 def test_pytest_finds_the_fixtures_of_the_installed_package(tmp_path):
     shutil.copytree(CLIENTS / 'python', tmp_path / 'source')
     execute(tmp_path, sys.executable, '-m', 'pip', 'install', '--no-index', '--no-deps', '--target=site',
