@@ -19,9 +19,9 @@ import sys
 from typing import NamedTuple
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parent / 'compare'))
-from compare import servers_of_its_own  # noqa: E402
+from compare import servers_of_its_own, start_shoal  # noqa: E402
 from generator import Generator  # noqa: E402
-from harness.cluster import SHOALD, Cluster, Node, wait_voting  # noqa: E402
+from harness.cluster import SHOALD  # noqa: E402
 from redis_peer import Peer, start_valkey  # noqa: E402
 from rounds import Figures  # noqa: E402
 
@@ -46,15 +46,6 @@ ROWS = {'get': Row('get with r=1, 100 B', 'shoal-r1', 'reads', 500_000, 100, (1,
         'register': Row('register write, 100 B', 'shoal-registers', 'conditional', 20_000, 100, (16,))}
 
 
-def start_nodes(cluster: Cluster, program: str) -> list[Node]:
-    nodes: list[Node] = cluster.add_group('abc', segment_bytes=None, loops=1)
-    for node in nodes:
-        node.program = program
-        node.start()
-    wait_voting(nodes)
-    return nodes
-
-
 def print_row(title: str, rounds: list[dict[str, Figures]]) -> None:
     print(title)
     for figure, form in ('cpu', '{:.2f} us'), ('rate', '{:,.0f}/s'), ('generator', '{:.2f} us'):
@@ -77,7 +68,7 @@ def measure(row: Row, programs: dict[str, str], arguments: argparse.Namespace) -
 
     registers, keys = row.workload == 'conditional', arguments.keys or row.keys
     with servers_of_its_own() as cluster:
-        stores = {name: (Generator(row.driver, start_nodes(cluster, program), keys, row.size), row.workload)
+        stores = {name: (Generator(row.driver, start_shoal(cluster, program), keys, row.size), row.workload)
                   for name, program in programs.items()}
         for generator, _ in stores.values():
             generator.fill(registers)
