@@ -45,8 +45,7 @@ static json_t *other_nodes(const struct tool *tool)
 void backup_announce(struct tool *tool, bool succeeded)
 {
     const uint32_t option = succeeded ? SHOAL_OPTION_BACKUP_DONE : SHOAL_OPTION_BACKUP_FAILED;
-    struct shoal_request first = {.method = SHOAL_PING,
-                                  .options = tool_within(tool, SHOAL_TIMEOUT_MS_DEFAULT)};
+    struct shoal_request first = {.method = SHOAL_PING, .options = tool_ping_options(tool)};
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     json_auto_t *nodes = NULL;
     uint64_t end_us;

@@ -32,8 +32,8 @@ enum change_goal { CHANGE_COMPLETE, CHANGE_HELD, CHANGE_RELEASED };
  * the goals that the nodes report during the wait are checked instead. */
 enum exit_code tool_wait_for_change(struct tool *tool, const char *node, enum change_goal goal,
                                     json_t *plan, const json_t *asked);
-/* Options for a request that has a time limit of its own, which --timeout-ms can only shorten. */
-struct shoal_options tool_within(const struct tool *tool, uint32_t limit_ms);
+/* Options for a ping beside a command's own work. --timeout-ms can only shorten its timeout. */
+struct shoal_options tool_ping_options(const struct tool *tool);
 /* Opens a handle that asks only this node. Returns an outcome of libshoal. */
 MUST_CHECK int tool_open_node(const struct tool *tool, const char *node, struct shoal **ret_shoal);
 /* Opens a handle like the command's own, but with this token, which may be NULL. */

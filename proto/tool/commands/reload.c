@@ -23,8 +23,9 @@ static json_t *failure(const char *code, const char *message)
 
 static json_t *call_reload(struct tool *tool, struct shoal *shoal, unsigned refused_tries)
 {
-    const struct shoal_request request = {.method = SHOAL_RELOAD,
-                                          .options = tool_within(tool, TIMEOUT_MS)};
+    const struct shoal_request request = {
+        .method = SHOAL_RELOAD,
+        .options = {.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = TIMEOUT_MS}};
 
     for (unsigned tries = 1;; tries++) {
         struct shoal_reply reply;

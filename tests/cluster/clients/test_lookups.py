@@ -68,6 +68,14 @@ def test_every_command_keeps_its_timeout(cluster):
             list(pool.map(run, commands))
 
 
+@pytest.mark.timed
+def test_a_short_timeout_leaves_a_reload_time_to_connect(cluster):
+    with named_hosts(cluster) as site:
+        node, = site.start(1)
+        site.names.delay_s = 0.6  # as long as a new connection to a far region can take
+        run_program(SHOAL, '--node', node.address, '--no-route', '--timeout-ms', 200, 'reload')
+
+
 def test_the_tool_passes_silent_names_and_awaits_a_slow_one(cluster):
     with named_hosts(cluster) as site:
         site.start(1)

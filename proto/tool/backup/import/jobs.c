@@ -436,8 +436,7 @@ void import_fini(struct import *import)
 
 void import_learn_time(struct tool *tool)
 {
-    const struct shoal_request ping = {.method = SHOAL_PING,
-                                       .options = tool_within(tool, SHOAL_TIMEOUT_MS_DEFAULT)};
+    const struct shoal_request ping = {.method = SHOAL_PING, .options = tool_ping_options(tool)};
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 
     (void)!shoal_call(tool->shoal, &ping, &reply);
