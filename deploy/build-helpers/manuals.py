@@ -156,7 +156,7 @@ def main(shoal: str, shoald: str, directory: str) -> None:
         path = pathlib.Path(directory, file)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.parent.chmod(0o755)  # meson installs a folder with its mode, whatever install_umask says
-        path.unlink(missing_ok=True)  # this also changes the folder's time, at which ninja looks
+        path.unlink(missing_ok=True)  # after `sudo ninja install`, it may belong to root
         path.write_text(text)
 
 

@@ -39,6 +39,8 @@ def test_a_release_build_has_benchmarks_and_installs_only_the_product(cluster):
         'include/shoal_register.h', 'include/shoal_scan.h', 'include/shoal_types.h', 'include/shoal_watch.h',
         'lib/libshoal', 'lib/libshoal.a', 'lib/pkgconfig/shoal.pc',
         'share/man/man1', 'share/man/man5', 'share/man/man8', 'share/bash-completion/completions'}, installed
+    (build / 'man1/shoal.1').touch()
+    execute('ninja', '-C', build, '-t', 'clean')  # as deploy/build does, also that of the last release
 
 
 @pytest.mark.nightly
