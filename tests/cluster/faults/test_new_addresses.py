@@ -3,7 +3,9 @@
 more cases in which it must stay."""
 import contextlib
 import itertools
+import signal
 import socket
+import time
 
 import pytest
 
@@ -38,6 +40,20 @@ def test_two_nodes_that_swap_addresses_heal(cluster, ipv6):
         n2.host.connect(number=n3.host.number)
         wait_healed(nodes, [1, 2, 2])
         assert n2.call('get', 'b', 'early')['values'] == [b'v']
+
+
+def test_a_sighup_during_a_move_does_not_end_the_node(cluster):
+    def hang_up_until_restarted():
+        for _ in range(500):  # The restart has only a brief moment without a handler.
+            node.process.send_signal(signal.SIGHUP)
+            time.sleep(0.0002)
+        return not node.running() or node.starts() == 2
+
+    with named_hosts(cluster) as site:
+        node, = site.start(1)
+        reconnect(node, 50)
+        wait_until('it has moved or ended', hang_up_until_restarted, steady=True)
+        assert node.running()
 
 
 def test_silent_seeds_delay_neither_a_move_nor_a_stop(cluster):
