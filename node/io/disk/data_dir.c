@@ -576,8 +576,9 @@ static int protect_identity(const struct data_dir *data, char *ret_error)
         return node_refuse(
             ret_error,
             "%.200s/identity holds a secret and others may open it (mode %03o), and "
-            "chmod 400 has no effect. Give it to the user that shoald runs as; or, if "
-            "its file system keeps no permissions, " USE_LOCAL_DISK,
+            "chmod 400 has no effect. Set that mode where the file comes from, or give it to "
+            "the user that shoald runs as. If its file system keeps no "
+            "permissions, " USE_LOCAL_DISK,
             data->path, after.st_mode & 0777U);
     }
     if (after.st_mode != before.st_mode) {
