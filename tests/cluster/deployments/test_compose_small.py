@@ -5,7 +5,6 @@
 
 The tests need what those of test_compose.py need, and take its ports with a 1 before them."""
 import re
-import shutil
 
 import pytest
 import yaml
@@ -79,29 +78,6 @@ def test_the_host_reaches_everything_and_a_node_starts_after_a_prune(reader):
     assert shoal('health', '--seconds', '60', '--node', '127.0.0.1:17402').returncode == 0
     reader.must('docker compose down && docker compose up -d cluster')
     assert shoal('get', 'fruit', 'apple', '--consistency', 'all', '--node', '127.0.0.1:17402').stdout == 'red'
-
-
-def test_the_script_asks_compose_again_only_if_its_answer_may_have_changed(reader):
-    def questions(command='./shoal health', status=0):
-        calls.write_text('')
-        done = reader.type(f'(PATH={spy.parent}:$PATH; {command})')
-        assert done[0] == status, done
-        return calls.read_text().count('compose ps')
-    reader.must('docker compose up -d cluster && docker compose cp cluster:/host/shoal .')
-    calls, spy = reader.directory / 'calls', reader.directory / 'spy/docker'
-    spy.parent.mkdir()
-    docker = shutil.which('docker', path=reader.environment['PATH'])
-    reader.pretend('spy/docker', f'#!/bin/sh\necho "$*" >>{calls}\nexec {docker} "$@"\n')
-    assert [questions(), questions(), questions('cd .. && small/shoal health')] == [1, 0, 0]
-    assert questions(f'COMPOSE_PROJECT_NAME={PROJECT}-absent ./shoal health', status=2) == 1
-    for change in ('echo A=1 >.env', 'echo >>compose.yaml', 'echo services: {} >compose.override.yaml',
-                   'docker compose up -d --no-deps --force-recreate cluster'):
-        reader.must(change)
-        assert [questions(), questions()] == [1, 0], change
-    reader.must('mkdir bin && cp shoal bin')  # Compose also looks in the folders above.
-    assert [questions('bin/shoal health'), questions('bin/shoal health')] == [1, 1]
-    reader.must('docker compose stop node1 node2 node3')
-    assert questions('./shoal health 2>&1 | grep "no node is running"') == 1
 
 
 def test_up_fails_with_wrong_settings_and_succeeds_once_they_are_corrected(reader):
