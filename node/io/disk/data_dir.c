@@ -576,7 +576,7 @@ static int protect_identity(const struct data_dir *data, char *ret_error)
         return node_refuse(
             ret_error,
             "%.200s/identity holds a secret and others may open it (mode %03o), and "
-            "chmod 400 has no effect. Set that mode where the file comes from, or give it to "
+            "chmod 400 has no effect. Set mode 400 where the file comes from, or give the file to "
             "the user that shoald runs as. If its file system keeps no "
             "permissions, " USE_LOCAL_DISK,
             data->path, after.st_mode & 0777U);
