@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each restart of a coordinator adds an entry to a key's version vector. Keys that never rest must lose
-those entries again. The suite `long-use` restarts the cluster 200 times, and the suite `slow-cluster` just
+those entries again. The suite `long-use` restarts the cluster 200 times, and the suite `slow-sanitized` just
 often enough for the contexts to pass the bound."""
 import itertools
 
