@@ -337,6 +337,7 @@ def test_the_tool_asks_nobody_while_its_project_has_no_nodes(composed, tmp_path)
         run('docker', 'start', *composed.ids_of(['cluster']))
 
 
+@pytest.mark.nightly
 def test_the_gateway_is_healthy_only_once_a_node_answers(composed):
     """The nodes are still stopped."""
     composed.compose('up', '-d', '--no-deps', 'gateway')
@@ -416,6 +417,7 @@ def test_the_users_settings_hold_and_are_reloaded(composed, settings, tmp_path):
     node.call('put', 'orders', 'k', bytes(2000))
 
 
+@pytest.mark.nightly
 def test_a_stopped_container_is_given_up_and_comes_back_with_nobody_acting(composed):
     victim, others = composed.nodes[3], composed.nodes[:3] + composed.nodes[4:]
     container, = composed.ids_of([victim.name])
