@@ -157,9 +157,10 @@ def test_a_node_restarts_after_a_cut_and_the_cluster_grows_into_the_larger_file(
     assert reader.must('shoal get fruit apple --consistency all').strip() == 'red'
 
 
-@pytest.mark.parametrize('variable, value', [('SHOAL_TLS', 'required'),
-                                             ('SHOAL_CLIENT_AUTH_FILE', '/etc/shoal/clients')])
-def test_no_node_serves_without_the_protection_that_was_asked_for(reader, variable, value):
+@pytest.mark.parametrize('variable, value, refusal', [
+    ('SHOAL_TLS', 'required', 'tls = required needs tls_certificate_file'),
+    ('SHOAL_CLIENT_AUTH_FILE', '/etc/shoal/clients', 'client_auth_file: /etc/shoal/clients cannot be')])
+def test_no_node_serves_without_the_protection_that_was_asked_for(reader, variable, value, refusal):
     reader.environment[variable] = value
     status, said = reader.type('docker compose run --rm node1')
-    assert status != 0 and variable[len('SHOAL_'):].lower() in said, said
+    assert status != 0 and refusal in said, said
