@@ -162,5 +162,5 @@ def test_a_node_restarts_after_a_cut_and_the_cluster_grows_into_the_larger_file(
     ('SHOAL_CLIENT_AUTH_FILE', '/etc/shoal/clients', 'client_auth_file: /etc/shoal/clients cannot be')])
 def test_no_node_serves_without_the_protection_that_was_asked_for(reader, variable, value, refusal):
     reader.environment[variable] = value
-    status, said = reader.type('docker compose run --rm node1')
+    status, said = reader.type('docker compose run --rm --use-aliases node1')
     assert status != 0 and refusal in said, said
