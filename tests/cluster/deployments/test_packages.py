@@ -19,7 +19,7 @@ import pytest
 
 from harness.cluster import SLOW_S, wait_until
 from harness.engine import MIRROR, ROOT, run
-from harness.manual import snippet
+from harness.manual import read, snippet
 
 pytestmark = [pytest.mark.debian, pytest.mark.timeout(3600)]
 
@@ -99,8 +99,9 @@ def test_installing_starts_nothing(shell):
         dpkg-query --show shoal-server | grep -F ".$commit"
         cd /usr/share
         ls man/man1/shoal-get.1.gz man/man8/shoald.8.gz bash-completion/completions/shoal
-        ls -L doc/shoal-server/INSTALL.md doc/shoal-server/manual/README.md doc/shoal-tools/CHANGELOG.md
-        zgrep -q 'What you will notice' doc/shoal-server/changelog.gz''')
+        ls -L doc/shoal-server/INSTALL.md doc/shoal-server/manual/README.md doc/shoal-tools/CHANGELOG.md''')
+    newest_heading = re.search(r'^### (.*)', read('deploy/CHANGELOG.md'), re.M)[1]
+    assert newest_heading in shell('zcat /usr/share/doc/shoal-server/changelog.gz')
 
 
 def test_the_manual_finds_the_pages_and_examples_that_it_links_to(root):
