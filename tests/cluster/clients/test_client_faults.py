@@ -129,6 +129,19 @@ def test_a_name_may_move_be_slow_or_fail(cluster):
             each(lambda db: wait_until('it is back', lambda: reaches(db)))
 
 
+def test_a_repeat_reaches_a_seed_whose_lookup_ended_after_the_first_connection(cluster):
+    """The layout does not lead to that seed, as when it comes from a node that has just started."""
+    port = free_port()
+    node, = cluster.start('a', loops=1, advertise_client=f'127.0.0.2:{port}')
+    starting, serving = Proxy(node, '127.0.0.2', port), Proxy(node, '127.0.0.3', port)
+    starting.faults = {'get': ['not_ready', 'this node does not serve yet', {}]}
+    with name_server(cluster) as publish:
+        publish('127.0.0.3', seconds=0.2)
+        with all_clients(f'{starting.address},store.test:{port}') as each:
+            each(lambda db: db.get('b', 'k'))
+    assert len(serving.heard('get')) == 3
+
+
 def test_libshoal_does_not_repeat_a_slow_lookup_for_each_dial(cluster):
     process = types.SimpleNamespace(directory=cluster.directory)
     faults = Faults(process)

@@ -202,9 +202,13 @@ export class Cluster {
         if (owners.includes(node)) this.#dial(node);
         continue;
       }
-      if (!avoids(node, refusedBy)) return node.connection;
+      const avoided = avoids(node, refusedBy);
+      // A node that has just started may not know the owners' addresses, so a repeat needs the other seeds.
+      if (avoided || node === request.failedAt) {
+        nodes.filter((each) => !each.failures && !avoids(each, refusedBy)).slice(0, DIALS_MAX).forEach((each) => this.#dial(each));
+      }
+      if (!avoided) return node.connection;
       // The request may wait for a node that is perhaps fit and quick.
-      nodes.filter((each) => !each.failures && !avoids(each, refusedBy)).slice(0, DIALS_MAX).forEach((each) => this.#dial(each));
       const waits = [...this.#hosts.values()].some((host) => isComing(host, refusedBy, time, request)) &&
         request.isPatient(time);
       return waits ? undefined : node.connection;
