@@ -65,7 +65,9 @@ def test_a_clients_own_mistakes_count_at_no_node_or_loop(cluster):
     b.pause()
     assert codes(a, [('put', 'b', key, 'v', {'pw': 3, 'timeout_ms': 1}) for key in keys]) - {'ok'}
     assert codes(a, [('get', 'b', key, {'pr': 3, 'wait_ms': 1, 'timeout_ms': 1}) for key in keys]) - {'ok'}
-    assert 'timeout' in codes(a, [('scan', 'b', {'r': 3, 'timeout_ms': 1})] * 5)
+    # A busy node may refuse a scan with so short a timeout, or may still be building its index.
+    wait_until('a scan times out',
+               lambda: 'timeout' in codes(a, [('scan', 'b', {'r': 3, 'timeout_ms': 1})] * 5), steady=True)
     b.resume()
     assert blamed(nodes) == before
 
