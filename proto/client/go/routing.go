@@ -153,6 +153,11 @@ func (r *request) pickAmongRest(owners []*node, now moment) *conn {
 			continue
 		}
 		if k := c.ready(n, contains(owners, n), now); k != nil {
+			// A node that has just started may not know the owners' addresses, so a repeat needs the
+			// other seeds.
+			if r.avoids(n) || rankOf(n).failedLast {
+				r.dialUntried(now)
+			}
 			if r.avoids(n) && r.expectsBetter(now) {
 				return nil
 			}
@@ -166,8 +171,8 @@ func (r *request) isUntried(n *node) bool {
 	return n.failures == 0 && !r.avoids(n) && !contains(r.refusers, n)
 }
 
-// expectsBetter reports whether to wait for a node that may be fit and quick. It dials a few.
-func (r *request) expectsBetter(now moment) bool {
+// dialUntried dials a few nodes that may be fit and quick.
+func (r *request) dialUntried(now moment) {
 	c, dials := r.client, 0
 	for _, n := range c.nodes {
 		if r.isUntried(n) && dials < dialsAtOnce {
@@ -175,7 +180,11 @@ func (r *request) expectsBetter(now moment) bool {
 			dials++
 		}
 	}
-	for _, h := range c.hostList {
+}
+
+// expectsBetter reports whether to wait for a node that may be fit and quick.
+func (r *request) expectsBetter(now moment) bool {
+	for _, h := range r.client.hostList {
 		if r.isComing(h) {
 			return r.isPatient(now)
 		}

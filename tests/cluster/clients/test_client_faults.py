@@ -14,6 +14,9 @@ import types
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
+import pytest
+
+from harness.calling import THIS_TREE, Caller, library_command
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
 from harness.cluster import SHOAL, SLOW_S, free_port, shoal as tool, wait_until
 from harness.faults import Faults
@@ -129,17 +132,36 @@ def test_a_name_may_move_be_slow_or_fail(cluster):
             each(lambda db: wait_until('it is back', lambda: reaches(db)))
 
 
-def test_a_repeat_reaches_a_seed_whose_lookup_ended_after_the_first_connection(cluster):
-    """The layout does not lead to that seed, as when it comes from a node that has just started."""
+def starting_and_serving_seeds(cluster):
+    """Returns both seeds and their port. The layout does not lead to the serving one at 127.0.0.1, as when
+    it comes from a node that has just started."""
     port = free_port()
     node, = cluster.start('a', loops=1, advertise_client=f'127.0.0.2:{port}')
-    starting, serving = Proxy(node, '127.0.0.2', port), Proxy(node, '127.0.0.3', port)
-    starting.faults = {'get': ['not_ready', 'this node does not serve yet', {}]}
+    starting, serving = Proxy(node, '127.0.0.2', port), Proxy(node, '127.0.0.1', port)
+    starting.faults = {'put': ['not_ready', 'this node does not serve yet', {}]}
+    return starting, serving, port
+
+
+def test_a_repeat_reaches_a_seed_whose_lookup_ended_after_the_first_connection(cluster):
+    starting, serving, port = starting_and_serving_seeds(cluster)
     with name_server(cluster) as publish:
-        publish('127.0.0.3', seconds=0.2)
+        publish('127.0.0.1', seconds=0.2)
         with all_clients(f'{starting.address},store.test:{port}') as each:
-            each(lambda db: db.get('b', 'k'))
-    assert len(serving.heard('get')) == 3
+            each(lambda db: db.put('b', 'k', 'v'))
+    assert len(serving.heard('put')) == 3
+
+
+@pytest.mark.parametrize('way', ['Go', 'libshoal'])
+def test_a_repeat_of_a_compiled_client_reaches_a_seed_with_a_slow_lookup(cluster, way):
+    starting, serving, port = starting_and_serving_seeds(cluster)
+    process = types.SimpleNamespace(directory=cluster.directory)
+    Faults(process).lookup_ms = 100
+    variables = {**process.variables, 'GODEBUG': 'netdns=cgo'}  # Go's own resolver would not be slowed.
+    command = library_command(way, THIS_TREE, 1, [starting.address, f'pod.test:{port}'])
+    with contextlib.closing(Caller(['env', *map('='.join, variables.items()), *command])) as caller:
+        caller.send(1, 0, 'put', 'default', 'b', 'k')
+        assert caller.receive() == [(1, 'ok')]
+    assert len(serving.heard('put')) == 1
 
 
 def test_libshoal_does_not_repeat_a_slow_lookup_for_each_dial(cluster):
