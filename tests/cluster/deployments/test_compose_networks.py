@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from harness.cluster import wait_until
-from harness.compose import IMAGE, LABEL, NAMES, PAGE, PROJECT, compose_project, own_project
+from harness.compose import IMAGE, LABEL, NAMES, PROJECT, SECOND_PAGE, compose_project, own_project
 from harness.engine import ROOT, run
 from harness.manual import snippet
 
@@ -120,7 +120,7 @@ def test_nodes_that_share_only_a_second_network_meet_there(reader):
 
 
 def test_a_node_in_the_network_of_a_proxy_works_as_the_manual_says(reader):
-    override = snippet(PAGE, 'yaml', '## Other networks').replace('shop_default', NETWORK)
+    override = snippet(SECOND_PAGE, 'yaml', '## Other networks').replace('shop_default', NETWORK)
     start(reader, **yaml.safe_load(override))
     wait_healed()
 
