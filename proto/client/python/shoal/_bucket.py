@@ -27,21 +27,32 @@ if TYPE_CHECKING:
 
 
 class Codec(Protocol):
-    """The modules json and pickle are codecs."""
+    """Converts the values of a bucket handle. The modules `json` and `pickle` are codecs.
 
-    def dumps(self, value: Any, /) -> Data: ...
-    def loads(self, data: bytes, /) -> Any: ...
+    It also converts the values of registers and of a map's fields, but not keys, elements or counters.
+    """
+
+    def dumps(self, value: Any, /) -> Data:
+        """Returns the bytes or the text to store for `value`."""
+        ...
+
+    def loads(self, data: bytes, /) -> Any:
+        """Returns the object that the stored `data` stands for."""
+        ...
 
 
 class DecodedRead(Read):
+    """A `Read` from a bucket handle, whose codec has converted the `values`."""
     values: list[Any]
 
 
 class DecodedWritten(Written):
+    """A `Written` from a bucket handle, whose codec has converted the `values`."""
     values: list[Any] | None
 
 
 class DecodedEntry(Entry):
+    """An `Entry` from a bucket handle, whose codec has converted the `values`."""
     values: list[Any]
 
 
@@ -121,7 +132,14 @@ class _Handle:
 
 
 class Bucket(_Handle):
-    """Has the methods of Client, without their first argument."""
+    """A handle for one bucket, which `Client.bucket` makes.
+
+    Its methods are those of `Client` without their first argument, and have the same options and errors. They
+    add the handle's default options, and convert values with its codec.
+
+    Attributes:
+        name (bytes): The bucket to which all its calls go.
+    """
 
     def __init__(self, client: 'Client', name: Data, codec: Codec | None,
                  defaults: Mapping[str, object]) -> None:
@@ -130,89 +148,124 @@ class Bucket(_Handle):
 
     @property
     def registers(self) -> BucketRegisters:
+        """The bucket's registers, for compare-and-swap. They use the handle's codec, expiry and timeout."""
         return BucketRegisters(self._client.registers, self.name, self._codec, self._defaults)
 
     def get(self, key: Data, **options: Unpack[GetOptions]) -> DecodedRead:
+        """Returns a key's `values`, which are empty if it is missing, and their `context`.
+        See `Client.get`."""
         return self._read(self._client.get(self.name, key, **self._options('get', options)))
 
     def put(self, key: Data, value: Any, **options: Unpack[PutOptions]) -> DecodedWritten:
+        """Stores a value, which replaces others only with `context`, `overwrite` or `lww`. Returns the number
+        of `siblings`, and a `context`. See `Client.put`."""
         return self._written(
             self._client.put(self.name, key, self._encode(value), **self._options('put', options)))
 
     def delete(self, key: Data, **options: Unpack[DeleteOptions]) -> DecodedWritten:
+        """Removes what `context` covers, or without one all that it finds. Returns the number of `siblings`
+        that remain. See `Client.delete`."""
         return self._written(self._client.delete(self.name, key, **self._options('delete', options)))
 
     def get_many(self, keys: Iterable[Data], **options: Unpack[GetManyOptions]) -> list[DecodedRead]:
+        """Reads keys in batches, and returns their results in order. If some fail, the error has all
+        `results`. See `Client.get_many`."""
         with self._decoding(self._read):
             reads = self._client.get_many(self.name, keys, **self._options('get_many', options))
         return [self._read(read) for read in reads]
 
     def put_many(self, items: Puts[Any], **options: Unpack[PutManyOptions]) -> list[DecodedWritten]:
+        """Stores values in batches, not atomically, and returns a result for each. See `Client.put_many`."""
         with self._decoding(self._written):
             done = self._client.put_many(
                 self.name, self._encode_items(items), **self._options('put_many', options))
         return [self._written(each) for each in done]
 
     def delete_many(self, keys: Deletes, **options: Unpack[WriteOptions]) -> list[DecodedWritten]:
+        """Deletes keys in batches, not atomically, and returns a result for each.
+        See `Client.delete_many`."""
         with self._decoding(self._written):
             done = self._client.delete_many(self.name, keys, **self._options('delete_many', options))
         return [self._written(each) for each in done]
 
     def update(self, key: Data, merge: Callable[[list[Any]], Any],
                **options: Unpack[UpdateOptions]) -> DecodedWritten:
+        """Replaces a key's values with `merge(values)`, and returns the last put's result. `merge` may run
+        again and see its own earlier result. See `Client.update`."""
         return self._written(self._client.update(
             self.name, key, lambda values: self._encode(merge(self._decode(values))),
             **self._options('update', options)))
 
     def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> DecodedTypedRead:
+        """Returns the `type` and `value` of a counter, set, map or plain key. See `Client.read`."""
         return self._typed(self._client.read(self.name, key, **self._options('read', options)))
 
     def watch(self, key: Data, **options: Unpack[WatchOptions]) -> Iterator[DecodedRead]:
+        """Yields the key's values now, and again after each change. See `Client.watch`."""
         return map(self._read, self._client.watch(self.name, key, **self._options('watch', options)))
 
     def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> Iterator[DecodedTypedRead]:
+        """Yields a counter, set or map now, and again after each change. See `Client.watch_typed`."""
         return map(self._typed, self._client.watch_typed(self.name, key, **self._options('watch', options)))
 
     def add(self, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
+        """Adds to a counter, and returns its value, which may lack concurrent increments. After an error with
+        `may_apply` it may have counted. See `Client.add`."""
         return self._client.add(self.name, key, amount, **self._options('add', options))
 
     def change_set(self, key: Data, *, add: Names | None = None, remove: Names | None = None,
                    **options: Unpack[ChangeOptions]) -> int:
+        """Removes and adds elements in one step, and returns the set's size. See `Client.change_set`."""
         return self._client.change_set(
             self.name, key, add=add, remove=remove, **self._options('change', options))
 
     def change_map(self, key: Data, *, set: Fields[Any] | None = None, add: Fields[int] | None = None,
                    remove: Names | None = None, **options: Unpack[ChangeOptions]) -> ChangedMap:
+        """Removes fields, sets values and adds to counters in one step. Returns the map's `size`, and those
+        `counters`. See `Client.change_map`."""
         return self._client.change_map(
             self.name, key, set=convert_fields('set', set, self._encode), add=add, remove=remove,
             **self._options('change', options))
 
     def follow(self, *, prefix: Data = b'', cursor: bytes | None = None, known: Known | None = None,
                values: bool = True, **options: Unpack[FollowOptions]) -> Iterator[ChangeBatch]:
+        """Yields all keys and then their changes, in batches with a `cursor`. See `Client.follow`."""
         return Follower(self._client, self.name, prefix, cursor, known, values,
                         self._options('follow', options), self._loads).batches(self._client._run)
 
     def declare_groups(self, separator: Data, *, timeout_ms: int | None = None) -> None:
+        """Keeps the keys that are equal up to the separator on the same nodes. It needs an empty bucket, and
+        cannot be undone. See `Client.declare_groups`."""
         self._client.declare_groups(self.name, separator, timeout_ms=timeout_ms)
 
     def scan(self, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
              reverse: bool = False, limit: int | None = None, values: bool = False,
              **options: Unpack[ScanOptions]) -> Iterator[DecodedEntry]:
+        """Yields up to `limit` entries between `after` and `before`, in byte order. Their `values` are empty
+        unless you pass `values=True`. See `Client.scan`."""
         return map(self._entry, self._client.scan(
             self.name, prefix=prefix, after=after, before=before, reverse=reverse, limit=limit, values=values,
             **self._options('scan', options)))
 
     def drop(self, *, prefix: Data = ALL, **options: Unpack[DropOptions]) -> int:
+        """Deletes the bucket's keys, but not its registers, and returns their number. See `Client.drop`."""
         return self._client.drop(self.name, prefix=prefix, **self._options('drop', options))
 
     def list(self, *, prefix: Data = b'', values: bool = False,
              **options: Unpack[ListOptions]) -> Iterator[DecodedEntry]:
+        """Yields an entry for each key, unsorted. Its `values` are empty unless you pass `values=True`.
+        See `Client.list`."""
         return map(self._entry, self._client.list(self.name, prefix=prefix, values=values,
                                                   **self._options('list', options)))
 
 
 class AsyncBucket(_Handle):
-    """Has the methods of AsyncClient, without their first argument."""
+    """A handle for one bucket, which `AsyncClient.bucket` makes. It is a `Bucket` for asyncio, with default
+    options and with values that a codec converts.
+
+    Attributes:
+        name (bytes): The bucket to which all its calls go.
+    """
 
     def __init__(self, client: 'AsyncClient', name: Data, codec: Codec | None,
                  defaults: Mapping[str, object]) -> None:
@@ -221,36 +274,50 @@ class AsyncBucket(_Handle):
 
     @property
     def registers(self) -> AsyncBucketRegisters:
+        """The bucket's registers, for compare-and-swap. They use the handle's codec, expiry and timeout."""
         return AsyncBucketRegisters(self._client.registers, self.name, self._codec, self._defaults)
 
     async def get(self, key: Data, **options: Unpack[GetOptions]) -> DecodedRead:
+        """Returns a key's `values`, which are empty if it is missing, and their `context`.
+        See `Client.get`."""
         return self._read(await self._client.get(self.name, key, **self._options('get', options)))
 
     async def put(self, key: Data, value: Any, **options: Unpack[PutOptions]) -> DecodedWritten:
+        """Stores a value, which replaces others only with `context`, `overwrite` or `lww`. Returns the number
+        of `siblings`, and a `context`. See `Client.put`."""
         return self._written(
             await self._client.put(self.name, key, self._encode(value), **self._options('put', options)))
 
     async def delete(self, key: Data, **options: Unpack[DeleteOptions]) -> DecodedWritten:
+        """Removes what `context` covers, or without one all that it finds. Returns the number of `siblings`
+        that remain. See `Client.delete`."""
         return self._written(await self._client.delete(self.name, key, **self._options('delete', options)))
 
     async def get_many(self, keys: Iterable[Data], **options: Unpack[GetManyOptions]) -> list[DecodedRead]:
+        """Reads keys in batches, and returns their results in order. If some fail, the error has all
+        `results`. See `Client.get_many`."""
         with self._decoding(self._read):
             reads = await self._client.get_many(self.name, keys, **self._options('get_many', options))
         return [self._read(read) for read in reads]
 
     async def put_many(self, items: Puts[Any], **options: Unpack[PutManyOptions]) -> list[DecodedWritten]:
+        """Stores values in batches, not atomically, and returns a result for each. See `Client.put_many`."""
         with self._decoding(self._written):
             done = await self._client.put_many(
                 self.name, self._encode_items(items), **self._options('put_many', options))
         return [self._written(each) for each in done]
 
     async def delete_many(self, keys: Deletes, **options: Unpack[WriteOptions]) -> list[DecodedWritten]:
+        """Deletes keys in batches, not atomically, and returns a result for each.
+        See `Client.delete_many`."""
         with self._decoding(self._written):
             done = await self._client.delete_many(self.name, keys, **self._options('delete_many', options))
         return [self._written(each) for each in done]
 
     async def update(self, key: Data, merge: Callable[[list[Any]], Any],
                      **options: Unpack[UpdateOptions]) -> DecodedWritten:
+        """Replaces a key's values with `merge(values)`, and returns the last put's result. `merge` may be
+        async, and may run again and see its own earlier result. See `Client.update`."""
         async def encoded(values: list[bytes]) -> Data:
             merged = merge(self._decode(values))
             return self._encode(await merged if isinstance(merged, Awaitable) else merged)
@@ -259,50 +326,66 @@ class AsyncBucket(_Handle):
             await self._client.update(self.name, key, encoded, **self._options('update', options)))
 
     async def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> DecodedTypedRead:
+        """Returns the `type` and `value` of a counter, set, map or plain key. See `Client.read`."""
         return self._typed(await self._client.read(self.name, key, **self._options('read', options)))
 
     def watch(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[DecodedRead]:
+        """Yields the key's values now, and again after each change. See `Client.watch`."""
         return map_async(self._read, self._client.watch(self.name, key, **self._options('watch', options)))
 
     def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[DecodedTypedRead]:
+        """Yields a counter, set or map now, and again after each change. See `Client.watch_typed`."""
         return map_async(self._typed,
                          self._client.watch_typed(self.name, key, **self._options('watch', options)))
 
     async def add(self, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
+        """Adds to a counter, and returns its value, which may lack concurrent increments. After an error with
+        `may_apply` it may have counted. See `Client.add`."""
         return await self._client.add(self.name, key, amount, **self._options('add', options))
 
     async def change_set(self, key: Data, *, add: Names | None = None, remove: Names | None = None,
                          **options: Unpack[ChangeOptions]) -> int:
+        """Removes and adds elements in one step, and returns the set's size. See `Client.change_set`."""
         return await self._client.change_set(
             self.name, key, add=add, remove=remove, **self._options('change', options))
 
     async def change_map(self, key: Data, *, set: Fields[Any] | None = None, add: Fields[int] | None = None,
                          remove: Names | None = None, **options: Unpack[ChangeOptions]) -> ChangedMap:
+        """Removes fields, sets values and adds to counters in one step. Returns the map's `size`, and those
+        `counters`. See `Client.change_map`."""
         return await self._client.change_map(
             self.name, key, set=convert_fields('set', set, self._encode), add=add, remove=remove,
             **self._options('change', options))
 
     def follow(self, *, prefix: Data = b'', cursor: bytes | None = None, known: Known | None = None,
                values: bool = True, **options: Unpack[FollowOptions]) -> AsyncIterator[ChangeBatch]:
+        """Yields all keys and then their changes, in batches with a `cursor`. See `Client.follow`."""
         return Follower(self._client, self.name, prefix, cursor, known, values,
                         self._options('follow', options), self._loads).batches_async(self._client._run)
 
     async def declare_groups(self, separator: Data, *, timeout_ms: int | None = None) -> None:
+        """Keeps the keys that are equal up to the separator on the same nodes. It needs an empty bucket, and
+        cannot be undone. See `Client.declare_groups`."""
         await self._client.declare_groups(self.name, separator, timeout_ms=timeout_ms)
 
     async def scan(self, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
                    reverse: bool = False, limit: int | None = None, values: bool = False,
                    **options: Unpack[ScanOptions]) -> AsyncIterator[DecodedEntry]:
+        """Yields up to `limit` entries between `after` and `before`, in byte order. Their `values` are empty
+        unless you pass `values=True`. See `Client.scan`."""
         async for entry in self._client.scan(
                 self.name, prefix=prefix, after=after, before=before, reverse=reverse, limit=limit,
                 values=values, **self._options('scan', options)):
             yield self._entry(entry)
 
     async def drop(self, *, prefix: Data = ALL, **options: Unpack[DropOptions]) -> int:
+        """Deletes the bucket's keys, but not its registers, and returns their number. See `Client.drop`."""
         return await self._client.drop(self.name, prefix=prefix, **self._options('drop', options))
 
     async def list(self, *, prefix: Data = b'', values: bool = False,
                    **options: Unpack[ListOptions]) -> AsyncIterator[DecodedEntry]:
+        """Yields an entry for each key, unsorted. Its `values` are empty unless you pass `values=True`.
+        See `Client.list`."""
         async for entry in self._client.list(self.name, prefix=prefix, values=values,
                                              **self._options('list', options)):
             yield self._entry(entry)

@@ -24,11 +24,19 @@ def _command() -> list[str]:
 
 
 class Throwaway:
-    """Runs `shoald --throwaway` with these flags at a free port, and waits until it is ready. The
-    cluster ends with `stop`, or at the latest with this process.
+    """Runs `shoald --throwaway` with these `flags` at a free port, and waits until it is ready. The cluster
+    ends with `stop`, or at the latest with this process.
 
-    The variable SHOALD names the program if it is not on the PATH. With SHOALD_IMAGE, Docker runs it
-    from that image."""
+    The variable SHOALD names the program if it is not on the PATH. With SHOALD_IMAGE, Docker runs it from
+    that image.
+
+    Attributes:
+        address: Where clients connect, as 'host:port'.
+
+    Raises:
+        FileNotFoundError: The program is not installed.
+        RuntimeError: It did not start. The reason is on standard error.
+    """
 
     def __init__(self, *flags: str) -> None:
         command = [*_command(), '--throwaway', '--until-eof', *flags]

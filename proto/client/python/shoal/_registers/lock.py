@@ -64,12 +64,13 @@ class _BaseLock:
 
     @property
     def token(self) -> int:
-        """The fencing token. It is higher than that of every earlier holder."""
+        """The fencing token, which is higher than that of every earlier holder. Send it with each change, so
+        that the protected resource can refuse a holder whose lock has expired."""
         return self._lease().token
 
     @property
     def holder(self) -> str:
-        """The value of the register."""
+        """The value of the lock's register: the option `holder`, followed by random characters."""
         return self._lease().holder
 
     @property
@@ -122,19 +123,35 @@ class _BaseLock:
 
 
 class Lock(_BaseLock):
-    """Made by Client.lock. It serves one holder at a time, and is not reentrant."""
+    """A distributed lock, which `Client.lock` makes. A thread renews it while it is held.
+
+    It is not reentrant, and each thread needs an object of its own. Keep a reference to it until you release
+    it, or it counts as lost. `token`, `holder` and `lost` raise `RuntimeError` until it has been acquired.
+    """
 
     def __init__(self, client: 'Client', *arguments: Any) -> None:
         super().__init__(client, *arguments)
         self._run = client._run
 
     def acquire(self) -> Self:
-        """Waits for the lock. Raises Conflict when `wait_ms` is over."""
+        """Waits until it holds the lock, and returns this object. A `with` statement calls it for you.
+
+        Raises:
+            Conflict: Another holder still has the lock after `wait_ms`.
+            ShoalError: The first attempt has failed for another reason. Later ones outlast an outage, until
+                `wait_ms` is over.
+            RuntimeError: This object is in use already.
+        """
         self._start_renewal(follow(self._acquire(partial(_spawn_thread, self._run)), self._run))
         return self
 
     def release(self) -> None:
-        """Raises LockLost if the lock was lost before. A second call does nothing."""
+        """Frees the lock, but never that of another holder. A second call does nothing.
+
+        Raises:
+            LockLost: The lock was lost before, so another holder may have worked at the same time.
+            ShoalError: The request has failed. The lock is no longer renewed, and expires by itself.
+        """
         follow(self._release(self._stop_renewal), self._run)
 
     def __enter__(self) -> Self:
@@ -159,18 +176,21 @@ class Lock(_BaseLock):
 
 
 class AsyncLock(_BaseLock):
-    """Made by AsyncClient.lock. Has the methods of Lock, for asyncio."""
+    """A distributed lock for `async with`, which `AsyncClient.lock` makes. A task renews it while it is held.
+    The rules of `Lock` apply."""
 
     def __init__(self, client: 'AsyncClient', *arguments: Any) -> None:
         super().__init__(client, *arguments)
         self._run = client._run
 
     async def acquire(self) -> Self:
+        """Waits for the lock and returns it, or raises `Conflict` after `wait_ms`. See `Lock.acquire`."""
         lease = await follow_async(self._acquire(partial(_spawn_task, self._run)), self._run)
         self._renewal = asyncio.create_task(follow_async(self._renew(lease), self._run), name='shoal lock')
         return self
 
     async def release(self) -> None:
+        """Frees the lock, or raises `LockLost` if it was lost before. See `Lock.release`."""
         await follow_async(self._release(self._stop_renewal), self._run)
 
     async def __aenter__(self) -> Self:

@@ -33,6 +33,13 @@ def _loads(data: bytes) -> Any:
 
 
 class ShoalCache(BaseCache):  # type: ignore[misc]
+    """Django's cache API on registers. Name it as the `BACKEND` in `CACHES`. Nothing is evicted.
+
+    `LOCATION` is a URL or a list of nodes. `OPTIONS` takes `bucket`, and the client's `token`, `cluster_id`,
+    `timeout_ms`, `zone`, `region` and `failover`. A request that fails raises its `ShoalError`, but with the
+    option `IGNORE_EXCEPTIONS` an outage counts as a miss.
+    """
+
     def __init__(self, location: str | Iterable[str], params: Mapping[str, Any]) -> None:
         super().__init__(params)
         options = params.get('OPTIONS', {})
@@ -44,30 +51,34 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
         self._ignored = (Unavailable, Timeout, Overloaded) if options.get(IGNORE_OUTAGES) else ()
 
     def get(self, key: object, default: Any = None, version: int | None = None) -> Any:
+        """Returns the cached value, or `default` if there is none."""
         data = None
         with self._outage_as_miss():
             data = self._registers.get(self._key(key, version)).value
         return default if data is None else _loads(data)
 
     def get_many(self, keys: Iterable[object], version: int | None = None) -> dict[object, Any]:
+        """Reads the keys in batches, and returns a dict of those that are cached."""
         keys, seen = list(keys), []
         with self._outage_as_miss():
             seen = self._registers.get_many([self._key(key, version) for key in keys])
         return {key: _loads(each.value) for key, each in zip(keys, seen) if each.value is not None}
 
     def has_key(self, key: object, version: int | None = None) -> bool:
+        """Returns whether the key is cached and has not expired."""
         with self._outage_as_miss():
             return self._registers.get(self._key(key, version)).version > 0
         return False
 
     def set(self, key: object, value: object, timeout: Any = DEFAULT_TIMEOUT,
             version: int | None = None) -> None:
+        """Caches a value for `timeout` seconds. One that is too large only removes the older entry."""
         with self._outage_as_miss():
             self._set(self._key(key, version), value, timeout)
 
     def set_many(self, data: Mapping[object, object], timeout: Any = DEFAULT_TIMEOUT,
                  version: int | None = None) -> list[object]:
-        """Returns the keys that were not stored."""
+        """Caches the values in batches, and returns the keys that were not stored."""
         names = {key: self._key(key, version) for key in data}
         failed, ttl = dict(names), self._ttl_ms(timeout)
         with self._outage_as_miss():
@@ -82,6 +93,7 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
 
     def add(self, key: object, value: object, timeout: Any = DEFAULT_TIMEOUT,
             version: int | None = None) -> bool:
+        """Atomically caches a value unless the key has one, and returns whether it did."""
         name = self._key(key, version)
         with self._outage_as_miss(), contextlib.suppress(Conflict):
             if (ttl := self._ttl_ms(timeout)) is None:
@@ -90,6 +102,7 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
         return False
 
     def touch(self, key: object, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
+        """Makes an entry expire in `timeout` seconds, and returns whether it was there."""
         if (ttl := self._ttl_ms(timeout)) is None:
             return self.delete(key, version)
         with self._outage_as_miss(), contextlib.suppress(Conflict):
@@ -98,15 +111,19 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
         return False
 
     def delete(self, key: object, version: int | None = None) -> bool:
+        """Removes an entry, and returns whether it was there."""
         with self._outage_as_miss():
             return self._delete(self._key(key, version))
         return False
 
     def delete_many(self, keys: Iterable[object], version: int | None = None) -> None:
+        """Removes entries in batches. A missing one is no error."""
         with self._outage_as_miss():
             self._delete_all(self._key(key, version) for key in keys)
 
     def incr(self, key: object, delta: int = 1, version: int | None = None) -> int:
+        """Atomically adds `delta`, keeps the expiry, and returns the sum. Raises `ValueError` if the key is
+        missing, and `NotAnInteger` if it holds something else."""
         with self._outage_as_miss(), contextlib.suppress(Conflict):
             try:
                 return self._registers.add(self._key(key, version), delta, if_exists=True).value
@@ -117,6 +134,7 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
         raise ValueError(f"Key '{key}' not found")
 
     def clear(self) -> None:
+        """Drops all registers of the cache's bucket, whatever their `KEY_PREFIX`. It ignores no outage."""
         self._registers.drop()
 
     # Django has none of these before 4.0, and its own aincr is not atomic.

@@ -32,13 +32,20 @@ def _name(session_key: str) -> bytes:
 
 
 class SessionStore(SessionBase):  # type: ignore[misc]
+    """Django's sessions on registers. Set `SESSION_ENGINE = 'shoal.django.sessions'` to use it.
+
+    The setting `SHOAL_SESSIONS` may give a `LOCATION` and `OPTIONS`, as for the cache. A request that fails
+    raises its `ShoalError`, so that an outage does not look like a logout.
+    """
     _session_key: str | None
     _seen_key: str | None = None  # the key of the session that this object has last loaded or saved
 
     def exists(self, session_key: str | None) -> bool:
+        """Returns whether a session with this key is stored and has not expired."""
         return bool(session_key and _connect().get(_name(session_key)).version)
 
     def load(self) -> Any:
+        """Returns the session's data, or an empty dict if it was deleted or has expired."""
         data = _connect().get(_name(self._session_key)).value if self._session_key else None
         if data is None:
             self._session_key = None
@@ -47,6 +54,7 @@ class SessionStore(SessionBase):  # type: ignore[misc]
         return self.decode(data.decode(errors='replace'))
 
     def create(self) -> None:
+        """Saves the session under a new key that no other session has."""
         while True:
             self._session_key = self._get_new_session_key()
             with contextlib.suppress(CreateError):
@@ -55,6 +63,8 @@ class SessionStore(SessionBase):  # type: ignore[misc]
                 return
 
     def save(self, must_create: bool = False) -> None:
+        """Stores the session. Raises `UpdateError` if it was deleted or has expired, and with `must_create`
+        raises `CreateError` if its key is taken."""
         if self._session_key is None:
             return self.create()
         name = _name(self._session_key)  # before a load, which forgets the key of a deleted session
@@ -70,7 +80,8 @@ class SessionStore(SessionBase):  # type: ignore[misc]
             raise (CreateError if must_create else UpdateError) from None
 
     def delete(self, session_key: str | None = None) -> None:
-        """Follows a cycle_key only if this object has seen the session before that."""
+        """Ends a session, by default this one. It follows a concurrent `cycle_key` to the new key only if
+        this object has seen the session before that."""
         key = self._session_key if session_key is None else session_key
         registers, name = _connect(), _name(key) if key else None
         while name:
@@ -81,7 +92,8 @@ class SessionStore(SessionBase):  # type: ignore[misc]
                 name = registers.get(_MOVED + name).value if key == self._seen_key else None
 
     def cycle_key(self) -> None:
-        """Django's own would copy a session that a concurrent logout has deleted to the new key."""
+        """Moves the session to a new key. After a concurrent logout the new session is empty, whereas
+        Django's own method would copy the deleted one."""
         data, old = self._session, self._session_key
         self.create()
         self._session_cache = data
@@ -99,4 +111,4 @@ class SessionStore(SessionBase):  # type: ignore[misc]
 
     @classmethod
     def clear_expired(cls) -> None:
-        """The nodes remove expired sessions."""
+        """Does nothing, because the nodes remove expired sessions."""
