@@ -13,7 +13,7 @@ from harness.cluster import wait_until
 from harness.faults import Faults
 from harness.proxy import Proxy
 from harness.redis_port import Error, add_gateway, encode, start
-from harness.tokens import start_with_tokens
+from harness.tokens import Tokens, start_with, start_with_tokens
 
 MIB = 1 << 20
 
@@ -171,9 +171,48 @@ def test_flushall_empties_every_database(cluster):
     _, gateway = start(cluster, names='a')
     redis = gateway.connect()
     redis.pipeline(*(each for database in (0, 15, 7) for each in (f'select {database}', 'set k 1')))
+    assert redis.pipeline(*(f'set k{i} 1' for i in range(40))) == ['OK'] * 40  # more than a sweep deletes
     assert redis.pipeline('flushall async', 'set new 1') == ['OK', 'OK']
     for database, keys in (0, []), (7, [b'new']), (15, []):
         assert redis.pipeline(f'select {database}', 'keys *') == ['OK', keys]
+
+
+def test_flushall_spares_the_databases_after_a_forbidden_one(cluster):
+    tokens = Tokens(cluster)
+    tokens.make('chief', 'admin')
+    tokens.make('app', 'write', 'r.1', 'r.2', 'r.4', exact_bucket='r')
+    nodes, _ = start_with(cluster, 'a', tokens)
+    gateway = add_gateway(cluster, nodes, '--redis-bucket', 'r').start()
+    app, chief = gateway.connect(), gateway.connect()
+    assert app('auth', tokens.tokens['app']) == chief('auth', tokens.tokens['chief']) == 'OK'
+    wait_until('there are registers', lambda: app('set', 'k', 0) == 'OK')
+    assert all(chief.pipeline(f'select {i}', 'set k 1') == ['OK', 'OK'] for i in range(16))
+    assert 'is not for this bucket' in app('flushall')
+    assert [chief.pipeline(f'select {i}', 'exists k')[1] for i in range(16)] == [0] * 3 + [1] * 13
+
+
+def test_flushall_sweeps_side_by_side_and_trusts_only_complete_pages(cluster):
+    (node,), _ = start(cluster, names='a')
+    proxy = Proxy(node)
+    redis = add_gateway(cluster, [proxy], '--no-route').start().connect()
+    assert redis('flushall') == 'OK' and len(proxy.heard('drop')) == 16
+    pages = []
+
+    def spoil_later_pages(result):
+        if 'dropped' in result:
+            pages.append(result)
+            if len(pages) > 1:
+                result['incomplete'] = 'planted'
+    proxy.edit = spoil_later_pages
+    assert 'planted' in redis('flushall')
+
+    def swallow_later_drops(result):
+        if 'dropped' in result:
+            proxy.faults['drop'] = b''
+    proxy.edit = swallow_later_drops
+    proxy.requests.clear()
+    redis.send(['flushall'])
+    wait_until('all drops have begun', lambda: len({bucket for bucket, _ in proxy.heard('drop')}) == 16)
 
 
 def test_commands_that_have_arrived_are_carried_out_after_their_client_has_left(cluster):
