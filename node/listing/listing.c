@@ -10,7 +10,8 @@ void listing_init(struct listing *listing, struct replica *replica, struct clien
                                 .peers = replica->peers,
                                 .replica = replica,
                                 .clients = clients,
-                                .queue = queue};
+                                .queue = queue,
+                                .search_ms = UINT64_MAX};
     TAILQ_INIT(&listing->list_reads);
     TAILQ_INIT(&listing->scan_reads);
 }
@@ -75,11 +76,12 @@ void listing_reply(struct listing *listing, const struct call_for *call,
 
 uint64_t listing_wake_ms(const struct listing *listing)
 {
-    const uint64_t survey_ms = listing->survey ? listing->survey_ms : UINT64_MAX;
+    const uint64_t reads_ms =
+        MIN(listing->search_ms, listing->survey ? listing->survey_ms : UINT64_MAX);
 
     if (listing->pages.count + listing->gathers.count + listing->rounds.count == 0)
-        return survey_ms;
-    return MIN(MIN(survey_ms, timers_next_ms(&listing->rounds)),
+        return reads_ms;
+    return MIN(MIN(reads_ms, timers_next_ms(&listing->rounds)),
                MIN(timers_next_ms(&listing->pages), timers_next_ms(&listing->gathers)));
 }
 
@@ -88,6 +90,8 @@ void listing_wake(struct listing *listing)
     gathers_wake(listing);
     follow_wake(listing);
     pages_wake(listing);
+    if (listing->env->now_ms >= listing->search_ms)
+        list_reads_wake(listing);
     if (listing->survey && listing->env->now_ms >= listing->survey_ms)
         survey_wake(listing);
 }

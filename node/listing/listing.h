@@ -62,6 +62,7 @@ struct listing {
     uint64_t walks; /* counts the listings of registers whose first page came to this loop */
     struct owners_note notes[OWNERS_NOTES];
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
+    uint64_t search_ms; /* when the searches for a prefix go on (list_read.c); UINT64_MAX: never */
     struct ownership ownership;
     /* The survey for the method `buckets` that is under way or recent enough to reuse, or NULL. */
     struct survey *survey;

@@ -18,7 +18,7 @@ enum {
     WIDTH_FIRST = 4, /* the number of slices in a page's first batch */
     WIDTH_MAX = 64,
     WIDTH_GROWTH = 4,
-    /* The most records that an owner reads for a whole batch. */
+    /* The most records that an owner reads at once for a whole batch. */
     BATCH_RECORDS = WIDTH_MAX * SLICE_RECORDS_MIN,
 };
 
@@ -44,11 +44,6 @@ struct read_ahead {
     bool awaited; /* the page waits for the slice `next` */
     struct early_slice slices[WIDTH_MAX];
 };
-
-static uint64_t partition_last(const struct listing *listing, uint64_t position)
-{
-    return position | UINT64_MAX / listing->env->config.partitions;
-}
 
 /* Returns the first position of the next partition after `last` that may have records, or 0 if
  * there is none. */
