@@ -65,5 +65,8 @@ static const char sim_usage_of_features[] =
     "                       (absences/absences.h)\n"
     "  --cancels            the same, and a change of members that is cancelled at each of its\n"
     "                       stages while a member goes away (absences/cancels.c)\n"
+    "  --additions          the same, but the change is an addition that goes on\n"
+    "  --restarts           as --absences, and the other members restart in turn meanwhile\n"
+    "                       (absences/restarts.c)\n"
     "  --overload           more writes than the links between regions can carry\n"
     "                       (regions/overload.h)\n";

@@ -27,3 +27,7 @@ bool full_nodes_run(struct sim_cluster *cluster, unsigned victim);
 
 /* cancels.c. The victim is well so far. `expected`: without any change, it would be given up. */
 bool cancels_run(struct sim_cluster *cluster, unsigned victim, bool expected);
+
+/* cancels.c and restarts.c. The victim is well so far, and the others can restore its replicas. */
+bool additions_run(struct sim_cluster *cluster, unsigned victim);
+bool restarts_run(struct sim_cluster *cluster, unsigned victim);

@@ -92,7 +92,8 @@ void regions_draw(struct sim_cluster *cluster, struct driver_config *config)
         return;
     /* An overload replaces the usual run, so it would neither compact nor cancel anything. */
     cluster->options.overload |= !options->scripted && !options->faults && !options->all_features &&
-                                 !options->erasing && !options->cancels && !options->wrong_clock &&
+                                 !options->erasing && !options->cancels && !options->additions &&
+                                 !options->restarts && !options->wrong_clock &&
                                  prng_mix(~options->seed) % 50 == 0;
     regions->founded = options->regions;
     config->nodes_max = DRIVER_NODES;
