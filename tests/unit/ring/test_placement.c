@@ -311,6 +311,26 @@ static void test_another_seed_is_another_placement(void **state)
     placement_fini(&b);
 }
 
+/* Each member computes the fallbacks itself, so all releases must get the same ones. */
+static void test_placements_equal_those_of_0_12(void **state)
+{
+    struct prng prng = {.state = 12};
+    uint64_t digest = 0;
+
+    (void)state;
+    for (unsigned c = 0; c < CASES; c++) {
+        struct fixture f;
+        struct placement p;
+
+        random_case(&prng, &f);
+        placement_init(&p, &f.input);
+        for (size_t i = 0; i < (size_t)f.input.partitions * p.order_count; i++)
+            digest = prng_mix(digest + p.order[i] + 1);
+        placement_fini(&p);
+    }
+    assert_int_equal(digest, UINT64_C(0x8add4e58a314618c));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -324,6 +344,7 @@ int main(void)
         cmocka_unit_test(test_fallbacks_are_spread_over_the_other_nodes),
         cmocka_unit_test(test_a_joining_node_moves_little_more_than_its_share),
         cmocka_unit_test(test_another_seed_is_another_placement),
+        cmocka_unit_test(test_placements_equal_those_of_0_12),
     };
 
     if (hash_start() < 0)
