@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Large simulated clusters form, serve, heal, grow, shrink and purge (tests/bench/many.py).
+
+No call may fail, and no write may be lost. The traffic is bounded, but not the processor time.
+"""
+import os
+import pathlib
+import runpy
+
+import pytest
+
+live = runpy.run_path(pathlib.Path(__file__).resolve().parents[2] / 'bench/many.py')['live']
+
+# The most messages and kilobytes of each stage. They are about 1.5 times what many.py prints.
+CALLS = {'put': (7, 1.1), 'get': (5, 0.5)}
+BOUNDS = {
+    18: {'form': (1000, 135), 'idle second': (27, 0.8), 'scan of 100': (75, 70), 'heal': (1500, 200),
+         'grow': (1200, 120), 'shrink': (1300, 145), 'purge': (950, 120)},
+}
+
+
+@pytest.mark.parametrize('nodes, loops', [(18, [1, 2])])
+def test_a_large_cluster_keeps_its_data_and_bounds_its_traffic(nodes, loops):
+    costs = dict(live(os.environ['BUILD'] + '/tests/bench/bench_many', nodes, loops))
+    bounds = CALLS | BOUNDS[nodes]
+    assert costs.keys() == bounds.keys()
+    assert not {stage: costs[stage] for stage, (messages, kilobytes) in bounds.items()
+                if costs[stage].messages > messages or costs[stage].kilobytes > kilobytes}
