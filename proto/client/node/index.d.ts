@@ -1,23 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 /// <reference types="node" />
+import type {
+  AddOptions, BucketOptions, Callback, Change, ChangeOptions, ClientOptions, Codec, Data, DeleteOptions, Deletes,
+  DropOptions, FollowOptions, GetManyOptions, GetOptions, ListOptions, LockOptions, MapChange, PutManyOptions,
+  PutOptions, Puts, RegisterAddOptions, RegisterDeleteManyOptions, RegisterDeletes, RegisterDropOptions,
+  RegisterListOptions, RegisterModifyOptions, RegisterPutManyOptions, RegisterPutOptions, RegisterPuts,
+  RegisterTouchOptions, RegisterWatchOptions, RegisterWriteOptions, ScanOptions, SessionStoreOptions, SetChange,
+  TimeoutOptions, TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions,
+} from './lib/argument_types.js';
 
-/** A string is stored as UTF-8. */
-export type Data = string | Uint8Array;
-type Word<Lower extends string> = Lower | Uppercase<Lower>;
-/** A level takes the place of `n`, `r`, `w`, `pr` and `pw`. All but 'any' count only the key's owners. */
-export type Consistency =
-  Word<'any' | 'one' | 'two' | 'three' | 'quorum' | 'all' | 'local_one' | 'local_quorum' | 'each_quorum'>;
-export type Quorum = number | `${number}` | Word<'one' | 'quorum' | 'all'>;
-export type LocalQuorum = Quorum | Word<'local_one' | 'local_quorum'>;
-export type RegionQuorum = LocalQuorum | Word<'global_quorum' | 'each_quorum'>;
-/** With a global or each quorum: the other regions that had answered. Only writes have `durable`. */
+export * from './lib/argument_types.js';
+
+/**
+ * With a quorum that spans regions: how many `owners` and `fallbacks` of each other region had taken part. Only writes
+ * have `durable`, the number of copies that were synced to disk.
+ */
 export type RegionCounts = Record<string, { owners: number; fallbacks: number; durable?: number }>;
 
-/** A request that has ended. */
+/** A request that has ended, as the client's `onRequest` gets it. */
 export interface Report {
+  /** The kind of request, such as 'get' or 'register_put'. */
   method: string;
   /** The address that was asked last, if any was. */
   node: string | undefined;
+  /** The whole time, including retries and waiting in the client. */
   durationMs: number;
   /** 'ok', or the code of the error. */
   outcome: string;
@@ -25,153 +31,19 @@ export interface Report {
   unfit?: string;
   /** Missing if the request has none. */
   bucket?: string;
-  /** One more than the request's repeats, or 0 if nothing was sent. */
+  /** One more than the request's retries, or 0 if nothing was sent. */
   attempts: number;
+  /** Why it has failed, if it has. */
   error?: ShoalError;
 }
 
-/** `console` is one. */
-export interface Logger {
-  warn(message: string): void;
-  info(message: string): void;
-}
-
-export interface ClientOptions {
-  /** Default: from the file that SHOAL_TOKEN_FILE names. */
-  token?: string;
-  /** Accept only this cluster. Default: that of the first node that answers. */
-  clusterId?: string;
-  /** For each request. Default: 5000. */
-  timeoutMs?: number;
-  onRequest?: (report: Report) => unknown;
-  /** Is told when a node fails, is unfit or is slow, and when it is back. */
-  logger?: Logger;
-  /** Use TLS for all nodes. So do a node named shoals://HOST:PORT and each of the next four options. */
-  tls?: boolean;
-  /** The nodes' authorities, in PEM. Default: SHOAL_CA_FILE, or those of Node.js. */
-  caFile?: string;
-  /** For nodes that ask for a client certificate. Default: SHOAL_CERTIFICATE_FILE. */
-  certificateFile?: string;
-  /** Default: SHOAL_KEY_FILE, or the certificate's file. */
-  keyFile?: string;
-  /** Verify this name for all nodes, not their hosts. Default: SHOAL_SERVER_NAME. */
-  serverName?: string;
-  /** Use only this region. Default: SHOAL_CLIENT_REGION, or that of the first listed node that answers. */
-  region?: string;
-  /** Regions to use, in this order, while no node of that one answers. Default: SHOAL_FAILOVER, or none. */
-  failover?: string | readonly string[];
-  /** Prefer the owners in this zone. Default: SHOAL_CLIENT_ZONE, or none. */
-  zone?: string;
-  /** The level of calls that have no other. Default: SHOAL_CLIENT_CONSISTENCY, or none. */
-  consistency?: Consistency;
-}
-
-export interface ReadOptions {
-  consistency?: Consistency;
-  n?: number | `${number}`;
-  r?: RegionQuorum;
-  pr?: Quorum;
-  sloppy?: boolean;
-  lww?: boolean;
-  explain?: boolean;
-  timeoutMs?: number;
-}
-
-export interface WriteOptions extends ReadOptions {
-  w?: RegionQuorum;
-  pw?: Quorum;
-  dw?: Quorum;
-  returnBody?: boolean;
-}
-
-export interface GetOptions extends ReadOptions {
-  /** Answer nothing older than this. */
-  context?: Uint8Array;
-  notfoundOk?: boolean;
-  /** Sizes in place of values. */
-  head?: boolean;
-}
-
-export interface UpdateOptions extends WriteOptions {
-  ttlMs?: number;
-}
-
-export interface RepeatOptions {
-  /** 16 bytes or a UUID, which should begin with the time, as a UUIDv7 does. */
-  requestId?: Uint8Array | string;
-  /** The write may have been done under this `requestId` already. */
-  retry?: boolean;
-}
-
-export interface PutOptions extends UpdateOptions, RepeatOptions {
-  /** Replace the values that this covers. An empty or read-only context covers none. */
-  context?: Uint8Array;
-  /**
-   * Read the key first, and replace what is found. Without `lww`, the overwrites and deletes of one key through one
-   * client take effect in the order of the calls. One that waits for its turn may be left out for a later one of its
-   * kind, and then succeeds with a read-only context.
-   */
-  overwrite?: boolean;
-}
-
-export interface DeleteOptions extends WriteOptions, RepeatOptions {
-  /** If the property is there, it must not be undefined. */
-  context?: Uint8Array;
-}
-
-export type GetManyOptions = Omit<GetOptions, 'context'>;
-export type PutManyOptions = Omit<PutOptions, 'context' | keyof RepeatOptions>;
-/** Key, value, and perhaps a context. A Map is such entries. */
-export type Puts<Input = Data> = Iterable<readonly [Data, Input, (Uint8Array | undefined)?]>;
-/** Keys, perhaps with a context. */
-export type Deletes = Iterable<Data | readonly [Data, Uint8Array]>;
-
-export interface BucketOptions extends UpdateOptions {
-  keyTtlMs?: number;
-  notfoundOk?: boolean;
-  overwrite?: boolean;
-}
-
-export interface Codec<Value> {
-  encode(value: Value): Data;
-  decode(bytes: Buffer): Value;
-}
-
-export interface DropOptions extends Omit<ListOptions, 'values' | 'returnBody'> {
-  w?: RegionQuorum;
-  pw?: Quorum;
-  dw?: Quorum;
-}
-
-export interface ListOptions {
-  prefix?: Data;
-  /** Fetch the values too. */
-  values?: boolean;
-  /** The protocol's name for `values`. */
-  returnBody?: boolean;
-  consistency?: Consistency;
-  r?: LocalQuorum;
-  /** Keys in a page. Default and maximum: 1000. */
-  limit?: number;
-  /** For each page. */
-  timeoutMs?: number;
-}
-
-export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
-  /** Only keys above this, also with `reverse`. */
-  after?: Data;
-  /** Only keys below this. */
-  before?: Data;
-  /** The highest key first. */
-  reverse?: boolean;
-  /** Keys in all. Default: no limit. */
-  limit?: number;
-}
-
+/** A key that `list` or `scan` has found. */
 export interface Entry<Value = Buffer> {
+  /** The bucket in which the key lies. */
   bucket: Buffer;
+  /** Its whole name, including the prefix. */
   key: Buffer;
-  /** Empty without the option `values`. A counter, set or map is not among them. */
+  /** Empty without the option `values`, although the key exists. A counter, set or map is in `value` instead. */
   values: Value[];
   /** Only a counter, set or map has it. */
   type?: DataType;
@@ -179,52 +51,46 @@ export interface Entry<Value = Buffer> {
   value?: number | bigint | Set<Name> | Map<Name, Value | number | bigint>;
 }
 
-export interface FollowOptions extends RegisterWatchOptions {
-  /** A follower always reads from a majority of the owners, so a level that needs more is refused. */
-  consistency?: Consistency;
-  prefix?: Data;
-  /** Of the last batch that you have applied. It needs `known` or `fromNow`. */
-  cursor?: Uint8Array | null;
-  /** Returns the keys that you have. It is called when the nodes cannot tell what has changed. */
-  known?: () => Iterable<Data> | AsyncIterable<Data> | Promise<Iterable<Data>>;
-  /** Yields only the changes, and not the keys that exist. A batch with `reset` says that some may be missing. */
-  fromNow?: boolean;
-  /** Default: true. */
-  values?: boolean;
-  /** The most keys that one request fetches. */
-  limit?: number;
-}
-
 /**
  * One part of a key: a plain value, an element, a field, or an amount of a counter. A counter has an item for each
  * time at which some of it expires, and a name only if it lies in a map.
  */
 export interface Item<Value = Buffer> {
+  /** 'value' belongs to a plain key, 'element' to a set, 'field' to a map, and 'counter' to a counter or a map. */
   kind: 'value' | 'element' | 'field' | 'counter';
+  /** The element, or the field's name. */
   name?: Name;
+  /** The content or the amount. An element has none. */
   value?: Value | number | bigint;
-  /** Unix time. */
+  /** The Unix time at which this part expires, if it does. */
   expiresMs?: number;
 }
 
 /** The latest state of a key. */
 export interface KeyChange<Value = Buffer> extends Entry<Value> {
+  /** The key is gone, so remove it from your copy. */
   deleted: boolean;
   /** The Unix time at which all of the key expires, if it does. */
   expiresMs?: number;
+  /** The key's parts, each with its own expiry. */
   items: Item<Value>[];
   /** As in the result of `read`. For a plain key, it has the times of the values that expire. */
   expiry: Map<Name, number>;
+  /** The Unix time at which the whole key expires, if it has a `keyTtlMs`. */
   keyExpiresMs?: number;
+  /** The key's further types, after concurrent first writes of different types. */
   others: string[];
   /** The codec has failed. Each use of `values`, `value` or `items` throws this error. */
   error?: ShoalError;
 }
 
-/** Apply the changes, and then save the cursor. After a batch with `caughtUp`, the copy is complete. */
+/** What `follow` yields. Apply the changes, and then save the cursor. */
 export interface ChangeBatch<Value = Buffer> {
+  /** The latest state of each key that has changed. The array may be empty. */
   changes: KeyChange<Value>[];
+  /** Pass it to `follow` to go on after this batch. */
   cursor: Buffer;
+  /** After this batch, your copy is complete. */
   caughtUp: boolean;
   /** The batch belongs to the first copy or to a reset. */
   reset: boolean;
@@ -232,9 +98,13 @@ export interface ChangeBatch<Value = Buffer> {
 
 /** What became of one node of the key's preference list. */
 export interface Explanation {
+  /** Its name in the cluster. */
   node: string;
+  /** Whether it keeps a replica of the key, or stands in for a node that does. */
   role: 'owner' | 'fallback';
+  /** What it did, such as 'answered', 'behind', 'written', 'no_answer' or 'down'. */
   verdict: string;
+  /** The microseconds until its reply. */
   us: number;
 }
 
@@ -243,23 +113,29 @@ export interface Explanation {
  * so comparisons, copies and JSON leave them out.
  */
 export interface Counts {
+  /** Nodes that keep a replica of the key. */
   readonly owners?: number;
   /** Nodes that stood in for an owner. */
   readonly fallbacks?: number;
 }
 
+/** The result of a get. To see whether the key exists, test `values.length`. */
 export interface Read<Value = Buffer> extends Counts {
   /** None if the key was not found, several if they are siblings. */
   values: Value[];
   /** A put or delete with it replaces exactly these values. */
   context: Buffer;
-  /** With `head`, in place of the values. */
+  /** With `head`, the number of values. */
   siblings?: number;
+  /** With `head`, the length of each value in bytes. */
   sizes?: number[];
+  /** With that option, what each node has replied. */
   explain?: Explanation[];
+  /** With a quorum that spans regions, who had answered in the other regions. */
   regions?: RegionCounts;
 }
 
+/** The result of a put or delete. */
 export interface Written<Value = Buffer> extends Counts {
   /** The number of values that the key has now. */
   siblings: number;
@@ -268,46 +144,20 @@ export interface Written<Value = Buffer> extends Counts {
    * for a later one: a get with it returns nothing older than that write, but a put or delete with it replaces nothing.
    */
   context: Buffer;
-  /** With `returnBody`. */
+  /** With `returnBody`, the values that the key has now. */
   values?: Value[];
+  /** With that option, what each node has replied. */
   explain?: Explanation[];
+  /** With a quorum that spans regions, who had stored the write in the other regions. */
   regions?: RegionCounts;
 }
 
+/** The kinds of key whose concurrent changes the nodes merge (CRDTs). */
 export type DataType = 'counter' | 'set' | 'map';
 /** An element or a field's name. It is a Buffer only if it is not valid UTF-8. */
 export type Name = string | Buffer;
-/** A single string or Uint8Array is one name. */
-export type Names = Data | Iterable<Data>;
-export type Fields<Content> = Readonly<Record<string, Content>> | ReadonlyMap<Data, Content>;
 
-export type TypedReadOptions = Omit<GetOptions, 'lww' | 'head'>;
-
-export interface AddOptions extends Pick<WriteOptions, 'consistency' | 'n' | 'w' | 'pw' | 'dw' | 'sloppy' | 'timeoutMs'> {
-  /** Elements and values expire after it; increments at its next multiple in Unix time. */
-  ttlMs?: number;
-  /** Unix time, in place of `ttlMs`; 0 means never. */
-  expiresMs?: number;
-  /** The whole key expires so long after its last change; with 0 it no longer does. */
-  keyTtlMs?: number;
-}
-
-export interface ChangeOptions extends AddOptions, RepeatOptions, Pick<ReadOptions, 'r' | 'pr'> {
-  /** Removes come first. They take what `context` saw, or without one what is there now. */
-  remove?: Names;
-  context?: Uint8Array;
-}
-
-export interface SetChange extends ChangeOptions {
-  add?: Names;
-}
-
-export interface MapChange<Input = Data> extends ChangeOptions {
-  set?: Fields<Input>;
-  /** Increments of counters. They exclude `retry`. */
-  add?: Fields<number | bigint>;
-}
-
+/** The result of `changeMap`, which may lack concurrent changes. */
 export interface ChangedMap extends Counts {
   /** The number of fields. */
   size: number;
@@ -315,7 +165,10 @@ export interface ChangedMap extends Counts {
   counters: Map<Name, number | bigint>;
 }
 
-/** A key of any type. A counter is a BigInt from 2^53 on. */
+/**
+ * A key of any type, as `read` returns it. Test its `type` to learn that of its `value`; both are null if the key is
+ * absent. A counter is a BigInt from 2^53 on.
+ */
 export type Typed<Value = Buffer> = Counts & {
   /** A delete or a remove with it takes only what this read saw. */
   context: Buffer;
@@ -327,7 +180,9 @@ export type Typed<Value = Buffer> = Counts & {
   expiry: Map<Name, number>;
   /** Further types, after concurrent first writes of different types. */
   others: (DataType | 'plain')[];
+  /** With that option, what each node has replied. */
   explain?: Explanation[];
+  /** With a quorum that spans regions, who had answered in the other regions. */
   regions?: RegionCounts;
 } & (
   | { type: 'counter', value: number | bigint }
@@ -336,153 +191,206 @@ export type Typed<Value = Buffer> = Counts & {
   | { type: 'plain', value: Value[] }
   | { type: null, value: null });
 
-export interface TimeoutOptions {
-  timeoutMs?: number;
-}
-
-export interface RegisterWatchOptions extends TimeoutOptions {
-  /** The iterator ends when nothing has changed for this long. Default: never. */
-  waitMs?: number;
-  /** Ends the waiting: the iterator throws the signal's reason. */
-  signal?: AbortSignal;
-  /** Gets the error when the watch is cut off and keeps trying, and null when it works again. */
-  onOutage?: (error: ShoalError | null) => unknown;
-}
-
-export type WatchOptions = Omit<GetOptions, 'context' | 'head'> & RegisterWatchOptions;
-
-/** A write takes at most one condition. If that does not hold, the write rejects with a Conflict. */
-export interface RegisterWriteOptions extends TimeoutOptions, RepeatOptions {
-  /** The register has a value. */
-  ifExists?: boolean;
-  /** The register has this version; 0 means that it is absent. */
-  ifMatch?: number;
-}
-
-export interface RegisterPutOptions extends RegisterWriteOptions {
-  ifAbsent?: boolean;
-  /** Without it, the value never expires. */
-  ttlMs?: number;
-  /** The new version exceeds this one. */
-  afterVersion?: number;
-  /** The new value expires when the old one would have. */
-  keepTtl?: boolean;
-}
-
-export interface RegisterTouchOptions extends RegisterWriteOptions {
-  /** 0 means never. */
-  ttlMs: number;
-}
-
-export interface RegisterAddOptions extends RegisterWriteOptions {
-  ifAbsent?: boolean;
-  /** Counts only if this add creates the register. */
-  ttlMs?: number;
-  /** A sum outside these limits is a Conflict. */
-  min?: number | bigint;
-  max?: number | bigint;
-}
-
-export interface RegisterModifyOptions {
-  /** Without it, the new value never expires. */
-  ttlMs?: number;
-  /** For all rounds together. */
-  timeoutMs?: number;
-}
-
-export type RegisterPutManyOptions = Pick<RegisterPutOptions, 'ifAbsent' | 'ifExists' | 'ttlMs' | 'timeoutMs'>;
-export type RegisterDeleteManyOptions = Pick<RegisterWriteOptions, 'ifExists' | 'timeoutMs'>;
-/** Key, value, and perhaps a version, which is that key's `ifMatch`. A Map is such entries. */
-export type RegisterPuts<Input = Data> = Iterable<readonly [Data, Input] | readonly [Data, Input, number]>;
-export type RegisterDeletes = Iterable<Data | readonly [Data, number]>;
-export type RegisterListOptions = Omit<ListOptions, 'consistency' | 'r' | 'returnBody'>;
-export type RegisterDropOptions = Omit<RegisterListOptions, 'values'>;
-
+/** The result of a register's write. */
 export interface Versioned {
-  /** Each write of a register gets a higher version than all earlier ones. */
+  /** Pass it as `ifMatch` for a compare-and-swap. Each write gets a higher version than all earlier ones. */
   version: number;
 }
 
 /** An absent register has the value null and the version 0. */
 export interface Register<Value = Buffer> extends Versioned {
+  /** It is null if the register is absent. */
   value: Value | null;
   /** From a get or a listing, if the register expires: Unix time. */
   expiresMs?: number;
 }
 
+/** The result of `registers.add`. */
 export interface Sum<Integer> extends Versioned {
+  /** The exact number after this add. */
   value: Integer;
 }
 
+/** A register that `list` or `scan` has found. */
 export interface RegisterEntry<Value = Buffer> extends Omit<Register<Value>, 'value'> {
   /** Only with the option `values`. */
   value?: Value | null;
+  /** The bucket in which the register lies. */
   bucket: Buffer;
+  /** Its whole name, including the prefix. */
   key: Buffer;
   /** Only if its owners differ, and could not decide. This state may then be wrong. */
   unsettled?: true;
 }
 
-/** Gets null for an absent register, and returns null to delete. */
-export type Change<Value, Input> = (value: Value | null) => Input | null | Promise<Input | null>;
-
-/** Keys with one value and a version. All calls but `list`, `scan` and `drop` are linearizable. */
+/**
+ * Keys with one value and a version, for compare-and-swap. You get them as `db.registers`.
+ *
+ * Registers have a key space of their own. Their reads and writes are linearizable, but `list`, `scan` and `drop` are
+ * not. A read or write takes no consistency level: it always needs a majority of the register's owners, and a write
+ * waits for their disks. Each call can reject with the errors that {@link Client} names.
+ */
 export interface Registers {
+  /**
+   * Reads a register's latest value.
+   * @returns Its `value` and `version`, which are null and 0 if it is absent.
+   * @throws {@link Unavailable} or {@link Timeout} if no majority of its owners answers.
+   */
   get(bucket: Data, key: Data, options?: TimeoutOptions): Promise<Register>;
-  /** Yields the register now, and again after each change. */
+  /** Yields the register now, and again after each change. It ends and fails like {@link Client.watch}. */
   watch(bucket: Data, key: Data, options?: RegisterWatchOptions): AsyncGenerator<Register, void>;
+  /**
+   * Replaces a register's value. With `ifMatch`, this is a compare-and-swap.
+   * @returns The new `version`.
+   * @throws {@link Conflict} if the condition does not hold. Nothing was changed, and it has the present `version`.
+   * @throws {@link TooLarge} if the value exceeds the nodes' limit, by default 1 MiB.
+   * @throws {@link ShoalError} as for `get`. With `mayApply`, the write may have taken effect.
+   * @example
+   * ```ts
+   * const { version } = await db.registers.get('seats', '12A');
+   * await db.registers.put('seats', '12A', 'ann', { ifMatch: version });
+   * try {
+   *   await db.registers.put('seats', '12A', 'bob', { ifMatch: version });
+   * } catch (error) {
+   *   if (!(error instanceof Conflict)) throw error;
+   *   console.log(error.code);  // conflict
+   * }
+   * ```
+   */
   put(bucket: Data, key: Data, value: Data, options?: RegisterPutOptions): Promise<Versioned>;
+  /**
+   * Removes a register's value. Without a condition, it also succeeds if there is none.
+   * @returns The `version` of the delete. A get shows the version 0 afterwards.
+   * @throws {@link Conflict} if the condition does not hold. The other errors are those of `put`.
+   */
   delete(bucket: Data, key: Data, options?: RegisterWriteOptions): Promise<Versioned>;
-  /** Reads each register at a moment of its own. It fails like the client's `getMany`. */
+  /**
+   * Reads any number of registers in batches. It is not a snapshot: each is read at a moment of its own.
+   * @returns What `get` returns for each register, in the order of `keys`.
+   * @throws {@link ShoalError} if some keys have failed. Its `results` has the result or the error of each.
+   */
   getMany(bucket: Data, keys: Iterable<Data>, options?: TimeoutOptions): Promise<Register[]>;
-  /** It is not atomic, and rejects with a Conflict only if no key has another error. */
+  /**
+   * Writes any number of registers in batches. It is not atomic: a conflict fails only its own key.
+   * @returns A result with the new `version` for each entry, in their order.
+   * @throws {@link ShoalError} if some keys have failed. Its `results` has the result or the error of each. It is a
+   * Conflict only if no key has another error.
+   */
   putMany(bucket: Data, entries: RegisterPuts, options?: RegisterPutManyOptions): Promise<Versioned[]>;
+  /** Deletes registers in batches, and returns a result for each. It is not atomic, and fails like `putMany`. */
   deleteMany(bucket: Data, keys: RegisterDeletes, options?: RegisterDeleteManyOptions): Promise<Versioned[]>;
-  /** Changes only the expiry. An absent register is a Conflict. */
+  /**
+   * Keeps a register's value, and changes only its expiry.
+   * @returns The new `version`.
+   * @throws {@link Conflict} if the register is absent, or the condition does not hold. The other errors are those of
+   * `put`.
+   */
   touch(bucket: Data, key: Data, options: RegisterTouchOptions): Promise<Versioned>;
-  /** Adds `amount`, by default 1. The sum is a BigInt if `amount` is one, and from 2^53 on. */
+  /** Atomically adds a BigInt to a register, and returns the sum as one. A sum out of bounds is a {@link Conflict}. */
   add(bucket: Data, key: Data, amount: bigint, options?: RegisterAddOptions): Promise<Sum<bigint>>;
+  /**
+   * Atomically adds `amount`, by default 1, to a register that holds decimal digits. An absent one counts as 0.
+   * @returns The exact sum as `value`, which is a BigInt from 2^53 on, and the new `version`.
+   * @throws {@link Conflict} if the sum would be out of bounds, or the condition does not hold.
+   * @throws {@link BadRequest} if the value is not a number, or the sum would not fit into 64 bits.
+   * @throws {@link ShoalError} as for `get`. With `mayApply`, the amount may have been added.
+   * @example
+   * ```ts
+   * await db.registers.put('stock', 'jam', '3');
+   * console.log((await db.registers.add('stock', 'jam', -2, { min: 0 })).value);  // 1
+   * ```
+   */
   add(bucket: Data, key: Data, amount?: number | bigint,
     options?: RegisterAddOptions): Promise<Sum<number | bigint>>;
-  /** Replaces the value with change(value). `change` may run several times; one result is stored. */
+  /**
+   * Atomically replaces a register's value with `change(value)`, in a loop of get and compare-and-swap.
+   * @param change - Gets null for an absent register, and returns null to delete it. It may run several times, and one
+   * of its results is stored.
+   * @returns The `value` that was stored, and its `version`.
+   * @throws {@link Timeout} if the time is over, perhaps because others kept changing the register.
+   * @throws {@link ShoalError} as for `get`. With `mayApply`, a result may have been stored.
+   * @example
+   * ```ts
+   * const { value } = await db.registers.modify('names', 'ann', (old) => `${old ?? 'Ann'}!`);
+   * console.log(String(value));  // Ann!
+   * ```
+   */
   modify(bucket: Data, key: Data, change: Change<Buffer, Data>, options?: RegisterModifyOptions): Promise<Register>;
-  /** Yields the registers of a bucket, or with `null` of all buckets, unsorted. */
+  /**
+   * Yields the registers of a bucket, or with `null` of all buckets, unsorted. It is not a snapshot. If a page may lack
+   * registers, it goes on with a `ShoalWarning`.
+   * @returns Entries with `key` and `version`. They have a `value` only with the option `values`.
+   * @throws {@link ShoalError} as for `get`, while you iterate.
+   */
   list(bucket: Data | null, options?: RegisterListOptions): AsyncGenerator<RegisterEntry, void>;
-  /** Yields the registers with after < key < before in byte order. It is not a snapshot. */
+  /**
+   * Yields a range of registers in byte order, with the entries, warnings and errors of `list`. It reads a majority of
+   * the owners, unless this call names `consistency` or `r`. {@link Client.scan} shows pagination.
+   */
   scan(bucket: Data, options?: ScanOptions): AsyncGenerator<RegisterEntry, void>;
-  /** Deletes the registers of a bucket, and returns their number, which is too low if a node failed. */
+  /**
+   * Deletes the registers of a bucket, or those with a `prefix`. An empty prefix matches all of them.
+   * @returns Their number, which is too low if a node failed meanwhile.
+   * @throws {@link ShoalError} if it has failed, or may have missed registers. Some may be gone; retry to delete the
+   * rest.
+   */
   drop(bucket: Data, options?: RegisterDropOptions): Promise<number>;
 }
 
-/** Has the methods of Registers, without their first argument. */
+/**
+ * The `registers` of a bucket handle. Its methods are those of {@link Registers} without their first argument. They use
+ * the handle's codec, expiry and timeout, but not its level or quorums.
+ */
 export interface BucketRegisters<Value = Buffer, Input = Value> {
+  /** Returns a register's `value` and `version`, or null and 0 if it is absent. See {@link Registers.get}. */
   get(key: Data, options?: TimeoutOptions): Promise<Register<Value>>;
+  /** Yields the register now, and again after each change. See {@link Registers.watch}. */
   watch(key: Data, options?: RegisterWatchOptions): AsyncGenerator<Register<Value>, void>;
+  /**
+   * Replaces the value, and returns the new `version`. With `ifMatch` it is a compare-and-swap, which rejects with a
+   * `Conflict` if the version differs. See {@link Registers.put}.
+   */
   put(key: Data, value: Input, options?: RegisterPutOptions): Promise<Versioned>;
+  /**
+   * Removes the value, and returns the delete's `version`. It rejects with a `Conflict` if a condition does not hold.
+   * See {@link Registers.delete}.
+   */
   delete(key: Data, options?: RegisterWriteOptions): Promise<Versioned>;
+  /** Returns the registers in order, each read at a moment of its own. See {@link Registers.getMany}. */
   getMany(keys: Iterable<Data>, options?: TimeoutOptions): Promise<Register<Value>[]>;
+  /** Writes registers in batches, not atomically, and returns their versions. See {@link Registers.putMany}. */
   putMany(entries: RegisterPuts<Input>, options?: RegisterPutManyOptions): Promise<Versioned[]>;
+  /** Deletes in batches, not atomically, and returns a result for each key. See {@link Registers.deleteMany}. */
   deleteMany(keys: RegisterDeletes, options?: RegisterDeleteManyOptions): Promise<Versioned[]>;
+  /**
+   * Changes only the expiry, and returns the new `version`. An absent register is a `Conflict`.
+   * See {@link Registers.touch}.
+   */
   touch(key: Data, options?: Partial<RegisterTouchOptions>): Promise<Versioned>;
+  /** Adds a BigInt to a register, and returns the exact sum as one. See {@link Registers.add}. */
   add(key: Data, amount: bigint, options?: RegisterAddOptions): Promise<Sum<bigint>>;
+  /**
+   * Adds to a number, and returns the exact sum as `value`. A sum past `min` or `max` is a `Conflict`.
+   * See {@link Registers.add}.
+   */
   add(key: Data, amount?: number | bigint, options?: RegisterAddOptions): Promise<Sum<number | bigint>>;
+  /**
+   * Atomically replaces the value with `change(value)`, and returns the new state. `change` may run several times.
+   * See {@link Registers.modify}.
+   */
   modify(key: Data, change: Change<Value, Input>, options?: RegisterModifyOptions): Promise<Register<Value>>;
+  /**
+   * Yields an entry for each register, unsorted. Its `value` is missing unless you pass `values: true`.
+   * See {@link Registers.list}.
+   */
   list(options?: RegisterListOptions): AsyncGenerator<RegisterEntry<Value>, void>;
+  /**
+   * Yields up to `limit` registers between `after` and `before`, in byte order. Their `value` is missing unless you
+   * pass `values: true`. See {@link Registers.scan}.
+   */
   scan(options?: ScanOptions): AsyncGenerator<RegisterEntry<Value>, void>;
+  /** Deletes the bucket's registers, and returns their number. See {@link Registers.drop}. */
   drop(options?: RegisterDropOptions): Promise<number>;
-}
-
-export interface LockOptions {
-  /** The lock ends this long after its last renewal. Default: 10000; at least 100. */
-  ttlMs?: number;
-  /** Reject with a Conflict after waiting this long; 0 tries once. Default: no limit. */
-  waitMs?: number;
-  /** The register's value is this and random characters. Default: host name and process id. */
-  holder?: string;
-  /** Ends the waiting. */
-  signal?: AbortSignal;
-  /** For each request. */
-  timeoutMs?: number;
 }
 
 /** Renews itself until it is released or lost, or nothing refers to it or its signal. It does not keep the process alive. */
@@ -491,146 +399,421 @@ export interface Lock {
   readonly token: number;
   /** The register's value. */
   readonly holder: string;
+  /** Whether another holder may have the lock, although this one has not released it. */
   readonly lost: boolean;
   /** Aborts with a LockLost when the lock is lost. */
   readonly signal: AbortSignal;
-  /** Rejects with a LockLost if the lock was lost before. */
+  /**
+   * Frees the lock, but never that of another holder.
+   * @throws {@link LockLost} if the lock was lost before, so that another holder may have worked at the same time.
+   * @throws {@link ShoalError} if the request has failed. The lock is no longer renewed, and expires by itself.
+   */
   release(): Promise<void>;
+  /** Releases the lock at the end of a block with `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-export interface SessionStoreOptions {
-  /** Its registers must all be sessions. Default: 'sessions'. */
-  bucket?: Data;
-  /** For sessions whose cookie has no expiry. Default: one day. */
-  ttlMs?: number;
-}
-
-type Callback<Result> = (error: any, result?: Result) => void;
-
-/** Without a callback, each method returns a promise. */
+/**
+ * A store for express-session, with one register for each session. Without a callback, each method returns a promise. A
+ * request that fails gives its {@link ShoalError}, so that an outage does not look like a logout.
+ */
 export interface SessionStore {
+  /** Returns the session, or null if it was destroyed or has expired. */
   get(id: string, callback?: Callback<any>): Promise<any>;
+  /** Saves a session until its cookie expires. One that was destroyed since it was loaded stays destroyed. */
   set(id: string, session: object, callback?: Callback<void>): Promise<void>;
+  /** Moves a stored session's expiry to that of its cookie, without saving its data. */
   touch(id: string, session: object, callback?: Callback<void>): Promise<void>;
+  /** Deletes a session. A missing one is no error. */
   destroy(id: string, callback?: Callback<void>): Promise<void>;
-  /** The sessions, each with its `id`. */
+  /** Lists the whole bucket, and returns the sessions, each with its `id`. */
   all(callback?: Callback<any[]>): Promise<any[]>;
+  /** Lists the whole bucket, and returns the ids of the sessions, unsorted. */
   ids(callback?: Callback<string[]>): Promise<string[]>;
+  /** Counts the sessions, by listing the whole bucket. */
   length(callback?: Callback<number>): Promise<number>;
+  /** Ends all sessions, by dropping all registers of the bucket. */
   clear(callback?: Callback<void>): Promise<void>;
 }
 
-/** Makes a store for express-session. The first argument is that module. */
+/**
+ * Returns a store that keeps the sessions of express-session in registers. Pass it as that module's option `store`.
+ * @param expressSession - The module express-session, whose `Store` the result extends.
+ */
 export function sessionStore<Store>(expressSession: { Store: abstract new () => Store }, client: Client,
   options?: SessionStoreOptions): SessionStore & Store;
 
-/** Has the methods of Client, without their first argument. */
+/**
+ * A handle for one bucket, which {@link Client.bucket} makes. Its methods are those of the client without their first
+ * argument, and have the same errors. They add the handle's default options, and convert values with its codec.
+ */
 export interface Bucket<Value = Buffer, Input = Value> {
+  /** The bucket's registers, for compare-and-swap. They use the handle's codec, expiry and timeout. */
   readonly registers: BucketRegisters<Value, Input>;
+  /** Returns a key's `values`, which are empty if it is missing, and their `context`. See {@link Client.get}. */
   get(key: Data, options?: GetOptions): Promise<Read<Value>>;
+  /**
+   * Stores a value, which replaces others only with `context`, `overwrite` or `lww`. Returns the number of `siblings`,
+   * and a `context`. See {@link Client.put}.
+   */
   put(key: Data, value: Input, options?: PutOptions): Promise<Written<Value>>;
+  /**
+   * Removes what `context` covers, or without one all that it finds. Returns the number of `siblings` that remain.
+   * See {@link Client.delete}.
+   */
   delete(key: Data, options?: DeleteOptions): Promise<Written<Value>>;
+  /**
+   * Reads keys in batches, and returns their results in order. If some fail, the error has all `results`.
+   * See {@link Client.getMany}.
+   */
   getMany(keys: Iterable<Data>, options?: GetManyOptions): Promise<Read<Value>[]>;
+  /** Stores values in batches, not atomically, and returns a result for each. See {@link Client.putMany}. */
   putMany(entries: Puts<Input>, options?: PutManyOptions): Promise<Written<Value>[]>;
+  /** Deletes keys in batches, not atomically, and returns a result for each. See {@link Client.deleteMany}. */
   deleteMany(keys: Deletes, options?: WriteOptions): Promise<Written<Value>[]>;
+  /**
+   * Replaces a key's values with `merge(values)`, and returns the last put's result. `merge` may run again and see its
+   * own earlier result. See {@link Client.update}.
+   */
   update(key: Data, merge: (values: Value[]) => Input | Promise<Input>,
     options?: UpdateOptions): Promise<Written<Value>>;
+  /** Returns the `type` and `value` of a counter, set, map or plain key. See {@link Client.read}. */
   read(key: Data, options?: TypedReadOptions): Promise<Typed<Value>>;
+  /** Yields the key's values now, and again after each change. See {@link Client.watch}. */
   watch(key: Data, options?: WatchOptions): AsyncGenerator<Read<Value>, void>;
+  /** Yields a counter, set or map now, and again after each change. See {@link Client.watchTyped}. */
   watchTyped(key: Data, options?: WatchOptions): AsyncGenerator<Typed<Value>, void>;
+  /** Adds a BigInt to a counter, and returns its value as one. See {@link Client.add}. */
   add(key: Data, amount: bigint, options?: AddOptions): Promise<bigint>;
+  /**
+   * Adds to a counter, and returns its value, which may lack concurrent increments. After an error with `mayApply` it
+   * may have counted. See {@link Client.add}.
+   */
   add(key: Data, amount?: number | bigint, options?: AddOptions): Promise<number | bigint>;
+  /** Removes and adds elements in one step, and returns the set's size. See {@link Client.changeSet}. */
   changeSet(key: Data, change: SetChange, options?: Omit<ChangeOptions, 'remove'>): Promise<number>;
+  /**
+   * Removes fields, sets values and adds to counters in one step. Returns the map's `size`, and those `counters`.
+   * See {@link Client.changeMap}.
+   */
   changeMap(key: Data, change: MapChange<Input>, options?: Omit<ChangeOptions, 'remove'>): Promise<ChangedMap>;
+  /**
+   * Yields an entry for each key, unsorted. Its `values` are empty unless you pass `values: true`.
+   * See {@link Client.list}.
+   */
   list(options?: ListOptions): AsyncGenerator<Entry<Value>, void>;
+  /** Deletes the bucket's keys, but not its registers, and returns their number. See {@link Client.drop}. */
   drop(options?: DropOptions): Promise<number>;
+  /** Yields all keys and then their changes, in batches with a `cursor`. See {@link Client.follow}. */
   follow(options?: FollowOptions): AsyncGenerator<ChangeBatch<Value>, void>;
+  /**
+   * Keeps the keys that are equal up to the separator on the same nodes. It needs an empty bucket, and cannot be
+   * undone. It waits for up to `timeoutMs`. See {@link Client.declareGroups}.
+   */
   declareGroups(separator: Data, options?: { timeoutMs?: number }): Promise<void>;
+  /**
+   * Yields up to `limit` entries between `after` and `before`, in byte order. Their `values` are empty unless you pass
+   * `values: true`. See {@link Client.scan}.
+   */
   scan(options?: ScanOptions): AsyncGenerator<Entry<Value>, void>;
 }
 
-/** Connects when it is first used. An idle client does not keep the process alive. */
+/**
+ * A client for your whole process. It connects when it is first used, and does not keep an idle process alive.
+ *
+ * Most calls name a `bucket`, which is a name space of 1 to 255 bytes that you need not create, and a `key` of 1 to
+ * 1,024 bytes. Values come back as Buffers. For compare-and-swap, use {@link Client.registers}.
+ *
+ * The client fails over to other nodes, and retries where that is safe. Any request can still reject with a
+ * {@link ShoalError}, so be ready for {@link Unavailable}, {@link Timeout} and {@link Overloaded}. **A write that has
+ * failed may have been stored,** unless its error's `mayApply` is false. An unknown option is a TypeError.
+ * @example
+ * ```ts
+ * const db = new Client();
+ * await db.put('greetings', 'english', 'hello', { overwrite: true });
+ * console.log((await db.get('greetings', 'english')).values.map(String));  // [ 'hello' ]
+ * await db.close();
+ * ```
+ */
 export class Client {
-  /** `nodes` are some nodes of the cluster, as a list or as 'host:port,host:port'. Default: SHOAL_NODES. */
+  /**
+   * Creates a client. It sends nothing before its first call, but throws at once for a malformed address or setting.
+   * @param nodes - Some nodes of the cluster, as an array or as 'host:port,host:port'. The client finds the others by
+   * itself. Default: SHOAL_NODES, or 127.0.0.1:7401.
+   */
   constructor(nodes?: string | readonly string[] | null, options?: ClientOptions);
-  /** Takes 'shoal://token@host1,host2:7401?timeout_ms=500'. The options win over the URL. */
+  /**
+   * Returns a client for a URL such as `shoal://token@host1,host2:7401?timeout_ms=500`, or `shoals://...` for TLS. The
+   * URL may also set `cluster_id`, `consistency`, `zone`, `region` and `failover`, and `options` win over it. It throws
+   * if the URL is malformed.
+   */
   static fromUrl(url: string | URL, options?: ClientOptions): Client;
-  /** Undefined until a node has told it. */
+  /** The id of the cluster with which this client stays; undefined until a node has told it. */
   readonly clusterId: string | undefined;
   /** The region in use; undefined until it is known. */
   readonly region: string | undefined;
+  /** Keys with one value and a version, for compare-and-swap and exact counters. */
   readonly registers: Registers;
-  /** Reads all values of a key. */
+  /**
+   * Reads all values of a key.
+   * @returns The `values`, and the `context` with which a put replaces them. A missing key has no values, and
+   * concurrent writes leave several.
+   * @throws {@link Unavailable} if too few nodes are up for the level, or none has all that `context` covers.
+   * @throws {@link Timeout} if too few nodes have answered in time.
+   * @throws {@link Overloaded} if the cluster is too busy. Retry later.
+   * @example
+   * ```ts
+   * await db.put('orders', '1001', 'two teas', { consistency: 'quorum' });
+   * const { values } = await db.get('orders', '1001', { consistency: 'quorum' });
+   * console.log(values.map(String));  // [ 'two teas' ]
+   * ```
+   */
   get(bucket: Data, key: Data, options?: GetOptions): Promise<Read>;
-  /** Replaces what `context` covers, with `overwrite` what is there now, and otherwise nothing. */
+  /**
+   * Stores a value. **It replaces other values only with `context`, `overwrite` or `lww`.** Otherwise they stay beside
+   * it, as siblings. For a write with a condition, use {@link Registers.put}.
+   * @returns The number of values that the key has now as `siblings`, and a `context` for your next write.
+   * @throws {@link TooManySiblings} if the key has too many values. Merge them with `update`.
+   * @throws {@link TooLarge} if the value exceeds the nodes' limit, by default 1 MiB, or all siblings together exceed
+   * theirs.
+   * @throws {@link Full} if the nodes have no room for it.
+   * @throws {@link BadRequest} if the key is a counter, set or map, or the options contradict each other.
+   * @throws {@link ShoalError} as for `get`. With `mayApply`, the value may have been stored.
+   * @example
+   * ```ts
+   * await db.put('notes', 'ann', 'call Bob');
+   * console.log((await db.put('notes', 'ann', 'buy tea')).siblings);  // 2
+   * const { context } = await db.get('notes', 'ann');
+   * console.log((await db.put('notes', 'ann', 'do both', { context })).siblings);  // 1
+   * ```
+   */
   put(bucket: Data, key: Data, value: Data, options?: PutOptions): Promise<Written>;
-  /** Removes what `context` covers, or without one what is there now. */
+  /**
+   * Removes what `context` covers, or without one all that it finds, also a counter, set or map. A missing key is no
+   * error.
+   * @returns The number of values that remain, as `siblings`.
+   * @throws {@link ContextExpired} if the context can no longer be used. Read the key again.
+   * @throws {@link ShoalError} as for `get`. With `mayApply`, the values may have been removed.
+   * @example
+   * ```ts
+   * await db.put('drafts', 'ann', 'Dear Bob');
+   * console.log((await db.delete('drafts', 'ann')).siblings);  // 0
+   * ```
+   */
   delete(bucket: Data, key: Data, options?: DeleteOptions): Promise<Written>;
   /**
-   * Reads any number of keys, each with its own quorum. If some fail, it throws the error of the first,
-   * whose `results` has the result or the error of each key.
+   * Reads any number of keys in batches, each with its own quorum.
+   * @returns What `get` returns for each key, in the order of `keys`.
+   * @throws {@link ShoalError} of the first key that has failed. Its `results` has the result or the error of each key.
+   * @example
+   * ```ts
+   * await db.putMany('cities', [['ann', 'Oslo'], ['bob', 'Rome']], { overwrite: true });
+   * const reads = await db.getMany('cities', ['ann', 'eve']);
+   * console.log(reads.map(({ values }) => values.map(String)));  // [ [ 'Oslo' ], [] ]
+   * ```
    */
   getMany(bucket: Data, keys: Iterable<Data>, options?: GetManyOptions): Promise<Read[]>;
-  /** It is not atomic, and fails like `getMany`. With `overwrite` or `lww`, the last row of a key wins. */
+  /**
+   * Stores any number of values in batches. It is not atomic. With `overwrite` or `lww`, the last entry of a key wins.
+   * @returns What `put` returns for each entry, in their order.
+   * @throws {@link ShoalError} if some keys have failed. Its `results` has the result or the error of each.
+   */
   putMany(bucket: Data, entries: Puts, options?: PutManyOptions): Promise<Written[]>;
-  /** It is not atomic, and fails like `getMany`. */
+  /**
+   * Deletes any number of keys in batches. It is not atomic.
+   * @returns What `delete` returns for each key, in their order.
+   * @throws {@link ShoalError} if some keys have failed. Its `results` has the result or the error of each.
+   */
   deleteMany(bucket: Data, keys: Deletes, options?: WriteOptions): Promise<Written[]>;
   /**
-   * Replaces the key's values with merge(values). If another client wrote meanwhile, `merge` is
-   * called again and sees its own earlier result among the values.
+   * Reads a key, and replaces its values with `merge(values)`. Each get and each put has its own timeout.
+   * @param merge - Gets the values, which are empty for a missing key, and returns the new value. If another client
+   * wrote meanwhile, it is **called again, and sees its own earlier result** among the values. So do not count with it;
+   * use `add` or `registers.modify` for that.
+   * @returns The result of the last put. If `siblings` is still above 1 after eight rounds, nothing is lost, and the
+   * next update merges them.
+   * @throws {@link ShoalError} as for `get` and `put`. With `mayApply`, a result may have been stored.
+   * @example
+   * ```ts
+   * await db.put('lists', 'ann', 'milk');
+   * await db.update('lists', 'ann', (values) => {
+   *   const items = new Set(values.flatMap((value) => String(value).split(' ')));
+   *   return [...items.add('tea')].join(' ');
+   * });
+   * console.log((await db.get('lists', 'ann')).values.map(String));  // [ 'milk tea' ]
+   * ```
    */
   update(bucket: Data, key: Data, merge: (values: Buffer[]) => Data | Promise<Data>,
     options?: UpdateOptions): Promise<Written>;
-  /** Reads a counter, a set, a map, or the values of a plain key. An empty set or map is absent. */
-  read(bucket: Data, key: Data, options?: TypedReadOptions): Promise<Typed>;
-  /** Yields the key's values now, and again after each change. It outlasts temporary errors. */
-  watch(bucket: Data, key: Data, options?: WatchOptions): AsyncGenerator<Read, void>;
-  /** The same for a counter, a set or a map: it yields what `read` returns. */
-  watchTyped(bucket: Data, key: Data, options?: WatchOptions): AsyncGenerator<Typed, void>;
   /**
-   * Adds `amount`, by default 1, to a counter. Returns its value, which may lack concurrent increments:
-   * a BigInt if `amount` is one, and from 2^53 on. After an error with `mayApply` it may have counted.
+   * Reads a counter, a set, a map, or the values of a plain key. It fails like `get`.
+   * @returns The key's `type` and `value`. Both are null if the key is absent, as an empty set or map is.
    */
+  read(bucket: Data, key: Data, options?: TypedReadOptions): Promise<Typed>;
+  /**
+   * Yields the key's values now, and again after each change. Quick changes may show as one. It ends after `waitMs`
+   * without a change, or when you leave the loop.
+   * @throws {@link ShoalError} as for `get`. Once its first read has succeeded, it outlasts temporary errors.
+   * @example
+   * ```ts
+   * await db.put('config', 'theme', 'dark', { overwrite: true });
+   * for await (const { values } of db.watch('config', 'theme', { waitMs: 100 })) {
+   *   console.log(values.map(String));  // [ 'dark' ]
+   * }
+   * ```
+   */
+  watch(bucket: Data, key: Data, options?: WatchOptions): AsyncGenerator<Read, void>;
+  /** Yields a counter, set or map as `read` returns it, now and after each change. It ends and fails like `watch`. */
+  watchTyped(bucket: Data, key: Data, options?: WatchOptions): AsyncGenerator<Typed, void>;
+  /** Adds a BigInt to a counter, and returns its value as one. After an error with `mayApply` it may have counted. */
   add(bucket: Data, key: Data, amount: bigint, options?: AddOptions): Promise<bigint>;
+  /**
+   * Adds `amount`, by default 1, to a counter. For an exact sum or for bounds, use {@link Registers.add}.
+   * @returns The counter's value, which may lack concurrent increments. It is a BigInt from 2^53 on.
+   * @throws {@link WrongType} if the key is not a counter.
+   * @throws {@link ShoalError} as for `put`. With `mayApply`, a retry could count twice.
+   * @example
+   * ```ts
+   * await db.add('hits', 'home', 5);
+   * console.log((await db.read('hits', 'home')).value);  // 5
+   * ```
+   */
   add(bucket: Data, key: Data, amount?: number | bigint, options?: AddOptions): Promise<number | bigint>;
-  /** Removes and adds elements in one step, and returns the size of the set. */
+  /**
+   * Removes and then adds elements of a set, in one step.
+   * @returns The number of elements in the set.
+   * @throws {@link WrongType} if the key is not a set.
+   * @throws {@link TooLarge} if the set would exceed 4,096 elements or 256 KiB, or an element 1,024 bytes.
+   * @throws {@link ShoalError} as for `put`. With `mayApply`, the change may have been made.
+   * @example
+   * ```ts
+   * await db.changeSet('tags', 'tea', { add: ['new', 'organic'] });
+   * await db.changeSet('tags', 'tea', { remove: 'new' });
+   * console.log((await db.read('tags', 'tea')).value);  // Set(1) { 'organic' }
+   * ```
+   */
   changeSet(bucket: Data, key: Data, change: SetChange, options?: Omit<ChangeOptions, 'remove'>): Promise<number>;
-  /** Removes fields, sets values and adds to counters in one step. */
+  /**
+   * Removes fields of a map, and then sets values and adds to counters, in one step.
+   * @returns The number of fields as `size`, and the new values of the `counters` in `add`.
+   * @throws {@link WrongType} if the key is not a map, or a field holds the other kind of content. The other errors are
+   * those of `changeSet`.
+   * @example
+   * ```ts
+   * const { counters } = await db.changeMap('profiles', 'ann', { set: { city: 'Oslo' }, add: { visits: 1 } });
+   * console.log(counters.get('visits'));  // 1
+   * ```
+   */
   changeMap(bucket: Data, key: Data, change: MapChange, options?: Omit<ChangeOptions, 'remove'>): Promise<ChangedMap>;
-  /** Yields the keys of a bucket, or with `null` of all buckets, unsorted. */
+  /**
+   * Yields the keys of a bucket, or with `null` of all buckets, unsorted. It leaves out registers.
+   * @returns An entry for each key. **Its `values` are empty unless you pass `values: true`.**
+   * @throws {@link ShoalError} as for `get`, while you iterate.
+   */
   list(bucket: Data | null, options?: ListOptions): AsyncGenerator<Entry, void>;
-  /** Deletes the keys of a bucket, but not its registers. Returns their number, which is too low if a node failed. */
+  /**
+   * Deletes the keys of a bucket, or those with a `prefix`, but not its registers.
+   * @returns Their number, which is too low if a node failed meanwhile.
+   * @throws {@link ShoalError} if a page or a delete has failed. Some keys may be gone; retry to delete the rest.
+   */
   drop(bucket: Data, options?: DropOptions): Promise<number>;
-  /** Yields all keys with the prefix, and then their changes, in batches. */
+  /**
+   * Yields all keys of a bucket, and then their changes: a change feed of each key's latest state. It outlasts outages.
+   * @returns Batches. Apply the `changes` of each, and then save its `cursor`.
+   * @throws {@link ShoalError} that waiting cannot cure, such as {@link Unauthorized}.
+   * @example
+   * ```ts
+   * await db.put('prices', 'tea', '3');
+   * const copy = new Map();
+   * for await (const { changes } of db.follow('prices', { waitMs: 0 })) {
+   *   for (const { key, values, deleted } of changes) {
+   *     if (deleted) copy.delete(String(key));
+   *     else copy.set(String(key), values.map(String));
+   *   }
+   * }
+   * console.log(copy.get('tea'));  // [ '3' ]
+   * ```
+   */
   follow(bucket: Data, options?: FollowOptions): AsyncGenerator<ChangeBatch, void>;
   /**
-   * Keeps the keys that are equal up to the separator on the same nodes. The bucket must be empty, or have these
-   * groups already. It cannot be undone, and needs a token for `operate` or `admin`.
+   * Keeps the keys that are equal up to the separator on the same nodes, so that a scan of one group asks only those.
+   * **It cannot be undone.** If the bucket has these groups already, it does nothing.
+   * @param separator - A single byte, such as '/'.
+   * @param options - `timeoutMs` says how long to wait until the groups are in effect. Default: a minute.
+   * @throws {@link Unavailable} with the code 'refused', whose message names the cause. For example, the bucket must be
+   * empty, and all members must be up.
+   * @throws {@link Unauthorized} if a new declaration has no token for `operate` or `admin`.
    */
   declareGroups(bucket: Data, separator: Data, options?: { timeoutMs?: number }): Promise<void>;
-  /** Yields keys of a bucket in byte order. */
+  /**
+   * Yields a range of keys in byte order. It is not a snapshot, and leaves out registers. For pagination, give a
+   * `limit`, and pass the last key of one scan to the next as `after`, or with `reverse` as `before`.
+   * @returns An entry for each key. **Its `values` are empty unless you pass `values: true`.**
+   * @throws {@link Full} if the nodes have no memory for the sorted index, which a bucket's first scan builds.
+   * @throws {@link ShoalError} as for `get`, while you iterate.
+   * @example
+   * ```ts
+   * await db.putMany('posts', [['ann/1', 'a'], ['ann/2', 'b'], ['ann/3', 'c']]);
+   * const page = [];
+   * for await (const { key } of db.scan('posts', { prefix: 'ann/', limit: 2 })) page.push(key);
+   * console.log(page.map(String));  // [ 'ann/1', 'ann/2' ]
+   * for await (const entry of db.scan('posts', { prefix: 'ann/', after: page.at(-1), limit: 2, values: true })) {
+   *   console.log(String(entry.key), entry.values.map(String));  // ann/3 [ 'c' ]
+   * }
+   * ```
+   */
   scan(bucket: Data, options?: ScanOptions): AsyncGenerator<Entry, void>;
   /** The cluster's Unix time, by which values expire. Until a node has told it: this machine's. */
   unixMs(): number;
-  /** Resolves if a node of the cluster answers, and rejects otherwise. */
+  /**
+   * Resolves if a node of the cluster answers within `timeoutMs`. It does not show that a quorum is up.
+   * @throws {@link Unavailable} or {@link Timeout} if none does.
+   */
   ping(options?: { timeoutMs?: number }): Promise<true>;
-  /** A handle for one bucket, with default options and with values that `codec` converts. */
+  /**
+   * Returns a handle for one bucket, with default options, and with values that `codec` converts. It sends nothing.
+   * @example
+   * ```ts
+   * const users = db.bucket('users', { codec: JSON, overwrite: true, consistency: 'quorum' });
+   * await users.put('ann', { theme: 'dark' });
+   * console.log((await users.get('ann')).values);  // [ { theme: 'dark' } ]
+   * ```
+   */
   bucket<Value = any>(name: Data, options: BucketOptions & { codec: Codec<Value> | JSON }): Bucket<Value>;
+  /** Returns a handle for one bucket, with default options. Without a `codec`, its values come back as Buffers. */
   bucket(name: Data, options?: BucketOptions): Bucket<Buffer, Data>;
-  /** Waits until it holds the lock, which is the register with this name. */
+  /**
+   * Waits until it holds the lock, which is the register with this name. **A lock can be lost while you hold it,** so
+   * pass its `signal` to the work that it protects.
+   * @returns The lock, which renews itself until you release it.
+   * @throws {@link Conflict} if another holder still has it after `waitMs`.
+   * @throws {@link ShoalError} if the first attempt fails for another reason. Later ones outlast an outage, until
+   * `waitMs` is over.
+   * @example
+   * ```ts
+   * const lock = await db.lock('locks', 'invoices', { ttlMs: 30_000 });
+   * try {
+   *   console.log(lock.lost);  // false
+   * } finally {
+   *   await lock.release();
+   * }
+   * ```
+   */
   lock(bucket: Data, key: Data, options?: LockOptions): Promise<Lock>;
   /**
-   * Requests that are under way fail with the code 'closed'. If a lock is being taken or freed, it first waits briefly
-   * for that, so await it before `process.exit()`. It never rejects.
+   * Closes the connections. Requests that are under way fail with the code 'closed'. If a lock is being taken or freed,
+   * it first waits briefly for that, so await it before `process.exit()`. It never rejects.
    */
   close(): Promise<void>;
 }
 
+/** A request has failed. Test for a subclass, or look at `code`; the `message` may change between releases. */
 export class ShoalError extends Error {
+  /** Makes an error like those of the client, for example for a mock in your tests. */
   constructor(code: string, message: string, details?: Record<string, unknown>);
+  /** A word for programs, such as 'timeout', or 'closed' if the client was closed. */
   readonly code: string;
-  /** If false, the request has changed nothing and never will. */
+  /** If true, the write may have taken effect, or may still do so. If false, it has changed nothing and never will. */
   readonly mayApply: boolean;
   /** The bucket of the request that has failed, if it was for one key. */
   readonly bucket?: string;
@@ -638,6 +821,7 @@ export class ShoalError extends Error {
   readonly key?: Buffer;
   /** Of a call for many keys: the result or the error of each. */
   readonly results?: (Read<unknown> | Written<unknown> | ShoalError)[];
+  /** Further facts, such as how many nodes were `needed` and how many the request `got`. */
   readonly details: Record<string, unknown>;
   /** The region that has caused the failure, if one has. */
   readonly region: string | undefined;
@@ -650,23 +834,23 @@ export class Conflict extends ShoalError {
   /** The register's present version; 0 if it is absent. */
   readonly version: number;
 }
-/** The cluster's key was replaced since the context was read: get again. */
+/** The context can no longer be used, for example because the cluster's key was replaced. Read the key again. */
 export class ContextExpired extends ShoalError {}
 /** No owner of the key has room on its disk or in its memory. */
 export class Full extends ShoalError {}
 /** The lock has ended before its release, and may have another holder. */
 export class LockLost extends ShoalError {}
-/** Try again after details.retry_after_ms. */
+/** A node is too busy, or the token has used up its rate. Retry after a pause, of `details.retry_after_ms` if given. */
 export class Overloaded extends ShoalError {}
-/** No answer came in time. */
+/** Too few nodes have answered within `timeoutMs`. Check `mayApply` before you retry a write. */
 export class Timeout extends ShoalError {}
 /** The value passes a limit, or all values of the key together do. */
 export class TooLarge extends ShoalError {}
-/** Merge the key's values with `update`. */
+/** The put would give the key more concurrent values than the nodes allow. Merge them with `update`. */
 export class TooManySiblings extends ShoalError {}
 /** The token is missing, unknown, or does not allow this. */
 export class Unauthorized extends ShoalError {}
-/** Too few nodes can be reached or can serve. */
+/** Too few nodes can be reached or can serve. Retry later, or at a weaker level. After a write, check `mayApply` first. */
 export class Unavailable extends ShoalError {}
 /** The key, or a field of the map, has another type. */
 export class WrongType extends ShoalError {}

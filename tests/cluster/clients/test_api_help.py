@@ -10,13 +10,18 @@ import pathlib
 import re
 import typing
 
-from harness.client_rules import CLIENTS
+import pytest
+
+from harness.client_rules import CLIENTS, execute
+from harness.cluster import REQUEST_TIMEOUT_MS
+from harness.node_client import PACKAGE, install_tools
 from harness.python_client import shoal
 
 PYTHON = CLIENTS / 'python/shoal'
 CLASSES = {name: value for name in shoal.__all__
            if inspect.isclass(value := getattr(shoal, name)) and value.__name__ == name}
 DEFINITIONS = ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef
+DECLARATIONS = [*CLIENTS.glob('node/*.d.ts'), *CLIENTS.glob('node/lib/*.d.ts')]
 
 
 @functools.cache
@@ -111,3 +116,49 @@ def test_pythons_examples_work(cluster, monkeypatch):
             for example in doctest.DocTestFinder().find(cls, globs={'shoal': shoal, 'db': db}):
                 runner.run(example)
     assert runner.tries and not runner.failures
+
+
+def without_tsdoc(*paths):
+    install_tools()
+    return execute(PACKAGE, 'node', pathlib.Path(__file__).with_name('node_help.mjs'),
+                   PACKAGE / 'node_modules/typescript', *paths).split()
+
+
+def test_only_the_planted_declarations_of_typescript_lack_help(tmp_path):
+    (tmp_path / 'planted.d.ts').write_text("""
+        export interface Planted {
+          option?: number;
+          /** Takes `named`. */
+          call(options: { named: 1, forgotten: 2 }): void;
+          call(): void;
+        }""")
+    assert without_tsdoc(*DECLARATIONS, tmp_path / 'planted.d.ts') == [
+        'Planted', 'Planted.option', 'Planted.call.forgotten', 'Planted.call']
+
+
+def typescript_examples(directory):
+    """Returns all examples as one program, which finds the package from this directory."""
+    (directory / 'node_modules').mkdir()
+    (directory / 'node_modules/shoal-client').symlink_to(CLIENTS / 'node')
+    text = re.sub(r'^ *\* ?', '', ''.join(path.read_text() for path in DECLARATIONS), flags=re.M)
+    examples = re.findall(r'```ts\n(.*?)```', text, re.S)
+    assert len(examples) == text.count('@example') > 0
+    program = "import { Client, Conflict } from 'shoal-client';\nconst db = new Client();\n"
+    program += ''.join(f'{{\n{example}}}\n' for example in examples)
+    return program.replace('new Client()', f'new Client(null, {{ timeoutMs: {REQUEST_TIMEOUT_MS} }})')
+
+
+def test_typescripts_examples_print_what_their_comments_say(cluster, tmp_path):
+    node, = cluster.start('a', n_max=1)
+    program = typescript_examples(tmp_path)
+    said = execute(tmp_path, 'node', '--input-type=module', '-e', program, SHOAL_NODES=node.address)
+    assert said.splitlines() == re.findall(r'console\.log\(.*  // (.*)', program)
+
+
+@pytest.mark.nightly
+def test_typescripts_examples_type_check(tmp_path):
+    install_tools()
+    (tmp_path / 'examples.mts').write_text(typescript_examples(tmp_path))
+    execute(tmp_path, PACKAGE / 'node_modules/.bin/tsc', '--noEmit', '--strict', '--module', 'nodenext',
+            '--lib', 'es2022', '--typeRoots', PACKAGE / 'node_modules/@types', '--types', 'node',
+            'examples.mts')

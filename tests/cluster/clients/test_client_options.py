@@ -56,7 +56,7 @@ def known_to_node_js():
 def test_the_packages_offer_the_options_of_the_node(cluster):
     node, = cluster.start('a', n_max=1)
     python, node_js = shoal._options, known_to_node_js()
-    declared = (CLIENTS / 'node/index.d.ts').read_text()
+    declared = (CLIENTS / 'node/lib/argument_types.d.ts').read_text()
     wrong = []
     assert {'n', 'notfound_ok', 'key_ttl_ms'} < NAMES
     for method, parameters, in_python, in_node_js in METHODS:
@@ -67,5 +67,5 @@ def test_the_packages_offer_the_options_of_the_node(cluster):
             wrong += [f'{package}: {method} lacks {name}' for name in wanted - offered]
             wrong += [f'{package}: {method} has {name}, which the node refuses'
                       for name in offered - wanted - NOT_OFFERED - MISSING.get(method, set())]
-        wrong += [f'index.d.ts lacks {camel(name)}' for name in wanted if f'{camel(name)}?:' not in declared]
+        wrong += [f'TypeScript lacks {camel(name)}' for name in wanted if f'{camel(name)}?:' not in declared]
     assert not wrong, sorted(wrong)

@@ -5,6 +5,7 @@
 // assignable would not do, because that overlooks lost options and narrower parameters of methods.
 import { readFileSync, readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
 const [oldFolder, newFolder, compiler] = process.argv.slice(2);
@@ -12,11 +13,14 @@ const ts = createRequire(import.meta.url)(compiler);
 const printer = ts.createPrinter({ removeComments: true });
 const parse = (path) => ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest);
 
-/** Each declaration and each member, without comments and in one layout. */
+/** Each declaration and each member, without comments and in one layout. It follows `export *`. */
 function declarations(path) {
   const file = parse(path);
   const print = (node) => printer.printNode(ts.EmitHint.Unspecified, node, file).replace(/\s+/g, ' ');
   return file.statements.filter((statement) => !ts.isImportDeclaration(statement)).flatMap((statement) => {
+    if (ts.isExportDeclaration(statement) && !statement.exportClause) {
+      return declarations(join(path, '..', statement.moduleSpecifier.text.replace(/js$/, 'd.ts')));
+    }
     const owner = statement.name?.text;
     if (!statement.members) return [{ owner, text: print(statement) }];
     const head = [...statement.typeParameters ?? [], ...statement.heritageClauses ?? []].map(print);
