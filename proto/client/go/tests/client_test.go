@@ -10,9 +10,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"reflect"
 	"runtime"
+	"sort"
 	"strconv"
 	"strings"
 	"sync"
@@ -32,7 +34,6 @@ func TestMain(m *testing.M) {
 	var err error
 	cluster, err = shoaltest.Start(ctx)
 	check(err)
-	os.Setenv("SHOAL_NODES", cluster.Address)
 	status := m.Run()
 	check(cluster.Close())
 	// A goroutine may still be returning from the function that has let Close go on.
@@ -53,6 +54,30 @@ func bucket(t *testing.T, opts ...shoal.Option) *shoal.Bucket {
 }
 
 func registers(t *testing.T) *shoal.Registers { return cluster.Client(t).Registers(t.Name(), patient) }
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+// adding returns a merge function that joins all siblings of a cart, and adds an item to them.
+func adding(item string) func([][]byte) ([]byte, error) {
+	return func(siblings [][]byte) ([]byte, error) {
+		items := map[string]bool{item: true}
+		for _, sibling := range siblings {
+			for _, each := range strings.Fields(string(sibling)) {
+				items[each] = true
+			}
+		}
+		var sorted []string
+		for each := range items {
+			sorted = append(sorted, each)
+		}
+		sort.Strings(sorted)
+		return []byte(strings.Join(sorted, " ")), nil
+	}
+}
 
 func must[T any](result T, err error) T {
 	if err != nil {

@@ -1,55 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package tests
+package shoal
+
+// Go's documentation shows only the examples in this folder. They are part of the package, because
+// importing it by its name would break `go mod tidy` for programs that use the old name.
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"sort"
 	"strings"
 	"time"
-
-	"shoal.invalid/shoal"
 )
 
-// open connects to the nodes that SHOAL_NODES names.
-func open() (context.Context, *shoal.Client) {
-	db, err := shoal.Open("")
-	check(err)
-	return context.Background(), db
-}
-
-func check(err error) {
-	if err != nil {
-		log.Fatal(err)
-	}
-}
-
-// adding returns a merge function that joins all siblings of a cart, and adds an item to them.
-func adding(item string) func([][]byte) ([]byte, error) {
-	return func(siblings [][]byte) ([]byte, error) {
-		items := map[string]bool{item: true}
-		for _, sibling := range siblings {
-			for _, each := range strings.Fields(string(sibling)) {
-				items[each] = true
-			}
-		}
-		var sorted []string
-		for each := range items {
-			sorted = append(sorted, each)
-		}
-		sort.Strings(sorted)
-		return []byte(strings.Join(sorted, " ")), nil
-	}
-}
-
 // Two writes that do not know of each other become siblings. Update merges them.
+//
+// In all examples, SHOAL_NODES names the cluster, and check stands for your handling of an error.
 func Example() {
-	ctx, db := open()
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
 	defer db.Close()
-	carts := db.Bucket("carts", shoal.Consistency(shoal.Quorum))
+	carts := db.Bucket("carts", Consistency(Quorum))
 
 	for _, item := range []string{"tea", "milk"} {
 		_, err := carts.Put(ctx, "ann", []byte(item))
@@ -59,7 +32,20 @@ func Example() {
 	check(err)
 	fmt.Println(len(cart.Values), "siblings")
 
-	_, err = carts.Update(ctx, "ann", adding("bread"))
+	_, err = carts.Update(ctx, "ann", func(siblings [][]byte) ([]byte, error) {
+		items := map[string]bool{"bread": true}
+		for _, sibling := range siblings {
+			for _, item := range strings.Fields(string(sibling)) {
+				items[item] = true
+			}
+		}
+		var sorted []string
+		for item := range items {
+			sorted = append(sorted, item)
+		}
+		sort.Strings(sorted)
+		return []byte(strings.Join(sorted, " ")), nil
+	})
 	check(err)
 	cart, err = carts.Get(ctx, "ann")
 	check(err)
@@ -70,26 +56,30 @@ func Example() {
 }
 
 func ExampleSeen() {
-	ctx, db := open()
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
 	defer db.Close()
 	themes := db.Bucket("themes")
 
 	first, err := themes.Put(ctx, "ann", []byte("light"))
 	check(err)
-	second, err := themes.Put(ctx, "ann", []byte("dark"), shoal.Seen(first.Context), shoal.ReturnValues())
+	second, err := themes.Put(ctx, "ann", []byte("dark"), Seen(first.Context), ReturnValues())
 	check(err)
 	fmt.Printf("%q\n", second.Values)
 	// Output: ["dark"]
 }
 
 func ExampleError() {
-	ctx, db := open()
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
 	defer db.Close()
 
-	_, err := db.Bucket("orders").Put(ctx, "17", []byte("tea"), shoal.W(200))
-	var failure *shoal.Error
+	_, err = db.Bucket("orders").Put(ctx, "17", []byte("tea"), W(200))
+	var failure *Error
 	switch {
-	case errors.Is(err, shoal.ErrMayApply):
+	case errors.Is(err, ErrMayApply):
 		fmt.Println("the order may have been stored")
 	case errors.As(err, &failure):
 		fmt.Println("the order was not stored:", failure.Code)
@@ -98,11 +88,13 @@ func ExampleError() {
 }
 
 func ExampleBucket_ChangeMap() {
-	ctx, db := open()
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
 	defer db.Close()
 	profiles := db.Bucket("profiles")
 
-	_, err := profiles.ChangeMap(ctx, "ann", shoal.MapChange{
+	_, err = profiles.ChangeMap(ctx, "ann", MapChange{
 		Set: map[string][]byte{"city": []byte("Oslo")},
 		Add: map[string]int64{"visits": 1},
 	})
@@ -114,17 +106,19 @@ func ExampleBucket_ChangeMap() {
 }
 
 func ExampleBucket_Scan() {
-	ctx, db := open()
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
 	defer db.Close()
 	events := db.Bucket("events")
 
-	_, err := events.PutMany(ctx, []shoal.Item{
+	_, err = events.PutMany(ctx, []Item{
 		{Key: "ann/1", Value: []byte("signed up")},
 		{Key: "ann/2", Value: []byte("paid")},
 		{Key: "bob/1", Value: []byte("signed up")},
 	})
 	check(err)
-	latest := events.Scan(ctx, shoal.Prefix("ann/"), shoal.Reverse(), shoal.Limit(10), shoal.ReturnValues())
+	latest := events.Scan(ctx, Prefix("ann/"), Reverse(), Limit(10), ReturnValues())
 	for latest.Next() {
 		fmt.Printf("%s %q\n", latest.Value().Key, latest.Value().Values)
 	}
@@ -135,9 +129,11 @@ func ExampleBucket_Scan() {
 }
 
 func ExampleBucket_Watch() {
-	ctx, db := open()
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
 	defer db.Close()
-	config := db.Bucket("config", shoal.Overwrite())
+	config := db.Bucket("config", Overwrite())
 
 	states := config.Watch(ctx, "theme")
 	for states.Next() {
@@ -155,13 +151,15 @@ func ExampleBucket_Watch() {
 }
 
 func ExampleRegisters_Put() {
-	ctx, db := open()
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
 	defer db.Close()
 	names := db.Registers("names")
 
 	for _, user := range []string{"17", "42"} {
-		_, err := names.Put(ctx, "ann", []byte(user), shoal.IfAbsent())
-		if errors.Is(err, shoal.ErrConflict) {
+		_, err := names.Put(ctx, "ann", []byte(user), IfAbsent())
+		if errors.Is(err, ErrConflict) {
 			fmt.Println("the name is taken, so user", user, "needs another")
 			continue
 		}
@@ -171,13 +169,15 @@ func ExampleRegisters_Put() {
 }
 
 func ExampleRegisters_Lock() {
-	ctx, db := open()
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
 	defer db.Close()
 
 	lock, err := db.Registers("jobs").Lock(ctx, "report", 10*time.Second)
 	check(err)
 	// The lock's context is canceled if the lock is lost.
-	_, err = db.Bucket("reports").Put(lock.Context(), "today", []byte("all is well"), shoal.Overwrite())
+	_, err = db.Bucket("reports").Put(lock.Context(), "today", []byte("all is well"), Overwrite())
 	check(err)
 	fmt.Println(lock.Unlock(ctx))
 	// Output: <nil>
