@@ -416,6 +416,21 @@ static void test_a_silent_owner_is_waited_for_until_half_time(void **state)
     assert_int_equal(f->get.outcome, READ_OK);
 }
 
+static void test_a_hurried_read_fetches_objects_from_owners_only(void **state)
+{
+    struct fixture *f = *state;
+
+    start(f);
+    reply_digest(f, 1, f->digest_a);
+    step(f, &(struct read_event){.kind = READ_ALL_OWNERS});
+    assert_int_equal(f->effects.ask_count, 2);
+    reply(f, 2, NULL);
+    assert_int_equal(f->effects.ask_count, 0);
+    reply(f, 1, &f->a);
+    assert_true(f->effects.answer);
+    assert_int_equal(f->get.answers.owners, 2);
+}
+
 static void test_an_object_that_hangs_is_fetched_elsewhere(void **state)
 {
     struct fixture *f = *state;
@@ -592,6 +607,7 @@ int main(void)
         TEST(test_a_context_that_nobody_covers_is_stale_or_purged),
         TEST(test_the_deadline_answers_with_what_is_missing),
         TEST(test_a_silent_owner_is_waited_for_until_half_time),
+        TEST(test_a_hurried_read_fetches_objects_from_owners_only),
         TEST(test_an_object_that_hangs_is_fetched_elsewhere),
         TEST(test_a_hedge_asks_for_the_object_while_it_is_owed),
         TEST(test_slow_owners_may_answer_until_the_deadline),
