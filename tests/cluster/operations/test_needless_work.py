@@ -1,0 +1,67 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A healthy cluster leaves its fallbacks alone, whatever its clients write."""
+import concurrent.futures
+import time
+
+from harness.admin import metrics, start_with_admin
+from harness.cluster import REQUEST_TIMEOUT_MS, Refused, wait_until, wait_whole
+
+KEYS, ROUNDS = 20, 3
+NEEDLESS = 'shoal_fallback_writes_total', 'shoal_hints_stored_total'
+
+
+def write_all_kinds(node, bucket):
+    def each(method, *params, reads=None):
+        requests = [(method, bucket, key, *params, *([{'context': reads[i]['context']}] if reads else []))
+                    for i, key in enumerate(keys)]
+        # A busy machine may refuse a part of the pipeline.
+        return [node.call(*request) if isinstance(answer, Refused) and answer.code == 'overloaded' else answer
+                for request, answer in zip(requests, client.pipeline(requests))]
+
+    keys = [f'{node.name}{i}' for i in range(KEYS)]
+    with node.connect() as client:
+        answers = [
+            *each('put', 'new'),
+            *each('put', 'replaced', reads=each('get')),
+            *each('put', 'overwritten', {'overwrite': True}),
+            *each('put', 'durable', {'overwrite': True, 'consistency': 'quorum', 'dw': 2}),
+            *each('delete'),
+            *each('change', 'set', {'add': ['a', 'b', 'c']}),
+            *each('change', 'set', {'remove': ['a']}),
+            *each('change', 'set', {'remove': ['b']}, reads=each('get')),
+            *each('delete', reads=each('get')),
+            *each('change', 'map', {'set': {'city': 'Oslo'}, 'add': {'visits': 1}}),
+            *each('change', 'map', {'remove': ['city']}),
+            *each('delete', {'consistency': 'all'}),
+            *each('change', 'counter', {'add': 1}),
+            *each('delete', {'consistency': 'all'}),
+            *each('put', 'last', {'lww': True}),
+            *each('delete', {'lww': True}),
+            *each('register_put', 'locked'),
+            *node.call('put_many', bucket, [[key, 'batch'] for key in keys], {'overwrite': True})['results'],
+            *node.call('delete_many', bucket, keys, {'consistency': 'all'})['results']]
+    return [answer for answer in answers if isinstance(answer, Refused) or 'error' in answer]
+
+
+def test_six_healthy_nodes_make_no_hints(cluster):
+    def count_needless():
+        return sum(found[name] for found in map(metrics, nodes) for name in NEEDLESS)
+
+    def count_outages():
+        return sum(node.log().count(event) for node in nodes for event in ('peer-silent', 'link-lost'))
+
+    def has_enough_rounds():
+        """Runs a round, which counts unless an owner was taken for down or a write may have been late."""
+        outages = count_outages()
+        wait_whole(nodes)
+        before, begun = count_needless(), time.monotonic()
+        errors = sum(pool.map(write_all_kinds, nodes, [f'round-{begun}'] * len(nodes)), [])
+        needless = count_needless() - before
+        if count_outages() == outages and time.monotonic() - begun < REQUEST_TIMEOUT_MS / 2000:
+            judged.append((needless, errors))
+        return len(judged) == ROUNDS
+
+    nodes, judged = start_with_admin(cluster, 'abcdef'), []
+    with concurrent.futures.ThreadPoolExecutor(len(nodes)) as pool:
+        wait_until(f'{ROUNDS} rounds had no outage', has_enough_rounds, seconds=120)
+    assert judged == [(0, [])] * ROUNDS
