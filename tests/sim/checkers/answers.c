@@ -326,6 +326,8 @@ static void check_success(struct checker *checker, struct op *op)
         op->needed_owners = needs.owners;
         op->needed_durable = needs.durable;
     }
+    if (checker->all_up && op->fallbacks > 0 && op->owners < (int)op->needed)
+        checker_broken(checker, 27, (int)op->key, "a fallback counts, although all owners are up");
     if (!checker_shown(checker, op))
         return;
     if (op->kind == OP_GET)

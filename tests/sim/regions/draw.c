@@ -172,9 +172,11 @@ void regions_draw_clients(struct sim_cluster *cluster, struct workload_style *st
             cluster->options.faults == FAULT_MEMBERS ? REGIONS_COMMANDS : REGIONS_STORMY;
     if (regions->founded == 1 && regions->weather != REGIONS_STORMY)
         regions->weather = REGIONS_COMMANDS;
+    if (faults_only_jitter(cluster->options.faults))
+        regions->weather = REGIONS_JITTER;
     if (cluster->absences.enabled)
         regions->weather = REGIONS_STORMY;
-    if (regions->weather != REGIONS_STORMY)
+    if (regions->weather != REGIONS_STORMY && regions->weather != REGIONS_JITTER)
         cluster->driver.config.purge_delay_ms = style->timeout_ms_max = PATIENT_MS;
 }
 
@@ -197,6 +199,8 @@ void regions_draw_weather(struct sim_cluster *cluster)
     clients->context_per_million = one_of(prng, 0, 100000, 400000);
     clients->roam_per_million = one_of(prng, 0, 20000, 200000);
     clients->failing_over = (unsigned)prng_next(prng);
+    if (regions->weather == REGIONS_JITTER)
+        return;
     clients->timeout_ms_min = is_stormy ? 0 : PATIENT_MS;
     regions->has_cuts =
         regions->weather == REGIONS_CUTS || (is_stormy && prng_chance(prng, 700000));
@@ -354,8 +358,8 @@ uint64_t regions_far_us(const struct sim_cluster *cluster)
 
 void regions_print(const struct sim_cluster *cluster)
 {
-    static const char *const weathers[] = {"stormy", "calm", "only cuts", "only commands",
-                                           "overload"};
+    static const char *const weathers[] = {"stormy",        "calm",        "only cuts",
+                                           "only commands", "only jitter", "overload"};
     const struct sim_regions *regions = &cluster->regions;
 
     if (regions->founded > 0) {

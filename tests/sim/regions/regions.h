@@ -23,6 +23,7 @@ enum regions_weather {
     REGIONS_CALM,     /* nothing, and the members stay */
     REGIONS_CUTS,     /* only cuts */
     REGIONS_COMMANDS, /* nothing, but members and regions change */
+    REGIONS_JITTER,   /* only jitter, and the regions stay */
     REGIONS_OVERLOAD, /* the lines are overloaded once (overload.h) */
 };
 

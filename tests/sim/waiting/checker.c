@@ -85,6 +85,15 @@ static void judge_end(struct sim_cluster *cluster, struct sim_waiter *waiter, bo
     waiter->answered_us = cluster->heap.now_us;
 }
 
+static bool has_fallbacks(const msgpack_object *result)
+{
+    const msgpack_object *answers = unpack_find(result, "answers");
+    uint64_t count;
+
+    return answers && unpack_uint(unpack_find(answers, "fallbacks"), UINT64_MAX, &count) &&
+           count > 0;
+}
+
 void waiters_judge(struct sim_cluster *cluster, struct sim_waiter *waiter,
                    const struct rpc_response *response)
 {
@@ -96,6 +105,8 @@ void waiters_judge(struct sim_cluster *cluster, struct sim_waiter *waiter,
     if (response->failed) {
         if (rpc_error_of(response->code) == RPC_BAD_REQUEST)
             waiters_broken(cluster, waiter, "a correct request is refused");
+        if (cluster->checker.all_up)
+            waiters_broken(cluster, waiter, "a request fails although all owners are up");
         cluster->waiters.failures += !is_probe;
         waiter->differs_us = 0;
         return;
@@ -106,6 +117,8 @@ void waiters_judge(struct sim_cluster *cluster, struct sim_waiter *waiter,
         waiters_broken(cluster, waiter, "`changed` does not fit the versions");
         return;
     }
+    if (cluster->checker.all_up && has_fallbacks(&result.root))
+        waiters_broken(cluster, waiter, "a fallback counts, although all owners are up");
     judge_content(cluster, waiter, &result.root, version);
     if (is_probe) {
         judge_probe(cluster, waiter, changed->via.boolean);

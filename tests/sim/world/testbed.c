@@ -302,6 +302,8 @@ void testbed_init(struct testbed *bed, const struct testbed_config *config, uint
         cluster.regions[1] = "us";
     }
     network_init(&bed->network, &bed->heap, TESTBED_FIRST_CLIENT + TESTBED_CLIENTS_MAX, seed);
+    bed->network.lines[0][1].delay_us = config->round_trip_us / 2;
+    bed->network.lines[1][0].delay_us = config->round_trip_us / 2;
     driver_init(&bed->driver, &bed->heap, &bed->network, &cluster, prng_mix(seed));
     bed->driver.hooks = (struct driver_hooks){.context = bed,
                                               .frame = on_frame,
