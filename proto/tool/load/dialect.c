@@ -8,7 +8,11 @@
 /* If two delimiters fit a file equally well, the earlier one in this list is chosen. */
 #define DELIMITERS ";\t,|"
 
-enum { SAMPLE_SIZE = 1 << 16 };
+enum {
+    SAMPLE_SIZE = 1 << 16,
+    LONG_SAMPLE_SIZE = 1 << 20,
+    ROWS_PER_CHANGE = 10, /* a table's width changes at most once in so many rows */
+};
 
 static const char *const format_names[] = {
     [FORMAT_LINES] = "lines", [FORMAT_KEYS] = "keys",   [FORMAT_CSV] = "csv",
@@ -39,15 +43,15 @@ static bool find_format(const char *name, enum format *ret_format)
     return false;
 }
 
-static enum format format_of_file(const struct arguments *arguments)
+static struct dialect dialect_of_name(const struct arguments *arguments)
 {
     const char *dot = strrchr(arguments->positional[1], '.');
     enum format format;
 
     if (!dot || !find_format(dot + 1, &format) || format == FORMAT_KEYS ||
         (format == FORMAT_JSONL && arguments->delimiter))
-        return FORMAT_LINES;
-    return format;
+        return (struct dialect){.format = FORMAT_LINES, .assumed = !arguments->format};
+    return (struct dialect){.format = format};
 }
 
 /* Returns what is wrong with the flags, or NULL. */
@@ -92,12 +96,35 @@ struct bytes dialect_sample(struct lines *lines)
     return text;
 }
 
-/* Counts the rows that have the delimiter outside quotes. A truncated last row would break ties
- * wrongly, so it counts only if it is the only row. */
-static unsigned count_rows(struct bytes sample, bool truncated, char delimiter)
+/* How well a delimiter fits the rows of a sample. */
+struct fit {
+    unsigned rows;       /* all rows that are not blank */
+    unsigned containing; /* the rows that have the delimiter */
+    unsigned divided;    /* the rows that have it outside quotes */
+    unsigned changes;    /* the rows below the titles that are not as wide as the row above */
+    unsigned delimiters; /* in the last row */
+    bool unspaced;       /* somewhere no space follows it, unlike a comma in a sentence */
+};
+
+static void fit_add_row(struct fit *fit, struct bytes row, char delimiter, unsigned delimiters)
 {
-    bool quoted = false, may_quote = true, found = false;
-    unsigned count = 0, rows = 0;
+    if (delimiters == 0 && (line_trim(row).size == 0 || line_is_fence(row)))
+        return;
+    fit->rows++;
+    fit->containing += contains(row, delimiter);
+    fit->changes += fit->divided > 0 && delimiters != fit->delimiters;
+    fit->divided += delimiters > 0;
+    fit->delimiters = delimiters;
+}
+
+/* A truncated last row would break ties wrongly, so it counts only if it is the only row. */
+static struct fit measure_fit(struct lines *lines, char delimiter)
+{
+    const struct bytes sample = dialect_sample(lines);
+    bool quoted = false, may_quote = true;
+    unsigned found = 0;
+    struct fit fit = {0};
+    size_t start = 0;
 
     for (size_t i = 0; i < sample.size; i++) {
         const char character = (char)sample.data[i];
@@ -105,24 +132,27 @@ static unsigned count_rows(struct bytes sample, bool truncated, char delimiter)
         if (character == '"' && (quoted || may_quote))
             quoted = !quoted;
         may_quote = strchr(DELIMITERS "\"\r\n", character) || (may_quote && character == ' ');
-        found |= !quoted && character == delimiter;
-        if (!quoted && (character == '\n' || character == '\r')) {
-            count += found;
-            rows++;
-            found = false;
+        if (!quoted && character == delimiter) {
+            found++;
+            fit.unspaced |= i + 1 < sample.size && !strchr(" \r\n", sample.data[i + 1]);
+        } else if (!quoted && (character == '\n' || character == '\r')) {
+            fit_add_row(&fit, bytes_of(sample.data + start, i - start), delimiter, found);
+            start = i + 1;
+            found = 0;
         }
     }
-    return count + (found && (!truncated || rows == 0));
+    if (lines->ended || fit.rows == 0)
+        fit_add_row(&fit, bytes_of(sample.data + start, sample.size - start), delimiter, found);
+    return fit;
 }
 
 static void guess_delimiter(struct lines *lines, struct dialect *dialect)
 {
-    const struct bytes sample = dialect_sample(lines);
     unsigned most = 0;
 
     dialect->delimiter = '\n';
     for (const char *candidate = DELIMITERS; *candidate; candidate++) {
-        const unsigned count = count_rows(sample, !lines->ended, *candidate);
+        const unsigned count = measure_fit(lines, *candidate).divided;
 
         if (count > most) {
             most = count;
@@ -161,9 +191,10 @@ static bool check_delimiter(struct lines *lines, const struct dialect *dialect, 
         return true;
     (void)snprintf(
         ret_error, DIALECT_ERROR_SIZE,
-        "no line%s contains the delimiter '%s'; try --delimiter '%s', --format csv, tsv or "
-        "jsonl, or --format keys if each whole line is a key",
+        "no line%s contains the delimiter '%s'; try %s--delimiter '%s', another --format, "
+        "or --format keys if each whole line is a key",
         lines->ended ? "" : " in the first 9 MiB", dialect_delimiter_name(dialect->delimiter).text,
+        dialect->assumed && guess.delimiter != '\n' ? "--format csv " : "",
         guess.delimiter == '\n' ? " " : dialect_delimiter_name(guess.delimiter).text);
     return false;
 }
@@ -191,17 +222,68 @@ static const char *check_text(struct bytes sample)
                   : NULL;
 }
 
+/* Whether most rows have another delimiter, and not ';'. If so, `ret_guess` gets it. */
+static bool find_other_delimiter(struct lines *lines, struct dialect *ret_guess)
+{
+    const struct fit usual = measure_fit(lines, ';');
+
+    guess_delimiter(lines, ret_guess);
+    return 2 * usual.containing <= usual.rows && ret_guess->delimiter != '\n' &&
+           2 * measure_fit(lines, ret_guess->delimiter).divided > usual.rows;
+}
+
+/* Sentences, JSON, and keys such as `Doe, Jane` or `user|7` contain delimiters too. */
+static bool is_surely_table(struct lines *lines, const struct dialect *guess, bool has_header)
+{
+    const struct fit fit = measure_fit(lines, guess->delimiter);
+    const struct bytes sample = line_trim(dialect_sample(lines));
+
+    if (begins_with(sample, "sep="))
+        return true;
+    if (guess->rival || fit.rows < 2 || fit.changes * ROWS_PER_CHANGE > fit.rows ||
+        begins_with(sample, "[") || begins_with(sample, "{"))
+        return false;
+    return has_header || (fit.unspaced && guess->delimiter != '|');
+}
+
+/* Changes the format to CSV or TSV if the content calls for it. Returns false if that is in doubt.
+ */
+static bool recognise_table(struct lines *lines, struct dialect *dialect, char *ret_error)
+{
+    struct dialect guess = {0};
+    char rival[64] = "";
+
+    if (!find_other_delimiter(lines, &guess))
+        return true;
+    (void)lines_peek(lines, LONG_SAMPLE_SIZE); /* the first rows may be a long preamble */
+    if (!find_other_delimiter(lines, &guess))
+        return true;
+    dialect->format = guess.delimiter == '\t' ? FORMAT_TSV : FORMAT_CSV;
+    dialect->assumed = false;
+    if (is_surely_table(lines, &guess, dialect->header))
+        return true;
+    if (guess.rival)
+        (void)snprintf(rival, sizeof(rival), " (with --delimiter '%s' if that divides the fields)",
+                       dialect_delimiter_name(guess.rival).text);
+    (void)snprintf(
+        ret_error, DIALECT_ERROR_SIZE,
+        "most rows contain '%s', but the format is not certain; try --format %s%s, "
+        "--format keys if each whole line is a key, or --format lines if fields end at ';'",
+        dialect_delimiter_name(guess.delimiter).text, format_names[dialect->format], rival);
+    return false;
+}
+
 bool dialect_choose(const struct arguments *arguments, struct lines *lines,
                     struct dialect *ret_dialect, char ret_error[static DIALECT_ERROR_SIZE])
 {
     static const char defaults[] = {
         [FORMAT_LINES] = ';', [FORMAT_KEYS] = '\n', [FORMAT_TSV] = '\t', [FORMAT_JSONL] = '\n'};
-    struct dialect dialect = {.format = format_of_file(arguments)};
+    struct dialect dialect = dialect_of_name(arguments);
     const char *error;
 
     if (dialect.format == FORMAT_LINES && !arguments->format && !arguments->delimiter &&
         !arguments->header && json_values_recognise(dialect_sample(lines)))
-        dialect.format = FORMAT_JSONL;
+        dialect = (struct dialect){.format = FORMAT_JSONL};
     error = read_flags(arguments, &dialect);
     if (!error && !arguments->format)
         error = check_text(dialect_sample(lines));
@@ -209,6 +291,8 @@ bool dialect_choose(const struct arguments *arguments, struct lines *lines,
         (void)snprintf(ret_error, DIALECT_ERROR_SIZE, "%s", error);
         return false;
     }
+    if (dialect.assumed && !dialect.delimiter && !recognise_table(lines, &dialect, ret_error))
+        return false;
     if (dialect.format == FORMAT_CSV || dialect.format == FORMAT_TSV)
         read_sep_line(lines, &dialect);
     dialect.spread =

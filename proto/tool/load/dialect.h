@@ -17,6 +17,7 @@ struct dialect {
     /* The key's column, counted from 1. It is 0 if only `key_name` is known. */
     unsigned long column;
     const char *key_name; /* a column of the header, or a member of JSON objects */
+    bool assumed;         /* the format is `lines` only because nothing has called for another */
     bool header;
     bool spread; /* JSON objects are in an array, or span lines */
 };

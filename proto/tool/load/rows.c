@@ -55,6 +55,39 @@ static void split_plain(struct rows *rows, struct bytes line)
     take_field(rows, bytes_of(at, (size_t)(end - at)));
 }
 
+/* Whether a field that begins within the first `size` bytes is quoted as in CSV. Its closing quote
+ * may be on a later line. */
+static bool has_quoted_field(struct bytes line, size_t size, char delimiter)
+{
+    bool begins = true, opened = false, inside = false;
+
+    for (size_t i = 0; i < line.size && (i < size || opened); i++) {
+        const char character = (char)line.data[i];
+
+        if (character == '"' && (begins || opened)) {
+            opened = true;
+            inside = !inside;
+        } else if (!inside && (character != ' ' || delimiter == ' ')) {
+            begins = character == delimiter;
+            if (opened && begins)
+                return true;
+            opened = false;
+        }
+    }
+    return opened;
+}
+
+/* The first delimiter may itself lie in a quoted field of CSV or TSV. */
+static bool seems_quoted(struct bytes line, char delimiter)
+{
+    const uint8_t *first = memchr(line.data, delimiter, line.size);
+    const size_t size = first ? (size_t)(first - line.data) : 0;
+
+    return memchr(line.data, '"', line.size) &&
+           (has_quoted_field(line, line.size, delimiter) || has_quoted_field(line, size, ',') ||
+            has_quoted_field(line, size, '\t'));
+}
+
 /* --- CSV and TSV --- */
 
 struct csv_row {
@@ -285,6 +318,8 @@ const struct row *rows_next(struct rows *rows)
         if (!bytes_equal(buffer_bytes(&row->text), buffer_bytes(&rows->header)))
             break;
     }
+    row->quoted =
+        rows->dialect.assumed && seems_quoted(buffer_bytes(&row->text), rows->dialect.delimiter);
     if (row->key.size == 0)
         set_problem(row, rows->dialect.column == 1 ? "the first field, its key, is empty"
                                                    : "its key is missing or empty");

@@ -14,6 +14,7 @@ struct row {
     unsigned long columns;
     struct row_shape shape; /* is filled only for the rows at the top of the file */
     bool empty;
+    bool quoted; /* it seems to have a quoted field, which an assumed format reads as text */
     char problem[DIALECT_ERROR_SIZE]; /* why the row cannot be stored, or "" */
 };
 

@@ -103,6 +103,40 @@ def test_the_key_is_found_and_reported_in_every_format(cluster):
     assert 'not printable UTF-8' in done.stderr and json.loads(done.stdout)['key'] == 1, done
 
 
+def test_a_table_is_recognised_without_its_extension(cluster):
+    load = Loader(cluster)
+    for delimiter in ',\t|':
+        table = 'name,email\n"Lee, Ann",a@x\n"Bob\nand; co","b@x"\nEve,e@x\n'.replace(',', delimiter)
+        for content in *saved_variants(table), f'People\n\n{table}', f'sep={delimiter}\n{table}':
+            assert load('a.dat', content, '--key', 'email').stdout.startswith('3 stored')
+            assert load.get('a@x') and load.get('b@x'), content
+    done = shoal('load', load.bucket, '-', '--node', load.node.address, stdin='1,tea\n2,a; b\n3,milk\n')
+    assert done.returncode == 0 and load.get('2') == ['2,a; b'], done
+
+
+def test_what_may_be_a_table_is_refused_with_its_format(cluster):
+    load = Loader(cluster)
+    for content in ('a,1\n', 'Doe, Jane\nDoe, Jo\n', 'user|1\nuser|2\n', '[1,2]\n[1,3]\n', 'a,1|2\nb,3|4\n',
+                    'a,1\nb,1,2\nc,;\n', 'a\t1,5\nb\t2,5\n'):
+        done = load('a', content, code=2)
+        assert done.stdout.startswith('0 stored'), done
+        assert done.stderr.split('--')[1].startswith('format tsv' if '\t' in content else 'format csv'), done
+
+
+def test_lines_keep_their_quotes_with_a_warning_unless_they_were_asked_for(cluster):
+    load = Loader(cluster)
+    for name, content, flags, key, warns in (
+            ('a', 'a,b;1\nc,d;2\ne,f\n', '', 'a,b', False),
+            ('a', '# a,b\n' * 12000 + 'k;1\n' * 13000, '', 'k', False),
+            ('a.lines', 'a,b;1\nc,d\ne,f\n', '', 'c,d', False),
+            ('a', '1,"a;b"\n2,"c;d"\n', '', '1,"a', True),
+            ('a', 'k,1\n' * 20000 + '"a,b",1\n', '--delimiter ,', '"a', True),
+            ('a', '"a,b",1\n', '--delimiter , --format lines', '"a', False),
+            ('a', 'k,{"a":1,"b":2},5" long\n', '--delimiter ,', 'k', False)):
+        done = load(name, content, *flags.split())
+        assert load.get(key) and ('--format csv' in done.stderr) == warns, done
+
+
 def test_json_is_read_as_other_programs_write_it(cluster):
     load = Loader(cluster)
     oid, uuid = '65a1f0c2e4b0a1b2c3d4e5f6', '00112233-4455-6677-8899-aabbccddeeff'
@@ -150,7 +184,8 @@ def test_titles_above_the_header_are_left_out(cluster):
 def test_unusable_files_and_rows_are_explained(cluster):
     load = Loader(cluster)
     for name, content, flags, stored, message in (
-            ('a.txt', 'a,1\n', '', 0, "no line contains the delimiter ';'; try --delimiter ','"),
+            ('a.txt', 'a,1\n', '--format lines', 0, "contains the delimiter ';'; try --delimiter ','"),
+            ('a.txt', 'a,1\n', '--delimiter ;', 0, "try --format csv --delimiter ','"),
             ('a.txt', 'a\n', '--delimiter ,', 0, "no line contains the delimiter ','"),
             ('a.csv', 'a,1\nb,"2\nc,3\n', '', 0, 'line 2: a quoted field is not closed'),
             ('a.csv', 'a,"1\nb,"2"\n', '', 0, 'line 1: a quoted field is not closed'),
