@@ -325,6 +325,8 @@ void endpoint_failed(struct endpoint *endpoint, const char *reason, uint64_t now
     /* The next of several addresses is tried at once. */
     if (endpoint->failures % MAX(endpoint->addresses, 1U))
         pause_us = 0;
+    if (endpoint->stalled_for > 0)
+        endpoint->stalled_for--;
     endpoint->unauthorized = false;
     endpoint->failed_us = now_us;
     endpoint->retry_us = now_us + MIN(pause_us, (uint64_t)ENDPOINT_BACKOFF_US_MAX);

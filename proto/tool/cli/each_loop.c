@@ -13,7 +13,8 @@ static void miss(struct loop_poll *poll, const char *node, const char *reason)
 
 static void ask_loop(struct loop_poll *poll, const char *node, const char *address)
 {
-    const uint32_t given_ms = poll->tool->arguments.options.timeout_ms;
+    const struct arguments *arguments = &poll->tool->arguments;
+    const uint32_t given_ms = arguments->options.timeout_ms;
     const struct shoal_request request = {
         .method = poll->method,
         .options = {.set = SHOAL_OPTION_TIMEOUT_MS,
@@ -22,6 +23,8 @@ static void ask_loop(struct loop_poll *poll, const char *node, const char *addre
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     int r = tool_open_node(poll->tool, address, &shoal);
 
+    if (r == 0 && arguments->node_count == 1 && strcmp(arguments->nodes[0], address) == 0)
+        tool_outlast_stalls(poll->tool, shoal);
     if (r == 0)
         r = shoal_expect_cluster(shoal, shoal_cluster_id(poll->tool->shoal));
     if (r == 0)

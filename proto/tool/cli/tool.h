@@ -16,6 +16,7 @@ struct tool {
     /* The exit code of the program that `shoal lock` has run. The tool exits with it in place of
      * TOOL_OK. */
     int program_code;
+    const char *advice_if_lost; /* see tool_depend_on */
 };
 
 /* NOLINTBEGIN(readability-redundant-declaration): some commands share a handler. */
@@ -40,6 +41,11 @@ MUST_CHECK int tool_open_node(const struct tool *tool, const char *node, struct 
 MUST_CHECK int tool_open_as(const struct tool *tool, const char *token, struct shoal **ret_shoal);
 /* Replaces the tool's handle with one that asks only this node. Returns an outcome of libshoal. */
 int tool_stay_with(struct tool *tool, const char *node);
+/* The same, for work that no other node can go on with. If the node is lost, tool_failed gives
+ * this advice. */
+MUST_CHECK int tool_depend_on(struct tool *tool, const char *node, const char *advice_if_lost);
+/* With --timeout-ms, lets the handle wait that long for a silent node, if it has no other. */
+void tool_outlast_stalls(const struct tool *tool, struct shoal *shoal);
 
 /* Declares groups with this separator for the bucket, and waits until they are in force.
  * `*ret_is_new` is false if the bucket had them already. */

@@ -98,7 +98,8 @@ static enum exit_code find_latest(struct run *run)
 
     for (unsigned i = 0; i < arguments->node_count; i++) {
         struct run other = {.tool = run->tool};
-        const int r = tool_stay_with(run->tool, arguments->nodes[i]);
+        const int r =
+            tool_depend_on(run->tool, arguments->nodes[i], "run the command again when it is back");
 
         if (r)
             return tool_refused(r);
@@ -287,7 +288,9 @@ enum exit_code tool_compact(struct tool *tool)
         return tool_complain("compact takes no argument but 'status'; it always works on all keys");
     code = word && tool->arguments.node_count > 1 ? find_latest(&run) : ask(&run, !word);
     if (code == TOOL_OK) {
-        r = tool_stay_with(tool, run.node);
+        r = tool_depend_on(tool, run.node,
+                           "that node leads the run, so nothing is certain to be erased; "
+                           "run shoal compact again when it is back");
         code = r ? tool_refused(r) : follow(&run, waits);
     }
     if (code == TOOL_OK)

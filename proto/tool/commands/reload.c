@@ -69,8 +69,12 @@ static json_t *reload_node(struct tool *tool, const char *address, const char *n
     if (!*address) {
         tool_complain("%s %s", name, json_get_string(error, "message"));
     } else if (error) {
-        tool_complain("%s at %s did not take it: %s: %s", name, address,
-                      json_get_string(error, "code"), json_get_string(error, "message"));
+        const bool is_lost = json_has_string(error, "code", "unreachable") ||
+                             json_has_string(error, "code", "timeout");
+
+        tool_complain("%s at %s did not take it: %s: %s%s", name, address,
+                      json_get_string(error, "code"), json_get_string(error, "message"),
+                      is_lost ? "; run the command again when it answers" : "");
     }
     (void)json_object_set_new(result, "node", json_text(bytes_of_string(name)));
     return result;
@@ -125,6 +129,14 @@ static json_t *reload_named(struct tool *tool)
 {
     json_t *results = json_array();
 
+    /* The time for reading the files must not begin while the only node stalls. */
+    if (tool->arguments.node_count == 1 && tool->arguments.options.timeout_ms) {
+        const struct shoal_request ping = {.method = SHOAL_PING,
+                                           .options = tool->arguments.options};
+        CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+
+        (void)!shoal_call(tool->shoal, &ping, &reply);
+    }
     for (unsigned i = 0; i < tool->arguments.node_count; i++) {
         const char *address = tool->arguments.nodes[i];
 

@@ -316,7 +316,8 @@ enum exit_code tool_repair(struct tool *tool)
     /* --lost applies only to the first request. */
     tool->arguments.options.set &= ~(uint32_t)SHOAL_OPTION_LOST;
     /* Only this node knows which members have got the request for a repair. */
-    r = tool_stay_with(tool, reply.node);
+    r = tool_depend_on(tool, reply.node,
+                       "only that node can follow this repair, so run shoal repair again");
     if (r)
         return tool_refused(r);
     run.waiting = json_object();

@@ -217,7 +217,9 @@ static void follow(struct wait *wait)
         const uint64_t now_us = shoal_now_us();
 
         if (now_us >= wait->heard_us + SILENCE_S * UINT64_C(1000000)) {
-            tool_complain("no member has answered for %d s", SILENCE_S);
+            tool_complain(
+                "no member has answered for %d s; run shoal status --wait when one answers again",
+                SILENCE_S);
             break;
         }
         if ((limit_us && now_us >= wait->begun_us + limit_us) ||
