@@ -102,7 +102,10 @@ void redis_client(struct redis_command *command)
     } else if (text_is(what, "setinfo") && command->count == 4) {
         resp_status(&command->answer, "OK");
     } else {
-        redis_refuse(command, CAUSE_UNKNOWN_SUBCOMMAND,
+        /* Libraries offer this on each new connection, and go on without it. */
+        const bool is_offer = text_is(what, "maint_notifications");
+
+        redis_refuse(command, is_offer ? CAUSE_NONE : CAUSE_UNKNOWN_SUBCOMMAND,
                      "ERR unknown subcommand or wrong number of arguments for '%.*s': the Shoal "
                      "gateway has CLIENT SETNAME, GETNAME, ID and SETINFO",
                      RESP_SHOWN(what));

@@ -67,6 +67,7 @@ def test_each_command_and_cause_is_logged_once_and_counted_without_its_arguments
     redis = gateway.connect()
     redis.pipeline('set k v', 'incr k', 'get', 'multi', 'get k', 'exec')  # Redis has these errors too.
     redis.pipeline(script('return redis.error_reply("LIMIT of this script")'))  # not the gateway's refusal
+    assert 'unknown subcommand' in str(redis.pipeline('CLIENT MAINT_NOTIFICATIONS ON'))  # only an offer
     for _, _, commands in REFUSALS:
         redis.pipeline(*commands)
         for command in commands:  # A client that waits gets the refusals of a transaction from EXEC.
