@@ -13,6 +13,9 @@ if (part === 'overtake') {
   await new Client('a:7401,b:7401,n1:7401', { timeoutMs: 30_000 }).put('b', 'k', 'v', { lww: true });
   const found = await Promise.all(names.map(lookUp));
   console.log(JSON.stringify([found, expected.map((all) => all.map(({ address }) => address))]));
+} else if (part === 'beside') {
+  for (const name of ['a', 'b']) dns.lookup(name, () => {});
+  console.log(JSON.stringify(await lookUp('db')));
 } else {
   await askSilent();
   const asked = [];

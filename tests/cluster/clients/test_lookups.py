@@ -126,6 +126,13 @@ def test_nodejs_finds_what_the_system_would_while_two_names_are_silent(cluster, 
         assert found == expected
 
 
+def test_nodejs_finds_a_name_beside_silent_lookups_of_its_program(cluster):
+    with named_hosts(cluster) as site:
+        configure(site, ENDLESS)
+        site.names.answers = {'a': None, 'b': None, 'db': ['10.0.1.1']}
+        assert ask_nodejs('beside') == ['10.0.1.1']
+
+
 def test_silent_names_leave_room_for_the_other_lookups_of_a_nodejs_program(cluster):
     with named_hosts(cluster) as site:
         configure(site, 'timeout:1 attempts:1')
