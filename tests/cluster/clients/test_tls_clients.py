@@ -145,7 +145,9 @@ def test_all_clients_take_the_same_files(cluster):
           b'\xef\xbb\xbf' + (key + chain).replace(b'\n', b' \r\n  '))
     with mock.patch.dict(os.__dict__):  # as on other systems than Linux
         del os.memfd_create
-        for files in ({'certificate_file': cluster.directory / 'own'},
+        (cluster.directory / 'glued').write_bytes(chain.strip() + key)
+        (cluster.directory / 'key first').write_bytes(key.strip() + chain)
+        for files in (*({'certificate_file': cluster.directory / it} for it in ('own', 'glued', 'key first')),
                       {'certificate_file': own.file, 'key_file': own.key}):
             assert with_python(node.address, {}, ca_file=root.file, server_name='db.test', **files) == 'ok'
     given(' has a',  # a certificate that is refused

@@ -49,7 +49,7 @@ def _as_file(text: str, source: str) -> Iterator[str]:
         with open(os.memfd_create('shoal'), 'w', encoding='ascii') as file:
             print(text, end='', file=file, flush=True)
             yield f'/proc/self/fd/{file.fileno()}'
-    elif os.path.isfile(source) and text in _read_file(source).replace('\r\n', '\n'):
+    elif os.path.isfile(source) and '\n' + text in '\n' + _read_file(source).replace('\r\n', '\n'):
         yield source
     else:
         with tempfile.TemporaryDirectory() as folder:  # only this user may open it
