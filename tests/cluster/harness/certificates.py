@@ -8,6 +8,7 @@ import time
 from harness.cluster import ANSWER_S, SLOW_S, Client
 
 NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-noenc', '-config', '/dev/null']
+AUTHORITY = 'basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign'
 DAY_S = 86400
 _numbers = itertools.count()
 
@@ -38,8 +39,9 @@ def replace(path, content):
     return path.with_suffix('.new').replace(path)
 
 
-def sign(made, signer, extensions, seconds):
-    """Valid from an hour ago until so many seconds from now, or between a pair of such times."""
+def sign(made, signer, extensions, seconds, of=None):
+    """Valid from an hour ago until so many seconds from now, or between a pair of such times. With
+    `of`, it has the name and the key of that certificate."""
     times = (-3600, seconds) if isinstance(seconds, int) else seconds
     begin, end = (time.strftime('%Y%m%d%H%M%SZ', time.gmtime(time.time() + each)) for each in times)
     made.ends = time.time() + times[1]
@@ -47,8 +49,10 @@ def sign(made, signer, extensions, seconds):
     index.touch()
     config.write_text(f'[ca]\ndefault_ca=own\n[own]\ndatabase={index}\nnew_certs_dir={index.parent}\n'
                       'rand_serial=yes\ndefault_md=sha256\npolicy=policy\nx509_extensions=added\n'
-                      f'[policy]\nCN=supplied\n[added]\n{extensions}\n')
-    openssl('req', '-new', *NEW_KEY, '-subj', f'/CN={made.file.stem}', '-keyout', made.key, '-out', request)
+                      f'[policy]\nCN=supplied\n[added]\n{extensions}\n'
+                      'subjectKeyIdentifier=hash\nauthorityKeyIdentifier=keyid:always\n')
+    key = ['-key', of.key, '-config', '/dev/null'] if of else [*NEW_KEY, '-keyout', made.key]
+    openssl('req', '-new', *key, '-subj', f'/CN={(of or made).file.stem}', '-out', request)
     return openssl('ca', '-batch', '-notext', '-config', config, '-in', request, '-startdate', begin,
                    '-enddate', end, '-keyfile', (signer or made).key,
                    *(['-cert', signer.file] if signer else ['-selfsign']))
@@ -60,8 +64,10 @@ class Authority(Certificate):
     def __init__(self, directory, parent=None, seconds=365 * DAY_S):
         super().__init__(directory)
         self.directory, self.parent = directory, parent
-        extensions = 'basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign'
-        self.file.write_bytes(sign(self, parent, extensions, seconds))
+        self.file.write_bytes(sign(self, parent, AUTHORITY, seconds))
+
+    def cross_sign(self, other, seconds):
+        return sign(Certificate(self.directory), self, AUTHORITY, seconds, of=other)
 
     def issue(self, names='IP:127.0.0.1,DNS:localhost', days=90, seconds=None, purpose=None):
         made = Certificate(self.directory)

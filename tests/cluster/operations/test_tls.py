@@ -216,7 +216,7 @@ def test_a_renewal_is_judged_as_clients_will(cluster):
 def test_a_chain_ends_at_an_authority_of_the_system(cluster):
     """Public chains go on to an old root, which clients ignore also after it has expired."""
     root, old = Authority(cluster.directory), Authority(cluster.directory)
-    crossed = openssl('x509', '-CA', old.file, '-CAkey', old.key, '-days', -1, '-in', root.file)
+    crossed = old.cross_sign(root, (-2 * DAY_S, -DAY_S))
     live = replace(cluster.directory / 'live.pem', root.issue().joined() + crossed)
     system = cluster.directory / 'system'
     system.mkdir()
@@ -241,7 +241,9 @@ def test_a_node_whose_certificate_has_expired_is_not_ready(cluster):
     assert [fetch(required, path)[0] for path in ('/readyz', '/caught-up', '/healthz')] == [503, 503, 200]
     wait_until('the other serves', lambda: optional.serves() and optional.status()['tls']['error'])
     assert fetch(optional, '/readyz')[0] == 200
-    assert 'has expired' in shoal('status', '--node', optional.address, '--ca-file', root.file).stderr
+    # OpenSSL 4 still accepts a certificate during its last second.
+    wait_until('a client refuses it', lambda: 'has expired' in shoal(
+        'status', '--node', optional.address, '--ca-file', root.file).stderr)
     wait_until('it knows that a TLS client cannot', lambda: fetch(optional, '/readyz')[0] == 503)
     health = shoal('health', '--node', optional.address)
     assert health.returncode != 0 and 'expired at' in health.stdout, health

@@ -36,7 +36,7 @@ static bool votes(struct fixture *f, unsigned machine)
     return first;
 }
 
-static void stop(struct fixture *f, unsigned machine)
+static void stop_node(struct fixture *f, unsigned machine)
 {
     node_rig_feed(&f->rig, machine, &(struct event){.kind = EVENT_STOP});
     node_rig_run(&f->rig, 500);
@@ -78,10 +78,10 @@ static void roll_back_b(struct fixture *f)
     struct disk snapshot;
 
     disk_init(&snapshot, 1);
-    stop(f, B);
+    stop_node(f, B);
     disk_copy(&snapshot, &f->rig.machines[B].disk);
     start(f, B, AS_IT_WAS);
-    stop(f, B);
+    stop_node(f, B);
     disk_copy(&f->rig.machines[B].disk, &snapshot);
     disk_fini(&snapshot);
 }
@@ -94,7 +94,7 @@ static void test_a_rolling_restart_with_an_owner_down_keeps_the_votes(void **sta
         assert_true(votes(f, machine));
         kill_and_start(f, machine, AS_IT_WAS);
         assert_true(votes(f, machine));
-        stop(f, machine);
+        stop_node(f, machine);
         start(f, machine, REBOOTED | LOG_COPIED); /* a container runtime has run chown */
         assert_true(votes(f, machine));
     }
@@ -104,7 +104,7 @@ static void test_restarts_without_peers_lose_no_trust(void **state)
 {
     struct fixture *f = formed_without_a(state);
 
-    stop(f, C);
+    stop_node(f, C);
     for (unsigned i = 0; i < 3; i++)
         kill_and_start(f, B, AS_IT_WAS);
     start(f, C, AS_IT_WAS);
@@ -122,7 +122,7 @@ static void test_a_doubtful_start_waits_for_all_owners_and_only_with_registers(v
         assert_false(votes(f, B));
         assert_int_equal(distrust_of(f, B), why[i]);
         assert_false(replica_of(f, B)->votes.catching_up);
-        stop(f, B);
+        stop_node(f, B);
         start(f, B, AS_IT_WAS);
         assert_false(votes(f, B));
         start(f, A, AS_IT_WAS);
@@ -138,7 +138,7 @@ static void test_a_member_remembers_a_later_start_beyond_restarts_of_both(void *
     struct fixture *f = formed_without_a(state);
 
     roll_back_b(f);
-    stop(f, C);
+    stop_node(f, C);
     for (unsigned i = 0; i < 3; i++)
         kill_and_start(f, B, AS_IT_WAS);
     assert_true(votes(f, B)); /* alone it is no majority */

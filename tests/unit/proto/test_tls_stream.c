@@ -16,16 +16,18 @@ static void write_certificate(FILE *file)
 {
     EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
     X509 *certificate = X509_new();
-    X509_NAME *name = X509_get_subject_name(certificate);
+    X509_NAME *name = X509_NAME_new();
 
     assert_true(
         X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const uint8_t *)"node", -1, -1, 0));
+    assert_true(X509_set_subject_name(certificate, name));
     assert_true(X509_set_issuer_name(certificate, name) && X509_set_pubkey(certificate, key));
     assert_non_null(X509_gmtime_adj(X509_getm_notBefore(certificate), -3600));
     assert_non_null(X509_gmtime_adj(X509_getm_notAfter(certificate), 3600));
     assert_true(X509_sign(certificate, key, NULL) && PEM_write_X509(file, certificate));
     assert_true(PEM_write_PrivateKey(file, key, NULL, NULL, 0, NULL, NULL));
     assert_int_equal(fclose(file), 0);
+    X509_NAME_free(name);
     X509_free(certificate);
     EVP_PKEY_free(key);
 }

@@ -103,7 +103,7 @@ static unsigned list_dictionaries(void)
 }
 
 /* Ends the process. Without a checkpoint, the next start has to decompress the whole log. */
-static void stop(bool with_checkpoint)
+static void stop_store(bool with_checkpoint)
 {
     rig.store->checkpoint.outdated = true;
     rig_stop(&rig);
@@ -136,7 +136,7 @@ static void test_old_segments_shrink_and_peers_see_the_same_sizes(void **state)
         after = store_merkle_source(rig.store).sum(rig.store, (struct merkle_range){0});
         assert_memory_equal(&before, &after, sizeof(before));
         assert_fine(rig_check(&rig));
-        stop(round == 0);
+        stop_store(round == 0);
         rig_open(&rig);
         assert_int_equal(rig_status(&rig).from_checkpoint, round == 0);
     }
@@ -212,7 +212,7 @@ static void test_switching_off_decompresses_when_there_is_room(void **state)
 {
     (void)state;
     start_compressed();
-    stop(true);
+    stop_store(true);
     rig.options.compression = false;
     rig_open(&rig);
     store_set_space(rig.store, DISK / 8 + 2 * SEGMENT + KEYS * SIZE / 2, DISK);
@@ -227,7 +227,7 @@ static void test_switching_off_decompresses_when_there_is_room(void **state)
     assert_int_equal(count_compressed(), 0);
     assert_int_equal(rig_status(&rig).saved_bytes, 0);
     assert_int_equal(list_dictionaries(), 0);
-    stop(false);
+    stop_store(false);
     rig_open(&rig);
     assert_fine(rig_check_opened(&rig));
     rig_fini(&rig);
@@ -265,7 +265,7 @@ static void test_a_full_compaction_replaces_every_file_when_there_is_room(void *
 
     (void)state;
     start_compressed();
-    stop(true);
+    stop_store(true);
     rig_open(&rig);
     assert_int_equal(rig_erase(&rig, STORE_OWN, 2), 0);
     wait_s(1);
@@ -306,7 +306,7 @@ static void test_a_full_compaction_removes_a_checkpoint_that_it_cannot_replace(v
     (void)state;
     start(false);
     fill();
-    stop(true);
+    stop_store(true);
     rig_open(&rig);
     assert_int_equal(list_files(STORE_CHECKPOINT, STORE_DICTIONARY, files), 1);
     store_full_compaction_begin(rig.store, &rig.effects);
@@ -359,7 +359,7 @@ static void test_a_dictionary_stays_while_dead_records_need_it(void **state)
     rig_scrub(&rig, SEGMENT);
     wait_s(5);
     assert_int_equal(count_compressed(), 0);
-    stop(false);
+    stop_store(false);
     rig_open(&rig);
     assert_int_equal(rig_status(&rig).corrupt_bytes, 0);
     assert_fine(rig_check_opened(&rig));
@@ -380,7 +380,7 @@ static void test_one_damaged_copy_of_a_dictionary_loses_nothing(void **state)
     (void)state;
     start_compressed();
     for (unsigned round = 0; round < 120; round++) {
-        stop(round % 4 < 2);
+        stop_store(round % 4 < 2);
         if (round % 10 == 9)
             disk_unlink(&rig.disk, files[list_dictionaries() - 1].id);
         else
@@ -403,7 +403,7 @@ static void test_a_running_store_replaces_both_copies(void **state)
     damage_dictionary(1, 1000);
     rig_scrub(&rig, SEGMENT);
     wait_s(5);
-    stop(false);
+    stop_store(false);
     rig_open(&rig);
     assert_fine(rig_check_opened(&rig));
     rig_fini(&rig);
@@ -430,7 +430,7 @@ static void test_records_without_their_dictionary_are_damaged_and_not_absent(voi
         uint32_t version;
 
         start_compressed();
-        stop(run == 0);
+        stop_store(run == 0);
         assert_check_says("compressed  from", true);
         damage_dictionary(0, 1000);
         assert_check_says("1 files of dictionaries are damaged", true);
@@ -456,7 +456,7 @@ static void test_a_read_error_is_not_taken_for_a_lost_dictionary(void **state)
     (void)state;
     start_compressed();
     for (unsigned count = 1; count < 6; count++) {
-        stop(false);
+        stop_store(false);
         rig.fail_read = rig.reads + 1;
         rig.fail_count = count;
         rig_open(&rig);
@@ -475,7 +475,7 @@ static void test_a_bit_error_costs_only_its_own_record(void **state)
         start_compressed();
         entry = *entry_of(7);
         bits = 8 * (entry_disk_size(&entry) - LOG_ALIGN);
-        stop(bit % 2);
+        stop_store(bit % 2);
         rig_flip(&rig, entry.segment, UINT64_C(8) * entry.offset + bit);
         rig_open(&rig);
         for (unsigned pass = 0; pass < 2; pass++) {
@@ -610,14 +610,14 @@ static void test_a_run_compresses_only_with_files_that_it_has_synced(void **stat
 
     (void)state;
     start_compressed();
-    stop(true);
+    stop_store(true);
     assert_int_equal(list_dictionaries(), DICTIONARY_COPIES);
     memcpy(former, files, sizeof(former));
     rig_open(&rig);
     assert_null(store_dictionaries_current(rig.store));
     wait_s(2);
     assert_non_null(store_dictionaries_current(rig.store));
-    stop(true);
+    stop_store(true);
     for (unsigned i = 0; i < DICTIONARY_COPIES; i++)
         disk_unlink(&rig.disk, former[i].id);
     rig_open(&rig);

@@ -21,7 +21,7 @@ static int start(void **state)
     return 0;
 }
 
-static int stop(void **state)
+static int finish(void **state)
 {
     (void)state;
     rig_fini(&rig);
@@ -211,14 +211,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_clock_that_is_set_back_brings_new_notices, start,
-                                        stop),
-        cmocka_unit_test_setup_teardown(test_notices_wait_for_memory_and_give_it_back, start, stop),
+                                        finish),
+        cmocka_unit_test_setup_teardown(test_notices_wait_for_memory_and_give_it_back, start,
+                                        finish),
         cmocka_unit_test_setup_teardown(test_the_index_knows_the_expired_records_and_hints, start,
-                                        stop),
+                                        finish),
         cmocka_unit_test_setup_teardown(test_hints_from_an_older_checkpoint_are_read_once, start,
-                                        stop),
+                                        finish),
         cmocka_unit_test_setup_teardown(test_a_short_disk_is_searched_segment_by_segment, start,
-                                        stop),
+                                        finish),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -21,7 +21,7 @@ static int start(void **state)
     return 0;
 }
 
-static int stop(void **state)
+static int finish(void **state)
 {
     (void)state;
     rig_fini(&rig);
@@ -202,12 +202,12 @@ static void test_the_buffers_of_a_slow_sync_do_not_stay(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_the_index_knows_what_waits, start, stop),
-        cmocka_unit_test_setup_teardown(test_erased_keys_leave_memory_and_disk, start, stop),
+        cmocka_unit_test_setup_teardown(test_the_index_knows_what_waits, start, finish),
+        cmocka_unit_test_setup_teardown(test_erased_keys_leave_memory_and_disk, start, finish),
         cmocka_unit_test_setup_teardown(test_cold_data_does_not_keep_removals_for_ever, start,
-                                        stop),
-        cmocka_unit_test_setup_teardown(test_hints_and_dropped_keys_count_as_held, start, stop),
-        cmocka_unit_test_setup_teardown(test_the_buffers_of_a_slow_sync_do_not_stay, start, stop),
+                                        finish),
+        cmocka_unit_test_setup_teardown(test_hints_and_dropped_keys_count_as_held, start, finish),
+        cmocka_unit_test_setup_teardown(test_the_buffers_of_a_slow_sync_do_not_stay, start, finish),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
