@@ -3,6 +3,22 @@
 # A part of tests/run: it installs the packages and builds the programs that the chosen suites need.
 # shellcheck shell=bash disable=SC2154  # tests/run sets the variables.
 
+# stops_at_warnings BUILD: prints true or false. A newer compiler's warning must not fail a user's quick tests.
+stops_at_warnings()
+{
+    if [[ -n $quick && $1 == "$main" ]] && ! is_wanted gcc; then echo false; else echo true; fi
+}
+
+# update_warnings BUILD: runs with and without --quick share build/quick. A change compiles everything
+# again, so a single test takes the build as it is.
+update_warnings()
+{
+    local stops=false
+    ! grep -q -e ' -Werror ' "build/$1/build.ninja" || stops=true
+    [[ $stops == "$(stops_at_warnings "$1")" ]] ||
+        quietly meson setup --reconfigure "-Dwerror=$(stops_at_warnings "$1")" "build/$1"
+}
+
 # configure BUILD: prepares the directory build/BUILD.
 configure()
 {
@@ -25,7 +41,7 @@ configure()
         ;;
     esac
     command -v ld.lld >/dev/null && tools+=(CC_LD=lld) # It links the many test programs faster.
-    env "${tools[@]}" deploy/configure "build/$1" "${options[@]}" -Ddebug=false -Dwerror=true
+    env "${tools[@]}" deploy/configure "build/$1" "${options[@]}" -Ddebug=false "-Dwerror=$(stops_at_warnings "$1")"
 }
 
 # compile BUILD TARGET...: shows progress. On a terminal that is ninja's own line, and elsewhere a line
@@ -114,7 +130,7 @@ prepare()
     install_packages "${!lists[@]}" || return
     # Meson uses only one processor, so the builds are configured side by side.
     for build in "${!builds[@]}"; do
-        configure "$build" &
+        configure "$build" && update_warnings "$build" &
         configuring[$build]=$!
     done
     for build in "${!builds[@]}"; do

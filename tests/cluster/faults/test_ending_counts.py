@@ -8,6 +8,7 @@ import pytest
 from harness.admin import metrics, start_with_admin, wait_advice
 from harness.c_programs import SANITIZE, run_program
 from harness.cluster import Refused, Skipped, shoald, wait_until, wait_voting, wait_whole
+from harness.faults import preloading
 
 MIB = 1 << 20
 SMALL = {'segment_bytes': '1 MiB', 'partitions': 16}
@@ -177,7 +178,7 @@ def test_the_segments_leave_mappings_for_the_memory(cluster):
     source.write_text(TAKER)
     run_program('cc', '-shared', '-fPIC', f'-DLEFT={left}', '-o', library, source)
     node = cluster.add('a', **SMALL, loops=1)
-    node.variables['LD_PRELOAD'] = str(library)
+    node.variables.update(preloading(library))
     wait_whole([node.start()])
     put_files(node, range(left + 10))
     check_files(node, range(left + 10))

@@ -12,6 +12,15 @@ NAMES = ('syncs_fail', 'sync_ms', 'reads_fail', 'no_nowait', 'clock_s', 'refused
          'no_file_syncs')
 
 
+def preloading(library):
+    """The variables that preload it. LD_PRELOAD splits a path at spaces, but LD_LIBRARY_PATH does not."""
+    folder, name = os.path.split(library)
+    if ' ' not in folder:
+        return {'LD_PRELOAD': str(library)}
+    folders = filter(None, [folder, os.environ.get('LD_LIBRARY_PATH')])
+    return {'LD_PRELOAD': name, 'LD_LIBRARY_PATH': ':'.join(folders)}
+
+
 class Faults:
     """For one node, before it is started: faults.syncs_fail = 1, and so on; reading gives what is
     left, or was counted."""
@@ -21,7 +30,7 @@ class Faults:
         path.write_bytes(bytes(8 * len(NAMES)))
         with open(path, 'r+b') as file:
             object.__setattr__(self, '_map', mmap.mmap(file.fileno(), 0))
-        node.variables = {'LD_PRELOAD': os.environ['FAULTS'], 'FAULTS_FILE': str(path)}
+        node.variables = {**preloading(os.environ['FAULTS']), 'FAULTS_FILE': str(path)}
 
     def __getattr__(self, name):
         return struct.unpack_from('q', self._map, 8 * NAMES.index(name))[0]

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """tests/run keeps a record of its suites, resumes from it, and lets nothing pass unseen."""
 import json
+import os
 import shutil
 import subprocess
 
 import pytest
 
 from harness.cluster import Refused, hidden, hide_slowness, patiently
+from harness.faults import preloading
 from harness.manual import ROOT
 
 pytestmark = pytest.mark.quick
@@ -114,3 +116,23 @@ def test_the_harness_counts_what_it_hides():
         hide_slowness(None, {'unfit': reason})
     assert hidden == {'overloaded': 2, 'slow': 2, 'answers': 3}
     hidden.clear()  # No node has said this.
+
+
+@pytest.mark.nightly
+def test_a_warning_fails_every_run_but_a_quick_one(checkout):
+    shutil.copy(ROOT / 'deploy/configure', checkout.tree / 'deploy')
+    for name in 'deploy/install-packages', 'tests/cluster/surroundings.py':
+        (checkout.tree / name).parent.mkdir(exist_ok=True)
+        shutil.copy(checkout.tree / 'tests/bare', checkout.tree / name)
+    (checkout.tree / 'a.c').write_text('#warning new\nint main(void) {}\n')
+    (checkout.tree / 'meson.build').write_text("project('a', 'c')\nexecutable('cluster_programs', 'a.c')\n")
+    quick = '--quick surroundings', 0
+    for words, code in quick, ('gcc', 1), quick, ('--quick gcc', 1):
+        assert ('error: #warning' in checkout.run(f'tests/run {words}', code)[0]) == bool(code)
+
+
+def test_faults_are_preloaded_from_a_path_with_a_space(tmp_path):
+    (tmp_path / 'my code').mkdir()
+    library = shutil.copy(os.environ['FAULTS'], tmp_path / 'my code')
+    listed = subprocess.check_output('/bin/true', env={**preloading(library), 'LD_TRACE_LOADED_OBJECTS': '1'})
+    assert library in listed.decode()
