@@ -37,7 +37,8 @@ jobs:
           fetch-depth: 0  # The suite `old-releases` builds them from the history.
       # The checkout belongs to the runner's user, and this job runs as root. A clone asks for `.git` itself.
       - run: for path in "$PWD" "$PWD/.git"; do git config --global --add safe.directory "$path"; done
-      # Debian 12 has neither Valkey nor a Kubernetes control plane.
+      # Debian 12 has neither Valkey nor a Kubernetes control plane. The newest one is taken, because each
+      # release of Kubernetes is supported for only about a year.
       - if: contains(fromJSON('["kubernetes", "manifests", "redis"]'), matrix.suite)
         uses: mamba-org/setup-micromamba@v3
         with:
@@ -46,6 +47,6 @@ jobs:
       - if: contains(fromJSON('["kubernetes", "manifests"]'), matrix.suite)
         run: |
           micromamba create -y -p "$PWD/build/kubernetes" -c conda-forge \
-              etcd kubernetes-server=1.34 kubernetes-client=1.34
+              etcd kubernetes-server kubernetes-client
           echo "$PWD/build/kubernetes/bin" >>"$GITHUB_PATH"
       - run: tests/run "$SUITE"
