@@ -39,6 +39,7 @@ def files(*suffixes: str) -> list[pathlib.Path]:
 def check_python(_: pathlib.Path) -> Iterator[str]:
     yield findings_of(CLIENTS / 'python', 'mypy', '--cache-dir', CACHE / 'mypy-lint', 'shoal',
                       ROOT / 'deploy/build-helpers/installed_links.py',
+                      *sorted(ROOT.glob('deploy/build-helpers/site/*.py')),
                       *sorted(CLIENTS.glob('examples/moving_in/*.py*')))
 
 

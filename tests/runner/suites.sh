@@ -30,7 +30,7 @@ side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 4 ? 4 * jobs : 16))}" -
 
 # The marks of the files that have suites of their own, also for their slow and timed tests.
 elsewhere='ailments or long_use or soak or upgrade or compose or kubernetes or manifests or debian or redis or java'
-elsewhere+=' or downloads or compose_projects'
+elsewhere+=' or downloads or compose_projects or site'
 quick_cases='quick and not (slow or nightly or timed)'
 slow_cases="not ($quick_cases) and not (timed or memory or $elsewhere)"
 timed_cases="timed and not ($elsewhere)"
@@ -183,6 +183,11 @@ suite_compose_projects()
 suite_java()
 {
     deploy/install-packages java && BUILD=build/quick pytest_marked java
+}
+
+suite_site()
+{
+    BUILD=build/quick pytest_marked site
 }
 
 suite_old_releases()

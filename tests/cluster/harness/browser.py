@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A node's dashboard in headless Chromium, which may reach nothing but that node."""
+"""Headless Chromium, which may reach nothing but 127.0.0.1, and a node's dashboard in it."""
 import os
 import shutil
 
@@ -17,8 +17,8 @@ CUT_EVENTS = '''[...document.querySelectorAll('#events li > *')].filter((text) =
   }).map((text) => text.innerText)'''
 
 
-class Page(webdriver.Chrome):
-    def __init__(self, node):
+class Browser(webdriver.Chrome):
+    def __init__(self, url):
         options = webdriver.ChromeOptions()
         for flag in ('--headless', '--disable-gpu', '--disable-dev-shm-usage', '--disable-component-update',
                      '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
@@ -26,7 +26,7 @@ class Page(webdriver.Chrome):
             options.add_argument(flag)
         options.ignore_local_proxy_environment_variables()
         super().__init__(service=Service(shutil.which('chromedriver')), options=options)
-        self.get(f'http://127.0.0.1:{node.admin_port}/')
+        self.get(url)
 
     def value(self, expression):
         return self.execute_script(f'return {expression}')
@@ -43,6 +43,11 @@ class Page(webdriver.Chrome):
     def resize(self, width, height):
         self.execute_cdp_cmd('Emulation.setDeviceMetricsOverride',
                              {'width': width, 'height': height, 'deviceScaleFactor': 1, 'mobile': True})
+
+
+class Page(Browser):
+    def __init__(self, node):
+        super().__init__(f'http://127.0.0.1:{node.admin_port}/')
 
     def check(self, state):
         for width, scheme in VIEWS:
