@@ -123,6 +123,12 @@ def test_the_checksums_cover_the_files_that_the_manual_lists(downloads):
     assert listed == set(os.listdir(downloads))
 
 
+def test_the_manual_is_a_whole_site(downloads, tmp_path):
+    run('tar', '-xzf', only(downloads, 'shoal-manual-*'), cwd=tmp_path)
+    for name in 'index.html', 'search/search_index.json', 'python/Client.html', 'typescript/index.html':
+        assert only(tmp_path, f'shoal-manual-*/{name}').stat().st_size
+
+
 def test_the_portable_programs_run_with_only_their_own_libraries(programs):
     with throwaway() as (server, nodes, gateway):
         shell('/', f'shoal put notes ann tea --consistency all --node {nodes}')
