@@ -58,7 +58,7 @@ void tcp_check_ended(struct peers *peers, struct peer *peer, bool answered)
         effects_log(peers->env->effects, LOG_ERROR,
                     "udp-blocked peer=%016" PRIx64 " name=%s address=%s hint=\"it answers by TCP "
                     "and not by UDP, so it counts as dead; let UDP pass between the node ports, in "
-                    "both directions\"",
+                    "both directions: " NODE_UDP_CAUSES "\"",
                     peer->id, peer_name(peers, peer), address);
     }
 }

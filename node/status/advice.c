@@ -292,7 +292,7 @@ static bool advise_on_udp(struct adviser *adviser, const struct layout_member *m
     address_text(&gossiped->address, address);
     advise(adviser, (struct subject){"member", member->name, true}, "",
            "%s answers by TCP at %s, but not by UDP, so it counts as dead. Let UDP pass between "
-           "the node ports of all members, in both directions",
+           "the node ports of all members, in both directions: " NODE_UDP_CAUSES,
            member->name, address);
     return true;
 }
@@ -587,10 +587,11 @@ static bool advise_on_lasting_cause(struct adviser *adviser, struct subject subj
                subject.name, ago, text->before_name, subject.name, text->after_name, text->cure);
     } else if (peer_lacks_udp(peer) ||
                (alive && !(member->meta.flags & MEMBER_REMOVED) && !is_linked(peer))) {
-        advise(adviser, subject, "",
-               "%s was given up %s ago. It runs, but does not answer this node by %s. If that "
-               "lasts, let TCP and UDP pass between the node ports of all members",
-               subject.name, ago, alive ? "TCP" : "UDP");
+        advise(
+            adviser, subject, "",
+            "%s was given up %s ago. It runs, but does not answer this node by %s. If that "
+            "lasts, let TCP and UDP pass between the node ports of all members: " NODE_UDP_CAUSES,
+            subject.name, ago, alive ? "TCP" : "UDP");
     } else {
         return false;
     }

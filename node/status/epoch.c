@@ -6,8 +6,9 @@
 static const char *const advice[WAIT_KINDS] = {
     [WAIT_AWAY] = "start it; `shoal status` says what to do if it is lost",
     [WAIT_UPGRADE] = "upgrade it",
-    [WAIT_ANNOUNCE] = "if this lasts more than a minute, check its disk and its network",
-    [WAIT_AGREE] = "if this lasts, check that UDP reaches its node port",
+    [WAIT_ANNOUNCE] = ("if this lasts more than a minute, check its disk and its network, "
+                       "including NAT and connection tracking"),
+    [WAIT_AGREE] = ("if this lasts, check that UDP reaches its node port; " NODE_UDP_CAUSES),
     [WAIT_COPY] = "it is fetching its new partitions; `shoal cancel` ends that",
     [WAIT_HAND_OVER] = "keep it running until it has handed over its data",
 };
