@@ -21,7 +21,7 @@
 
 /* From the best to the worst. The numbers are on the wire. */
 enum verdict {
-    VERDICT_HEALTHY,
+    VERDICT_HEALTHY, /* Advice of this level is about something that may be intended. */
     VERDICT_ATTENTION,
     VERDICT_RECOVERING,
     VERDICT_DEGRADED,

@@ -61,7 +61,6 @@ void advice_add(struct buffer *list, struct advice_topic topic, const char *form
     char text[ADVICE_TEXT_SIZE];
     va_list arguments;
 
-    assert(topic.level != VERDICT_HEALTHY);
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);

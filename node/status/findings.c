@@ -7,6 +7,7 @@
 #include "node/status/status.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 enum {
     RENEW_MS = 1000,
@@ -267,11 +268,47 @@ static void find_wrong_addresses(const struct node *node, struct buffer *list)
             topic.level = VERDICT_ATTENTION;
         address_text(&peer->address, advertised);
         address_text(&peer->address_check.source, source);
+        if (address_is_loopback(&peer->address) &&
+            !address_is_loopback(&peer->address_check.source)) {
+            advice_add(list, topic,
+                       "%s sends from %s, but advertises %s, a loopback address. Correct its "
+                       "advertise_node or that name's entry in its /etc/hosts, and restart it",
+                       topic.name, source, advertised);
+            continue;
+        }
         advice_add(list, topic,
                    "%s sends from %s, but advertises %s, where %s cannot reach it. If that address "
                    "is old, a restart looks it up again. If it is wrong, correct advertise_node. "
                    "If it is right, let TCP pass between the two nodes",
                    topic.name, source, advertised, node->env.config.name);
+    }
+}
+
+/* A proxy or a tunnel may make these addresses work, so they change no verdict. If they do not
+ * work, other advice raises the alarm, and this names the cause. */
+static void find_unusable_addresses(const struct node *node, struct buffer *list)
+{
+    const struct node_config *config = &node->env.config;
+    const struct advice_topic topic = own(node, VERDICT_HEALTHY, "own_address");
+    char address[ADDRESS_TEXT_SIZE];
+
+    if (node->findings.address_problem[0]) {
+        advice_add(list, topic, "%s %s", config->name, node->findings.address_problem);
+        return;
+    }
+    for (unsigned i = 0; i < node->cluster.member_count; i++) {
+        const struct cluster_member *member = &node->cluster.members[i];
+
+        if (!member->has_meta || member->state > GOSSIP_DEAD ||
+            node_config_can_send_to(config, &member->address))
+            continue;
+        address_text(&member->address, address);
+        advice_add(
+            list, topic,
+            "%s cannot gossip with %s at %s, because its own listen_node has only IPv%u. Give "
+            "all nodes the same version of IP, or use [::] in listen_node",
+            config->name, member->meta.name, address, config->only_ip_version);
+        return;
     }
 }
 
@@ -286,6 +323,7 @@ void findings_add(const struct node *node, const struct loop_status *sum, struct
         advice_add(list, own(node, VERDICT_ALARM, "connections"), "%s is not ready: %s",
                    node->env.config.name, node->findings.driver.refusal);
     }
+    find_unusable_addresses(node, list);
     find_wrong_addresses(node, list);
     find_bad_files(node, list);
     find_in_store(node, sum, list);
@@ -325,4 +363,10 @@ void findings_take_figures(struct node *node, struct bytes told)
     memcpy(driver, told.data, sizeof(*driver));
     repair_status_set_figures(&node->background,
                               bytes_of(told.data + sizeof(*driver), told.size - sizeof(*driver)));
+}
+
+void findings_take_address_problem(struct node *node, struct bytes text)
+{
+    (void)snprintf(node->findings.address_problem, sizeof(node->findings.address_problem), "%.*s",
+                   (int)text.size, text.size > 0 ? (const char *)text.data : "");
 }

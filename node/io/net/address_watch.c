@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/net/address_watch.h"
 
+#include "node/io/log.h"
 #include "node/io/loop/errand.h"
 #include "node/io/loop/timer.h"
 #include "node/io/net/net.h"
 #include "proto/base/memory.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum { LOOK_S = 1 };
@@ -15,6 +17,7 @@ struct address_watch {
     ev_timer again;
     struct feed *feed;
     struct own_address *own;
+    bool warned; /* that the machine's addresses cannot be listed */
     /* The errand's thread uses only the remaining fields. */
     struct address advertised;
     bool asks_name;
@@ -34,6 +37,34 @@ static void look(struct errand *errand)
     local_addresses_list(&watch->advertised, &watch->local);
 }
 
+static void warn_if_unlisted(struct address_watch *watch)
+{
+    if (watch->local.error == 0 || watch->warned)
+        return;
+    watch->warned = true;
+    log_write(
+        LOG_WARNING,
+        "addresses-unknown reason=\"getifaddrs: %s\" hint=\"the node cannot follow its name to "
+        "a new address; under systemd, add AF_NETLINK to RestrictAddressFamilies\"",
+        strerror(watch->local.error));
+}
+
+static void tell_problem(const struct address_watch *watch)
+{
+    char text[NODE_ERROR_SIZE] = "", lost[ADDRESS_TEXT_SIZE];
+
+    if (watch->asks_name && watch->found != 0 && watch->own->next.port == 0) {
+        address_text(&watch->advertised, lost);
+        (void)snprintf(text, sizeof(text),
+                       "has lost its address %s, and %.200s gives no IPv%d address to which it can "
+                       "move. Correct that name's entry in /etc/hosts or DNS, or change "
+                       "advertise_node and restart the node",
+                       lost, watch->name, address_is_ipv4(&watch->advertised) ? 4 : 6);
+    }
+    feed_event(watch->feed,
+               (struct event){.kind = EVENT_ADDRESS_PROBLEM, .bytes = bytes_of_string(text)});
+}
+
 static void decide(struct errand *errand)
 {
     struct address_watch *watch = CONTAINER_OF(errand, struct address_watch, look);
@@ -47,6 +78,8 @@ static void decide(struct errand *errand)
         if (own_address_may_move(own, &watch->local, &watch->named[i]))
             own->next = watch->named[i];
     }
+    warn_if_unlisted(watch);
+    tell_problem(watch);
     if (own->next.port != 0)
         feed_event(watch->feed,
                    (struct event){.kind = EVENT_ADDRESS_CHANGED, .address = own->next});

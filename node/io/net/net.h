@@ -21,6 +21,8 @@ MUST_CHECK bool net_split(const char *text, char ret_host[static NET_HOST_SIZE],
 MUST_CHECK int net_resolve(const char *text, struct address *ret_addresses, unsigned max);
 
 bool net_is_any(const struct address *address);
+/* A machine gives itself such an address, for example while DHCP fails. */
+bool net_is_link_local(const struct address *address);
 
 /* Returns the size of the socket address, or 0 if `family` is AF_INET and the address is IPv6. */
 socklen_t net_to_socket(const struct address *address, int family,
