@@ -24,6 +24,7 @@ enum {
     /* The number of partitions is a power of two within these bounds. */
     LAYOUT_PARTITIONS_MIN = 16,
     LAYOUT_PARTITIONS_MAX = 16384,
+    LAYOUT_WEIGHT_DEFAULT = 100,
     LAYOUT_WEIGHT_MAX = 1000,
     LAYOUT_PARENTS_MAX = 8,
     /* Changes whenever placement would choose other owners for the same members. */

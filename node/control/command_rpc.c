@@ -256,6 +256,7 @@ void command_pack_plan(const struct plan *plan, const struct command_sample *sam
     pack_estimates(plan, sample, buffer);
     pack_entry_uint(buffer, "balance_percent", plan->balance_percent);
     pack_entry_bool(buffer, "zones_shared", plan->to->zones_shared);
+    pack_entry_bool(buffer, "own_zones_shared", plan->own_zones_shared);
     pack_entry_str(buffer, "risk", plan->risk);
     pack_entry_str(buffer, "warning", plan->warning);
     pack_entry_array(buffer, "members", plan->to->member_count);

@@ -7,6 +7,7 @@
 
 #include "node/replica/votes/headroom.h"
 #include "node/status/status.h"
+#include "proto/base/shell_word.h"
 #include "ring/plan/loss.h"
 
 #include <stdarg.h>
@@ -44,16 +45,10 @@ struct command {
 /* The name is quoted for a shell if it needs that. */
 static struct command command_with(const char *before, const char *name, const char *after)
 {
-    const bool plain = !name[strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-                                          "0123456789_.:/=-")];
-    char quoted[4 * NODE_NAME_SIZE_MAX + 1] = "", *end = quoted;
     struct command command;
 
-    for (; *name; name++)
-        end = stpcpy(end, *name == '\'' ? "'\\''" : (const char[]){*name, '\0'});
-    (void)snprintf(command.words, sizeof(command.words),
-                   plain ? "%.500s %s%s%s" : "%.500s '%s'%s%s", before, quoted, *after ? " " : "",
-                   after);
+    (void)snprintf(command.words, sizeof(command.words), "%.500s %s%s%s", before,
+                   shell_word(name).text, *after ? " " : "", after);
     return command;
 }
 

@@ -52,3 +52,8 @@ void planner_check_replacement(struct planner *planner, const struct plan_node *
 /* Refuses a plan that leaves no owners, and notes a risk if it leaves fewer owners than
  * replicas. */
 void planner_check_copies(struct planner *planner);
+
+/* plan_zones.c */
+
+/* Notes where the finished plan overrules the nodes' own zones and weights. */
+void planner_compare_settings(const struct planner *planner);
