@@ -78,3 +78,4 @@ void advise_on_quorums(const struct node *node, const struct loop_status *sum, b
                        struct buffer *list);
 void findings_add(const struct node *node, const struct loop_status *sum, struct buffer *list);
 void failures_advise(const struct node *node, const struct loop_status *sum, struct buffer *list);
+void unapplied_advise(const struct node *node, struct buffer *list);

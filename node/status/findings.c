@@ -2,7 +2,6 @@
  *
  * The problems that only a node itself can see. Other members show these texts unchanged, so each
  * names the node, and none says "this node". */
-#include "node/env/settings.h"
 #include "node/status/advice.h"
 #include "node/status/status.h"
 
@@ -38,14 +37,17 @@ static void find_bad_files(const struct node *node, struct buffer *list)
         advice_add(list, own(node, VERDICT_ALARM, "settings"),
                    "the configuration file of %s cannot be used, nor by its next start: %s", name,
                    env->reload.error);
-    } else if (env->reload.needs_restart) {
-        advice_add(list, own(node, VERDICT_ATTENTION, "settings"),
-                   "%s needs a restart for some of its settings, such as %s", name,
-                   settings_first_name(env->reload.needs_restart));
+    }
+    if (env->reload.keys_error[0]) {
+        advice_add(list, own(node, VERDICT_ATTENTION, "keys"),
+                   "%s has not applied its cluster_key_file, and may not rejoin after a restart: "
+                   "%s. Then reload",
+                   name, env->reload.keys_error);
     }
     if (env->tls.refusal[0]) {
         advice_add(list, own(node, VERDICT_ALARM, "certificate"),
-                   "%s is not ready, because TLS handshakes fail: %s", name, env->tls.refusal);
+                   "%s is not ready, because TLS handshakes fail: %s (see %s)", name,
+                   env->tls.refusal, env->tls.settings);
     } else if (observe_overdue(node)) {
         advice_add(list, own(node, VERDICT_ATTENTION, "certificate"),
                    "the certificate of %s expires in %s: renew it", name,
@@ -53,7 +55,8 @@ static void find_bad_files(const struct node *node, struct buffer *list)
     }
     if (env->tls.error[0] && strcmp(env->tls.error, env->tls.refusal) != 0) {
         advice_add(list, own(node, VERDICT_ATTENTION, "certificate"),
-                   "the certificate's files cannot be used by %s: %s", name, env->tls.error);
+                   "the certificate's files cannot be used by %s: %s (see %s)", name,
+                   env->tls.error, env->tls.settings);
     }
 }
 
@@ -326,6 +329,7 @@ void findings_add(const struct node *node, const struct loop_status *sum, struct
     find_unusable_addresses(node, list);
     find_wrong_addresses(node, list);
     find_bad_files(node, list);
+    unapplied_advise(node, list);
     find_in_store(node, sum, list);
     find_ending_counts(node, sum, list);
     find_dropped_index(node, &sum->dropped_index, list);
@@ -343,6 +347,7 @@ void findings_tick(struct node *node)
     struct loop_status sum;
 
     failures_tick(node);
+    unapplied_tick(node);
     if (node->env.now_ms < node->findings.renew_ms)
         return;
     node->findings.renew_ms = node->env.now_ms + RENEW_MS;

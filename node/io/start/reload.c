@@ -99,6 +99,7 @@ void reload_files(struct control_loop *loop, char ret_error[static NODE_ERROR_SI
     char keys[NODE_ERROR_SIZE] = "", tokens[NODE_ERROR_SIZE] = "";
     const bool keys_failed = reload_keys(loop, keys) != 0;
 
+    (void)snprintf(loop->keys_error, sizeof(loop->keys_error), "%s", keys_failed ? keys : "");
     if (reload_tokens(loop, tokens) == 0)
         (void)snprintf(ret_error, NODE_ERROR_SIZE, "%s", keys_failed ? keys : "");
     else if (keys_failed) {

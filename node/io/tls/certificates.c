@@ -203,6 +203,9 @@ void certificates_report(struct certificates *certificates, struct tls_report *r
     report->expires_ms = (uint64_t)MAX(ending->until_s, 1) * 1000;
     report->lifetime_ms = (uint64_t)MAX(ending->until_s - ending->from_s, 1) * 1000;
     (void)snprintf(report->error, sizeof(report->error), "%s", certificates->served.error);
+    (void)snprintf(report->settings, sizeof(report->settings), "tls_certificate_file%s%s",
+                   *certificates->config->tls_key_file ? ", tls_key_file" : "",
+                   *certificates->config->tls_client_ca_file ? ", tls_client_ca_file" : "");
     /* With `tls = optional` all clients may be plain ones, and those can use the node. */
     if (!certificates->wanted ||
         tls_served_holds(&certificates->served, certificates->served.judged_s, report->refusal))

@@ -403,7 +403,7 @@ COMMAND(RELOAD, tool_reload, 0, "reload", "", 0, 0, "", "makes all members read 
     "Each member reads its own settings, keys, tokens and certificate, as on SIGHUP.\n"
     "An unusable file changes nothing. shoald --help marks the settings that need no\n"
     "restart. With --no-route only the nodes that you name are asked.\n"
-    "Exit code 0: done; 2: a node failed; else 3: a node needs a restart for a setting.\n")
+    "Exit code 0: done; 2: a node failed; else 3: a setting needs a restart or command.\n")
 COMMAND(KEY, tool_key, 0, "key", "add|use|remove FILE [SUCCESSOR | ID]", 2, 3, "",
     "replaces the cluster's key while all nodes run",
     "key add /etc/shoal/cluster.key",

@@ -177,7 +177,20 @@ void tool_print_settings(const char *before, const json_t *names, const char *af
         printf("%s", after);
 }
 
-static void print_result(const json_t *result)
+/* For older tools, a node lists these settings under `needs_restart` too. */
+static void drop_needless_restarts(const json_t *result)
+{
+    json_t *names = json_object_get(result, "needs_restart");
+
+    JSON_EACH (each, json_object_get(result, "needs_command")) {
+        for (size_t i = json_array_size(names); i-- > 0;) {
+            if (json_equal(json_array_get(names, i), json_object_get(each, "setting")))
+                (void)json_array_remove(names, i);
+        }
+    }
+}
+
+static void print_result(const struct tool *tool, const json_t *result, bool waits)
 {
     const json_t *applied = json_object_get(result, "applied");
 
@@ -186,8 +199,7 @@ static void print_result(const json_t *result)
         printf("took the changed token file; ");
     if (!applied)
         printf("has read its keys and tokens, but its version takes settings only at a start");
-    else if (json_array_size(applied) == 0 &&
-             json_array_size(json_object_get(result, "needs_restart")) > 0)
+    else if (json_array_size(applied) == 0 && waits)
         printf("has applied nothing yet");
     else if (json_array_size(applied) == 0)
         printf("no setting has changed");
@@ -196,6 +208,11 @@ static void print_result(const json_t *result)
     tool_print_settings("; a variable or flag overrides the file's ",
                         json_object_get(result, "overridden"), "");
     puts("");
+    JSON_EACH (each, json_object_get(result, "needs_command")) {
+        printf("  %s: shoal %s", json_get_string(each, "text"), json_get_string(each, "command"));
+        tool_print_connection_flags(&tool->arguments);
+        puts("");
+    }
 }
 
 enum exit_code tool_reload(struct tool *tool)
@@ -210,12 +227,14 @@ enum exit_code tool_reload(struct tool *tool)
         return tool_complain("no member is known: use --no-route for the nodes that you name");
     JSON_EACH (result, results) {
         const json_t *waiting = json_object_get(result, "needs_restart");
+        const bool waits = !waiting || json_array_size(waiting) > 0;
 
+        drop_needless_restarts(result);
         if (json_object_get(result, "error"))
             failed = true;
         else if (!tool->arguments.json)
-            print_result(result);
-        incomplete |= !waiting || json_array_size(waiting) > 0;
+            print_result(tool, result, waits);
+        incomplete |= waits;
     }
     if (tool->arguments.json)
         json_print(json_pack("{sO}", "nodes", results));

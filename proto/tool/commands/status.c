@@ -90,8 +90,7 @@ static void print_flag(const char *flag, const char *value)
     (void)putchar('\'');
 }
 
-/* Prints the flags with which a pasted command reaches the same cluster as this one did. */
-static void print_connection_flags(const struct arguments *arguments)
+void tool_print_connection_flags(const struct arguments *arguments)
 {
     for (unsigned i = 0; !arguments->nodes_from_variable && i < arguments->node_count; i++)
         print_flag("--node", arguments->nodes[i]);
@@ -148,7 +147,7 @@ static void print_advice(const struct tool *tool, const json_t *status)
                        json_get_string(each, "text"));
         if (command[0]) {
             printf(":%sshoal %s", terminal_is(stdout) ? "\n                 " : " ", command);
-            print_connection_flags(&tool->arguments);
+            tool_print_connection_flags(&tool->arguments);
         }
         (void)putchar('\n');
     }
