@@ -292,6 +292,27 @@ static bool advise_on_udp(struct adviser *adviser, const struct layout_member *m
     return true;
 }
 
+/* A link that keeps answering stays open, so peer_lacks_udp() never holds for its member. The same
+ * signs appear briefly after a network partition, so this changes no verdict. */
+static void advise_on_missing_gossip(struct adviser *adviser, unsigned index)
+{
+    const struct layout_member *member = &adviser->layout->members[index];
+    const struct give_up_outlook *outlook = &adviser->node->progress.give_up;
+    const bool lags =
+        strcmp(outlook->name, member->name) == 0 && strcmp(outlook->ailment, AILMENT_LAGS) == 0;
+
+    if (stays(adviser, index) && (lags || is_in_state(adviser, index, "dead")) &&
+        peer_usable(peer_of(&adviser->node->peers, member->id)) &&
+        !has_wrong_address(adviser, adviser->node->env.config.name)) {
+        advice_add(adviser->list,
+                   (struct advice_topic){
+                       .level = VERDICT_HEALTHY, .about = "gossip", .name = member->name},
+                   "%s is still connected by TCP, but its gossip is overdue. If that "
+                   "lasts, " NODE_UDP_CAUSES,
+                   member->name);
+    }
+}
+
 /* Reports a member that is still opening its store, and returns whether it did. Such a member needs
  * only time. */
 static bool advise_on_opening(struct adviser *adviser, unsigned index)
@@ -676,6 +697,7 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
             !has_wrong_address(adviser, member->name) && !advise_on_udp(adviser, member) &&
             adviser->region_up[member->region] > 0)
             advise_on_member(adviser, i);
+        advise_on_missing_gossip(adviser, i);
         if (flags_of(adviser, i) & MEMBER_ASIDE && !member->removed) {
             advise(
                 adviser, (struct subject){"aside", member->name, false}, "",
