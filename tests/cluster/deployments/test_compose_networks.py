@@ -70,6 +70,16 @@ def wait_healed(names=THREE):
         wait_until(f'{name} reaches all nodes', healed, 120)
 
 
+def swap_addresses(with_alias):
+    before = {name: address(name) for name in ('node2', 'node3')}
+    for name in before:
+        run('docker', 'network', 'disconnect', NETWORK, container(name))
+    # Free addresses are given out in order.
+    for name in sorted(before, key=before.get, reverse=True):
+        run('docker', 'network', 'connect', *['--alias', name] * with_alias, NETWORK, container(name))
+    assert [address('node3'), address('node2')] == list(before.values())
+
+
 def advertised(name):
     said = inside(name, 'shoal-start-node ${SETTINGS_DIR:+--config /settings/shoald.conf} --print-config',
                   check=False).stdout
@@ -82,15 +92,34 @@ def test_running_nodes_that_swap_addresses_heal_with_or_without_their_aliases(re
     wait_healed(names)
     inside('node1', 'shoal put fruit apple red --consistency all')
     for with_alias in True, False:
-        before = {name: address(name) for name in ('node2', 'node3')}
-        for name in before:
-            run('docker', 'network', 'disconnect', NETWORK, container(name))
-        # Free addresses are given out in order.
-        for name in sorted(before, key=before.get, reverse=True):
-            run('docker', 'network', 'connect', *['--alias', name] * with_alias, NETWORK, container(name))
-        assert [address('node3'), address('node2')] == list(before.values())
+        swap_addresses(with_alias)
         wait_healed(names)
         assert inside('node1', 'shoal get fruit apple --consistency all').stdout == 'red'
+
+
+@pytest.mark.parametrize('file, names', [(SMALL, THREE), (LARGE, NAMES)], ids=['small', 'large'])
+def test_the_cluster_serves_and_heals_in_a_network_that_has_ipv6_too(reader, file, names):
+    network = {'enable_ipv6': True, 'ipam': {'config': [{'subnet': 'fd77:5::/64'}]}}
+    start(reader, ['cluster', 'gateway'], file, networks={'default': network})
+    wait_healed(names)
+    assert 'fd77:5:' in inside('cluster', 'getent ahosts node1').stdout
+    inside('cluster', 'shoal put fruit apple red --consistency all')
+    request = r'GET /readyz HTTP/1.1\r\nHost: gateway\r\nConnection: close\r\n\r\n'
+    wait_until('the gateway serves', lambda: 'HTTP/1.1 200' in inside(
+        'cluster', f'printf "{request}" | nc -w 3 gateway 7480', check=False).stdout)
+    swap_addresses(with_alias=False)
+    wait_healed(names)
+
+
+def test_up_succeeds_soon_after_an_unpause(reader):
+    def health():
+        return json.loads(run('docker', 'inspect', container('gateway')).stdout)[0]['State']['Health']
+
+    start(reader, ['cluster'])
+    wait_until('a check waits', lambda: 'sleep 40' in run('docker', 'top', container('gateway')).stdout)
+    reader.must('docker compose pause && docker compose unpause')
+    wait_until('a check has passed without waiting', lambda: health()['Status'] == 'healthy', 30)
+    reader.must('docker compose up -d cluster')
 
 
 @pytest.mark.parametrize('network', [NETWORK, f'{PROJECT}.Renamed'])
