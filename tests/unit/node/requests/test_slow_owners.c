@@ -133,6 +133,21 @@ static void test_a_delete_waits_for_two_slow_owners_that_have_a_newer_value(void
     assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 1, key, NULL)), 0);
 }
 
+static void test_a_delete_does_without_a_silent_owner_whose_replies_were_slow(void **state)
+{
+    struct fixture *f = form_with_value(state);
+    uint32_t request;
+
+    MAP_FOR_EACH (struct peer, peer, &f->rig.machines[0].node->peers.table)
+        peer->latency.p95_us = 900000;
+    f->options.timeout_ms = 1000;
+    f->rig.machines[1].frozen = true;
+    request = node_rig_delete(&f->rig, 0, key, &f->options);
+    assert_string_equal(code(f, request), "no answer");
+    node_rig_run(&f->rig, 300);
+    assert_string_equal(code(f, request), "");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -142,6 +157,7 @@ int main(void)
         TEST(test_a_write_that_is_stored_late_gives_the_owners_half_of_the_rest),
         TEST(test_a_stage_that_begins_at_half_time_is_told_so_at_once),
         TEST(test_a_delete_waits_for_two_slow_owners_that_have_a_newer_value),
+        TEST(test_a_delete_does_without_a_silent_owner_whose_replies_were_slow),
     };
 
     if (hash_start() < 0)
