@@ -219,6 +219,25 @@ static struct message message_for(struct requests *requests, const struct reques
     return message;
 }
 
+/* A relay turns from a silent owner to the next at half of its timeout. For the read before a
+ * write, its answer must then still arrive by the write's half-time. Without a level, such haste
+ * would let a fallback count earlier, and a delete could miss a value. */
+static uint32_t relay_timeout_ms(const struct requests *requests, const struct request *request,
+                                 const struct peer *peer)
+{
+    const uint64_t margin_ms = MARGIN_MS + peer_round_trip_ms(peer);
+    const uint64_t left_ms = request_remaining_ms(requests, request);
+
+    if (request->writes && request->stage == REQUEST_READING &&
+        requests->env->now_ms < request->half_ms &&
+        quorums_read_level(&request->options) != CONSISTENCY_NONE) {
+        const uint64_t read_ms = request->half_ms - requests->env->now_ms;
+
+        return (uint32_t)(2 * (read_ms - MIN(read_ms / 2, margin_ms)));
+    }
+    return (uint32_t)(left_ms - MIN(left_ms / 4, margin_ms));
+}
+
 static struct call *call_relay(struct requests *requests, struct request *request,
                                struct peer *peer, struct call_for what, struct message *message)
 {
@@ -227,12 +246,8 @@ static struct call *call_relay(struct requests *requests, struct request *reques
 
     if (!peer_usable(peer))
         return NULL;
-    if (what.owner) {
-        const uint32_t left_ms = request_remaining_ms(requests, request);
-
-        message->timeout_ms =
-            left_ms - (uint32_t)MIN(left_ms / 4, MARGIN_MS + peer_round_trip_ms(peer));
-    }
+    if (what.owner)
+        message->timeout_ms = relay_timeout_ms(requests, request, peer);
     call = peers_call(requests->peers, peer, what, message,
                       (struct after){.write = written > requests->replica->written ? written : 0});
     requests->env->counters.relays += call != NULL;

@@ -23,8 +23,8 @@
 
 enum {
     SHORT_TIMEOUT_MS = 1000,
-    ROUND_TRIP_US = 80000, /* between regions */
-    BURST = 128,           /* far more reads than a node may hedge */
+    ROUND_TRIP_US = 110000, /* between regions; more than the margin of a relay */
+    BURST = 128,            /* far more reads than a node may hedge */
     SILENCE_US = 60 * SECOND_US,
     KEY_SIZE = sizeof("key-000"),
 };
