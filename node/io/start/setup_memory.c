@@ -26,6 +26,10 @@ void setup_memory(struct setup *setup)
     node->store.memory_bytes = memory_limit_read(node->nodes_per_machine);
     node->chosen.inflight =
         value_if_configured(config, "inflight_bytes_max", node->inflight_bytes_max);
+    /* The default holds for each loop, because one loop may get all requests. The loop's share of
+     * memory_max still lowers it. */
+    if (node->chosen.inflight == 0)
+        node->inflight_bytes_max *= node->loops;
     node->chosen.client = value_if_configured(config, "client_bytes_max", node->client_bytes_max);
     node->chosen.unsynced =
         value_if_configured(config, "unsynced_bytes_max", node->store.unsynced_bytes_max);
