@@ -64,6 +64,10 @@ struct clients {
         unsigned lines;
         uint64_t unlogged; /* The slow requests that were not logged since the last line. */
     } slow;
+    struct {
+        uint64_t ms;
+        char token[AUTH_NAME_SIZE_MAX + 1];
+    } surplus; /* The last connection that was refused because its token had its share. */
     struct top top;
     struct blame blame;
 };

@@ -151,10 +151,13 @@ static void close_surplus(struct clients *clients, struct client *client,
 {
     char message[RPC_MESSAGE_SIZE_MAX];
 
-    (void)snprintf(message, sizeof(message),
-                   "the token '%s' has its share of this node's connections_max, with %u "
-                   "connections to this port; use one connection for many requests",
-                   client->token_name, client->tenant->connections - 1);
+    (void)snprintf(
+        message, sizeof(message),
+        "the token '%s' has its share of this node's connections_max, with %u "
+        "connections to this port; use one connection for many requests, or see `shoal status`",
+        client->token_name, client->tenant->connections - 1);
+    clients->surplus.ms = clients->env->now_ms;
+    memcpy(clients->surplus.token, client->token_name, sizeof(clients->surplus.token));
     client->tenant->counts.errors++;
     clients_refuse(clients, client, request, message,
                    &RPC_RETRY_AFTER(CROWDED_RETRY_MS, RPC_UNSAID));

@@ -79,3 +79,5 @@ void advise_on_quorums(const struct node *node, const struct loop_status *sum, b
 void findings_add(const struct node *node, const struct loop_status *sum, struct buffer *list);
 void failures_advise(const struct node *node, const struct loop_status *sum, struct buffer *list);
 void unapplied_advise(const struct node *node, struct buffer *list);
+void connections_advise(const struct node *node, const struct loop_status *sum,
+                        struct buffer *list);

@@ -322,10 +322,7 @@ void findings_add(const struct node *node, const struct loop_status *sum, struct
     if (node->cluster.is_out)
         return;
     failures_advise(node, sum, list);
-    if (node->findings.driver.refusal[0]) {
-        advice_add(list, own(node, VERDICT_ALARM, "connections"), "%s is not ready: %s",
-                   node->env.config.name, node->findings.driver.refusal);
-    }
+    connections_advise(node, sum, list);
     find_unusable_addresses(node, list);
     find_wrong_addresses(node, list);
     find_bad_files(node, list);

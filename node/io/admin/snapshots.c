@@ -12,6 +12,11 @@
 
 #include <stdio.h>
 
+static bool is_recent(const struct client_port *clients, uint64_t refused_ms)
+{
+    return refused_ms > 0 && clients->awake_ms < refused_ms + FINDINGS_REFUSAL_MS;
+}
+
 static void observe(struct loop_observer *observer, struct loop *loop)
 {
     struct snapshot *part = CONTAINER_OF(observer, struct snapshot, observer);
@@ -29,6 +34,8 @@ static void observe(struct loop_observer *observer, struct loop *loop)
         (void)snprintf(part->why, sizeof(part->why), "%s", refusal);
     }
     part->refusal = refusal;
+    part->port_refused = is_recent(&loop->clients, loop->clients.refused_ms);
+    part->tls_refused = is_recent(&loop->clients, loop->clients.tls_refused_ms);
     part->lacks = node_lacks(loop->node);
     part->sees_restoration = node_sees_restoration(loop->node);
     part->can_spare = node_can_spare_member(loop->node, part->cannot_spare);
@@ -170,6 +177,8 @@ static void tell_figures(const struct snapshots *snapshots)
         (void)pthread_mutex_lock(&part->mutex);
         if (part->refusal)
             (void)snprintf(findings.refusal, sizeof(findings.refusal), "%s", part->refusal);
+        findings.port_refused |= part->port_refused;
+        findings.tls_refused |= part->tls_refused;
         (void)pthread_mutex_unlock(&part->mutex);
     }
     buffer_append(&told, &findings, sizeof(findings));

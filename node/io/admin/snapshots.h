@@ -35,6 +35,7 @@ struct snapshot {
     const char *lacks;                        /* why the loop has not caught up, or NULL */
     struct buffer status;                     /* the node's status, in MessagePack */
     const char *refusal;                      /* why new clients are refused, or NULL */
+    bool port_refused, tls_refused;           /* as in struct driver_findings */
     struct buffer top_samples, ring, figures; /* for the dashboard (node/node.h) */
 };
 

@@ -77,12 +77,15 @@ static void refuse(struct connection *connection, struct bytes message, enum rpc
 
 static void refuse_surplus(struct connection *connection, struct bytes message)
 {
+    struct client_port *clients = clients_of(connection);
     char words[RPC_MESSAGE_SIZE_MAX];
 
     (void)snprintf(words, sizeof(words),
-                   "this node has its connections_max of %u connections; use another node, or one "
-                   "connection for many requests",
-                   clients_of(connection)->connections_max);
+                   "this node has its connections_max of %u connections at this port; use another "
+                   "node or fewer connections, or set connections_max above %u and send the node "
+                   "SIGHUP. Its limit of open files must allow that many",
+                   clients->connections_max, clients->node_connections_max);
+    clients->refused_ms = clients->awake_ms;
     refuse(connection, message, RPC_OVERLOADED, REASON_NONE, "connections_max", words);
 }
 
@@ -100,7 +103,7 @@ static uint64_t take_waited_ms(struct client_connection *client, size_t message_
 static void on_message(struct connection *connection, struct bytes message)
 {
     struct client_connection *client = client_of(connection);
-    const struct client_port *clients = clients_of(connection);
+    struct client_port *clients = clients_of(connection);
 
     client->surplus = client->surplus && clients->connections.count > clients->connections_max;
     if (client->surplus) {
@@ -113,9 +116,10 @@ static void on_message(struct connection *connection, struct bytes message)
         return;
     }
     if (client->base.kind == CLIENT_SURPLUS) {
+        clients->tls_refused_ms = clients->awake_ms;
         refuse(connection, message, RPC_OVERLOADED, REASON_TLS, "tls_memory",
                "TLS connections have used their share of this node's memory_max; use another node, "
-               "or fewer connections");
+               "or fewer connections, or raise memory_max");
         return;
     }
     feed_event(clients->feed, (struct event){.kind = EVENT_CLIENT_BYTES,
@@ -243,6 +247,7 @@ static void on_accept(struct listener *listener, int fd, const struct address *a
 void client_port_take_options(struct client_port *clients, const struct clients_options *options)
 {
     clients->connections_max = options->connections_max;
+    clients->node_connections_max = options->node_connections_max;
     clients->surplus_max = options->surplus_max;
     clients->unsent_bytes_max = options->unsent_bytes_max;
 }

@@ -27,6 +27,7 @@ enum { CLIENTS_SURPLUS_MAX = 64 };
 
 struct clients_options {
     unsigned connections_max;
+    unsigned node_connections_max; /* that of all loops together, for error messages */
     /* The port accepts this many connections beyond `connections_max`, only to send them an error.
      * Further ones wait in the kernel's backlog. */
     unsigned surplus_max;
@@ -43,7 +44,10 @@ struct client_port {
     struct listener internal; /* for listen_internal; its `loop` is NULL if that is not set */
     struct client_tls tls;
     struct feed *feed;
-    unsigned connections_max, surplus_max;
+    unsigned connections_max, node_connections_max, surplus_max;
+    /* When a client was last refused because of `connections_max`, and for lack of memory for TLS.
+     * These are times like `awake_ms`, or 0 for never. */
+    uint64_t refused_ms, tls_refused_ms;
     uint64_t awake_ms;     /* when client_port_awake was last called */
     uint64_t suspended_ms; /* the result of clock_suspended_ms when the loop last stalled */
     uint64_t unsent_bytes_max;
