@@ -66,14 +66,26 @@ static void count_large_partitions(const struct node *node, uint64_t moved_keys,
 }
 
 /* Returns the memory of the index, and its limit. Hints and dictionaries share the memory for keys
- * with the index, so their size is subtracted from the limit. */
+ * with the index, so their size is subtracted from the limit. The control adds up the figures of
+ * all loops, so what those take beyond this loop's equal share counts as used. */
 static struct capacity_memory memory_of(const struct node *node)
 {
     const uint64_t index = store_index_memory(node->replica.store);
     const uint64_t others = store_key_memory(node->replica.store) - index;
+    const uint64_t share = node->env.limits.key_bytes;
+    const uint64_t excess = node->env.config.loops > 1 ? others - MIN(others, share) : 0;
 
-    return (struct capacity_memory){
-        .limit_bytes = MAX(node->env.limits.key_bytes, others + 1) - others, .used_bytes = index};
+    return (struct capacity_memory){.limit_bytes = MAX(share, others + 1) - others,
+                                    .used_bytes = index + excess};
+}
+
+/* Returns 0 if the node has room for keys, 1 if it is full, and 2 if it is beyond its overdraft. A
+ * change is news although no single loop's figures need show it. */
+static unsigned memory_level(const struct node *node)
+{
+    const uint64_t used = shared_key_memory(&node->replica), limit = node->env.node_key_bytes;
+
+    return (unsigned)(used > limit) + (used > limit + limit / CAPACITY_OVERDRAFT_PART);
 }
 
 /* Estimates the memory of the own keys and of their tombstones. That includes the sorted indexes,
@@ -143,8 +155,9 @@ void capacity_report(struct node *node)
         if (node->cluster.epoch->groups.count > 0)
             count_large_partitions(node, moved_keys, &capacity);
     }
-    if (!capacity_is_news(&node->capacity, &capacity))
+    if (!capacity_is_news(&node->capacity, &capacity) && node->memory_level == memory_level(node))
         return;
+    node->memory_level = memory_level(node);
     node->capacity = capacity;
     note_tell(node->env.effects, MACHINE_CONTROL, &(struct note){.kind = NOTE_CAPACITY},
               bytes_of(&capacity, sizeof(capacity)));

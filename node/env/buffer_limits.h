@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Divides a loop's part of `memory_max`. The keys take what they need, up to `key_bytes`. What they
- * leave is the *room*, of which each kind of buffer gets a fixed share. So the limits fall as the
- * index grows, and in a large room none is lower than the fixed limit that its buffer has anyway.
+ * Divides a loop's part of `memory_max`. The keys of all loops take what they need, and each loop
+ * is charged with the mean, up to `key_bytes`. What they leave is the *room*, of which each kind of
+ * buffer gets a fixed share. So the limits fall as the index grows, and in a large room none is
+ * lower than the fixed limit that its buffer has anyway.
  *
  * A single message or record may pass any of these limits, because waiting would not make more
  * room. */
@@ -41,7 +42,7 @@ static inline uint64_t inflight_share(const struct node_config *config, enum inf
 
 /* The most bytes that each use of memory may take. */
 struct buffer_limits {
-    uint64_t key_bytes; /* the index and the hints; beyond this, new keys are refused */
+    uint64_t key_bytes; /* what the loop adds to the node's memory for indexes and hints */
     uint64_t room;
     uint64_t inflight; /* clients' requests in progress; those of peers get as much again */
     uint64_t client;   /* the share of `inflight` that one connection may use */

@@ -32,7 +32,7 @@ void hint_intake_credit(struct replica *replica, uint64_t link_id, struct bytes 
  * disk. */
 bool hint_intake_declines(const struct replica *replica, const struct store_key *key)
 {
-    return store_hint_memory(replica->store) > replica->env->limits.key_bytes / SPARE_PART &&
+    return shared_use_of_node(replica).hint_memory > replica->env->node_key_bytes / SPARE_PART &&
            store_size(replica->store, key) == 0;
 }
 
@@ -55,6 +55,6 @@ void hint_intake_count(struct replica *replica, enum message_outcome outcome)
                 "hints-refused total=%" PRIu64 " kept_bytes_max=%" PRIu64
                 " reason=\"%s\" hint=\"owners that are down get these "
                 "writes from the other owners when they return\"",
-                replica->env->counters.hints_refused, replica->env->config.store.hint_bytes_max,
-                why);
+                replica->env->counters.hints_refused,
+                replica->env->config.store.hint_bytes_max * replica->env->config.loops, why);
 }

@@ -50,11 +50,13 @@ enum request_next request_fail_for_room(struct requests *requests, struct reques
     assert(error == RPC_MEMORY_FULL || error == RPC_DISK_FULL);
     if (own)
         store_status(own, &store);
-    if (error == RPC_MEMORY_FULL && store_purge_frees_memory(&store)) {
+    if (error == RPC_MEMORY_FULL && own && shared_purge_frees_memory(requests->replica)) {
+        const struct shared_use use = shared_use_of_node(requests->replica);
+
         return request_fail(requests, request, error, details,
                             "memory_max leaves no room for new keys: %u %% of the keys are deleted "
                             "or expired, and hold memory until they are purged; %s",
-                            percent(store.dead_keys, store.keys), purge_waits_for(requests).text);
+                            percent(use.dead_keys, use.keys), purge_waits_for(requests).text);
     }
     if (error == RPC_MEMORY_FULL) {
         return request_fail(requests, request, error, details,

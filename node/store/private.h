@@ -67,6 +67,8 @@ struct store {
     struct store_scrub scrub;
     struct store_failure failure;
     struct store_sorted sorted;
+    uint64_t extra_unsynced_bytes; /* these two are set by store_extend_limits */
+    int64_t extra_hint_bytes;
     struct store_dictionaries dictionaries;
     struct store_probe probe;
     struct codec codec;

@@ -18,7 +18,7 @@ enum {
 
 static uint64_t fetch_limit(const struct replica *replica)
 {
-    const uint64_t limit = replica->env->limits.key_bytes;
+    const uint64_t limit = replica->env->node_key_bytes;
 
     return limit - limit / HEADROOM_PART;
 }
@@ -34,20 +34,20 @@ static bool is_dead(const struct replica *replica, const struct replica_merge *m
            (outlook.deleted || outlook.end_ms <= replica->env->wall_ms);
 }
 
-static bool purge_will_free_headroom(const struct replica *replica,
-                                     const struct store_status *store)
+static bool purge_will_free_headroom(const struct replica *replica)
 {
-    const uint64_t bytes_each = store_key_memory(replica->store) / MAX(store->keys, UINT64_C(1));
+    const struct shared_use use = shared_use_of_node(replica);
+    const uint64_t bytes_each = use.key_memory / MAX(use.keys, UINT64_C(1));
 
     return replica->cluster->epoch->stage == EPOCH_STABLE && !replica->peers->time.some_away &&
-           (store->keys - store->dead_keys) * bytes_each < fetch_limit(replica);
+           (use.keys - use.dead_keys) * bytes_each < fetch_limit(replica);
 }
 
 /* Records of a partition that is being refilled or copied are never held back, because the purge
  * that would make room waits for that partition. */
 bool headroom_holds_back(struct replica *replica, const struct replica_merge *merge)
 {
-    const uint64_t used = store_key_memory(replica->store);
+    const uint64_t used = shared_key_memory(replica);
     struct headroom *headroom = &replica->headroom;
     struct store_status store;
 
@@ -56,10 +56,13 @@ bool headroom_holds_back(struct replica *replica, const struct replica_merge *me
         repair_must_fetch(replica->votes.repair, merge->key->partition))
         return false;
     store_status(replica->store, &store);
-    if (used <= replica->env->limits.key_bytes) {
-        if (!is_dead(replica, merge) && !purge_will_free_headroom(replica, &store))
+    if (used <= replica->env->node_key_bytes) {
+        /* A loop with few keys must get on too, or the purge would wait for it. */
+        const uint64_t mean_keys = shared_use_of_node(replica).keys / replica->env->config.loops;
+
+        if (!is_dead(replica, merge) && !purge_will_free_headroom(replica))
             return false;
-        if (headroom->taken < store.keys / ALLOWANCE_PART &&
+        if (headroom->taken < MAX(store.keys, mean_keys) / ALLOWANCE_PART &&
             store_keys_until_growth(replica->store) > store.keys / GROWTH_PART) {
             headroom->taken++;
             return false;
@@ -71,32 +74,29 @@ bool headroom_holds_back(struct replica *replica, const struct replica_merge *me
 
 bool headroom_wants_purge(const struct replica *replica)
 {
-    const uint64_t limit = replica->env->limits.key_bytes;
+    const uint64_t limit = replica->env->node_key_bytes;
     struct store_status store;
 
     store_status(replica->store, &store);
     if (store.dead_keys < PURGE_KEYS_MIN)
         return false;
-    if (store_purge_frees_memory(&store) &&
-        store_key_memory(replica->store) > limit - limit / NEAR_PART)
+    if (store_purge_frees_memory(&store) && shared_key_memory(replica) > limit - limit / NEAR_PART)
         return true;
     return store_purge_frees_disk(&store) && store_client_room_bytes(replica->store) <
                                                  store_kept_bytes(replica->store) / (NEAR_PART - 1);
 }
 
-/* Whether this loop may exceed its memory limit a little, which it may if its live keys alone would
+/* Whether this node may exceed its memory limit a little, which it may if its live keys alone would
  * fit. Owners full of tombstones are slightly over their limit, so a replacement of the same size
  * could not finish copying from them. The purge that would make room waits for that copy. */
 static bool may_exceed_memory_limit(const struct replica *replica)
 {
-    const uint64_t used = store_key_memory(replica->store), limit = replica->env->limits.key_bytes;
-    struct store_status store;
+    const struct shared_use use = shared_use_of_node(replica);
+    const uint64_t limit = replica->env->node_key_bytes;
 
-    if (used > limit + limit / CAPACITY_OVERDRAFT_PART)
-        return false;
-    store_status(replica->store, &store);
-    return store_purge_frees_memory(&store) &&
-           (store.keys - store.dead_keys) * (used / store.keys) < limit;
+    return use.key_memory <= limit + limit / CAPACITY_OVERDRAFT_PART &&
+           shared_purge_frees_memory(replica) &&
+           (use.keys - use.dead_keys) * (use.key_memory / use.keys) < limit;
 }
 
 bool headroom_may_overdraw(const struct replica *replica, const struct store_key *key)
@@ -120,8 +120,7 @@ static bool tombstones_stop_move(const struct replica *replica)
     if (epoch->stage != EPOCH_COPYING || !cluster_settled(replica->cluster))
         return false;
     store_status(replica->store, &store);
-    if (store_purge_frees_memory(&store) &&
-        store_key_memory(replica->store) > replica->env->limits.key_bytes &&
+    if (shared_purge_frees_memory(replica) && replica_memory_is_full(replica) &&
         !may_exceed_memory_limit(replica))
         return true;
     return store_purge_frees_disk(&store) &&
@@ -158,7 +157,7 @@ void headroom_tick(struct replica *replica)
         replica->headroom.clogged_ms = 0;
     else if (replica->headroom.clogged_ms == 0)
         replica->headroom.clogged_ms = replica->env->now_ms;
-    if (replica->headroom.held_ms == 0 || store_key_memory(replica->store) > fetch_limit(replica))
+    if (replica->headroom.held_ms == 0 || shared_key_memory(replica) > fetch_limit(replica))
         return;
     replica->headroom.held_ms = 0;
     votes_note(replica, (struct repair_event){.kind = REPAIR_ROOM});

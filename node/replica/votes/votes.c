@@ -75,7 +75,7 @@ bool replica_votes_on_registers(const struct replica *replica, const struct stor
 
 static bool has_room_to_recover(const struct replica *replica)
 {
-    bool has_memory = store_key_memory(replica->store) <= replica->env->limits.key_bytes;
+    bool has_memory = !replica_memory_is_full(replica);
 
     for (unsigned p = 0; !has_memory && p < replica->env->config.partitions; p++)
         has_memory =

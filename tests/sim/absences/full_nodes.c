@@ -41,7 +41,11 @@ static struct node *loop_of(const struct machine *machine, unsigned loop)
 static void limit_memory(struct machine *machine, unsigned percent)
 {
     enum { KEYS_PERCENT = 40 }; /* of a small memory_max */
+    uint64_t used = 0;
 
+    for (unsigned loop = 0; loop < machine->loops; loop++)
+        used +=
+            loop_of(machine, loop) ? store_key_memory(loop_of(machine, loop)->replica.store) : 0;
     machine->knobs.memory_max = percent > 0;
     for (unsigned loop = 0; loop < machine->loops; loop++) {
         struct node *node = loop_of(machine, loop);
@@ -49,7 +53,7 @@ static void limit_memory(struct machine *machine, unsigned percent)
         if (!node)
             continue;
         node->env.config.memory_max =
-            store_key_memory(node->replica.store) * percent / KEYS_PERCENT;
+            (used + machine->loops - 1) / machine->loops * percent / KEYS_PERCENT;
         env_limit_buffers(&node->env, store_key_memory(node->replica.store));
         machine->knobs.memory_max = (uint32_t)node->env.config.memory_max;
     }
@@ -137,7 +141,7 @@ static bool waits_for_purge(const struct node *node, bool for_disk, bool others_
         return false;
     store_status(node->replica.store, &store);
     return (only_restores(node) || (others_full && is_joining(node))) &&
-           (for_disk ? store_purge_frees_disk(&store) : store_purge_frees_memory(&store));
+           (for_disk ? store_purge_frees_disk(&store) : shared_purge_frees_memory(&node->replica));
 }
 
 /* Whether a full member holds up the move, although a purge would give it room. */
