@@ -322,6 +322,9 @@ def test_handshakes_and_connections_keep_to_their_limits(cluster):
         except Refused as error:
             assert error.code == 'overloaded' and 'memory_max' in error.message, error
         assert 150 < len(crowd) < 250, len(crowd)
+        wait_until('the status has the remedy', lambda: any(
+            'refuse' in each['text'] and 'raise its memory_max' in each['text']
+            for each in node.status()['advice']))
         assert 'delays its TLS handshake while others wait' in node.log()
         assert node.status()['memory_bytes'] > before + (6 << 20)
         assert silent.recv(1) == b''

@@ -4,6 +4,7 @@
  * their order; the test may keep some from a loop. */
 #include "node/control/control.h"
 #include "node/machine.h"
+#include "node/status/status.h"
 #include "node/store/state_file.h"
 #include "proto/base/memory.h"
 #include "proto/msgpack/tree.h"
@@ -38,7 +39,10 @@ struct fixture {
     unsigned forwards[MACHINES][MACHINES], hops, statuses; /* notes between loops */
     uint64_t begun_incarnation;
     unsigned link_sends, link_closes;
-    enum message_outcome forwarded; /* the last that went out on a link */
+    enum message_outcome forwarded;          /* the last that went out on a link */
+    uint64_t memory_max, unsynced_bytes_max; /* of each loop */
+    bool syncs_hang;
+    unsigned keys; /* how many names key_of_loop has tried */
 };
 
 static void enqueue(struct fixture *f, unsigned machine, const struct event *event)
@@ -96,7 +100,8 @@ static void carry_out(struct fixture *f, unsigned machine, const struct effect *
         disk_write(&f->disks[machine - MACHINE_LOOP], effect->file, effect->offset, bytes);
         enqueue(f, machine, &written);
         written.kind = EVENT_SYNCED;
-        enqueue(f, machine, &written);
+        if (!f->syncs_hang)
+            enqueue(f, machine, &written);
     } else if (effect->kind == EFFECT_DISK_READ) {
         assert_true(disk_read(&f->disks[machine - MACHINE_LOOP], effect->file, effect->offset,
                               effect->size, &read.bytes));
@@ -187,6 +192,8 @@ static void make(struct fixture *f, const struct state_file *states)
                                  .cluster_name = "loops",
                                  .partitions = PARTITIONS,
                                  .n_max = 1,
+                                 .memory_max = f->memory_max,
+                                 .store.unsynced_bytes_max = f->unsynced_bytes_max,
                                  .new_store_id = 77,
                                  .boot_id = "boot",
                                  .run = 1,
@@ -250,13 +257,13 @@ static int teardown(void **state)
 
 /* --- requests -------------------------------------------------------------------------------- */
 
-static void key_of_loop(const struct fixture *f, unsigned loop, char ret_key[static 16])
+static void key_of_loop(struct fixture *f, unsigned loop, char ret_key[static 16])
 {
     const struct layout *layout = f->nodes[0]->cluster.layout;
     uint64_t position;
 
-    for (unsigned i = 0;; i++) {
-        (void)snprintf(ret_key, 16, "k%u", i);
+    for (;;) {
+        (void)snprintf(ret_key, 16, "k%u", f->keys++);
         position = ring_position(layout->parameters.ring_seed, bytes_of_string("b"),
                                  bytes_of_string(ret_key));
         if (layout_partition(layout, position) % LOOPS == loop)
@@ -466,6 +473,146 @@ static void test_the_layout_is_that_of_any_part_that_served(void **state)
         assert_int_equal(f->nodes[i]->cluster.layout->digest, served->digest);
 }
 
+/* --- shared limits --------------------------------------------------------------------------- */
+
+enum { MIB = 1 << 20, PUTS_MAX = 50000 };
+
+/* Puts new keys of this loop until one fails with `code`, and returns how many were stored. */
+static unsigned fill(struct fixture *f, unsigned loop, const char *code)
+{
+    struct rpc_response response = {0};
+    unsigned count = 0;
+    char key[16];
+
+    for (; !response.failed && count < PUTS_MAX; count++) {
+        f->requests = 0;
+        buffer_clear(&f->answers[1]);
+        key_of_loop(f, loop, key);
+        (void)ask(f, loop, RPC_PUT, key);
+        assert_int_equal(rpc_response_decode(buffer_bytes(&f->answers[1]), &response), 0);
+    }
+    assert_answer(f, 1, code);
+    run(f, 150);
+    return count - 1;
+}
+
+static struct capacity_memory reported_memory(struct fixture *f)
+{
+    struct capacity sum = {0};
+
+    for (unsigned i = 0; i < LOOPS; i++) {
+        feed(f, MACHINE_LOOP + i,
+             (struct event){.kind = EVENT_DISK_SPACE,
+                            .free_bytes = UINT64_C(1) << 40,
+                            .total_bytes = UINT64_C(1) << 40});
+        capacity_add(&sum, &f->nodes[i]->capacity);
+    }
+    return sum.memory;
+}
+
+/* Starts a node with 100 MiB for the keys of each loop. Returns loop 1, which believes from now on
+ * that loop 0 has this status. */
+static struct node *serve_beside(struct fixture *f, const struct loop_status *status)
+{
+    f->memory_max = 156 * MIB;
+    f->kept_from_one = NOTE_LOOP_STATUS;
+    make(f, NULL);
+    serve(f);
+    loops_take_status(f->nodes[1], 0, bytes_of(status, sizeof(*status)));
+    run(f, 100);
+    return f->nodes[1];
+}
+
+static void test_one_loop_may_take_the_memory_of_all_but_no_more(void **state)
+{
+    const uint64_t limit = LOOPS * MIB / 5 * 2;
+    struct fixture *f = *state;
+    struct capacity_memory reported;
+    uint64_t used = 0;
+
+    f->memory_max = MIB;
+    make(f, NULL);
+    serve(f);
+    (void)fill(f, 2, "memory_full");
+    assert_int_equal(fill(f, 0, "memory_full"), 0);
+    for (unsigned i = 0; i < LOOPS; i++)
+        used += replica_key_memory(&f->nodes[i]->replica);
+    assert_in_range(used, limit, limit + limit / 100);
+    assert_true(number(f, ask(f, 1, RPC_STATUS, ""), "memory_bytes", NULL) >= LOOPS * MIB);
+    reported = reported_memory(f);
+    assert_in_range(reported.used_bytes - reported.limit_bytes, 1, limit / 100);
+}
+
+static void test_the_buffers_of_an_empty_loop_yield_to_the_keys_of_others(void **state)
+{
+    const struct loop_status other = {
+        .shared = {.key_memory = 200 * MIB, .sorted_memory = 70 * MIB}};
+
+    assert_in_range(serve_beside(*state, &other)->env.limits.room, 56 * MIB, 66 * MIB);
+}
+
+static void test_tls_at_another_loop_takes_memory_from_the_keys(void **state)
+{
+    const struct loop_status other = {.shared = {.key_memory = 290 * MIB, .tls_memory = 10 * MIB}};
+
+    (void)serve_beside(*state, &other);
+    assert_int_equal(fill(*state, 1, "memory_full"), 0);
+}
+
+static void test_a_build_in_another_loop_displaces_no_sorted_index(void **state)
+{
+    const struct loop_status other = {.shared.sorted_memory = 300 * MIB};
+
+    assert_in_range(shared_part_of_loop(&serve_beside(*state, &other)->replica), 99 * MIB,
+                    101 * MIB);
+}
+
+static void test_a_move_may_overdraw_for_the_tombstones_of_another_loop(void **state)
+{
+    const struct loop_status other = {
+        .shared = {.keys = 6000000, .dead_keys = 3000000, .key_memory = 310 * MIB}};
+    const struct node *node = serve_beside(*state, &other);
+    struct epoch moving = *node->cluster.epoch;
+    struct cluster cluster = {.epoch = &moving};
+    struct replica replica = node->replica;
+
+    moving.stage = EPOCH_COPYING;
+    replica.cluster = &cluster;
+    assert_true(replica_memory_is_full(&replica));
+    assert_true(headroom_takes_handoff(&replica, &(struct store_key){.space = STORE_OWN}));
+}
+
+/* A member is given up early if this time is short, so it must not be too short either. */
+static void test_the_forecast_counts_the_room_and_the_new_keys_of_all_loops(void **state)
+{
+    enum { HOUR_MS = 3600 * 1000 };
+    const struct loop_status other = {
+        .purge_blocker = 9,
+        .shared = {
+            .keys = 4000000, .dead_keys = 3000000, .key_memory = 240 * MIB, .daily_keys = MIB}};
+
+    assert_in_range(forecast_of(serve_beside(*state, &other)).threat_ms, 23 * HOUR_MS,
+                    24 * HOUR_MS);
+}
+
+static void test_a_loop_borrows_unsynced_bytes_and_the_others_keep_their_share(void **state)
+{
+    enum { SHARE = 1 << 16 };
+    struct fixture *f = *state;
+
+    f->unsynced_bytes_max = SHARE;
+    make(f, NULL);
+    serve(f);
+    f->syncs_hang = true;
+    for (unsigned i = 0; i < 2; i++) {
+        const uint64_t limit = i == 0 ? LOOPS * SHARE : SHARE;
+
+        (void)fill(f, i, "overloaded");
+        assert_in_range(store_unsynced_bytes(f->nodes[i]->replica.store), limit - SHARE / 8,
+                        limit + SHARE / 8);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -476,6 +623,13 @@ int main(void)
         TEST(test_every_loop_tells_the_sum_of_all),
         TEST(test_no_link_before_the_incarnation_is_known),
         TEST(test_the_layout_is_that_of_any_part_that_served),
+        TEST(test_one_loop_may_take_the_memory_of_all_but_no_more),
+        TEST(test_the_buffers_of_an_empty_loop_yield_to_the_keys_of_others),
+        TEST(test_tls_at_another_loop_takes_memory_from_the_keys),
+        TEST(test_a_build_in_another_loop_displaces_no_sorted_index),
+        TEST(test_a_move_may_overdraw_for_the_tombstones_of_another_loop),
+        TEST(test_the_forecast_counts_the_room_and_the_new_keys_of_all_loops),
+        TEST(test_a_loop_borrows_unsynced_bytes_and_the_others_keep_their_share),
 #undef TEST
     };
 
