@@ -103,8 +103,18 @@ struct fit {
     unsigned divided;    /* the rows that have it outside quotes */
     unsigned changes;    /* the rows below the titles that are not as wide as the row above */
     unsigned delimiters; /* in the last row */
-    bool unspaced;       /* somewhere no space follows it, unlike a comma in a sentence */
+    unsigned spaced;     /* the rows in which a space always follows it, as in a sentence */
+    struct bytes title;  /* the row above the first divided one, if any */
 };
+
+static bool is_spaced(struct bytes row, char delimiter)
+{
+    for (size_t i = 1; i < row.size; i++) {
+        if ((char)row.data[i - 1] == delimiter && row.data[i] != ' ')
+            return false;
+    }
+    return true;
+}
 
 static void fit_add_row(struct fit *fit, struct bytes row, char delimiter, unsigned delimiters)
 {
@@ -114,7 +124,10 @@ static void fit_add_row(struct fit *fit, struct bytes row, char delimiter, unsig
     fit->containing += contains(row, delimiter);
     fit->changes += fit->divided > 0 && delimiters != fit->delimiters;
     fit->divided += delimiters > 0;
+    fit->spaced += delimiters > 0 && is_spaced(row, delimiter);
     fit->delimiters = delimiters;
+    if (fit->divided == 0)
+        fit->title = line_trim(row);
 }
 
 /* A truncated last row would break ties wrongly, so it counts only if it is the only row. */
@@ -134,7 +147,6 @@ static struct fit measure_fit(struct lines *lines, char delimiter)
         may_quote = strchr(DELIMITERS "\"\r\n", character) || (may_quote && character == ' ');
         if (!quoted && character == delimiter) {
             found++;
-            fit.unspaced |= i + 1 < sample.size && !strchr(" \r\n", sample.data[i + 1]);
         } else if (!quoted && (character == '\n' || character == '\r')) {
             fit_add_row(&fit, bytes_of(sample.data + start, i - start), delimiter, found);
             start = i + 1;
@@ -232,18 +244,50 @@ static bool find_other_delimiter(struct lines *lines, struct dialect *ret_guess)
            2 * measure_fit(lines, ret_guess->delimiter).divided > usual.rows;
 }
 
+static bool fits_most_rows_evenly(struct fit fit)
+{
+    return 2 * fit.divided > fit.rows && fit.changes * ROWS_PER_CHANGE <= fit.rows;
+}
+
+/* A comma in a title must not decide between two delimiters that both fit the rows below it. A tab
+ * is the likelier one, because fields seldom contain tabs. */
+static void find_close_rival(struct lines *lines, struct dialect *guess)
+{
+    for (const char *other = "\t,|"; *other && !guess->rival && guess->delimiter != '\t'; other++) {
+        if (*other != guess->delimiter && fits_most_rows_evenly(measure_fit(lines, *other)))
+            guess->rival = *other;
+    }
+    if (guess->rival == '\t') {
+        guess->rival = guess->delimiter;
+        guess->delimiter = '\t';
+    }
+}
+
+/* Whether what seems a title may be the header of a single column. */
+static bool may_head_list(struct bytes title, const struct dialect *given)
+{
+    if (title.size == 0)
+        return false;
+    return !given->key_name ||
+           (title.size == strlen(given->key_name) &&
+            strncasecmp((const char *)title.data, given->key_name, title.size) == 0);
+}
+
 /* Sentences, JSON, and keys such as `Doe, Jane` or `user|7` contain delimiters too. */
-static bool is_surely_table(struct lines *lines, const struct dialect *guess, bool has_header)
+static bool is_surely_table(struct lines *lines, const struct dialect *guess,
+                            const struct dialect *given)
 {
     const struct fit fit = measure_fit(lines, guess->delimiter);
     const struct bytes sample = line_trim(dialect_sample(lines));
 
     if (begins_with(sample, "sep="))
         return true;
-    if (guess->rival || fit.rows < 2 || fit.changes * ROWS_PER_CHANGE > fit.rows ||
-        begins_with(sample, "[") || begins_with(sample, "{"))
+    if (guess->rival || fit.rows < 2 || !fits_most_rows_evenly(fit) || begins_with(sample, "[") ||
+        begins_with(sample, "{"))
         return false;
-    return has_header || (fit.unspaced && guess->delimiter != '|');
+    if (given->header && !may_head_list(fit.title, given))
+        return true;
+    return !given->key_name && 2 * fit.spaced < fit.divided && guess->delimiter != '|';
 }
 
 /* Changes the format to CSV or TSV if the content calls for it. Returns false if that is in doubt.
@@ -258,9 +302,10 @@ static bool recognise_table(struct lines *lines, struct dialect *dialect, char *
     (void)lines_peek(lines, LONG_SAMPLE_SIZE); /* the first rows may be a long preamble */
     if (!find_other_delimiter(lines, &guess))
         return true;
+    find_close_rival(lines, &guess);
     dialect->format = guess.delimiter == '\t' ? FORMAT_TSV : FORMAT_CSV;
     dialect->assumed = false;
-    if (is_surely_table(lines, &guess, dialect->header))
+    if (is_surely_table(lines, &guess, dialect))
         return true;
     if (guess.rival)
         (void)snprintf(rival, sizeof(rival), " (with --delimiter '%s' if that divides the fields)",

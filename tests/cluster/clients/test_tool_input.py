@@ -117,10 +117,14 @@ def test_a_table_is_recognised_without_its_extension(cluster):
 def test_what_may_be_a_table_is_refused_with_its_format(cluster):
     load = Loader(cluster)
     for content in ('a,1\n', 'Doe, Jane\nDoe, Jo\n', 'user|1\nuser|2\n', '[1,2]\n[1,3]\n', 'a,1|2\nb,3|4\n',
-                    'a,1\nb,1,2\nc,;\n', 'a\t1,5\nb\t2,5\n'):
+                    'a,1\nb,1,2\nc,;\n', 'a\t1,5\nb\t2,5\n', 'Doe, Jane\nDoe, Jo\nRoe,Al\n',
+                    'May 1, 2026\na\t1,5\nb\t2,5\n', 'May 1, 2026\na|1,5\nb|2,5\n'):
         done = load('a', content, code=2)
         assert done.stdout.startswith('0 stored'), done
         assert done.stderr.split('--')[1].startswith('format tsv' if '\t' in content else 'format csv'), done
+    for content, flags in (('ID\nuser|1\nuser|2\n', '--key id'), ('at\n1,1\n1,2\n', '--key at'),
+                           ('name\nDoe, Jane\nDoe, Jo\n', '--header')):
+        assert '--format keys' in load('a', content, *flags.split(), code=2).stderr
 
 
 def test_lines_keep_their_quotes_with_a_warning_unless_they_were_asked_for(cluster):
