@@ -40,6 +40,11 @@ def test_the_wait_ends_at_the_timeout_or_when_connections_are_refused(cluster):
     node.resume()
 
 
+def test_a_node_that_answers_from_another_region_counts_as_reached(cluster):
+    said = shoal('status', '--node', cluster.start('a')[0].address, '--region', 'mars').stderr
+    assert 'is in region default' in said and 'can be reached' not in said
+
+
 def test_a_node_that_is_always_late_serves_and_an_increment_counts_once(cluster, begin):
     node, = cluster.start('a')
     wait_voting([node])
