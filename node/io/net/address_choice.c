@@ -41,6 +41,10 @@ struct address address_choose(const struct address *all, unsigned count,
     unsigned best = 0;
 
     assert(count > 0);
+    /* If the machine does not have this address yet, the start waits for it. Another one could be
+     * in a network, or of a version of IP, that the peers do not use. */
+    if (!listening && !address_is_loopback(&all[0]) && !net_is_link_local(&all[0]))
+        return all[0];
     for (unsigned i = 1; i < count; i++) {
         if (flaw_of(&all[i], listening) < flaw_of(&all[best], listening))
             best = i;

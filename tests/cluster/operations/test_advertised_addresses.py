@@ -51,6 +51,18 @@ def test_a_useless_address_of_the_name_is_passed_over(cluster, listen, first):
         assert 'node_address=10.77.2.11:' in node.log()
 
 
+def test_a_node_waits_for_a_late_address_instead_of_changing_its_version_of_ip(cluster):
+    with named_hosts(cluster) as site:
+        node, _ = site.add_group(2, listen_node=f'n1:{NODE_PORT}')
+        add_ipv6(site, node.host, 99)
+        site.names.answers['n1'] = ['fd77:2::11', '10.77.2.11']
+        node.start()
+        wait_until('it waits or starts', lambda: 'no such address' in node.log() or node.starts())
+        add_ipv6(site, node.host, 11)
+        wait_until('it has started', node.starts)
+        assert 'node_address=[fd77:2::11]:' in node.log()
+
+
 @pytest.mark.parametrize('listen, only, words', [
     ('0.0.0.0', 'fd77:2::11', 'listens only for IPv4. Use [::] in listen_node'),
     ('0.0.0.0', '127.0.1.1', 'a loopback address'),
