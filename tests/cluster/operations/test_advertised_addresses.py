@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node advertises an address that its peers can use, or names the cause."""
+import shutil
+
 import pytest
 
 from harness import call_filter
@@ -115,6 +117,21 @@ def test_founders_that_miss_each_others_gossip_name_connection_tracking(cluster)
             node.start()
         wait_until('all name it', lambda: all(
             'NAT or stale connection tracking' in str(node.status()['waiting_for']) for node in nodes))
+
+
+def test_a_seed_that_refuses_a_copy_is_not_called_silent(cluster):
+    a, b = cluster.start('ab', partitions=16)
+    copy = cluster.add('b', partitions=16, seed=[a.settings['listen_node']])
+    b.stop()
+    shutil.copytree(b.data, copy.data)
+    wait_whole([a, b.start()])
+    copy.start()
+    wait_until('the copy stays out', lambda: 'stays out' in str(copy.status()['waiting_for']))
+    copy.stop()
+    b.stop()
+    copy.start()
+    wait_until('a silent seed would have been reported', lambda: copy.status()['uptime_ms'] > 4000)
+    wait_until('it names only the real cause', lambda: str(copy.status()['waiting_for']).endswith('its data_dir'))
 
 
 @pytest.mark.nightly
