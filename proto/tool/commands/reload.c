@@ -209,8 +209,13 @@ static void print_result(const struct tool *tool, const json_t *result, bool wai
                         json_object_get(result, "overridden"), "");
     puts("");
     JSON_EACH (each, json_object_get(result, "needs_command")) {
-        printf("  %s: shoal %s", json_get_string(each, "text"), json_get_string(each, "command"));
-        tool_print_connection_flags(&tool->arguments);
+        const char *command = json_get_string(each, "command");
+
+        printf("  %s", json_get_string(each, "text"));
+        if (command[0]) {
+            printf(": shoal %s", command);
+            tool_print_connection_flags(&tool->arguments);
+        }
         puts("");
     }
 }

@@ -63,6 +63,15 @@ def test_a_difference_from_a_command_or_a_default_changes_no_verdict(cluster):
     wait_status(node, 'Healthy', ['weight a=200'])
 
 
+def test_no_command_is_advised_for_a_deleted_zone(cluster):
+    node = cluster.add('a', zone='one').start()
+    wait_status(node, 'Healthy', [])
+    write(node, zone=None)
+    said = run(node, 'reload', 3)
+    assert 'cannot be removed' in said and 'shoal' not in said
+    wait_status(node, 'Healthy', [''])
+
+
 def test_a_replacement_in_another_zone_is_named(cluster):
     a, _, c = nodes = cluster.add_group('abc', partitions=16)
     for node in nodes:
