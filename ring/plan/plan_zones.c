@@ -10,7 +10,13 @@
 static const char *own_zone(const struct planner *planner, const struct layout_member *member)
 {
     const struct plan_node *node = plan_running(planner->input, member->id);
+    const struct plan_command *command = planner->command;
 
+    /* With `shoal zone`, the operator overrules the settings of its targets on purpose. */
+    for (unsigned i = 0; command->verb == PLAN_ZONE && i < command->count; i++) {
+        if (strcmp(command->targets[i].name, member->name) == 0)
+            return member->zone;
+    }
     return node && node->zone && node->zone[0] ? node->zone : member->zone;
 }
 
@@ -72,8 +78,7 @@ void planner_compare_settings(const struct planner *planner)
     const struct plan_command *command = planner->command;
     const struct layout *to = planner->plan->to;
 
-    /* With `shoal zone`, the operator overrules the settings on purpose. */
-    planner->plan->own_zones_shared = command->verb != PLAN_ZONE && shares_own_zones(planner);
+    planner->plan->own_zones_shared = shares_own_zones(planner);
     for (unsigned i = 0; command->verb == PLAN_REPLACE && i < to->member_count; i++) {
         if (!to->members[i].removed && strcmp(to->members[i].name, command->targets[1].name) == 0)
             warn_of_inheritance(planner, &to->members[i]);

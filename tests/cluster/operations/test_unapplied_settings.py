@@ -89,7 +89,9 @@ def test_a_replacement_in_another_zone_is_named(cluster):
     assert 'some partitions get two owners in one zone' in said
     wait_until('the status has the commands', lambda: commands(a) == ['zone d=rack-a', 'weight d=50'])
     assert new.status()['zone'] == 'rack-c'
-    assert 'no partition gets two' not in run(a, 'weight a=200 --plan')
+    for command in 'weight a=200', 'zone b=other':
+        assert 'no partition gets two' not in run(a, f'{command} --plan')
+    assert 'no partition gets two' in run(a, 'zone d=other --plan')
 
 
 @pytest.mark.parametrize('setting', ['cluster_key_file', 'client_auth_file', 'tls_certificate_file',
