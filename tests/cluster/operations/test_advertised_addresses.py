@@ -131,7 +131,7 @@ def test_a_seed_that_refuses_a_copy_is_not_called_silent(cluster):
     b.stop()
     copy.start()
     wait_until('a silent seed would have been reported', lambda: copy.status()['uptime_ms'] > 4000)
-    wait_until('it names only the real cause', lambda: str(copy.status()['waiting_for']).endswith('its data_dir'))
+    wait_until('it names only that cause', lambda: str(copy.status()['waiting_for']).endswith('its data_dir'))
 
 
 @pytest.mark.nightly
