@@ -115,6 +115,32 @@ def test_the_hash_is_that_of_the_protocol():
     assert layout.owners(b'b', b'k') == layout.owners(b'b', b'k') == ['owner:1']
 
 
+def test_keys_that_are_hashed_side_by_side_have_the_same_owners():
+    answer = {'version': 1, 'digest': 1, 'seed': bytes(range(16)), 'partitions': 1024, 'owner_count': 1,
+              'members': [{'address': f'node:{number}'} for number in range(1024)],
+              'owners': b''.join(number.to_bytes(2, 'big') for number in range(1024)),
+              'groups': [{'bucket': b'grouped', 'separator': b'/'}]}
+    alone, together = shoal._layout.Layout(answer), shoal._layout.Layout(answer)
+    keys = [byte * size + end for byte in (b'\0', b'\xff', b'k') for size in (*range(1, 300), 1022)
+            for end in (b'', b'/x')]
+    for bucket in b'b', b'grouped', b'b' * 255:  # the last one overflows the cache
+        expected = [alone.owners(bucket, key) for key in keys]
+        together.prepare(bucket, keys)
+        with mock.patch('shoal._layout._siphash', side_effect=AssertionError):
+            assert [together.owners(bucket, key) for key in keys] == expected
+
+
+def test_a_client_with_enough_connections_still_leaves_its_seeds(cluster):
+    *seeds, other = behind_proxies(cluster, 'abcd')
+    with mock.patch('shoal._router._LINKS_ENOUGH', 0), shoal.Client([each.address for each in seeds]) as db:
+        numbers = itertools.count()
+
+        def writes_at_the_other_node():
+            db.put('b', str(next(numbers)), 'v')
+            return other.heard('put')
+        wait_until('a fourth node is used', writes_at_the_other_node)
+
+
 def test_only_a_series_of_small_gets_may_go_to_any_node(cluster):
     proxies = behind_proxies(cluster, 'abcd')
 
