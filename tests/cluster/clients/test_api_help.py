@@ -44,6 +44,16 @@ def without_docstring(nodes, owner=''):
                 yield from without_docstring(node.body, f'{node.name}.')
 
 
+def bare_attributes(cls):
+    """An editor shows only the string that follows an attribute, and not what its class says about it."""
+    constructors = [(node.body, r'self\.') for node in cls.body if getattr(node, 'name', '') == '__init__']
+    for body, prefix in (cls.body, ''), *constructors:
+        for node, text in itertools.pairwise([*body, None]):
+            found = re.match(prefix + r'([a-z]\w*)(:| =)', ast.unparse(node))
+            if found and not (isinstance(text, ast.Expr) and isinstance(text.value, ast.Constant)):
+                yield found[1]
+
+
 def explained(text):
     """The names that have an entry in a section such as `Args:`."""
     return set(re.findall(r'^    (\w+)(?: \(.*?\))?: \S', text, re.M))
@@ -62,11 +72,7 @@ def test_pythons_classes_methods_and_attributes_have_help():
         own, *bases = nodes = definitions_of(cls)
         bare += without_docstring([own])
         bare += without_docstring([member for base in bases for member in base.body], f'{name}.')
-        attributes = {each.target.id for node in nodes for each in node.body
-                      if isinstance(each, ast.AnnAssign)}
-        attributes.update(re.findall(r'self\.(\w+) = ', ast.unparse(nodes)))
-        attributes -= mentioned('\n'.join(ast.get_docstring(node) or '' for node in nodes))
-        bare += [f'{name}.{each}' for each in attributes if not each.startswith('_')]
+        bare += [f'{name}.{each}' for node in nodes for each in bare_attributes(node)]
     assert not bare
 
 

@@ -44,16 +44,19 @@ class Codec(Protocol):
 class DecodedRead(Read):
     """A `Read` from a bucket handle, whose codec has converted the `values`."""
     values: list[Any]
+    """The decoded values: none if the key was not found, and several after concurrent writes."""
 
 
 class DecodedWritten(Written):
     """A `Written` from a bucket handle, whose codec has converted the `values`."""
     values: list[Any] | None
+    """With `return_body`, the decoded values that the key has now."""
 
 
 class DecodedEntry(Entry):
     """An `Entry` from a bucket handle, whose codec has converted the `values`."""
     values: list[Any]
+    """The decoded values. It is empty unless the call had `values=True`."""
 
 
 class _Handle:
@@ -61,6 +64,7 @@ class _Handle:
         if codec is not None and not (hasattr(codec, 'dumps') and hasattr(codec, 'loads')):
             raise TypeError('a codec needs the functions dumps and loads')
         self.name = to_bytes('bucket', name, 1, 255)
+        """The bucket to which all calls of this handle go."""
         self._codec = codec
         self._defaults = check_options('bucket', defaults)
 
@@ -136,9 +140,6 @@ class Bucket(_Handle):
 
     Its methods are those of `Client` without their first argument, and have the same options and errors. They
     add the handle's default options, and convert values with its codec.
-
-    Attributes:
-        name (bytes): The bucket to which all its calls go.
     """
 
     def __init__(self, client: 'Client', name: Data, codec: Codec | None,
@@ -261,11 +262,7 @@ class Bucket(_Handle):
 
 class AsyncBucket(_Handle):
     """A handle for one bucket, which `AsyncClient.bucket` makes. It is a `Bucket` for asyncio, with default
-    options and with values that a codec converts.
-
-    Attributes:
-        name (bytes): The bucket to which all its calls go.
-    """
+    options and with values that a codec converts."""
 
     def __init__(self, client: 'AsyncClient', name: Data, codec: Codec | None,
                  defaults: Mapping[str, object]) -> None:

@@ -30,9 +30,6 @@ class Throwaway:
     The variable SHOALD names the program if it is not on the PATH. With SHOALD_IMAGE, Docker runs it from
     that image.
 
-    Attributes:
-        address: Where clients connect, as 'host:port'.
-
     Raises:
         FileNotFoundError: The program is not installed.
         RuntimeError: It did not start. The reason is on standard error.
@@ -47,6 +44,7 @@ class Throwaway:
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         assert self._process.stdout
         self.address: str = self._process.stdout.readline().strip()
+        """Where clients connect, as 'host:port'."""
         if not self.address:
             self.stop()
             raise RuntimeError(f'`{" ".join(command)}` has failed; the reason is on standard error')
