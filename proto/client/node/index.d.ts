@@ -193,7 +193,7 @@ export type Typed<Value = Buffer> = Counts & {
 
 /** The result of a register's write. */
 export interface Versioned {
-  /** Pass it as `ifMatch` for a compare-and-swap. Each write gets a higher version than all earlier ones. */
+  /** Pass it as `ifMatch` for a compare-and-swap, but pass 0 after a delete. Each write gets a higher version. */
   version: number;
 }
 
@@ -232,7 +232,7 @@ export interface RegisterEntry<Value = Buffer> extends Omit<Register<Value>, 'va
  */
 export interface Registers {
   /**
-   * Reads a register's latest value.
+   * Reads a register's latest value. It takes no consistency level, because it always asks a majority.
    * @returns Its `value` and `version`, which are null and 0 if it is absent.
    * @throws {@link Unavailable} or {@link Timeout} if no majority of its owners answers.
    */
@@ -240,7 +240,7 @@ export interface Registers {
   /** Yields the register now, and again after each change. It ends and fails like {@link Client.watch}. */
   watch(bucket: Data, key: Data, options?: RegisterWatchOptions): AsyncGenerator<Register, void>;
   /**
-   * Replaces a register's value. With `ifMatch`, this is a compare-and-swap.
+   * Replaces a register's value. With `ifMatch`, this is a compare-and-swap. It takes no level.
    * @returns The new `version`.
    * @throws {@link Conflict} if the condition does not hold. Nothing was changed, and it has the present `version`.
    * @throws {@link TooLarge} if the value exceeds the nodes' limit, by default 1 MiB.
@@ -260,7 +260,7 @@ export interface Registers {
   put(bucket: Data, key: Data, value: Data, options?: RegisterPutOptions): Promise<Versioned>;
   /**
    * Removes a register's value. Without a condition, it also succeeds if there is none.
-   * @returns The `version` of the delete. A get shows the version 0 afterwards.
+   * @returns The `version` of the delete. Afterwards a get shows the version 0, and `ifMatch` needs 0.
    * @throws {@link Conflict} if the condition does not hold. The other errors are those of `put`.
    */
   delete(bucket: Data, key: Data, options?: RegisterWriteOptions): Promise<Versioned>;
@@ -555,7 +555,7 @@ export class Client {
   /** Keys with one value and a version, for compare-and-swap and exact counters. */
   readonly registers: Registers;
   /**
-   * Reads all values of a key.
+   * Reads all values of a key. For a counter, set or map, use `read`.
    * @returns The `values`, and the `context` with which a put replaces them. A missing key has no values, and
    * concurrent writes leave several.
    * @throws {@link Unavailable} if too few nodes are up for the level, or none has all that `context` covers.
