@@ -754,12 +754,19 @@ export class Client {
    * @example
    * ```ts
    * await db.putMany('posts', [['ann/1', 'a'], ['ann/2', 'b'], ['ann/3', 'c']]);
-   * const page = [];
-   * for await (const { key } of db.scan('posts', { prefix: 'ann/', limit: 2 })) page.push(key);
-   * console.log(page.map(String));  // [ 'ann/1', 'ann/2' ]
-   * for await (const entry of db.scan('posts', { prefix: 'ann/', after: page.at(-1), limit: 2, values: true })) {
-   *   console.log(String(entry.key), entry.values.map(String));  // ann/3 [ 'c' ]
+   * const range = { prefix: 'ann/', limit: 2, values: true };
+   * const pages = [];
+   * let rest = {};
+   * while (true) {
+   *   const page = [];
+   *   for await (const entry of db.scan('posts', { ...range, ...rest })) {
+   *     page.push(String(entry.values[0]));
+   *     rest = { after: entry.key };
+   *   }
+   *   if (!page.length) break;
+   *   pages.push(page);
    * }
+   * console.log(pages);  // [ [ 'a', 'b' ], [ 'c' ] ]
    * ```
    */
   scan(bucket: Data, options?: ScanOptions): AsyncGenerator<Entry, void>;

@@ -167,4 +167,4 @@ def test_typescripts_examples_type_check(tmp_path):
     (tmp_path / 'examples.mts').write_text(typescript_examples(tmp_path))
     execute(tmp_path, PACKAGE / 'node_modules/.bin/tsc', '--noEmit', '--strict', '--module', 'nodenext',
             '--lib', 'es2022', '--typeRoots', PACKAGE / 'node_modules/@types', '--types', 'node',
-            'examples.mts')
+            '--exactOptionalPropertyTypes', '--noUncheckedIndexedAccess', 'examples.mts')  # as `tsc --init`
