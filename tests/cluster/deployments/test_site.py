@@ -20,7 +20,8 @@ SEARCHES = {
     'decommission': 'operate/members', 'change feed': 'use/following', 'retention': 'operate/backup',
     'backpressure': 'operate/overload', 'pagination': 'use/ranges', 'disaster recovery': 'operate/restore',
     'high availability': 'concepts', 'durability': 'reference/guarantees', 'TTL': 'use/plain-keys',
-    'rolling upgrade': 'operate/upgrade', 'vector clock': 'concepts'}
+    'rolling upgrade': 'operate/upgrade', 'vector clock': 'concepts', 'upgrading': 'operate/upgrade',
+    'remove a node': 'operate/members', 'TypeScript': '../../proto/client/node/index'}
 RESULTS = "[...document.querySelectorAll('.md-search-result__item > a:first-child')].map((a) => a.pathname)"
 # The whole query arrives at once, so that no result belongs to a part of it.
 PASTE = '''const box = document.querySelector('.md-search__input');
@@ -73,7 +74,7 @@ def test_a_search_has_the_right_page_among_its_first_three(browser, words):
         "document.querySelector('.md-search-result__meta').textContent"))
     browser.execute_script(PASTE, words)
     found = wait_until('there are results', lambda: browser.value(RESULTS))
-    assert f'/deploy/manual/{SEARCHES[words]}.html' in found[:3], found
+    assert os.path.normpath(f'/deploy/manual/{SEARCHES[words]}.html') in found[:3], found
 
 
 def test_all_links_resolve_and_no_page_loads_from_another_host(site):
