@@ -85,6 +85,14 @@ static void judge_end(struct sim_cluster *cluster, struct sim_waiter *waiter, bo
     waiter->answered_us = cluster->heap.now_us;
 }
 
+/* A node that leaves the cluster tells its waiting clients to use another. */
+static bool is_sent_away(const struct sim_cluster *cluster, const struct sim_waiter *waiter,
+                         const struct rpc_response *response)
+{
+    return rpc_error_of(response->code) == RPC_NOT_READY &&
+           !(cluster->workload.targets >> waiter->node & 1);
+}
+
 static bool has_fallbacks(const msgpack_object *result)
 {
     const msgpack_object *answers = unpack_find(result, "answers");
@@ -105,7 +113,7 @@ void waiters_judge(struct sim_cluster *cluster, struct sim_waiter *waiter,
     if (response->failed) {
         if (rpc_error_of(response->code) == RPC_BAD_REQUEST)
             waiters_broken(cluster, waiter, "a correct request is refused");
-        if (cluster->checker.all_up)
+        if (cluster->checker.all_up && !is_sent_away(cluster, waiter, response))
             waiters_broken(cluster, waiter, "a request fails although all owners are up");
         cluster->waiters.failures += !is_probe;
         waiter->differs_us = 0;
