@@ -48,6 +48,12 @@ static void plan(struct sim_cluster *cluster, const struct sim_waiter *waiter,
                  WAITERS_ENDPOINT, (uint64_t)(waiter - cluster->waiters.at) << 32 | waiter->serial);
 }
 
+/* A request that must succeed gets as much time as those of the other clients. */
+static uint32_t timeout_ms_of(const struct sim_cluster *cluster)
+{
+    return cluster->checker.all_up ? cluster->workload.style.timeout_ms_max : WAITER_TIMEOUT_MS;
+}
+
 static void send_request(struct sim_cluster *cluster, const struct sim_waiter *waiter, bool probe)
 {
     CLEANUP(buffer_fini) struct buffer message = {0};
@@ -59,7 +65,7 @@ static void send_request(struct sim_cluster *cluster, const struct sim_waiter *w
         .bucket = ledger_bucket(name),
         .key = ledger_key_bytes(name),
         .options = {.set = RPC_OPTION_TIMEOUT_MS | RPC_OPTION_WAIT_MS | RPC_OPTION_VERSION,
-                    .timeout_ms = WAITER_TIMEOUT_MS,
+                    .timeout_ms = timeout_ms_of(cluster),
                     .wait_ms = probe ? 0 : waiter->wait_ms,
                     .version = waiter->version,
                     .lww = true}};
@@ -108,7 +114,8 @@ void waiters_issue(struct sim_cluster *cluster, unsigned index, unsigned node, u
     waiter->sent_us = cluster->heap.now_us;
     waiter->differs_us = waiter->answered_us = 0;
     send_request(cluster, waiter, false);
-    plan(cluster, waiter, WAITERS_LATE, (wait_ms + WAITER_TIMEOUT_MS) * UINT64_C(1000) + GRACE_US);
+    plan(cluster, waiter, WAITERS_LATE,
+         (wait_ms + timeout_ms_of(cluster)) * UINT64_C(1000) + GRACE_US);
     if (cluster->waiters.drawing)
         plan(cluster, waiter, WAITERS_PROBE, PROBE_US);
 }
