@@ -280,14 +280,72 @@ static bool is_surely_table(struct lines *lines, const struct dialect *guess,
     const struct fit fit = measure_fit(lines, guess->delimiter);
     const struct bytes sample = line_trim(dialect_sample(lines));
 
-    if (begins_with(sample, "sep="))
-        return true;
     if (guess->rival || fit.rows < 2 || !fits_most_rows_evenly(fit) || begins_with(sample, "[") ||
         begins_with(sample, "{"))
         return false;
     if (given->header && !may_head_list(fit.title, given))
         return true;
     return !given->key_name && 2 * fit.spaced < fit.divided && guess->delimiter != '|';
+}
+
+/* Where a strict reader of CSV is within a field. */
+enum place { AT_START, IN_TEXT, IN_QUOTES, AT_QUOTE, AFTER_QUOTES, MALFORMED };
+
+static enum place place_after(enum place place, char character, char delimiter)
+{
+    if (place == IN_QUOTES)
+        return character == '"' ? AT_QUOTE : IN_QUOTES;
+    if (character == delimiter || character == '\n' || character == '\r')
+        return AT_START;
+    if (character == '"')
+        return place == AT_START || place == AT_QUOTE ? IN_QUOTES : MALFORMED;
+    if (character == ' ')
+        return place == AT_QUOTE ? AFTER_QUOTES : place;
+    return place == AT_START || place == IN_TEXT ? IN_TEXT : MALFORMED;
+}
+
+/* Whether a quote is misplaced or never closed. Two stray quotes can also form a valid field. Then
+ * nearly all lines that they join are as wide as a row. */
+static bool has_stray_quotes(struct lines *lines, char delimiter)
+{
+    const struct bytes sample = dialect_sample(lines);
+    unsigned width = measure_fit(lines, delimiter).delimiters;
+    unsigned all = 0, unquoted = 0, joined = 0, like_rows = 0;
+    enum place place = AT_START;
+    bool continues = false;
+    size_t start = 0;
+
+    for (size_t i = 0; i < sample.size + lines->ended && place != MALFORMED; i++) {
+        const char character = (char)(i < sample.size ? sample.data[i] : '\n');
+
+        place = place_after(place, character, delimiter);
+        all += character == delimiter;
+        unquoted += character == delimiter && place != IN_QUOTES;
+        if (character != '\n' && character != '\r')
+            continue;
+        if (continues || place == IN_QUOTES) {
+            joined += i > start;
+            like_rows += all > 0 && all == width;
+        } else if (unquoted > 0) {
+            width = unquoted;
+        }
+        continues = place == IN_QUOTES;
+        all = unquoted = 0;
+        start = i + 1;
+    }
+    return place == MALFORMED || (continues && lines->ended) || 10 * like_rows > 9 * joined;
+}
+
+static bool check_quotes(struct lines *lines, enum format format, char delimiter, char *ret_error)
+{
+    if (!has_stray_quotes(lines, delimiter))
+        return true;
+    (void)snprintf(ret_error, DIALECT_ERROR_SIZE,
+                   "most rows contain '%s', but some quotes are misplaced or would join rows; try "
+                   "--format %s if quotes enclose fields, or --format lines with your --delimiter "
+                   "if they are ordinary text",
+                   dialect_delimiter_name(delimiter).text, format_names[format]);
+    return false;
 }
 
 /* Changes the format to CSV or TSV if the content calls for it. Returns false if that is in doubt.
@@ -305,8 +363,10 @@ static bool recognise_table(struct lines *lines, struct dialect *dialect, char *
     find_close_rival(lines, &guess);
     dialect->format = guess.delimiter == '\t' ? FORMAT_TSV : FORMAT_CSV;
     dialect->assumed = false;
-    if (is_surely_table(lines, &guess, dialect))
+    if (begins_with(line_trim(dialect_sample(lines)), "sep="))
         return true;
+    if (is_surely_table(lines, &guess, dialect))
+        return check_quotes(lines, dialect->format, guess.delimiter, ret_error);
     if (guess.rival)
         (void)snprintf(rival, sizeof(rival), " (with --delimiter '%s' if that divides the fields)",
                        dialect_delimiter_name(guess.rival).text);

@@ -127,6 +127,18 @@ def test_what_may_be_a_table_is_refused_with_its_format(cluster):
         assert '--format keys' in load('a', content, *flags.split(), code=2).stderr
 
 
+def test_input_with_stray_quotes_is_not_taken_for_a_table(cluster):
+    load = Loader(cluster)
+    for text, delimiter in (('a {"x":1,"y":2}\nb {"x":1,"y":2}\nc {"x":1,"y":2}\n', ' '),
+                            ('a\t1\nb\t"open\nc\t5"\n', '\t'), ('a,"open\nb,5"\nc,1\n', ','),
+                            ('a\t1\nb\t"Hi" there\nc\t2\n', '\t'), ('a,1\nb,2\nc,"open\n', ',')):
+        for content in text, *saved_variants(text):
+            done = load('a', content, code=2)
+            assert done.stdout.startswith('0 stored') and '--format lines with' in done.stderr, done
+        assert load('a', text, '--format', 'lines', '--delimiter', delimiter).stdout.startswith('3 stored')
+    assert load('a', 'a,"5"" long"\nb, "x" \nc,""\n').stdout.startswith('3 stored')
+
+
 def test_lines_keep_their_quotes_with_a_warning_unless_they_were_asked_for(cluster):
     load = Loader(cluster)
     for name, content, flags, key, warns in (
