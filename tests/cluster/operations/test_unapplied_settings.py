@@ -2,6 +2,7 @@
 """What the operator has written is in effect, or the plan, the reload and the status say that it is not."""
 import pathlib
 import shlex
+import shutil
 
 import pytest
 
@@ -70,6 +71,24 @@ def test_no_command_is_advised_for_a_deleted_zone(cluster):
     said = run(node, 'reload', 3)
     assert 'cannot be removed' in said and 'shoal' not in said
     wait_status(node, 'Healthy', [''])
+
+
+def test_no_restart_is_advised_that_the_store_would_refuse(cluster):
+    member, = cluster.start('a', partitions=16)
+    new = cluster.add('b', partitions=32, seed=[member.settings['listen_node']]).start()
+    wait_until('it answers', new.status)
+    write(member, cluster_name='other')
+    write(new, partitions=16)
+    for node, words in (member, 'made with cluster_name = shoal'), (new, 'made with partitions = 32'):
+        for said in run(node, 'reload --no-route', 3), advice(node), node.log():
+            assert words in said and ('an empty data_dir' in said) == (node is new)
+            assert 'needs a restart' not in said and 'need-restart' not in said
+        assert not node.status()['needs_restart']
+    reload(member, cluster_name=None)
+    assert 'made with' not in advice(member)
+    new.stop()
+    shutil.rmtree(new.data)
+    wait_until('it answers again', new.start().status)
 
 
 def test_a_replacement_in_another_zone_is_named(cluster):
