@@ -26,10 +26,10 @@ def start(cluster, count, **settings):
 def keys_of_loop(node, loop, size=8):
     """Yields keys of the bucket `b` without end."""
     layout = package._layout.Layout(node.call('layout'))
+    addresses = {member[loop] for member in layout._members}
     for number in itertools.count():
         key = (b'%d' % number).ljust(size, b'.')
-        position = package._layout._siphash(layout._seed, b'\1b' + key)
-        if (position * layout._partitions >> 64) % LOOPS_MAX == loop:
+        if layout.owners(b'b', key)[0] in addresses:
             yield key
 
 
