@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import re
 import resource
+import socket
 
 import pytest
 
@@ -91,6 +92,18 @@ def test_one_loop_holds_more_than_its_part_of_the_default_memory_for_requests(cl
             stack.enter_context(node.connect()).send('put', 'b', key, bytes(1000000), {'w': 'all'})
         wait_until('they are under way', lambda: node.status()['inflight_bytes'] > 70 << 20)
     other.resume()
+
+
+def test_one_loop_holds_more_than_its_part_of_the_default_memory_for_unread_answers(cluster):
+    node, = start(cluster, 1, memory_max='8 GiB', value_bytes_max='8 MiB', object_bytes_max='12 MiB')
+    key, value = next(keys_of_loop(node, 0)), bytes(8000000)
+    node.call('put', 'b', key, value)
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(node.connect()) for _ in range(14)]
+        for client in clients:
+            client.send('get', 'b', key)
+            client.socket.recv(1, socket.MSG_PEEK)
+        assert all(client.receive()[1]['values'] == [value] for client in clients)
 
 
 def test_one_loop_keeps_a_sorted_index_beyond_its_equal_share_across_a_restart(cluster):
