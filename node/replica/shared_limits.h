@@ -26,7 +26,7 @@ uint64_t shared_key_memory(const struct replica *replica);
  * a loop that has none. */
 bool shared_purge_frees_memory(const struct replica *replica);
 /* Returns up to which size this loop may fill its memory for keys with what can give way: sorted
- * indexes and notices of expiry. The parts of all loops add up to the node's limit. It needs no
+ * indexes and notices of expiry. Together, the loops stay within the node's limit. It needs no
  * store. */
 uint64_t shared_part_of_loop(const struct replica *replica);
 /* Gives the store its limits. Call it after env_limit_buffers. */

@@ -567,6 +567,17 @@ static void test_a_build_in_another_loop_displaces_no_sorted_index(void **state)
                     101 * MIB);
 }
 
+static void test_a_loop_with_few_keys_may_sort_in_its_equal_share_while_that_is_unused(void **state)
+{
+    struct loop_status other = {.shared = {.keys = 1500000, .key_memory = 90 * MIB}};
+    struct node *node = serve_beside(*state, &other);
+
+    assert_int_equal(shared_part_of_loop(&node->replica), 100 * MIB);
+    other.shared.sorted_memory = 170 * MIB;
+    loops_take_status(node, 0, bytes_of(&other, sizeof(other)));
+    assert_in_range(shared_part_of_loop(&node->replica), 39 * MIB, 40 * MIB);
+}
+
 static void test_a_move_may_overdraw_for_the_tombstones_of_another_loop(void **state)
 {
     const struct loop_status other = {
@@ -627,6 +638,7 @@ int main(void)
         TEST(test_the_buffers_of_an_empty_loop_yield_to_the_keys_of_others),
         TEST(test_tls_at_another_loop_takes_memory_from_the_keys),
         TEST(test_a_build_in_another_loop_displaces_no_sorted_index),
+        TEST(test_a_loop_with_few_keys_may_sort_in_its_equal_share_while_that_is_unused),
         TEST(test_a_move_may_overdraw_for_the_tombstones_of_another_loop),
         TEST(test_the_forecast_counts_the_room_and_the_new_keys_of_all_loops),
         TEST(test_a_loop_borrows_unsynced_bytes_and_the_others_keep_their_share),
