@@ -11,6 +11,7 @@ static const char sim_usage[] =
     "  --seconds S          how long the faults last, in virtual time\n"
     "  --faults a,b         only these kinds of fault, such as move,split (world/faults.h)\n"
     "  --loops N            the event loops of each node\n"
+    "  --many-loops         each node draws up to 16 loops, instead of up to 3\n"
     "  --copies N           the replicas of each key\n"
     "  --bursts             clients work at full speed only around the faults, which makes a\n"
     "                       run cheaper\n"

@@ -198,7 +198,7 @@ static bool other_loops(struct sim_cluster *cluster)
     for (unsigned i = 0; i < SCENARIO_NODES && value != 0; i++) {
         if (i != gone)
             driver_kill(&cluster->driver, i);
-        if (!expect(cluster, driver_reshard(&cluster->driver, i, 1 + i % DRIVER_LOOPS_MAX),
+        if (!expect(cluster, driver_reshard(&cluster->driver, i, 1 + i % DRIVER_FEW_LOOPS),
                     "a store is dealt out to another number of loops"))
             return false;
         driver_start(&cluster->driver, i);

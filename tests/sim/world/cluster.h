@@ -64,6 +64,7 @@ struct cluster_options {
     bool absences;     /* members stay away, are given up, and return; otherwise the seed decides */
     bool cancels;      /* the same, and the first absence meets a change that is cancelled */
     bool additions;    /* the same, but the change is an addition that goes on */
+    bool many_loops;   /* each node draws up to LOOPS_MAX loops */
     bool restarts;     /* as `absences`, and the other members restart during the first one */
     bool all_features; /* the run has regions, registers, types, waiters and some scans */
     bool no_regions, no_types, no_waiters, no_compression, no_absences; /* not by the seed */
