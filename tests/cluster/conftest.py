@@ -6,6 +6,8 @@
 BUILD is a build directory, by default build/quick. SHOALD and SHOAL can name other executables.
 CLUSTER_KEEP=1 keeps the directory of each test, with the nodes' logs and stores.
 TESTS_SEED replaces the fixed seed of the tests' random choices.
+TESTS_LOOPS gives nodes this many loops, up to seven, unless their test names a number. It leaves out the
+tests that have the mark `one_loop`, or do not use the fixture `cluster`.
 TESTS_LEDGER names a file that gets a line for each test, which tests/runner/ledger.py sums up."""
 import itertools
 import json
@@ -54,7 +56,7 @@ describe_build()
 os.environ.setdefault('PYTHONHASHSEED', '0')  # the order of sets in workers, and in programs that tests start
 pytest.register_assert_rewrite('harness')
 from harness import call_filter, package_lists  # noqa: E402
-from harness.cluster import SEED, Cluster, hidden  # noqa: E402  It reads the variables that were just set.
+from harness.cluster import LOOPS, SEED, Cluster, hidden  # noqa: E402  It reads the variables set above.
 
 
 def pytest_sessionstart():
@@ -63,12 +65,22 @@ def pytest_sessionstart():
         signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
+def keep_tests_for_several_loops(config, items):
+    def fits(item):
+        return 'cluster' in item.fixturenames and not item.get_closest_marker('one_loop')
+
+    config.hook.pytest_deselected(items=[item for item in items if not fits(item)])
+    items[:] = filter(fits, items)
+
+
 def pytest_collection_modifyitems(config, items):
     """Workers take whole files in this order. A long file that began last would run alone at the end.
     Apart from the known ones, the size of a file is a fair guess at its duration."""
     def rank(item):
         return item.path.stem not in LONGEST, -item.path.stat().st_size, item.path
 
+    if LOOPS and LOOPS > 1:
+        keep_tests_for_several_loops(config, items)
     if hasattr(config, 'workerinput'):
         items.sort(key=rank)
 

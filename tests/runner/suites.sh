@@ -175,6 +175,13 @@ suite_long_use()
     BUILD=build/quick pytest_marked long_use --numprocesses "$jobs"
 }
 
+# Each node has 29 threads here, so fewer tests run side by side.
+suite_seven_loops()
+{
+    TESTS_LOOPS=7 BUILD=build/quick pytest_all "not (nightly or timed or memory or $elsewhere)" \
+        --numprocesses "$jobs"
+}
+
 suite_compose_projects()
 {
     BUILD=build/quick pytest_marked compose_projects

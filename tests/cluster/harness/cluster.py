@@ -36,6 +36,7 @@ SHOALD = os.environ.get('SHOALD', '')
 SHOAL = os.environ.get('SHOAL', '')
 QUICK = bool(os.environ.get('TESTS_QUICK'))
 SEED = os.environ.get('TESTS_SEED') or '1'  # for all random choices of tests
+LOOPS = int(os.environ.get('TESTS_LOOPS') or 0) or None  # of each node for which its test names no number
 # Two workers of pytest can share a core, because tests mostly wait. More of them slow each other down.
 CROWDING = max(1., int(os.environ.get('PYTEST_XDIST_WORKER_COUNT', 1)) / (2 * len(os.sched_getaffinity(0))))
 # No condition is waited for longer, unless a test says so. It is usually below the nodes' timers of a
@@ -52,7 +53,7 @@ TOOL_S = 4 * SLOW_S
 # those that the system gives to connections that it makes.
 LANES = 24
 PORTS = range(20000, 32000)
-LOOP_PORTS = (10, 20, 30)  # above the first loop's
+LOOP_PORTS = range(10, 10 * max(LOOPS or 1, 4), 10)  # above the first loop's
 BLOCKS = range(10000, 20000)
 PR_SET_PDEATHSIG, PR_SET_DUMPABLE, PR_CAPBSET_DROP = 1, 4, 24
 CAP_DAC_OVERRIDE, CAP_DAC_READ_SEARCH = 1, 2
@@ -511,7 +512,7 @@ class Cluster:
         given = {'zone': f'zone-{name}', 'cluster_key_file': self.key(),
                  'listen_client': f'127.0.0.1:{free_port()}',
                  'listen_node': f'127.0.0.1:{free_port()}', 'segment_bytes': '16 MiB',
-                 'listen_admin': '', **settings}
+                 'listen_admin': '', 'loops': LOOPS, **settings}
         given = {key: value for key, value in given.items() if value is not None}
         node = Node(self.directory / f'{len(self.nodes)}-{name}', name, given)
         node.forbidden = next(self.forbidden)
