@@ -103,6 +103,7 @@ def test_wrong_tokens_end_the_connection_and_fill_no_log(cluster):
         assert client.call('ping') == {}
 
 
+@pytest.mark.one_loop('its connections_max is too small for seven loops')
 def test_strangers_who_take_all_connections_keep_no_client_out(cluster):
     tokens = Tokens(cluster)
     tokens.make('app', 'write')

@@ -73,6 +73,7 @@ def error_of(client, *request):
     return next(msgpack.Unpacker(client.socket.makefile('rb', buffering=0)))[2]
 
 
+@pytest.mark.one_loop('its connections_max is too small for seven loops')
 def test_string_errors_apply_to_one_connection_from_its_hello_on(cluster):
     made = shoald('--make-token', 'app', '--allow', 'write')
     tokens = cluster.directory / 'clients'

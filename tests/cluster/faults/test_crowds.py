@@ -141,6 +141,7 @@ def test_who_takes_all_connections_leaves_the_store_its_files(cluster):
         other.close()
 
 
+@pytest.mark.one_loop('its connections_max is too small for seven loops')
 def test_connections_beyond_the_limit_are_told_so(cluster):
     node = cluster.start('abc', connections_max=20)[0]
     held = [node.connect() for _ in range(19)]  # and one that asked for the status
@@ -161,6 +162,7 @@ def test_connections_beyond_the_limit_are_told_so(cluster):
     assert late[4].call('ping') == {}
 
 
+@pytest.mark.one_loop('its connections_max is too small for seven loops')
 def test_beyond_those_that_can_be_told_the_others_wait_their_turn(cluster):
     node = cluster.start('a', connections_max=5)[0]
     held = [node.connect() for _ in range(4)]

@@ -76,6 +76,7 @@ def check_stays_whole(nodes, node):
     assert 'store-open' in since and 'catching-up' not in since, since
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_flipped_bits_are_never_served(cluster):
     noise = random.Random(5)
     nodes = cluster.start('abc')
@@ -89,6 +90,7 @@ def test_flipped_bits_are_never_served(cluster):
     check_stays_whole(nodes, nodes[1])
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_the_scrub_finds_flipped_bits_that_nobody_reads(cluster):
     nodes = cluster.start('abc', segment_bytes='1 MiB')
     ballast = bytes(400_000)  # keeps compaction away from the segment
@@ -103,6 +105,7 @@ def test_the_scrub_finds_flipped_bits_that_nobody_reads(cluster):
     check_stays_whole(nodes, nodes[1])
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_an_unfinished_end_is_cut_off_and_forgotten(cluster):
     nodes = cluster.start('abc')
     fill(nodes)
@@ -117,6 +120,7 @@ def test_an_unfinished_end_is_cut_off_and_forgotten(cluster):
     check_reads(nodes, {'r': 'all'})
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_a_node_whose_log_is_gone_does_not_serve_as_if_it_were_new(cluster):
     nodes = cluster.start('abc')
     fill(nodes)
@@ -130,6 +134,7 @@ def test_a_node_whose_log_is_gone_does_not_serve_as_if_it_were_new(cluster):
     check_stays_whole(nodes, nodes[1])
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_a_lost_key_that_no_peer_has_is_reported_until_it_is_deleted(cluster):
     nodes = cluster.start('abc', segment_bytes='1 MiB')
     fill(nodes)
@@ -149,6 +154,7 @@ def test_a_lost_key_that_no_peer_has_is_reported_until_it_is_deleted(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_a_check_reads_a_stopped_store(cluster):
     nodes = cluster.start('abc')
     fill(nodes)
@@ -168,6 +174,7 @@ def test_a_check_reads_a_stopped_store(cluster):
     check_reads(nodes, {'r': 'all'})
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_files_beside_the_log_are_missed_by_name(cluster):
     nodes = cluster.start('abc')
     fill(nodes)

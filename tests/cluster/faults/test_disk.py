@@ -12,8 +12,8 @@ import time
 import pytest
 
 from harness.changes import command
-from harness.cluster import (Refused, located, mounted, obey_modes, refused, shoal, shoald, wait_until,
-                             wait_whole)
+from harness.cluster import (LOOPS, Refused, located, mounted, obey_modes, refused, shoal, shoald,
+                             wait_until, wait_whole)
 from harness.faults import Faults
 from harness.full_disks import BUCKET, failures, fill_up
 from harness.soak_faults import in_bursts
@@ -51,7 +51,7 @@ def check_reads(nodes, options, value=VALUE):
 
 
 def segments(node):
-    return sorted((node.data / 'store').glob('*.log'))
+    return sorted((node.data / 'store').rglob('*.log'))
 
 
 def restart(nodes, node):
@@ -191,7 +191,7 @@ def test_a_file_system_that_cannot_say_whether_a_read_waits_is_read_all_the_same
     nodes[1].stop()
     restart(nodes, nodes[1])
     check_reads(nodes, {'r': 'all'})
-    assert nodes[1].log().count('reads-wait') <= 2, nodes[1].log()
+    assert nodes[1].log().count('reads-wait') <= 2 * (LOOPS or 1), nodes[1].log()
     assert 'warning reads-wait' in nodes[1].log()
     assert faults.reads_waited > 0
 
@@ -207,7 +207,7 @@ def check_on(cluster, place):
     nodes[1].kill()
     restart(nodes, nodes[1])
     check_reads(nodes, {'r': 'all'})
-    assert nodes[1].log().count('reads-wait') <= 2, nodes[1].log()
+    assert nodes[1].log().count('reads-wait') <= 2 * (LOOPS or 1), nodes[1].log()
     nodes[1].stop()
 
 
@@ -380,7 +380,7 @@ def test_a_disk_that_is_too_small_for_segments_is_told(cluster):
         node.settings['segment_bytes'] = '1 MiB'
         wait_until('it serves', node.start().serves)
         node.call('put', BUCKET, 'key', b'v')
-        assert node.log().count('disk-small') == 1
+        assert node.log().count('disk-small') == (LOOPS or 1)
         node.stop()
 
 

@@ -24,6 +24,7 @@ def owned_by(node, prefix):
                 if node.name in [each['name'] for each in node.call('locate', 'b', key)['owners']])
 
 
+@pytest.mark.one_loop('each loop finds out by itself that it writes alone')
 def test_a_member_that_was_cut_off_returns_with_its_own_writes_and_nothing_deleted(cluster):
     *others, victim = nodes = with_admin(cluster, 'abcd', **{**FAST, 'give_up_after': '1 h'})
     victim.faults, first = Faults(victim), nodes[0]
@@ -228,6 +229,7 @@ def test_a_start_without_its_disk_does_not_shut_a_member_out(cluster):
     wait_returned(victim, [*nodes, later])
 
 
+@pytest.mark.one_loop('its disk is too small for the reserve of seven loops')
 def test_a_disk_that_holds_only_one_store_is_enough_for_the_return(cluster):
     *others, victim = nodes = cluster.add_group('abcd', **FAST, partitions=64)
     with contextlib.ExitStack() as stack:

@@ -21,6 +21,7 @@ def found(node, bucket, count):
 
 
 @pytest.mark.parametrize('harm', ['emptied state', 'damaged write'])
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_a_returning_member_keeps_the_writes_that_it_cannot_deliver(cluster, harm):
     *others, victim = nodes = cluster.add_group('abcd', **FAST, partitions=16)
     victim.faults = Faults(victim)
@@ -59,6 +60,7 @@ def test_a_returning_member_keeps_its_store_after_a_forced_loss(cluster):
     wait_warned([first, second, victim], victim)
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_a_member_that_0_5_gave_up_returns_and_keeps_its_copied_store(cluster):
     """n4 took the 50 keys of `lone` while it was cut off. The others then purged half of `old`."""
     nodes = cluster.add_group(['n1', 'n2', 'n3', 'n4'], ['z1', 'z2', 'z3', 'z4'], **FAST, partitions=16)
@@ -77,6 +79,7 @@ def test_a_member_that_0_5_gave_up_returns_and_keeps_its_copied_store(cluster):
     assert len(found(victim, 'lone', 50)) == 50
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_the_only_replica_goes_on_without_its_state_if_its_log_is_known(cluster):
     node, = cluster.start('a', **SMALL)
     node.call('put', 'b', '0', b'v', ALL)
@@ -91,6 +94,7 @@ def test_the_only_replica_goes_on_without_its_state_if_its_log_is_known(cluster)
     assert result.returncode == 1 and 'does not know the log' in result.stderr, result
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_a_start_deletes_only_what_was_marked_and_overwrites_nothing(cluster):
     node, = cluster.start('a', **SMALL)
     node.stop()

@@ -5,6 +5,8 @@ import shutil
 import subprocess
 import time
 
+import pytest
+
 from harness.cluster import SLOW_S, Refused, free_block, patiently, shoal, wait_until, wait_whole
 
 
@@ -109,6 +111,7 @@ def test_an_owner_that_lost_a_write_is_no_majority_with_one_that_missed_it(clust
         assert c.call('register_get', 'b', key)['value'] == b'1'
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_copies_of_a_running_store_are_told_from_the_original(cluster):
     a, b, _ = cluster.start('abc', segment_bytes='1 MiB')
     backup = b.data.with_name('backup')

@@ -112,6 +112,7 @@ def test_an_old_store_is_used_only_where_no_newer_copy_is_left(cluster):
     assert [key for key in keys if not newer.call('get', 'b', key)['values']] == deleted
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_last_copies_that_were_set_aside_can_be_exported(cluster):
     settings = {'n_max': 2, 'segment_bytes': '1 MiB', 'partitions': 16}
     nodes = old, wiped, other = cluster.start('abc', **settings)

@@ -17,8 +17,8 @@ LOOPS_MAX = 8
 MIB = 1 << 20
 
 
-def single(cluster, **settings):
-    return cluster.add('a', segment_bytes='1 MiB', loop_port_step=1, partitions=64,
+def single(cluster, loops=1, **settings):
+    return cluster.add('a', segment_bytes='1 MiB', loops=loops, loop_port_step=1, partitions=64,
                        listen_client=f'127.0.0.1:{free_block(LOOPS_MAX)}',
                        listen_node=f'127.0.0.1:{free_block(LOOPS_MAX)}', **settings)
 

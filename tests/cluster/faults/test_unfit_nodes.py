@@ -22,6 +22,7 @@ def set_memory(node, size):
     node.call('reload')
 
 
+@pytest.mark.one_loop('its memory_max is too small for seven loops')
 def test_everybody_hears_of_a_full_memory_until_it_is_cured(cluster):
     a, b, c = nodes = start_with_admin(cluster)
     assert 'unfit' not in c.call('ping')

@@ -243,6 +243,7 @@ def test_what_deploy_shows_and_alerts_on_exists(cluster):
         assert used and used <= names, (query, used - names)
 
 
+@pytest.mark.one_loop('a request that passes to another loop is logged in two lines')
 def test_slow_requests_are_logged_with_what_they_waited_for(cluster):
     """Every request takes longer than a millisecond, if it has to wait for the disk."""
     nodes = start_with_admin(cluster, slow_request='1 ms', admin_shows_names='true')

@@ -175,6 +175,7 @@ def test_a_damaged_key_is_named_and_the_rest_is_saved(cluster):
     assert backups.take_exact()['damaged'] == 0
 
 
+@pytest.mark.one_loop('one put must tell the whole node that its disk is full')
 def test_a_register_that_full_disks_cannot_settle_is_named_and_the_rest_is_saved(cluster):
     nodes = cluster.add_group('abc', partitions=16)
     disks = {node: Faults(node) for node in nodes}

@@ -10,6 +10,8 @@ import struct
 import threading
 import time
 
+import pytest
+
 from harness import node_port
 from harness.cluster import (QUICK, SLOW_S, Client, Refused, free_port, refused, shoal, shoald, wait_until,
                              wait_whole)
@@ -508,6 +510,7 @@ def check_records(stream):
     assert at >= len(stream) - 1
 
 
+@pytest.mark.one_loop('the wire leads to one port of each node')
 def test_nothing_that_nodes_say_can_be_read_on_the_wire(cluster):
     nodes, wires = start_behind_wires(cluster)
     words = [b'a well known plaintext', b'bucket-of-secrets', b'key-of-secrets', b'zone-', b'shoal',
@@ -536,6 +539,7 @@ def test_nothing_that_nodes_say_can_be_read_on_the_wire(cluster):
     assert all(opened) and any(b'zone-' in plaintext for plaintext in opened)
 
 
+@pytest.mark.one_loop('the wire leads to one port of each node')
 def test_whatever_is_changed_on_the_wire_ends_the_link_and_nothing_else(cluster):
     nodes, wires = start_behind_wires(cluster)
     value = bytes(range(256)) * 16

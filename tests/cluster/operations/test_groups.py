@@ -97,6 +97,7 @@ def test_a_declaration_is_refused_with_its_cause(cluster):
     assert command(a, 'group') == 'no bucket has groups\n'
 
 
+@pytest.mark.one_loop('a waiting read gets `not_ready` if the groups move its key to another loop')
 def test_reads_wait_for_a_declaration_that_a_slow_member_holds_up(cluster):
     a, b, slow = nodes = cluster.add_group('abc', io_uring=False)
     slow.faults = Faults(slow)

@@ -57,7 +57,7 @@ def test_a_large_portion_of_stripped_keys_keeps_its_values(cluster):
         with node.connect() as client:
             client.pipeline([('put', BUCKET, key, key.encode(), {'overwrite': True, 'w': 'all'})
                              for key in keys])
-    assert [node.status()['purge']['waiting_strip'] for node in nodes] == [300] * 3
+    wait_until('all keys wait', lambda: all(node.status()['purge']['waiting_strip'] == 300 for node in nodes))
     nodes[0].call('hold', 0)
     wait_purged(nodes, 0)
     for key in keys:

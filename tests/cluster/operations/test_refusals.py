@@ -336,6 +336,7 @@ def test_what_a_layout_keeps_as_it_was_is_told(cluster):
     assert "zone 'zone-a' and weight 100" in node.log()
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_a_store_of_another_format_is_refused_and_kept(cluster):
     node = cluster.start('a')[0]
     node.call('put', BUCKET, 'key', b'v')

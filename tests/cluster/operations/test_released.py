@@ -69,6 +69,7 @@ def check_cursor(node, release):
             assert {each.key: each.values for batch in batches for each in batch.changes}[b'k0'] == [b'new']
 
 
+@pytest.mark.one_loop('a change of loops copies the store, so its checkpoint is not used')
 def test_clients_find_every_value_and_an_old_context_still_works(cluster):
     for release in RELEASES:
         nodes = unpacked(cluster, release)
@@ -152,6 +153,8 @@ def find_and_change_registers_and_data_types(cluster, release):
                                      for key in ('counter', 'reset', 'set', 'map'))
     assert (counter['value'], reset['value'], items['elements']) == (151, 4, [b'c', b'd'])
     assert (fields['fields'], fields['counters']) == ([], [[b'visits', 9]])
+    for node in nodes:
+        node.kill()
 
 
 @pytest.mark.nightly
@@ -175,6 +178,7 @@ def test_a_store_is_whole_without_its_peers_and_with_more_loops(cluster):
             node.kill()
 
 
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
 def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster):
     def features(node):
         return node.call('hello')['features']

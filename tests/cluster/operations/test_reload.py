@@ -11,7 +11,7 @@ import pytest
 
 from harness.admin import ask, metrics, start_with_admin
 from harness.changes import LEAST_MEMORY, overfill
-from harness.cluster import Refused, free_port, patiently, refused, shoal, shoald, wait_until
+from harness.cluster import LOOPS, Refused, free_port, patiently, refused, shoal, shoald, wait_until
 from harness.reloading import differing, reload, write
 from harness.tokens import Tokens
 
@@ -59,6 +59,7 @@ def test_removing_expect_needs_no_restart_once_the_cluster_has_formed(cluster):
     assert 'settings-need-restart' not in nodes[0].log()
 
 
+@pytest.mark.one_loop('its memory_max is too small for seven loops')
 def test_the_store_follows_new_limits(cluster):
     *nodes, away = cluster.start('abcd')
     call, keys = nodes[0].call, map(str, itertools.count())
@@ -81,6 +82,7 @@ def test_the_store_follows_new_limits(cluster):
     wait_until('a hint is kept', lambda: call('put', 'b', next(keys), 'v') and hints())
 
 
+@pytest.mark.one_loop('the messages name the least limits for one loop')
 def test_a_bad_file_changes_nothing(cluster):
     node, = start_with_admin(cluster, 'a', siblings_max=5)
     path = node.directory / 'shoald.conf'
@@ -112,6 +114,7 @@ def test_a_bad_file_changes_nothing(cluster):
     wait_until('the alarm ends', lambda: node.status()['settings_error'] is None)
 
 
+@pytest.mark.one_loop('its connections_max is too small for seven loops')
 def test_doubtful_settings_that_can_work_are_taken(cluster):
     node, = cluster.start('a')
     (node.directory / 'link').symlink_to(node.data)
@@ -191,7 +194,7 @@ def test_the_tool_names_what_was_not_applied(cluster):
 
     write(a, siblings_max=3)
     write(b, weight='heavy')
-    write(c, loops=None, segment_bytes='16 MiB')
+    write(c, loops=LOOPS, segment_bytes='16 MiB')
     done = shoal('reload', '--no-route', '--node', c.address)
     assert done.returncode == 0 and 'not reloaded: a, b; ' in done.stderr, done
     assert a.status()['limits']['siblings'] == 4 and c.status()['needs_restart'] == []

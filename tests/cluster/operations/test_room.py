@@ -136,6 +136,7 @@ def check_outage_ends(first, code, key_size, forecast, start_successor, successo
     wait_until('new keys fit', lambda: failures(first, random.randbytes(4), 100, b'small', 'all') == 0)
 
 
+@pytest.mark.one_loop('its memory_max is too small for seven loops')
 def test_the_advice_ends_an_outage_in_which_tombstones_fill_the_memory(cluster):
     settings = {'partitions': 64, 'memory_max': LEAST_MEMORY, **PURGING}
     first, _, lost = cluster.start('abc', **settings)
@@ -186,6 +187,7 @@ def test_a_removal_ends_although_tombstones_leave_it_no_room(cluster):
             not isinstance(each, Refused) and each['values'] == [b'v'] for each in in_bursts(first, gets)))
 
 
+@pytest.mark.one_loop('its memory_max is too small for seven loops')
 def test_few_tombstones_are_purged_at_once_near_the_limit(cluster):
     node, = cluster.start('a', memory_max=LEAST_MEMORY, epoch_ms=3600000, purge_delay='500 ms')
     fill_with_tombstones(node, 'memory_full', 8)

@@ -82,6 +82,7 @@ def test_a_slow_copy_among_tombstones_is_not_taken_for_a_lack_of_room(cluster):
     wait_until('the copy has ended', lambda: first.epoch()['stage'] != 'copying')
 
 
+@pytest.mark.one_loop('its memory_max is too small for seven loops')
 def test_a_returning_member_delivers_its_writes_to_owners_that_tombstones_have_filled(cluster):
     *others, victim = nodes = cluster.add_group('abcd', **FAST, partitions=16)
     victim.faults, first = Faults(victim), nodes[0]
