@@ -166,6 +166,22 @@ static void test_searches_give_a_slow_disk_one_portion_at_a_time(void **state)
     assert_int_equal(held, budget_records(&node->env.budget));
 }
 
+static void test_slices_do_not_queue_for_a_budget_that_is_used_up(void **state)
+{
+    struct fixture *f = with_registers(state, REGISTERS);
+    const struct rpc_options options = options_for("eve");
+    struct node *node = node_of(f, 1);
+    const unsigned reads = f->rig.machines[1].reads_done;
+
+    node->env.budget.listed_until_us = (f->rig.now_ms + 2000) * 1000;
+    (void)node_rig_ask(&f->rig, 0, RPC_DROP, &options);
+    for (unsigned ms = 0; ms < 6 * ROUND_TRIP_MS; ms++) {
+        node_rig_run(&f->rig, 1);
+        assert_true(node->listing.search_ms == UINT64_MAX);
+    }
+    assert_true(f->rig.machines[1].reads_done > reads + 2 * LIMIT);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -176,6 +192,7 @@ int main(void)
         TEST(test_a_search_passes_no_damaged_record),
         TEST(test_a_search_keeps_to_the_pauses_of_the_budget),
         TEST(test_searches_give_a_slow_disk_one_portion_at_a_time),
+        TEST(test_slices_do_not_queue_for_a_budget_that_is_used_up),
     };
 
     return hash_start() < 0 ? 1 : cmocka_run_group_tests(tests, NULL, NULL);
