@@ -48,8 +48,7 @@ static uint64_t left_of(uint64_t limit, uint64_t used)
 
 /* The free memory is divided by the number of keys, because sorted indexes grow with that. A part
  * does not depend on the other loops' sorted indexes. Otherwise, a new index that is too large for
- * one loop would make the others drop indexes that are in use. But a loop's few keys may be long,
- * so it may also fill its equal share, as long as the others leave that unused.
+ * one loop would make the others drop indexes that are in use.
  *
  * A store loads its sorted indexes before its keys, so it may use all free memory until it is open.
  */
@@ -58,18 +57,27 @@ uint64_t shared_part_of_loop(const struct replica *replica)
     const struct env *env = replica->env;
     const struct shared_use *others = &env->other_loops;
     const uint64_t most = left_of(env->node_key_bytes, others->key_memory);
-    const uint64_t unused = left_of(most, others->sorted_memory);
     const uint64_t extra = env->node_key_bytes / env->config.loops / BYTES_FOR_EXTRA_KEY + 1;
     struct shared_use own;
     double part;
 
     if (!replica->open || env->config.loops == 1)
-        return unused;
+        return left_of(most, others->sorted_memory);
     own = shared_use_of_loop(replica);
     part =
         (double)(own.keys + extra) / (double)(own.keys + others->keys + extra * env->config.loops);
-    return MAX(MIN(most, own.key_memory) + (uint64_t)(part * (double)left_of(most, own.key_memory)),
-               MIN(env->limits.key_bytes, unused));
+    return MIN(most, own.key_memory) + (uint64_t)(part * (double)left_of(most, own.key_memory));
+}
+
+/* Notices of expiry must not use this, because they are not dropped when memory runs out. Several
+ * loops could take the same free memory at once, and leave none for new keys. */
+uint64_t shared_limit_for_sorting(const struct replica *replica)
+{
+    const struct env *env = replica->env;
+    const uint64_t unused =
+        left_of(env->node_key_bytes, env->other_loops.key_memory + env->other_loops.sorted_memory);
+
+    return MAX(shared_part_of_loop(replica), MIN(env->limits.key_bytes, unused));
 }
 
 /* A loop always keeps its own share of the unsynced bytes, so that a burst at another loop does not

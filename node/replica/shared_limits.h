@@ -26,8 +26,11 @@ uint64_t shared_key_memory(const struct replica *replica);
  * a loop that has none. */
 bool shared_purge_frees_memory(const struct replica *replica);
 /* Returns up to which size this loop may fill its memory for keys with what can give way: sorted
- * indexes and notices of expiry. Together, the loops stay within the node's limit. It needs no
+ * indexes and notices of expiry. The parts of all loops add up to the node's limit. It needs no
  * store. */
 uint64_t shared_part_of_loop(const struct replica *replica);
+/* Returns that part, but at least the loop's equal share while the others leave it unused. A loop's
+ * few keys may be long, and so need a large sorted index. */
+uint64_t shared_limit_for_sorting(const struct replica *replica);
 /* Gives the store its limits. Call it after env_limit_buffers. */
 void shared_limit_store(struct replica *replica);

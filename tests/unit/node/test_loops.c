@@ -5,6 +5,7 @@
 #include "node/control/control.h"
 #include "node/machine.h"
 #include "node/status/status.h"
+#include "node/store/private.h"
 #include "node/store/state_file.h"
 #include "proto/base/memory.h"
 #include "proto/msgpack/tree.h"
@@ -563,7 +564,7 @@ static void test_a_build_in_another_loop_displaces_no_sorted_index(void **state)
 {
     const struct loop_status other = {.shared.sorted_memory = 300 * MIB};
 
-    assert_in_range(shared_part_of_loop(&serve_beside(*state, &other)->replica), 99 * MIB,
+    assert_in_range(shared_limit_for_sorting(&serve_beside(*state, &other)->replica), 99 * MIB,
                     101 * MIB);
 }
 
@@ -572,10 +573,11 @@ static void test_a_loop_with_few_keys_may_sort_in_its_equal_share_while_that_is_
     struct loop_status other = {.shared = {.keys = 1500000, .key_memory = 90 * MIB}};
     struct node *node = serve_beside(*state, &other);
 
-    assert_int_equal(shared_part_of_loop(&node->replica), 100 * MIB);
+    assert_int_equal(shared_limit_for_sorting(&node->replica), 100 * MIB);
+    assert_in_range(node->replica.store->notices.key_bytes_max, MIB, 20 * MIB);
     other.shared.sorted_memory = 170 * MIB;
     loops_take_status(node, 0, bytes_of(&other, sizeof(other)));
-    assert_in_range(shared_part_of_loop(&node->replica), 39 * MIB, 40 * MIB);
+    assert_in_range(shared_limit_for_sorting(&node->replica), 39 * MIB, 40 * MIB);
 }
 
 static void test_a_move_may_overdraw_for_the_tombstones_of_another_loop(void **state)
