@@ -101,13 +101,14 @@ void change_print_plan(const json_t *plan)
         puts("no partition has to be copied");
     printf("the fullest member, %s, gets %lld %% of its share by weight\n", fullest_of(members),
            number(plan, "balance_percent"));
-    if (json_get_bool(plan, "zones_shared"))
+    if (json_get_bool(plan, "zones_shared")) {
         puts("too few zones: some partitions get two owners in one zone");
-    else if (json_get_bool(plan, "own_zones_shared"))
+    } else if (json_get_bool(plan, "own_zones_shared")) {
         puts("by the settings with which the nodes were started, some partitions get two owners in "
              "one zone; if a zone above is wrong, correct it with `shoal zone`");
-    else
+    } else {
         puts("no partition gets two owners in one zone");
+    }
     JSON_EACH (member, members) {
         print_room(member);
         if (json_get_bool(member, "awaited")) {
