@@ -188,9 +188,10 @@ static void check_loads(const struct fixture *f, const struct placement *p)
 static void random_case(struct prng *prng, struct fixture *f)
 {
     static const uint32_t weights[] = {1, 1, 1, 2, 4, 50, 1000000, UINT32_MAX};
+    const unsigned nodes = 1 + (unsigned)prng_below(prng, NODES_MAX);
+    const unsigned copies = 1 + (unsigned)prng_below(prng, 7);
 
-    fixture_init(f, 16u << prng_below(prng, 5), 1 + (unsigned)prng_below(prng, 7),
-                 1 + (unsigned)prng_below(prng, NODES_MAX));
+    fixture_init(f, 16u << prng_below(prng, 5), copies, nodes);
     f->input.zone_count =
         1 + (unsigned)prng_below(prng, MIN(f->input.node_count, 1 + prng_below(prng, 12)));
     for (unsigned i = 0; i < f->input.node_count; i++) {
