@@ -57,5 +57,6 @@ uint64_t heap_next_us(const struct heap *heap);
 void heap_trace(struct heap *heap, struct bytes bytes);
 void heap_trace_number(struct heap *heap, uint64_t number);
 
-/* Frees the heap's own memory: an empty heap again, at time 0. */
+/* Frees the heap's own memory: an empty heap again, at time 0. If SIM_TRACES is set, it first
+ * prints the trace, for tests/sim/traces.py. */
 void heap_fini(struct heap *heap);
