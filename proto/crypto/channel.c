@@ -323,6 +323,7 @@ void channel_init(struct channel *channel, const struct channel_config *config, 
                                     .pattern = NOISE_XXPSK3,
                                     .initiator = config->initiator,
                                     .static_secret = config->identity->secret_key,
+                                    .static_public = config->identity->public_key,
                                     .ephemeral_secret = config->ephemeral_secret,
                                     .prologue = buffer_bytes(&prologue),
                                 });

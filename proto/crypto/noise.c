@@ -390,7 +390,10 @@ void noise_init(struct noise *noise, const struct noise_config *config)
     if (config->static_secret) {
         noise->has_static = true;
         memcpy(noise->static_secret, config->static_secret, NOISE_KEY_SIZE);
-        r |= crypto_scalarmult_base(noise->static_public, noise->static_secret);
+        if (config->static_public)
+            memcpy(noise->static_public, config->static_public, NOISE_KEY_SIZE);
+        else
+            r |= crypto_scalarmult_base(noise->static_public, noise->static_secret);
     }
     assert(r == 0);
     if (config->psk)

@@ -38,6 +38,7 @@ struct noise_config {
     enum noise_pattern pattern;
     bool initiator;                  /* the side that dialled */
     const uint8_t *static_secret;    /* NOISE_KEY_SIZE bytes; NULL: the pattern uses none */
+    const uint8_t *static_public;    /* that secret's public key; NULL: it is computed */
     const uint8_t *ephemeral_secret; /* NOISE_KEY_SIZE bytes, random, never used before */
     /* The pre-shared key, of NOISE_KEY_SIZE bytes. It is NULL if the pattern has none, or if
      * noise_set_psk supplies it later. */
