@@ -264,8 +264,50 @@ static bool full_disk(struct sim_cluster *cluster)
     return returns_with_room(cluster, false);
 }
 
+static void fill_memory(struct sim_cluster *cluster, unsigned machine)
+{
+    limit_memory(&cluster->driver.machines[machine], 50);
+    measure_room(cluster);
+}
+
+/* D cannot finish its copy, and a tombstone fills it. It must cancel the removal of C. */
+static bool stuck_removal(struct sim_cluster *cluster)
+{
+    const unsigned receiver = stranger(cluster);
+
+    if (!script_run(cluster, "A put 3; D cut BC; A drain C; ABCD copying; A delete 3;"))
+        return false;
+    fill_memory(cluster, receiver);
+    if (!script_run(cluster, "D wants; heal;"))
+        return false;
+    make_room(cluster);
+    return script_run(cluster, "members ABCD; purged;");
+}
+
+/* A full new node harms nobody, so it waits until an old member is full too. Then it gives its
+ * partitions back, but stays a member. Its large weight makes it an owner of KEY. */
+static bool stuck_addition(struct sim_cluster *cluster)
+{
+    enum { OLD = 0, NEW = 3 };
+
+    if (!script_run(cluster, "A put 3; D start; wait 500; D cut BC; A add D; A weight D 1000;"
+                             "ABCD copying; wait 500; A delete 3;"))
+        return false;
+    fill_memory(cluster, NEW);
+    if (!script_run(cluster, "wait 10000; D copying; D not_ready;"))
+        return false;
+    fill_memory(cluster, OLD);
+    if (!script_run(cluster, "D wants; heal;"))
+        return false;
+    make_room(cluster);
+    return script_run(cluster, "members ABCD; purged;") &&
+           expect(cluster, stranger(cluster) == NEW, "the new member owns nothing");
+}
+
 const struct scenario scenarios_absences[] = {
     {"absences_return_waits_for_memory", .run = full_memory},
     {"absences_return_waits_for_disk_space", .run = full_disk},
+    {"members_stuck_removal", .run = stuck_removal, .nodes = 4},
+    {"members_stuck_addition", .run = stuck_addition, .nodes = 3},
     {0},
 };
