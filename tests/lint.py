@@ -37,6 +37,9 @@ INCLUDE_FOLDERS = ROOT, ROOT / 'proto/client', pathlib.Path('/usr/include')
 LINES_SHOWN = 60  # of what one run of a linter has found
 FILES_PER_RUN = 20  # of clang-tidy
 WITHOUT_ANALYSER = ['--checks=-clang-analyzer-*']
+# A warning of clang-tidy, with the lines that quote the source and point into it.
+TOO_COMPLEX = re.compile(r"^(?P<file>.+):\d+:\d+: warning: function '(?P<function>\w+)' has cognitive "
+                         r'complexity .*\n(.*\n *\^\n)?', re.MULTILINE)
 
 
 def run(command, cwd=ROOT):
@@ -106,21 +109,40 @@ def hash_with_headers(path: pathlib.Path) -> bytes:
     return b''.join(read_source(file)[0] for file in files)
 
 
+@functools.cache
+def exempt_functions() -> dict[pathlib.Path, list[str]]:
+    """The functions of each file that may exceed the limit on cognitive complexity."""
+    functions: dict[pathlib.Path, list[str]] = {}
+    for line in (ROOT / 'tests/complex_functions.txt').read_text().splitlines():
+        if words := line.partition('#')[0].split():
+            functions.setdefault(ROOT / words[0], []).extend(words[1:])
+    return functions
+
+
+def without_exempt(build: pathlib.Path, findings: str) -> str:
+    def is_exempt(warning: re.Match[str]) -> bool:
+        return warning['function'] in exempt_functions().get((build / warning['file']).resolve(), [])
+
+    return TOO_COMPLEX.sub(lambda warning: '' if is_exempt(warning) else warning[0], findings)
+
+
 def stamp_of(path: str, entry: dict[str, str], flags: list[str]) -> pathlib.Path:
     """This file exists if the source has passed clang-tidy as it is now."""
     seen = hashlib.sha256((ROOT / '.clang-tidy').read_bytes())
     seen.update(pathlib.Path(__file__).read_bytes())
-    seen.update(' '.join([entry['command'], *flags]).encode())
+    seen.update(' '.join([entry['command'], *flags, *exempt_functions().get(ROOT / path, [])]).encode())
     seen.update(hash_with_headers(ROOT / path))
     return PASSED / seen.hexdigest()
 
 
 def check_tidy(build: pathlib.Path, stamps: dict[str, pathlib.Path], flags: list[str]) -> tuple[bool, str]:
     result = run(['clang-tidy-14', '--quiet', *flags, '-p', str(build), *stamps])
-    if result.returncode == 0:
+    findings = without_exempt(build, result.stdout)
+    passed = result.returncode == 0 and 'warning:' not in findings
+    if passed:
         for stamp in stamps.values():
             stamp.touch()
-    return result.returncode == 0, result.stdout or result.stderr
+    return passed, findings or result.stderr
 
 
 def tidy_runs(commands: dict[str, dict[str, str]], paths: set[str],

@@ -240,7 +240,6 @@ static void abort_transaction(struct redis_command *exec)
     redis_commands_free(&exec->queued);
 }
 
-/* NOLINTNEXTLINE(readability-function-size): TAILQ_CONCAT nests deeply. */
 void redis_exec(struct redis_command *command)
 {
     const struct redis_session *session = command->session;
