@@ -53,8 +53,3 @@ void control_check_features(struct control *control)
     control_persist(control);
     control_publish(control);
 }
-
-bool control_may_join(const struct control *control, const struct member_meta *meta)
-{
-    return (meta->flags & MEMBER_DATES) && !(control->features & ~member_features(meta));
-}

@@ -3,7 +3,6 @@
  * Turns on the features that all members have. */
 #pragma once
 
-#include "node/cluster/member_record.h"
 #include "node/control/control.h"
 
 /* Turns on the features that all members now support. Returns true if there are new ones, which the
@@ -11,5 +10,3 @@
 bool control_gain_features(struct control *control);
 /* Like control_gain_features, but also saves and publishes new features. */
 void control_check_features(struct control *control);
-/* Whether the node's version is recent enough to become a member. */
-bool control_may_join(const struct control *control, const struct member_meta *meta);

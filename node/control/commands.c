@@ -3,12 +3,11 @@
  * Changes of members that an operator asks for, or a new node with `join = true`. */
 #include "node/control/commands.h"
 
-#include "node/control/cluster_features.h"
 #include "node/control/command_rpc.h"
 #include "node/control/epochs.h"
+#include "node/control/facts.h"
 #include "node/control/grouping.h"
 #include "node/control/machine.h"
-#include "node/control/members.h"
 #include "node/control/pace.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_options.h"
@@ -20,94 +19,6 @@ enum {
     CANCEL_CHECK_MS = 500,
     JOIN_LOG_MS = 60000,
 };
-
-/* The caller frees the list. */
-static struct plan_node *list_running(const struct control *control, unsigned *ret_count)
-{
-    struct plan_node *nodes = mem_alloc(gossip_count(control->gossip) * sizeof(*nodes));
-
-    assert(control->gossip);
-    *ret_count = 0;
-    for (unsigned i = 0; i < gossip_count(control->gossip); i++) {
-        const struct member_meta *meta;
-        struct gossip_member member;
-
-        gossip_at(control->gossip, i, &member);
-        meta = control_running(control, member.id);
-        if (!meta)
-            continue;
-        nodes[(*ret_count)++] =
-            (struct plan_node){.id = member.id,
-                               .name = meta->name,
-                               .zone = meta->zone,
-                               .region = meta->region,
-                               .weight = meta->weight,
-                               .old_version = !(meta->flags & MEMBER_EPOCHS),
-                               .too_old = !control_may_join(control, meta),
-                               .used = meta->layout_digest != 0,
-                               .differs = meta->partitions != control->config.partitions ||
-                                          meta->n_max != control->config.n_max,
-                               .catching_up = meta->flags & MEMBER_CATCHING_UP,
-                               .uncompared = meta->flags & MEMBER_UNCOMPARED ||
-                                             !(meta->flags & (MEMBER_SERVING | MEMBER_STOPPING)),
-                               .suspect = member.state != GOSSIP_ALIVE,
-                               .read_only = meta->disk == DISK_READ_ONLY,
-                               .capacity = control_capacity(control, member.id)};
-    }
-    return nodes;
-}
-
-/* Looks at each member's present record, because a member may have been downgraded since the
- * cluster turned the feature on. */
-const char *control_member_without(const struct control *control, enum feature feature)
-{
-    const uint32_t bit = feature_bit(feature);
-
-    for (unsigned i = 0; i < control->layout->member_count; i++) {
-        const struct layout_member *member = &control->layout->members[i];
-        const struct member_meta *meta = map_get(&control->metas, member->id);
-
-        if (!member->removed && !(bit & (meta ? member_features(meta) : control->features)))
-            return member->name;
-    }
-    return NULL;
-}
-
-bool control_may_cancel_removal(const struct control *control)
-{
-    return control->features & feature_bit(FEATURE_CANCEL_REMOVAL) &&
-           !control_member_without(control, FEATURE_CANCEL_REMOVAL) &&
-           changes_remove_any(&control->agreement.wanted) &&
-           agreement_may_keep(&control->agreement);
-}
-
-struct plan_node *control_plan_input(const struct control *control, struct plan_input *ret_input)
-{
-    struct plan_input input = {.epoch = control->epoch,
-                               .wanted = &control->agreement.wanted,
-                               .self = control->config.node_id,
-                               .wall_ms = control->wall_ms,
-                               .lacks_regions = control_member_without(control, FEATURE_REGIONS),
-                               .may_keep = control_may_cancel_removal(control)};
-    struct plan_node *nodes = list_running(control, &input.node_count);
-
-    assert(control->phase == SERVING && control->epoch == control->agreement.epoch);
-    input.nodes = nodes;
-    for (unsigned i = 0; i < control->layout->member_count; i++)
-        input.reports_capacity[i] = control_capacity(control, control->layout->members[i].id).known;
-    *ret_input = input;
-    return nodes;
-}
-
-void control_make_plan(const struct control *control, const struct plan_command *command,
-                       struct plan *ret_plan)
-{
-    struct plan_input input;
-    struct plan_node *nodes = control_plan_input(control, &input);
-
-    plan_init(ret_plan, &input, command);
-    mem_free(nodes);
-}
 
 /* Whether this automatic removal lets an earlier cancel take effect, which had waited for the
  * absent member. The new nodes that the cancel asks to leave may have been switched off long
@@ -297,7 +208,7 @@ static bool has_region(struct control *control, const struct plan_node *node)
 static void list_joiners(struct control *control, struct plan_command *command)
 {
     unsigned count, room = LAYOUT_MEMBERS_MAX - control->layout->member_count;
-    CLEANUP(mem_freep) struct plan_node *nodes = list_running(control, &count);
+    CLEANUP(mem_freep) struct plan_node *nodes = control_list_running(control, &count);
 
     assert(command->verb == PLAN_ADD && command->count == 0);
     for (unsigned i = 0; i < count && command->count < room; i++) {

@@ -3,7 +3,6 @@
  * Plans and begins the changes of members that operators and joining nodes ask for. */
 #pragma once
 
-#include "node/base/feature.h"
 #include "node/base/loop_message.h"
 #include "node/control/control.h"
 #include "ring/plan/plan.h"
@@ -21,16 +20,7 @@ struct command_times {
 
 void control_command(struct control *control, unsigned machine, const struct note *note,
                      struct bytes bytes);
-/* Whether a cancel would still take back a wanted removal. */
-bool control_may_cancel_removal(const struct control *control);
 
-/* Returns the name of a member whose version lacks the feature, or NULL. */
-const char *control_member_without(const struct control *control, enum feature feature);
-void control_make_plan(const struct control *control, const struct plan_command *command,
-                       struct plan *ret_plan);
-/* Fills in the planner's input. Returns the list of nodes that the input points to, which the
- * caller must free. */
-struct plan_node *control_plan_input(const struct control *control, struct plan_input *ret_input);
 void control_want_plan(struct control *control, const char *method,
                        const struct plan_command *command, const struct plan *plan);
 void control_log_join_refused(struct control *control, const char *name, const char *why);

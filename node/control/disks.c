@@ -12,6 +12,7 @@
  * node/DESIGN.md lists what it must not do. */
 #include "node/control/disks.h"
 
+#include "node/control/facts.h"
 #include "node/control/machine.h"
 
 #include <stdio.h>

@@ -8,6 +8,7 @@
 #include "node/control/cluster_features.h"
 #include "node/control/cluster_file.h"
 #include "node/control/commands.h"
+#include "node/control/facts.h"
 #include "node/control/give_up.h"
 #include "node/control/grouping.h"
 #include "node/control/machine.h"
@@ -237,14 +238,6 @@ static void leave_if_drained(struct control *control)
     changes_add(&leave,
                 &(struct change){.rev = 1, .kind = CHANGE_LEAVE, .id = control->config.node_id});
     agreement_want(&control->agreement, &leave);
-}
-
-bool control_has_links(const struct control *control, uint64_t id)
-{
-    for (unsigned i = 0; i < control->config.loops; i++)
-        if (!(control->loops[i].linked >> id % 64 & 1))
-            return false;
-    return control_running(control, id) != NULL;
 }
 
 /* Whether the next epoch should wait for links to the nodes that it adds, because writes will need

@@ -25,6 +25,3 @@ void control_take_agreed(struct control *control);
 /* Call it when the agreement has got its first epoch. */
 void control_begin_epochs(struct control *control);
 void control_tell_first_epoch(struct control *control);
-
-/* Whether all loops have working links to the node `id`, which is not a member yet. */
-bool control_has_links(const struct control *control, uint64_t id);

@@ -12,6 +12,7 @@
 #include "node/control/founding.h"
 
 #include "node/control/cluster_file.h"
+#include "node/control/facts.h"
 #include "node/control/machine.h"
 #include "node/control/members.h"
 

@@ -5,10 +5,9 @@
  */
 #include "node/control/grouping.h"
 
-#include "node/control/commands.h"
 #include "node/control/epochs.h"
+#include "node/control/facts.h"
 #include "node/control/machine.h"
-#include "node/control/members.h"
 #include "proto/wire/rpc_options.h"
 
 enum { ASKS_AGAIN_MS = 10000 }; /* A client that has not asked for this long has gone away. */

@@ -6,6 +6,7 @@
 #include "node/control/identity.h"
 
 #include "node/control/cluster_file.h"
+#include "node/control/facts.h"
 #include "node/control/machine.h"
 #include "node/control/members.h"
 

@@ -5,6 +5,7 @@
  * unless they are being added: anyone with a leaked key can start one. */
 #include "node/control/keys.h"
 
+#include "node/control/facts.h"
 #include "node/control/machine.h"
 #include "node/control/members.h"
 #include "proto/crypto/key_ring.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The control's part of the node's metrics: gossip and members. */
+#include "node/control/facts.h"
 #include "node/control/give_up.h"
 #include "node/control/machine.h"
 #include "node/metrics/metrics.h"

@@ -4,11 +4,8 @@
 #pragma once
 
 #include "gossip/gossip.h"
-#include "node/cluster/member_record.h"
 #include "node/control/control.h"
 
-/* Returns the node's member record if gossip calls it alive or suspect, and otherwise NULL. */
-const struct member_meta *control_running(const struct control *control, uint64_t id);
 struct gossip_effects control_gossip_effects(struct control *control);
 void control_start_gossip(struct control *control);
 void control_gossip(struct control *control, const struct gossip_event *event);
@@ -27,5 +24,3 @@ void control_take_first_layout(struct control *control, struct bytes encoded);
 /* Tells the loops of a refused link or datagram, for `status`. */
 void control_report_refusal(struct control *control, const struct address *address,
                             struct bytes why);
-/* Returns the name in the node's member record, or else the one in the layout, or else NULL. */
-const char *control_name_of(const struct control *control, uint64_t id);

@@ -8,6 +8,7 @@
 
 #include "node/control/cluster_file.h"
 #include "node/control/epochs.h"
+#include "node/control/facts.h"
 #include "node/control/machine.h"
 #include "node/control/members.h"
 #include "node/control/returning.h"

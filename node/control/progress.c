@@ -3,10 +3,9 @@
  * Finds the members for which the epoch waits. The loops show them in `status` and the metrics. */
 #include "node/control/progress.h"
 
-#include "node/control/commands.h"
 #include "node/control/epochs.h"
+#include "node/control/facts.h"
 #include "node/control/machine.h"
-#include "node/control/members.h"
 #include "proto/base/memory.h"
 #include "ring/table.h"
 

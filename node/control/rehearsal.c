@@ -5,10 +5,9 @@
  * while, so the members take turns, and a cluster with ample room makes no plans at all. */
 #include "node/control/rehearsal.h"
 
-#include "node/control/commands.h"
 #include "node/control/epochs.h"
+#include "node/control/facts.h"
 #include "node/control/machine.h"
-#include "node/control/members.h"
 #include "proto/base/memory.h"
 
 enum { PAUSE_MS_PER_MEMBER = 250 };

@@ -15,8 +15,8 @@
 #include "node/control/cluster_file.h"
 #include "node/control/commands.h"
 #include "node/control/epochs.h"
+#include "node/control/facts.h"
 #include "node/control/machine.h"
-#include "node/control/members.h"
 #include "proto/base/memory.h"
 
 /* --- at the node that returns ---------------------------------------------------------------- */

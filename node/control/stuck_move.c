@@ -11,8 +11,8 @@
 
 #include "node/control/commands.h"
 #include "node/control/epochs.h"
+#include "node/control/facts.h"
 #include "node/control/machine.h"
-#include "node/control/members.h"
 #include "proto/base/memory.h"
 
 #include <stdio.h>
