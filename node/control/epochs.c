@@ -303,7 +303,7 @@ void control_run_epochs(struct control *control)
         control_only_gossips(control))
         return;
     if (control->phase == SERVING)
-        control_watch_members(control);
+        control_schedule_epochs(control, absences_watch(&control->watches, control));
     if (control->phase == SERVING && !control->config.read_only) {
         feed_agreement(control);
         control_consider_giving_up(control);

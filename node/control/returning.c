@@ -86,7 +86,7 @@ void control_plan_with_returned(const struct control *control, unsigned absent,
                                 struct plan_command *command, struct plan *plan)
 {
     const struct epoch *epoch = control->epoch;
-    const struct member_watch *watches = control->give_up.watches + epoch->from->member_count;
+    const struct member_watch *watches = control->watches.at + epoch->from->member_count;
     const char *region = epoch->from->regions[epoch->from->members[absent].region].name;
 
     assert(command->automatic && command->count == 1);
@@ -117,7 +117,7 @@ void control_plan_with_returned(const struct control *control, unsigned absent,
 void control_admit_returned(struct control *control)
 {
     const struct epoch *epoch = control->epoch;
-    const struct member_watch *watches = control->give_up.watches + epoch->from->member_count;
+    const struct member_watch *watches = control->watches.at + epoch->from->member_count;
     const bool is_due = control->now_ms >= control->admit_ms;
 
     for (unsigned i = 0; epoch->stage == EPOCH_STABLE && i < epoch->given_up.count; i++) {
