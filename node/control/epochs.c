@@ -307,7 +307,7 @@ void control_run_epochs(struct control *control)
     if (control->phase == SERVING && !control->config.read_only) {
         feed_agreement(control);
         control_consider_giving_up(control);
-        control_rehearse_loss(control);
+        control_schedule_epochs(control, rehearsal_step(&control->rehearsal, control));
         agreement->awaits_links = awaits_links(control);
     }
     agreement_step(agreement);

@@ -181,14 +181,14 @@ void control_tell_progress(struct control *control, const struct announcement *o
     struct epoch_progress *progress = &control->progress;
     bool news = progress->number != own->number || progress->wanted != control->wanted.count ||
                 progress->may_keep != control_may_cancel_removal(control) ||
-                control->give_up.outlook_is_news;
+                control->give_up.outlook_is_news || control->rehearsal.is_news;
 
     assert(own->number == control->epoch->number);
     if (news) {
         describe_epoch(control, progress);
         progress->give_up = control->give_up.outlook;
-        progress->shortfall = control->give_up.shortfall;
-        control->give_up.outlook_is_news = false;
+        progress->shortfall = control->rehearsal.shortfall;
+        control->give_up.outlook_is_news = control->rehearsal.is_news = false;
     } else if (control->now_ms < control->progress_ms) {
         control_schedule_epochs(control, control->progress_ms);
         return;

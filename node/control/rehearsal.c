@@ -5,7 +5,6 @@
  * while, so the members take turns, and a cluster with ample room makes no plans at all. */
 #include "node/control/rehearsal.h"
 
-#include "node/control/epochs.h"
 #include "node/control/facts.h"
 #include "node/control/machine.h"
 #include "proto/base/memory.h"
@@ -41,37 +40,38 @@ static bool has_ample_room(const struct control *control)
 
 /* Plans the loss of the next member. If the others lack room for its replicas, the same member is
  * planned again next time, so that the warning stays the same. */
-static void rehearse_next(struct control *control, struct shortfall *shortfall)
+static void rehearse_next(struct rehearsal *state, const struct control *control,
+                          struct shortfall *shortfall)
 {
-    struct give_up *state = &control->give_up;
     const struct layout *layout = control->layout;
     struct plan_input input;
     struct plan_node *nodes = control_plan_input(control, &input);
 
-    state->rehearsed %= layout->member_count;
-    state->rehearse_ms = control->now_ms + (uint64_t)PAUSE_MS_PER_MEMBER * layout->member_count;
-    plan_rehearse_loss(&input, state->rehearsed, shortfall->lack);
+    state->next %= layout->member_count;
+    state->due_ms = control->now_ms + (uint64_t)PAUSE_MS_PER_MEMBER * layout->member_count;
+    plan_rehearse_loss(&input, state->next, shortfall->lack);
     if (shortfall->lack[0])
-        memcpy(shortfall->name, layout->members[state->rehearsed].name, sizeof(shortfall->name));
+        memcpy(shortfall->name, layout->members[state->next].name, sizeof(shortfall->name));
     else
-        state->rehearsed++;
+        state->next++;
     mem_free(nodes);
 }
 
-void control_rehearse_loss(struct control *control)
+uint64_t rehearsal_step(struct rehearsal *state, const struct control *control)
 {
-    struct give_up *state = &control->give_up;
     struct shortfall shortfall = {0};
+    uint64_t wake_ms = UINT64_MAX;
 
     if (control->layout->member_count > control->layout->owner_count && !has_ample_room(control) &&
         is_whole(control)) {
-        if (control->now_ms >= state->rehearse_ms && control->epoch == control->agreement.epoch)
-            rehearse_next(control, &shortfall);
+        if (control->now_ms >= state->due_ms && control->epoch == control->agreement.epoch)
+            rehearse_next(state, control, &shortfall);
         else
             shortfall = state->shortfall;
-        control_schedule_epochs(control, state->rehearse_ms);
+        wake_ms = state->due_ms;
     }
-    state->outlook_is_news |= strcmp(shortfall.name, state->shortfall.name) != 0 ||
-                              strcmp(shortfall.lack, state->shortfall.lack) != 0;
+    state->is_news |= strcmp(shortfall.name, state->shortfall.name) != 0 ||
+                      strcmp(shortfall.lack, state->shortfall.lack) != 0;
     state->shortfall = shortfall;
+    return wake_ms;
 }
