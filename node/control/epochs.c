@@ -264,6 +264,15 @@ static bool awaits_links(struct control *control)
     return true;
 }
 
+static void carry_out(struct control *control, struct decision decision)
+{
+    CLEANUP(proposal_freep) struct proposal *proposal = decision.proposal;
+
+    if (proposal)
+        control_want_plan(control, proposal->method, &proposal->command, &proposal->plan);
+    control_schedule_epochs(control, decision.wake_ms);
+}
+
 static void feed_agreement(struct control *control)
 {
     struct agreement *agreement = &control->agreement;
@@ -288,7 +297,7 @@ static void feed_agreement(struct control *control)
     control_admit_returned(control);
     control_finish_cancel(control);
     if (count_loops(control, NOTE_STUCK) > 0 && count_loops(control, NOTE_RESCUING) == 0)
-        control_end_stuck_move(control);
+        carry_out(control, stuck_move_step(&control->stuck_check_ms, control));
 }
 
 /* --- the step -------------------------------------------------------------------------------- */

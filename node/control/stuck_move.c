@@ -9,8 +9,6 @@
  * too. That wastes what it has copied, so it waits until a member that serves keys is full. */
 #include "node/control/stuck_move.h"
 
-#include "node/control/commands.h"
-#include "node/control/epochs.h"
 #include "node/control/facts.h"
 #include "node/control/machine.h"
 #include "proto/base/memory.h"
@@ -65,32 +63,31 @@ static const char *choose_command(const struct control *control, struct plan_com
     return "weight";
 }
 
-static void take_back(struct control *control)
+static struct proposal *propose_taking_back(const struct control *control)
 {
-    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
-    CLEANUP(plan_fini) struct plan plan = {0};
-    const char *method = choose_command(control, command);
+    CLEANUP(proposal_freep) struct proposal *proposal = mem_alloc(sizeof(*proposal));
+    struct plan_command *command = &proposal->command;
 
-    if (!method)
-        return;
-    control_make_plan(control, command, &plan);
-    if (plan.refusal[0] || plan.changes.count == 0)
-        return;
+    proposal->method = choose_command(control, command);
+    if (!proposal->method)
+        return NULL;
+    control_make_plan(control, command, &proposal->plan);
+    if (proposal->plan.refusal[0] || proposal->plan.changes.count == 0)
+        return NULL;
     effects_log(control->effects, LOG_WARNING,
                 "change-taken-back hint=\"tombstones left this node no room to finish its copy; "
                 "when they are purged, give it more room, and %s\"",
                 command->verb == PLAN_CANCEL ? "repeat the command"
                                              : "set its weight again with `shoal weight`");
-    control_want_plan(control, method, command, &plan);
+    return TAKE(proposal);
 }
 
-void control_end_stuck_move(struct control *control)
+struct decision stuck_move_step(uint64_t *check_ms, const struct control *control)
 {
     assert(control->epoch->stage == EPOCH_COPYING);
-    if (control->now_ms >= control->stuck_check_ms) {
-        control->stuck_check_ms = control->now_ms + CHECK_MS;
-        if (is_due(control))
-            take_back(control);
-    }
-    control_schedule_epochs(control, control->stuck_check_ms);
+    if (control->now_ms < *check_ms)
+        return (struct decision){.wake_ms = *check_ms};
+    *check_ms = control->now_ms + CHECK_MS;
+    return (struct decision){.proposal = is_due(control) ? propose_taking_back(control) : NULL,
+                             .wake_ms = *check_ms};
 }

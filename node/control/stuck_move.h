@@ -4,6 +4,7 @@
 #pragma once
 
 #include "node/control/control.h"
+#include "node/control/decision.h"
 
-/* Takes back a move that cannot end. Call it while a loop reports NOTE_STUCK. */
-void control_end_stuck_move(struct control *control);
+/* Proposes to take back a move that cannot end. Call it while a loop reports NOTE_STUCK. */
+struct decision stuck_move_step(uint64_t *check_ms, const struct control *control);
