@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes of members that an operator asks for, or a new node with `join = true`. */
+ * Changes of members that an operator asks for, and the addition of nodes that join or return. */
 #include "node/control/commands.h"
 
 #include "node/control/command_rpc.h"
@@ -9,6 +9,7 @@
 #include "node/control/grouping.h"
 #include "node/control/machine.h"
 #include "node/control/pace.h"
+#include "node/control/returning.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_options.h"
 
@@ -163,7 +164,7 @@ void control_finish_cancel(struct control *control)
     control_schedule_epochs(control, control->commands.cancel_ms);
 }
 
-/* --- join = true ----------------------------------------------------------------------------- */
+/* --- joining and returning nodes ------------------------------------------------------------- */
 
 /* A suspect node may have died, and would then block the change that adds it. */
 static bool asks_to_join(const struct control *control, uint64_t id)
@@ -174,7 +175,7 @@ static bool asks_to_join(const struct control *control, uint64_t id)
            control_running(control, id)->flags & MEMBER_JOIN;
 }
 
-void control_log_join_refused(struct control *control, const char *name, const char *why)
+static void log_join_refused(struct control *control, const char *name, const char *why)
 {
     if (control->now_ms < control->commands.join_log_ms)
         return;
@@ -198,7 +199,7 @@ static bool has_region(struct control *control, const struct plan_node *node)
                    "its region %s has no owners; the cluster has %s: correct `region`, or use "
                    "`shoal region add`",
                    region_name(node->region), known);
-    control_log_join_refused(control, node->name, why);
+    log_join_refused(control, node->name, why);
     return false;
 }
 
@@ -228,7 +229,7 @@ static void list_joiners(struct control *control, struct plan_command *command)
 
 /* A change needs every member, so it is enough that the first member asks for it. While a member is
  * away, none asks, because the operator may want the new node to replace it. */
-bool control_adds_joiners(const struct control *control)
+static bool adds_joiners(const struct control *control)
 {
     uint64_t first = 0;
 
@@ -252,21 +253,27 @@ static bool some_ask_to_join(const struct control *control)
     return false;
 }
 
+static void want_addition(struct control *control, const char *method,
+                          const struct plan_command *command)
+{
+    CLEANUP(plan_fini) struct plan plan = {0};
+
+    control_make_plan(control, command, &plan);
+    if (plan.refusal[0])
+        log_join_refused(control, command->targets[0].name, plan.refusal);
+    else
+        control_want_plan(control, method, command, &plan);
+}
+
 static void add_joiners(struct control *control)
 {
     CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
-    CLEANUP(plan_fini) struct plan plan = {0};
 
     assert(control->agreement.wanted.count == 0);
     command->verb = PLAN_ADD;
     list_joiners(control, command);
-    if (command->count == 0)
-        return;
-    control_make_plan(control, command, &plan);
-    if (plan.refusal[0])
-        control_log_join_refused(control, command->targets[0].name, plan.refusal);
-    else
-        control_want_plan(control, "join", command, &plan);
+    if (command->count > 0)
+        want_addition(control, "join", command);
 }
 
 void control_add_joiners(struct control *control)
@@ -274,9 +281,36 @@ void control_add_joiners(struct control *control)
     assert(control->phase == SERVING);
     if (control->commands.joiners_ms && control->now_ms >= control->commands.joiners_ms) {
         control->commands.joiners_ms = some_ask_to_join(control) ? control->now_ms + JOINERS_MS : 0;
-        if (control_adds_joiners(control))
+        if (adds_joiners(control))
             add_joiners(control);
     }
     if (control->commands.joiners_ms)
         control_schedule_epochs(control, control->commands.joiners_ms);
+}
+
+static void admit(struct control *control, const struct given_up_member *member)
+{
+    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
+
+    control->commands.admit_ms = control->now_ms + JOINERS_MS; /* in case the planner refuses */
+    command->verb = PLAN_ADD;
+    command->count = 1;
+    memcpy(command->targets[0].name, member->name, sizeof(member->name));
+    want_addition(control, "return", command);
+}
+
+/* Adds a node that was given up and works again. It adds one at a time, and only while no other
+ * change is under way. */
+void control_admit_returned(struct control *control)
+{
+    const struct epoch *epoch = control->epoch;
+    const bool is_due = control->now_ms >= control->commands.admit_ms;
+
+    for (unsigned i = 0; epoch->stage == EPOCH_STABLE && i < epoch->given_up.count; i++) {
+        if (!control_running(control, epoch->given_up.at[i].id))
+            continue;
+        if (is_due && returning_may_admit(control, i) && adds_joiners(control))
+            admit(control, &epoch->given_up.at[i]);
+        control_schedule_epochs(control, control->now_ms + JOINERS_MS / 4);
+    }
 }

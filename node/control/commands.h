@@ -16,6 +16,7 @@ struct command_times {
     uint64_t cancel_ms, cancel_until_ms;
     uint64_t join_log_ms; /* no further refused join is logged until then */
     uint64_t joiners_ms;  /* when to add the nodes that ask to join; 0: none does */
+    uint64_t admit_ms;    /* the earliest time at which the next returning node is added */
 };
 
 void control_command(struct control *control, unsigned machine, const struct note *note,
@@ -23,8 +24,6 @@ void control_command(struct control *control, unsigned machine, const struct not
 
 void control_want_plan(struct control *control, const char *method,
                        const struct plan_command *command, const struct plan *plan);
-void control_log_join_refused(struct control *control, const char *name, const char *why);
-/* Whether this node is the member that should add joining nodes now. */
-bool control_adds_joiners(const struct control *control);
 void control_add_joiners(struct control *control);
+void control_admit_returned(struct control *control);
 void control_finish_cancel(struct control *control);

@@ -16,7 +16,6 @@
 #include "node/control/outdated.h"
 #include "node/control/progress.h"
 #include "node/control/rehearsal.h"
-#include "node/control/returning.h"
 #include "node/control/stuck_move.h"
 #include "ring/zones.h"
 

@@ -24,7 +24,7 @@ static void stop_serving(struct control *control)
                    control->layout->members[self].weight == 0;
 
     control_set_standing(control, STANDING_LEFT_BEHIND);
-    if (control_told_to_return(control)) {
+    if (returning_is_invited(control)) {
         (void)snprintf(control->forming, sizeof(control->forming),
                        "the other members gave this node up while it was away: it restarts with "
                        "an empty store, and rejoins by itself");
@@ -48,9 +48,9 @@ static void stop_serving(struct control *control)
                        control->epoch->number, agreement->epoch->number);
     }
     effects_log(control->effects,
-                drained                           ? LOG_INFO
-                : control_told_to_return(control) ? LOG_WARNING
-                                                  : LOG_ERROR,
+                drained                         ? LOG_INFO
+                : returning_is_invited(control) ? LOG_WARNING
+                                                : LOG_ERROR,
                 "%s reason=\"%s\"", agreement->removed_in ? "removed" : "data-outdated",
                 control->forming);
     control_tell_state(control);
@@ -82,6 +82,15 @@ static bool others_have_all(const struct agreement *agreement)
     return true;
 }
 
+static void begin_return(struct control *control)
+{
+    control_set_standing(control, STANDING_RETURNING);
+    control->agreement.returns_from = control->agreement.removed_in;
+    control->founding.on_probation = false;
+    control_persist(control);
+    control_stop(control, SEQUEL_RESTART);
+}
+
 void control_stay_out(struct control *control)
 {
     const struct agreement *agreement = &control->agreement;
@@ -91,8 +100,8 @@ void control_stay_out(struct control *control)
         stop_serving(control);
     if (control->config.read_only) /* The next ordinary run learns the same, and can save it. */
         return;
-    if (control_told_to_return(control) && control->phase < STOPPING)
-        control_begin_return(control);
+    if (returning_is_invited(control) && control->phase < STOPPING)
+        begin_return(control);
     if (agreement->removed_in || !agreement->certain || control->phase >= STOPPING)
         return;
     if (!others_have_all(agreement)) {

@@ -4,25 +4,22 @@
  * these steps:
  *
  *  1. A member tells it that it was removed and may return. It writes a file `cluster` without an
- *     epoch, and restarts within its process.
+ *     epoch, and restarts within its process (outdated.c).
  *  2. The driver sets the store aside, because it may hold values whose tombstones are purged.
- *  3. The members see a new node whose id is on their list (ring/given_up.h), and add it.
+ *  3. The members see a new node whose id is on their list (ring/given_up.h), and add it
+ *     (commands.c).
  *  4. Its loops rescue the writes that only it has, delete the old store, and refill
  *     (node/background/rescue.h). */
 #include "node/control/returning.h"
 
 #include "node/control/absences.h"
-#include "node/control/cluster_file.h"
-#include "node/control/commands.h"
-#include "node/control/epochs.h"
 #include "node/control/facts.h"
 #include "node/control/machine.h"
-#include "proto/base/memory.h"
 
 /* --- at the node that returns ---------------------------------------------------------------- */
 
 /* An operator may have removed the node since, so only the latest epoch counts. */
-bool control_told_to_return(const struct control *control)
+bool returning_is_invited(const struct control *control)
 {
     const struct announcement *latest = NULL;
 
@@ -42,15 +39,6 @@ bool control_told_to_return(const struct control *control)
            latest->flags & ANNOUNCES_RETURN;
 }
 
-void control_begin_return(struct control *control)
-{
-    control_set_standing(control, STANDING_RETURNING);
-    control->agreement.returns_from = control->agreement.removed_in;
-    control->founding.on_probation = false;
-    control_persist(control);
-    control_stop(control, SEQUEL_RESTART);
-}
-
 /* --- at the members -------------------------------------------------------------------------- */
 
 /* Whether a node that was given up works well enough to be added again. If it did not, it would
@@ -65,25 +53,10 @@ static bool is_fit_to_return(const struct control *control, const struct member_
            !member_away_since(watch) && control_has_links(control, watch->id);
 }
 
-static void admit(struct control *control, const struct given_up_member *member)
-{
-    CLEANUP(mem_freep) struct plan_command *command = mem_alloc(sizeof(*command));
-    CLEANUP(plan_fini) struct plan plan = {0};
-
-    command->verb = PLAN_ADD;
-    command->count = 1;
-    memcpy(command->targets[0].name, member->name, sizeof(member->name));
-    control_make_plan(control, command, &plan);
-    if (plan.refusal[0])
-        control_log_join_refused(control, member->name, plan.refusal);
-    else
-        control_want_plan(control, "return", command, &plan);
-}
-
 /* A return needs all members, and the removal of the absent one may need the returning node's room.
  * As two changes, each would wait for the other. */
-void control_plan_with_returned(const struct control *control, unsigned absent,
-                                struct plan_command *command, struct plan *plan)
+void returning_extend_plan(const struct control *control, unsigned absent,
+                           struct plan_command *command, struct plan *plan)
 {
     const struct epoch *epoch = control->epoch;
     const struct member_watch *watches = control->watches.at + epoch->from->member_count;
@@ -112,22 +85,10 @@ void control_plan_with_returned(const struct control *control, unsigned absent,
     }
 }
 
-/* Adds a node that was given up and works again. It adds one at a time, and only while no other
- * change is under way. */
-void control_admit_returned(struct control *control)
+bool returning_may_admit(const struct control *control, unsigned index)
 {
     const struct epoch *epoch = control->epoch;
-    const struct member_watch *watches = control->watches.at + epoch->from->member_count;
-    const bool is_due = control->now_ms >= control->admit_ms;
 
-    for (unsigned i = 0; epoch->stage == EPOCH_STABLE && i < epoch->given_up.count; i++) {
-        if (!control_running(control, watches[i].id))
-            continue;
-        if (is_due && !epoch_has_queued_changes(epoch) && is_fit_to_return(control, &watches[i]) &&
-            control_adds_joiners(control) && control->give_up.outlook.state == GIVE_UP_NOBODY) {
-            control->admit_ms = control->now_ms + JOINERS_MS; /* in case the planner refuses */
-            admit(control, &epoch->given_up.at[i]);
-        }
-        control_schedule_epochs(control, control->now_ms + JOINERS_MS / 4);
-    }
+    return !epoch_has_queued_changes(epoch) && control->give_up.outlook.state == GIVE_UP_NOBODY &&
+           is_fit_to_return(control, &control->watches.at[epoch->from->member_count + index]);
 }
