@@ -158,7 +158,7 @@ void control_commit(struct control *control)
     }
     assert(agreement->epoch->number == control->epoch->number + entered);
     if (entered) {
-        control_log_given_up(control, control->epoch);
+        give_up_log_epoch(control, control->epoch);
         control_note_declaration(control, control->epoch);
     }
     control_take_agreed(control);
@@ -301,6 +301,15 @@ static void feed_agreement(struct control *control)
 
 /* --- the step -------------------------------------------------------------------------------- */
 
+static void consider_giving_up(struct control *control)
+{
+    carry_out(control, give_up_step(&control->give_up, &control->watches, control));
+    if (control->give_up.outlook.state != GIVE_UP_NOBODY)
+        return;
+    for (unsigned i = 0; i < control->config.loops; i++)
+        control->loops[i].threat_ms = 0; /* A forecast holds for one absence only. */
+}
+
 void control_run_epochs(struct control *control)
 {
     struct agreement *agreement = &control->agreement;
@@ -314,7 +323,7 @@ void control_run_epochs(struct control *control)
         control_schedule_epochs(control, absences_watch(&control->watches, control));
     if (control->phase == SERVING && !control->config.read_only) {
         feed_agreement(control);
-        control_consider_giving_up(control);
+        consider_giving_up(control);
         control_schedule_epochs(control, rehearsal_step(&control->rehearsal, control));
         agreement->awaits_links = awaits_links(control);
     }

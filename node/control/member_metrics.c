@@ -26,7 +26,7 @@ void control_metrics(const struct control *control, struct metrics *metrics)
     static_assert((int)METRICS_UNSEEN == (int)GOSSIP_REMOVED + 1, "one for each state");
     metrics->has_aside = control->has_aside;
     metrics->load.disk_failed += control->loop_hangs; /* such a loop cannot report it */
-    control_give_up_metrics(control, metrics);
+    give_up_metrics(control, metrics);
     if (!control->gossip)
         return;
     gossip = gossip_counters(control->gossip);
