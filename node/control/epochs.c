@@ -310,6 +310,20 @@ static void consider_giving_up(struct control *control)
         control->loops[i].threat_ms = 0; /* A forecast holds for one absence only. */
 }
 
+static void tell_progress(struct control *control, const struct announcement *own)
+{
+    const struct epoch_progress *progress = &control->progress.content;
+
+    control_schedule_epochs(control, progress_step(&control->progress, control, own));
+    if (!control->progress.is_news)
+        return;
+    control->progress.is_news = control->rehearsal.is_news = false;
+    control->give_up.outlook_is_news = false;
+    control_tell_all(control, &(struct note){.kind = NOTE_PROGRESS},
+                     bytes_of(progress, offsetof(struct epoch_progress, waiting) +
+                                            progress->count * sizeof(progress->waiting[0])));
+}
+
 void control_run_epochs(struct control *control)
 {
     struct agreement *agreement = &control->agreement;
@@ -345,5 +359,5 @@ void control_run_epochs(struct control *control)
     control_schedule_epochs(control,
                             announcements_flush(&control->announcements, &own, control->now_ms));
     if (own.number)
-        control_tell_progress(control, &own);
+        tell_progress(control, &own);
 }

@@ -3,7 +3,6 @@
  * Finds the members for which the epoch waits. The loops show them in `status` and the metrics. */
 #include "node/control/progress.h"
 
-#include "node/control/epochs.h"
 #include "node/control/facts.h"
 #include "node/control/machine.h"
 #include "proto/base/memory.h"
@@ -176,9 +175,10 @@ static bool list_waiting(const struct control *control, const struct announcemen
     return kept != count || kept != progress->count;
 }
 
-void control_tell_progress(struct control *control, const struct announcement *own)
+uint64_t progress_step(struct progress_report *state, const struct control *control,
+                       const struct announcement *own)
 {
-    struct epoch_progress *progress = &control->progress;
+    struct epoch_progress *progress = &state->content;
     bool news = progress->number != own->number || progress->wanted != control->wanted.count ||
                 progress->may_keep != control_may_cancel_removal(control) ||
                 control->give_up.outlook_is_news || control->rehearsal.is_news;
@@ -188,15 +188,11 @@ void control_tell_progress(struct control *control, const struct announcement *o
         describe_epoch(control, progress);
         progress->give_up = control->give_up.outlook;
         progress->shortfall = control->rehearsal.shortfall;
-        control->give_up.outlook_is_news = control->rehearsal.is_news = false;
-    } else if (control->now_ms < control->progress_ms) {
-        control_schedule_epochs(control, control->progress_ms);
-        return;
+    } else if (control->now_ms < state->check_ms) {
+        return state->check_ms;
     }
-    if (!list_waiting(control, own, progress) && !news)
-        return;
-    control->progress_ms = control->now_ms + PAUSE_MS;
-    control_tell_all(control, &(struct note){.kind = NOTE_PROGRESS},
-                     bytes_of(progress, offsetof(struct epoch_progress, waiting) +
-                                            progress->count * sizeof(progress->waiting[0])));
+    state->is_news = list_waiting(control, own, progress) || news;
+    if (state->is_news)
+        state->check_ms = control->now_ms + PAUSE_MS;
+    return UINT64_MAX;
 }

@@ -1,9 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells the loops how far a change of members has come. */
+ * Finds out how far a change of members has come. */
 #pragma once
 
 #include "node/control/announcements.h"
 #include "node/control/control.h"
+#include "ring/progress.h"
 
-void control_tell_progress(struct control *control, const struct announcement *own);
+struct progress_report {
+    struct epoch_progress content;
+    bool is_news;      /* `content` has changed since the loops were last told */
+    uint64_t check_ms; /* the awaited members are not checked again before this time */
+};
+
+/* Returns the time for the next step, or UINT64_MAX if the report is up to date. */
+uint64_t progress_step(struct progress_report *state, const struct control *control,
+                       const struct announcement *own);
