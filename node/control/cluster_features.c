@@ -5,9 +5,7 @@
  * may not show a member that is down. This node's own record tells the loops and the others. */
 #include "node/control/cluster_features.h"
 
-#include "node/control/cluster_file.h"
 #include "node/control/machine.h"
-#include "node/control/members.h"
 
 static uint32_t shown_features(const struct control *control)
 {
@@ -26,16 +24,16 @@ static uint32_t shown_features(const struct control *control)
     return (of_all | reported) & FEATURES_KNOWN;
 }
 
-bool control_gain_features(struct control *control)
+bool cluster_features_gain(uint32_t *features, const struct control *control)
 {
     enum log_level level;
     uint32_t gained;
 
-    if (control->features == FEATURES_KNOWN || !control->epoch ||
-        control->standing != STANDING_GOOD || control->identity.has_duplicate)
+    if (*features == FEATURES_KNOWN || !control->epoch || control->standing != STANDING_GOOD ||
+        control->identity.has_duplicate)
         return false;
-    gained = shown_features(control) & ~control->features;
-    control->features |= gained;
+    gained = shown_features(control) & ~*features;
+    *features |= gained;
     /* A new cluster has all features from its start, so they are worth a log line only after an
      * upgrade. */
     level = gained == FEATURES_KNOWN ? LOG_DEBUG : LOG_INFO;
@@ -44,12 +42,4 @@ bool control_gain_features(struct control *control)
             effects_log(control->effects, level, "feature-on name=%s", feature_name(feature));
     }
     return gained != 0;
-}
-
-void control_check_features(struct control *control)
-{
-    if (!control_gain_features(control))
-        return;
-    control_persist(control);
-    control_publish(control);
 }

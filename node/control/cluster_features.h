@@ -7,6 +7,4 @@
 
 /* Turns on the features that all members now support. Returns true if there are new ones, which the
  * caller must then save and publish. */
-bool control_gain_features(struct control *control);
-/* Like control_gain_features, but also saves and publishes new features. */
-void control_check_features(struct control *control);
+bool cluster_features_gain(uint32_t *features, const struct control *control);

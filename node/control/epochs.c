@@ -130,9 +130,17 @@ void control_begin_epochs(struct control *control)
     control->first_store_id = control->loops[0].store_id;
     log_epoch(control);
     log_other_region(control);
-    (void)control_gain_features(control);
+    (void)cluster_features_gain(&control->features, control);
     control_persist(control);
     control_tell_first_epoch(control);
+    control_publish(control);
+}
+
+void control_check_features(struct control *control)
+{
+    if (!cluster_features_gain(&control->features, control))
+        return;
+    control_persist(control);
     control_publish(control);
 }
 

@@ -25,3 +25,5 @@ void control_take_agreed(struct control *control);
 /* Call it when the agreement has got its first epoch. */
 void control_begin_epochs(struct control *control);
 void control_tell_first_epoch(struct control *control);
+/* Turns on the features that all members now support, and saves and publishes them. */
+void control_check_features(struct control *control);
