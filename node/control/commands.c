@@ -8,6 +8,7 @@
 #include "node/control/facts.h"
 #include "node/control/grouping.h"
 #include "node/control/machine.h"
+#include "node/control/members.h"
 #include "node/control/pace.h"
 #include "node/control/returning.h"
 #include "proto/base/memory.h"
@@ -96,8 +97,12 @@ static int run_command(struct control *control, const struct note *note,
     }
     if (request->method == RPC_GROUP)
         return control_group(control, request, answer, ret_refusal);
-    if (request->method == RPC_PACE)
-        return control_set_pace(control, request, answer, ret_refusal);
+    if (request->method == RPC_PACE) {
+        if (pace_set(&control->pace, control, request, answer, ret_refusal) != 0)
+            return RPC_E_REFUSED;
+        control_publish(control);
+        return 0;
+    }
     control_make_plan(control, command, &plan);
     if (plan.refusal[0]) {
         (void)rpc_refuse(ret_refusal, RPC_REFUSED, "%s", plan.refusal);
