@@ -24,7 +24,8 @@ void control_judge_fitness(const struct control *control, struct member_meta *me
                                                  : DISK_WELL;
 }
 
-void control_log_fitness(struct control *control, const struct member_meta *meta, unsigned before)
+void control_log_fitness(const struct control *control, const struct member_meta *meta,
+                         unsigned before)
 {
     const struct effects_quoted name = effects_quote(meta->name);
     const struct unfit_text *text;

@@ -10,4 +10,5 @@
 void control_judge_fitness(const struct control *control, struct member_meta *meta);
 /* Logs a change in a member's fitness. `before` has the reasons for which it was unfit until
  * now. */
-void control_log_fitness(struct control *control, const struct member_meta *meta, unsigned before);
+void control_log_fitness(const struct control *control, const struct member_meta *meta,
+                         unsigned before);
