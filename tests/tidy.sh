@@ -45,6 +45,12 @@ BEGIN {
     module("status", "node")
     module("io", "node node/control")
 
+    # These files of node/control act. All others read facts and return decisions (node/DESIGN.md).
+    acting = "/(addresses|cluster_file|commands|control|disks|epochs|founding|grouping|identity" \
+        "|keys|machine|members|opening|outdated)[.][ch]$"
+    while ((getline declaration <"node/control/facts.h") > 0)
+        if (match(declaration, /control_[a-z_]+[(]/)) facts[substr(declaration, RSTART, RLENGTH)]
+
     # Whose library is whose.
     libraries["^ev([+][+])?[.]h$"] = "node/io"
     libraries["^llhttp[.]h$"] = "proto/gateway"
@@ -144,6 +150,16 @@ function check_system_include(path,    library, homes) {
     if (path == "sys/auxv.h" && FILENAME == "node/store/log/crc32c.c") return # which instructions the processor has
     if (path !~ pure && layer !~ /\/io$/ && FILENAME !~ /^proto\/io\//) breach(path " outside the folders called io")
 }
+function check_policy(    rest) {
+    rest = code
+    gsub(/const struct control|effects_log[(]control->effects/, "", rest)
+    if (rest ~ /struct control *[*]/) breach("a policy gets a const struct control")
+    if (rest ~ /control->effects/) breach("a policy has no effect but effects_log")
+    if (code !~ /^ /) return # a declaration
+    for (; match(rest, /control_[a-z_]+[(]/); rest = substr(rest, RSTART + RLENGTH))
+        if (!(substr(rest, RSTART, RLENGTH) in facts))
+            breach("a policy calls only the control_ functions of facts.h")
+}
 FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/client/examples"; worldly = FILENAME ~ /\/io\/|^deploy\/local\/|^tests\/(cluster|bench)\// }
 !comment && /^[ \t]*#[ \t]*include/ {
     match($0, /["<][^">]*/)
@@ -169,6 +185,7 @@ FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/c
         breach("owners are found with cluster_place only")
     if (layer == "node/requests" && FILENAME !~ /\/operations\// && asks_for_method())
         breach("only node/requests/operations tells the methods apart")
+    if (layer == "node/control" && FILENAME !~ acting) check_policy()
     if (code ~ /(^|[^A-Za-z0-9_])goto[^A-Za-z0-9_]/) breach("goto")
 }'
 
@@ -288,6 +305,9 @@ self_test()
         plant node/requests/a.c "x = $test;" 'tells the methods apart'
     done
     plant node/requests/a.c 'switch (r->method) {' 'tells the methods apart'
+    plant node/control/a.h 'void f(const struct control *a, struct control *b);' 'a const struct control'
+    plant node/control/a.c '    note_tell(control->effects, 1, &note, bytes);' 'no effect but effects_log'
+    plant node/control/a.c '    x = control_has_moved(control);' 'functions of facts.h'
     plant node/a.c '#include "tests/sim/world/heap.h"' 'belongs to the tests'
     plant node/a.c '#include "store.h"' 'not spelled from the root'
     plant node/a.c '#include <ev.h>' 'ev.h outside node/io'
@@ -327,6 +347,9 @@ self_test()
         plant "$file" '/* (R-''sync) */' 'cites a label'
     done
     # What looks like a breach and is none.
+    plant node/control/epochs.c 'void f(struct control *control)\n    control_persist(control);' ''
+    plant node/control/a.c 'void control_f(const struct control *c)\n    effects_log(control->effects);' ''
+    plant node/control/facts.h 'bool control_f(void);\n    x = control_f();' ''
     plant node/requests/a.c 'r = (struct rpc_request){.method = RPC_GET}; x = o->needs_space;' ''
     plant node/requests/operations/a.c 'x = r->method == RPC_PUT;' ''
     plant node/requests/a.c 'r->replica = replica; x = replica->open == 1;' ''
