@@ -73,6 +73,15 @@ static unsigned count_owned(const struct control *control)
     return count;
 }
 
+static int run_pace(struct control *control, const struct rpc_request *request,
+                    struct buffer *answer, struct rpc_refusal *ret_refusal)
+{
+    if (pace_set(&control->pace, control, request, answer, ret_refusal) != 0)
+        return RPC_E_REFUSED;
+    control_publish(control);
+    return 0;
+}
+
 static int run_command(struct control *control, const struct note *note,
                        const struct rpc_request *request, struct buffer *answer,
                        struct rpc_refusal *ret_refusal)
@@ -97,12 +106,8 @@ static int run_command(struct control *control, const struct note *note,
     }
     if (request->method == RPC_GROUP)
         return control_group(control, request, answer, ret_refusal);
-    if (request->method == RPC_PACE) {
-        if (pace_set(&control->pace, control, request, answer, ret_refusal) != 0)
-            return RPC_E_REFUSED;
-        control_publish(control);
-        return 0;
-    }
+    if (request->method == RPC_PACE)
+        return run_pace(control, request, answer, ret_refusal);
     control_make_plan(control, command, &plan);
     if (plan.refusal[0]) {
         (void)rpc_refuse(ret_refusal, RPC_REFUSED, "%s", plan.refusal);
