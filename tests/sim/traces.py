@@ -23,7 +23,7 @@ ROOT = Path(__file__).resolve().parents[2]
 GIT = ['git', '-c', 'safe.directory=*']  # root may test what another user checked out
 CACHE = ROOT / 'build/traces'
 TREE = CACHE / 'tree'
-BUILD = TREE / 'build/quick'  # With the paths and options of the quick build, ccache serves both.
+BUILD = TREE / 'build/quick'  # With the paths and options of `tests/run --quick`, ccache serves both.
 FEATURES = ('--all-features', '--absences', '--levels', '--sick-disks', '--groups --no-regions',
             '--cancels --no-regions', '--additions --no-regions', '--restarts --no-regions')
 
@@ -81,7 +81,7 @@ def build(files: Files) -> None:
            'CCACHE_DEPEND': '1', 'CCACHE_NOHASHDIR': '1'}
     if shutil.which('ld.lld'):
         env['CC_LD'] = 'lld'
-    output_of(['deploy/configure', str(BUILD), '-Doptimization=g', '-Ddebug=false', '-Dwerror=true'],
+    output_of(['deploy/configure', str(BUILD), '-Doptimization=g', '-Ddebug=false', '-Dwerror=false'],
               TREE, env)
     output_of(['ninja', f'-j{os.cpu_count()}', 'tests/sim/sim_cluster', 'tests/sim/sim_service'], BUILD, env)
 
