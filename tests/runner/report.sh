@@ -92,15 +92,14 @@ suite()
     note_result "$name" "$result" $((SECONDS - begin))
 }
 
-# linter NAME COMMAND...: a linter is no test, so it adds nothing to the tests that have passed. If it
-# has findings, it counts as one failure. The exit code 77 means that it could not run.
+# linter NAME: runs the function linter_NAME. A linter is no test, so it adds nothing to the tests that have
+# passed. If it has findings, it counts as one failure. The exit code 77 means that it could not run.
 linter()
 {
     local name=$1 begin=$SECONDS verdict="no findings" result=passed
-    shift
     is_wanted "$name" || return
     linted=1
-    "$@"
+    "linter_${name//-/_}"
     case "$? ${TESTS_MISSING-}" in
     "0 "*) ;;
     "77 fail") verdict="LACKS A PROGRAM" result=failed failed=$((failed + 1)) ;;

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# A part of tests/run: what each suite runs. The suite NAME is the function suite_NAME.
+# A part of tests/run: what each suite runs. The suite NAME is the function suite_NAME or linter_NAME.
 # shellcheck shell=bash disable=SC2154  # tests/run sets the variables.
 
 # By default, AddressSanitizer holds back 256 MiB of freed memory, and records 30 callers of each
@@ -28,12 +28,9 @@ yielding=(--timeout-multiplier 0 --wrapper "\"$PWD/tests/yielding\"")
 # The tests of real processes mostly wait, so four of them share a core.
 side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 4 ? 4 * jobs : 16))}" --dist loadfile)
 
-# The marks of the files that have suites of their own, also for their slow and timed tests.
-elsewhere='ailments or long_use or soak or upgrade or compose or kubernetes or manifests or debian or redis or java'
-elsewhere+=' or downloads or compose_projects or site'
 quick_cases='quick and not (slow or nightly or timed)'
-slow_cases="not ($quick_cases) and not (timed or memory or $elsewhere)"
-timed_cases="timed and not ($elsewhere)"
+slow_cases="not ($quick_cases) and not (timed or memory or $own_marks)"
+timed_cases="timed and not ($own_marks)"
 
 # The nightly suites draw from this seed. It follows from the date, so no two nights share one.
 new_seed=${TESTS_SEED:-$(date -u +%y%m%d)0000}
@@ -54,7 +51,27 @@ pytest_all()
     counted pytest-3 --quiet -m "$1" "${side_by_side[@]}" "${@:2}" tests/cluster
 }
 
-check_tree()
+linter_gcc()
+{
+    true # `prepare` would have failed at a warning.
+}
+
+linter_mutants()
+{
+    tests/mutants.py "$out" --check
+}
+
+linter_lint()
+{
+    end_beside lint
+}
+
+linter_analyser()
+{
+    end_beside analyser
+}
+
+linter_tidy()
 {
     [[ -n $quick ]] || tests/tidy.sh --self-test || return
     tests/tidy.sh
@@ -105,7 +122,7 @@ suite_corpus()
 suite_cluster()
 {
     if [[ -n $coverage && -z $quick ]]; then
-        pytest_all "not (timed or $elsewhere)"
+        pytest_all "not (timed or $own_marks)"
     else
         pytest_marked quick -m "$quick_cases" "${side_by_side[@]}"
     fi
@@ -178,7 +195,7 @@ suite_long_use()
 # Each node has 29 threads here, so fewer tests run side by side.
 suite_seven_loops()
 {
-    TESTS_LOOPS=7 BUILD=build/quick pytest_all "not (nightly or timed or memory or $elsewhere)" \
+    TESTS_LOOPS=7 BUILD=build/quick pytest_all "not (nightly or timed or memory or $own_marks)" \
         --numprocesses "$jobs"
 }
 
