@@ -338,6 +338,29 @@ static void print_repairs(const json_t *repairs)
         (void)putchar('\n');
 }
 
+static bool is_away(const json_t *member)
+{
+    return tool_owns_data(member) &&
+           (!json_has_string(member, "state", "alive") || json_get_bool(member, "routed_around"));
+}
+
+/* The tables of a large cluster push the verdict off a terminal's screen. The advice is not
+ * repeated with it, because that can have lines for every member too. */
+static void repeat_verdict(const json_t *verdict, const json_t *members)
+{
+    enum { MANY_MEMBERS = 10 };
+    unsigned away = 0;
+
+    if (!verdict || !terminal_is(stdout) || json_array_size(members) < MANY_MEMBERS)
+        return;
+    printf("\n%s. %s", json_get_string(verdict, "title"), json_get_string(verdict, "text"));
+    JSON_EACH (member, members) {
+        if (is_away(member))
+            printf("%s%s", away++ ? ", " : "\nAway: ", json_get_string(member, "name"));
+    }
+    (void)putchar('\n');
+}
+
 static void print_status(const struct tool *tool, const json_t *status)
 {
     const json_t *layout = json_object_get(status, "layout");
@@ -387,6 +410,7 @@ static void print_status(const struct tool *tool, const json_t *status)
     if (json_is_object(layout) && json_object_get(status, "partitions_degraded") &&
         !json_has_string(status, "state", "joining"))
         tool_print_replicas(members);
+    repeat_verdict(verdict, members);
 }
 
 /* Returns the status of this node, or a map with `error`. Returns NULL if the request could not be

@@ -6,6 +6,7 @@ import re
 import subprocess
 
 from harness.cluster import SHOALD, SLOW_S, TOOL, environment, shoal, shoald, wait_until
+from harness.proxy import Proxy
 from harness.terminal import on_terminal, redirected
 
 
@@ -148,3 +149,20 @@ def test_advice_is_wrapped_on_a_terminal_and_its_command_is_not(cluster):
     advice, shown = wait_until("the tool shows the node's advice", advice_and_screen)
     assert advice['text'] not in shown
     assert f'shoal {advice["command"]} --node {first.address}' in map(str.strip, shown.splitlines())
+
+
+def test_a_long_status_ends_with_the_members_that_are_away_only_on_a_terminal(cluster):
+    node, = cluster.start('a')
+    proxy, status = Proxy(node), node.status()
+    proxy.faults['status'] = status
+    command = 'status', '--node', proxy.address
+    status['verdict'].update(title='Degraded', text='Not all members answer.')
+    assert on_terminal(*command).count('Degraded') == 1
+    status['members'] = members = [{**status['members'][0], 'name': f'n{i:02}'} for i in range(60)]
+    members[1].update(state='removed', routed_around=True)
+    members[2].update(state='dead', stray=True)
+    assert 'Away' not in on_terminal(*command)
+    members[3].update(state='dead')
+    members[4].update(routed_around=True)
+    assert on_terminal(*command).endswith('\n\nDegraded. Not all members answer.\nAway: n03, n04\n')
+    assert shoal(*command).stdout.splitlines()[-1].startswith('  n59 ')
