@@ -60,7 +60,24 @@ def test_it_installs_from_git_and_its_manual_runs_and_type_checks(cluster):
             CACHE / 'mypy', '.')
 
 
-def test_tasks_are_pipelined_and_may_be_cancelled(cluster):
+def test_tasks_are_pipelined(cluster, patient_clients):
+    proxy, = behind_proxies(cluster, 'a')
+    proxy.faults['get'] = b''  # no answer
+
+    async def main():
+        async with shoal.AsyncClient(proxy.address) as db:
+            tasks = []
+            for key in b'0 1 2 3 4 5 6 7 8 9'.split():
+                tasks.append(asyncio.create_task(db.get('b', key, timeout_ms=60_000)))
+                await asyncio.to_thread(wait_until, f'get {len(tasks)} is sent',
+                                        lambda: key in [params[1] for params in proxy.heard('get')])
+            assert len(proxy.heard('hello')) == 1, 'they share one connection'
+            assert all(task.cancel() for task in tasks), 'they are all still under way'
+
+    asyncio.run(main())
+
+
+def test_many_tasks_share_a_client_and_may_be_cancelled(cluster):
     node, = cluster.start('a')
 
     async def merge(values):

@@ -161,7 +161,7 @@ def test_a_request_of_libshoal_times_out_while_the_machine_of_its_program_is_sus
         tool.send_signal(signal.SIGCONT)
         node.resume()
         said = tool.communicate(timeout=SLOW_S)[1]
-    assert tool.returncode == 2, said
+    assert tool.returncode == 2 and said.startswith('shoal: timeout: '), said
     assert node.call('get', BUCKET, 'k', {'lww': True})['values'] == []
 
 

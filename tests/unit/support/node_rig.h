@@ -176,5 +176,6 @@ const char *node_rig_code(struct node_rig *rig, uint32_t request);
 int64_t node_rig_number(struct node_rig *rig, uint32_t request, const char *key, const char *inner);
 /* How many values the result shows; -1: no result. */
 int node_rig_values(struct node_rig *rig, uint32_t request);
-/* The result's context, a view; data NULL: nil or none. */
+/* A field of the result, or its context, as a view; data NULL: nil or none. */
+struct bytes node_rig_bytes(struct node_rig *rig, uint32_t request, const char *key);
 struct bytes node_rig_context(struct node_rig *rig, uint32_t request);

@@ -161,18 +161,23 @@ int node_rig_values(struct node_rig *rig, uint32_t request)
     return values && values->type == MSGPACK_OBJECT_ARRAY ? (int)values->via.array.size : -1;
 }
 
-struct bytes node_rig_context(struct node_rig *rig, uint32_t request)
+struct bytes node_rig_bytes(struct node_rig *rig, uint32_t request, const char *key)
 {
     struct rpc_response response = response_of(rig, request);
     CLEANUP(unpacked_fini) struct unpacked unpacked = {0};
-    const msgpack_object *context;
+    const msgpack_object *field;
     struct bytes bytes = {0};
 
     if (!response.result.data || response.failed ||
         !unpack(&unpacked, response.result, &scan_answer))
         return bytes;
-    context = unpack_find(&unpacked.root, "context");
-    return context && unpack_bytes(context, &bytes) ? bytes : bytes_of(NULL, 0);
+    field = unpack_find(&unpacked.root, key);
+    return field && unpack_bytes(field, &bytes) ? bytes : bytes_of(NULL, 0);
+}
+
+struct bytes node_rig_context(struct node_rig *rig, uint32_t request)
+{
+    return node_rig_bytes(rig, request, "context");
 }
 
 void node_rig_take(struct node_rig *rig, struct bytes bytes)
