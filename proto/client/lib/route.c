@@ -135,6 +135,7 @@ static bool decode_members(struct route *route, const msgpack_object *map, const
         members->via.array.size > ROUTE_NODES_MAX)
         return false;
     loops = mem_alloc(members->via.array.size * sizeof(*loops));
+    route->member_count = members->via.array.size;
     return decode_nodes(route, &members->via.array, zone, loops) &&
            decode_owners(route, map, loops, members->via.array.size);
 }

@@ -30,6 +30,7 @@ struct route {
     uint8_t ring_seed[HASH_KEY_SIZE];
     unsigned partitions; /* a power of two; 0: no route */
     unsigned owner_count;
+    unsigned member_count;
     unsigned node_count;
     struct route_node *nodes; /* one for each loop of each member */
     uint16_t *owners;         /* [partitions][owner_count]: indexes into nodes, best first */

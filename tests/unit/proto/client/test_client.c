@@ -44,23 +44,63 @@ static void test_sends_writes_to_the_best_owner(void **state)
     finish(&f);
 }
 
+static void expect_reads_in_turn(struct fixture *f, const uint64_t links[static NODES])
+{
+    unsigned counts[NODES] = {0};
+
+    for (unsigned i = 0; i < 20; i++) {
+        (void)submit(f, SHOAL_GET, "k");
+        assert_non_null(hear(f));
+        for (unsigned node = 0; node < NODES; node++)
+            counts[node] += f->heard.link == links[node];
+        answer(f, f->heard.link, f->heard.request.id);
+    }
+    assert_int_equal(counts[owner_of(f, "k", 0)], 10);
+    assert_int_equal(counts[owner_of(f, "k", 1)], 10);
+}
+
+/* That holds for lone reads, and in a small cluster for all. */
 static void test_sends_reads_to_the_owners_in_turn(void **state)
 {
     uint64_t links[NODES];
-    unsigned counts[NODES] = {0};
     struct fixture f;
 
     (void)state;
     start_with_all(&f, links);
-    for (unsigned i = 0; i < 20; i++) {
-        (void)submit(&f, SHOAL_GET, "k");
+    f.client.route.member_count++;
+    expect_reads_in_turn(&f, links);
+    f.client.route.member_count--;
+    (void)submit(&f, SHOAL_GET, "unanswered");
+    assert_non_null(hear(&f));
+    expect_reads_in_turn(&f, links);
+    finish(&f);
+}
+
+static void test_sends_concurrent_reads_to_one_zone_at_a_time(void **state)
+{
+    static const unsigned zones[NODES] = {0, 1, 0};
+    uint64_t links[NODES];
+    struct fixture f;
+    char key[8];
+
+    (void)state;
+    start_with_all(&f, links);
+    for (unsigned node = 0; node < NODES; node++)
+        f.client.route.nodes[node].zone = zones[node];
+    f.client.route.member_count++; /* now twice the replicas */
+    (void)submit(&f, SHOAL_GET, "unanswered");
+    assert_non_null(hear(&f));
+    for (unsigned i = 0; i < 256; i++) {
+        const unsigned preferred = i / 64 % 2; /* The order by zone is 0, 2, 1. */
+        bool owns;
+
+        (void)snprintf(key, sizeof(key), "k%u", i);
+        owns = owner_of(&f, key, 0) == preferred || owner_of(&f, key, 1) == preferred;
+        (void)submit(&f, SHOAL_GET, key);
         assert_non_null(hear(&f));
-        for (unsigned node = 0; node < NODES; node++)
-            counts[node] += f.heard.link == links[node];
+        assert_int_equal(f.heard.link, links[owns ? preferred : 2]);
         answer(&f, f.heard.link, f.heard.request.id);
     }
-    assert_int_equal(counts[owner_of(&f, "k", 0)], 10);
-    assert_int_equal(counts[owner_of(&f, "k", 1)], 10);
     finish(&f);
 }
 
@@ -392,6 +432,7 @@ int main(void)
         cmocka_unit_test(test_greets_a_node_before_it_trusts_it_with_a_request),
         cmocka_unit_test(test_sends_writes_to_the_best_owner),
         cmocka_unit_test(test_sends_reads_to_the_owners_in_turn),
+        cmocka_unit_test(test_sends_concurrent_reads_to_one_zone_at_a_time),
         cmocka_unit_test(test_takes_answers_in_pieces),
         cmocka_unit_test(test_always_says_how_much_time_there_is),
         cmocka_unit_test(test_holds_back_what_a_link_has_no_room_for),
