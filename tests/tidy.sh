@@ -45,7 +45,7 @@ BEGIN {
     module("status", "node")
     module("io", "node node/control")
 
-    # These files of node/control act. All others read facts and return decisions (node/DESIGN.md).
+    # These files of node/control may change the control. All others count as policies (node/DESIGN.md).
     acting = "/(addresses|cluster_file|commands|control|disks|epochs|founding|grouping|identity" \
         "|keys|machine|members|opening|outdated)[.][ch]$"
     while ((getline declaration <"node/control/facts.h") > 0)
@@ -152,9 +152,13 @@ function check_system_include(path,    library, homes) {
 }
 function check_policy(    rest) {
     rest = code
-    gsub(/const struct control|effects_log[(]control->effects/, "", rest)
+    gsub(/const struct control|effects_log[(]control->effects|control->effects, LOG_/, "", rest)
     if (rest ~ /struct control *[*]/) breach("a policy gets a const struct control")
-    if (rest ~ /control->effects/) breach("a policy has no effect but effects_log")
+    # const does not protect what the pointers in struct control lead to.
+    gsub(/gossip_(at|count|counters|far_ms|find)[(]/, "", rest)
+    if (rest ~ /control->(effects|gate)|gossip_[a-z_]+[(]/) breach("a policy has no effect but effects_log")
+    if (rest ~ /^ *control->[][a-z_.0-9>-]*( [-+*|&^]?=( |$)|[+][+]|--)/)
+        breach("a policy changes only the state that it is given")
     if (code !~ /^ /) return # a declaration
     for (; match(rest, /control_[a-z_]+[(]/); rest = substr(rest, RSTART + RLENGTH))
         if (!(substr(rest, RSTART, RLENGTH) in facts))
@@ -307,6 +311,8 @@ self_test()
     plant node/requests/a.c 'switch (r->method) {' 'tells the methods apart'
     plant node/control/a.h 'void f(const struct control *a, struct control *b);' 'a const struct control'
     plant node/control/a.c '    note_tell(control->effects, 1, &note, bytes);' 'no effect but effects_log'
+    plant node/control/a.c '    gossip_set_payload(control->gossip, bytes);' 'no effect but effects_log'
+    plant node/control/a.c '    control->epoch->goals[i].full = true;' 'the state that it is given'
     plant node/control/a.c '    x = control_has_moved(control);' 'functions of facts.h'
     plant node/a.c '#include "tests/sim/world/heap.h"' 'belongs to the tests'
     plant node/a.c '#include "store.h"' 'not spelled from the root'
@@ -349,6 +355,7 @@ self_test()
     # What looks like a breach and is none.
     plant node/control/epochs.c 'void f(struct control *control)\n    control_persist(control);' ''
     plant node/control/a.c 'void control_f(const struct control *c)\n    effects_log(control->effects);' ''
+    plant node/control/a.c '    effects_log(\n        control->effects, LOG_INFO, gossip_count(control->gossip));' ''
     plant node/control/facts.h 'bool control_f(void);\n    x = control_f();' ''
     plant node/requests/a.c 'r = (struct rpc_request){.method = RPC_GET}; x = o->needs_space;' ''
     plant node/requests/operations/a.c 'x = r->method == RPC_PUT;' ''
