@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plans and begins the changes of members that operators and joining nodes ask for. */
+ * Plans and begins changes of members, for operators and for nodes that join or return. */
 #pragma once
 
 #include "node/base/loop_message.h"

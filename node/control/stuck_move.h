@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Ends a move that has run out of room. */
+ * Decides when to take back a move that has run out of room. */
 #pragma once
 
 #include "node/control/control.h"
