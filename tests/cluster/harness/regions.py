@@ -180,6 +180,10 @@ def delaying(cluster: Cluster, delay_ms: float) -> Iterator[Wan]:
         relay = subprocess.Popen([program, *map(str, descriptors)], pass_fds=descriptors, env=environment(),
                                  preexec_fn=lambda: _prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
         try:
+            # The relay's one thread carries all links. With an equal share beside many busy loops, it would
+            # delay packets for seconds.
+            with contextlib.suppress(PermissionError):
+                os.setpriority(os.PRIO_PROCESS, relay.pid, -20)
             yield wan
             assert relay.poll() is None, 'the packet relay ended by itself'
         finally:
