@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The counts and exit codes of load, import, export and drop equal what is in the cluster."""
+import itertools
 import json
 import queue
 import signal
@@ -95,8 +96,9 @@ def test_an_interrupted_command_says_what_it_did(cluster):
     for command, text, number in ('load b', rows, signal.SIGINT), ('import', export, signal.SIGTERM):
         node.call('drop', 'b')
         path.write_text(text)
+        attempts = itertools.count()  # the tool retries if the proxy is slow
         Choosy(proxy, 'put', lambda bucket, key, value, _: (
-            key == b'k100' and value != b'x' and running.get().send_signal(number)))
+            key == b'k100' and value != b'x' and next(attempts) == 0 and running.get().send_signal(number)))
         with started(proxy, *command.split(), path, '--no-route', '--json') as process:
             running.put(process)
             report = json.loads(process.stdout.read())

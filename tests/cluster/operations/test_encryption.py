@@ -69,8 +69,9 @@ class Load(threading.Thread):
             begun = time.monotonic()
             try:
                 put = client.call('put', BUCKET, key, value, {'context': context, 'w': 2})
-                context = put['context']
                 got = client.call('get', BUCKET, key, {'r': 2})
+                # A forwarded put that loses its link may be stored twice, and then returns no context.
+                context = put['context'] or got['context']
                 if got['values'] != [value]:
                     self.faults.append((key, value, got['values']))
             except (Refused, OSError) as error:

@@ -111,5 +111,7 @@ def test_writes_wait_for_a_new_member_that_is_slow_to_sync_its_first_epoch(clust
     with old.connect() as client:
         with repeating(lambda: client.call('put', 'b', next(keys), 'v')):
             command(old, 'add b')
-            wait_until('b serves', lambda: new.status()['epoch'])
+            # Next, each loop waits for four syncs of its state. After a second, it would count as down.
+            wait_until('b serves', lambda: 'info serving' in new.log(), steady=True)
             faults.sync_ms = 0
+            wait_until('b shows its epoch', lambda: new.status()['epoch'])
