@@ -17,10 +17,12 @@ def test_each_port_names_its_own_kind_of_address(cluster):
     wait_whole(nodes)
     inside = {'a': f'127.0.0.1:{ports[0]}', 'b': 'b.internal:7401', 'c': c.address}
     outside = {node.name: node.address for node in nodes}
+    key = next(key for key in map(str, range(1000))  # of the first loop
+               if a.call('locate', 'b', key)['owners'][0]['address'] in outside.values())
     for port, expected in (ports[0], inside), (ports[1], inside), (a.client_port, outside):
         with Client(port) as client:
             for members in (client.call('layout')['members'], client.call('status')['members'],
-                            client.call('locate', 'b', 'k')['owners']):
+                            client.call('locate', 'b', key)['owners']):
                 assert {member['name']: member['address'] for member in members} == expected
 
 

@@ -190,6 +190,7 @@ def test_a_forked_process_does_no_harm(cluster):
             it.kill()
 
 
+@pytest.mark.one_loop('the client tries one port after another, and may end with a timeout')
 def test_what_there_is_no_memory_for_is_refused(cluster):
     node = cluster.start('a', value_bytes_max='8 MiB', object_bytes_max='9 MiB')[0]
     node.call('put', 'b', 'large', bytes(8 << 20))

@@ -2,7 +2,7 @@
 """Limits of sizes, siblings and memory: what passes them is refused, and told so."""
 import pytest
 
-from harness.cluster import Refused, refused, wait_until, wait_whole
+from harness.cluster import LOOPS, Refused, refused, wait_until, wait_whole
 
 pytestmark = pytest.mark.quick
 
@@ -82,7 +82,7 @@ def test_a_node_with_too_much_under_way_says_overloaded(cluster):
 
 def test_what_a_value_may_have_is_taken_by_the_smallest_node(cluster):
     for setting in 'inflight_bytes_max', 'unsynced_bytes_max':
-        node = cluster.start('a', **{setting: '1 MiB'})[0]
+        node = cluster.start('a', **{setting: f'{LOOPS or 1} MiB'})[0]
         value = b'v' * KIB * KIB
         node.call('put', BUCKET, 'k', value, {'overwrite': True})
         assert node.call('get', BUCKET, 'k')['values'] == [value]

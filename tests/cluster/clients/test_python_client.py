@@ -114,12 +114,13 @@ def test_a_forked_process_connects_by_itself(cluster):
 
 def test_a_closed_or_dropped_client_leaves_no_thread_waiting(cluster):
     node, = cluster.start('a')
+    port = int(shoal._layout.Layout(node.call('layout')).owners(b'b', b'k')[0].rpartition(':')[2])
     shoal.Client(node.address).get('b', 'k')
     with ThreadPoolExecutor(1) as pool, shoal.Client(node.address) as db:
         db.get('b', 'k')
         node.pause()
         waiting = pool.submit(db.get, 'b', 'k')
-        wait_until('the request is sent', node.unread)
+        wait_until('the request is sent', lambda: node.unread(port))
     assert waiting.exception().code == 'closed'
     wait_until('the threads end', lambda: all(t.name != 'shoal' for t in threading.enumerate()))
 

@@ -6,6 +6,8 @@ import re
 import time
 import urllib.request
 
+import pytest
+
 from harness.cluster import Client, Refused, free_port, refused, shoal, shoald, wait_until
 from harness.node_client import NodeClient
 from harness.python_client import shoal as package
@@ -64,7 +66,11 @@ def test_an_operator_reads_no_data(cluster):
         needs('admin', ops.call, 'put', 'shop', 'k', b'v', {'force': True})
         top = ops.call('top')
         assert top['keys'] == [] and top['clients'], top
-        assert ops.call('status')['keys'] == ops.call('buckets')['buckets'][0]['keys'] == 1
+        wait_until('the key is counted', lambda: ops.call('status')['keys'] == 1)
+    owner, = node.call('locate', 'shop', 'secret')['owners']
+    with Client(int(owner['address'].rpartition(':')[2])) as ops:  # each loop counts its own buckets
+        ops.call('hello', {'token': tokens.tokens['ops']})
+        assert ops.call('buckets')['buckets'][0]['keys'] == 1
     for flags, words in ((['--allow', 'operate', '--bucket', 'b'], 'takes no buckets'),
                          (['--requests-per-s', '0'], 'whole number'), (['--bytes-per-s', '1MB'], 'MiB')):
         made = shoald('--make-token', 'a', *flags)
@@ -158,6 +164,7 @@ def metric(port, name, token):
     return found and int(found[1])
 
 
+@pytest.mark.one_loop('the batch is split by loop, and the first parts may use up the rate')
 def test_a_batch_past_the_rate_stores_the_keys_that_it_has_read(cluster):
     (node,), tokens = start(cluster, shop={'requests_per_s': 20})
     with package.Client(node.address, token=tokens.tokens['shop'], timeout_ms=SHORTER_THAN_DEBT_MS) as db:
@@ -169,6 +176,7 @@ def test_a_batch_past_the_rate_stores_the_keys_that_it_has_read(cluster):
         assert isinstance(answer, Refused) and answer.details['retry_after_ms'] > 15000, answer
 
 
+@pytest.mark.one_loop('the batch is split by loop, and the first parts may use up the rate')
 def test_a_batch_of_the_node_js_client_makes_progress_past_the_rate(cluster):
     (node,), tokens = start(cluster, shop={'requests_per_s': 20})
     with NodeClient(node.address, token=tokens.tokens['shop'], timeout_ms=SHORTER_THAN_DEBT_MS) as db:

@@ -24,7 +24,6 @@ def owned_by(node, prefix):
                 if node.name in [each['name'] for each in node.call('locate', 'b', key)['owners']])
 
 
-@pytest.mark.one_loop('each loop finds out by itself that it writes alone')
 def test_a_member_that_was_cut_off_returns_with_its_own_writes_and_nothing_deleted(cluster):
     *others, victim = nodes = with_admin(cluster, 'abcd', **{**FAST, 'give_up_after': '1 h'})
     victim.faults, first = Faults(victim), nodes[0]

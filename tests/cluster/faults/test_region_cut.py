@@ -5,7 +5,7 @@ import itertools
 import pytest
 
 from harness.changes import check_members, command, filled, plain_load
-from harness.cluster import SLOW_S, Refused, refused, wait_until, wait_whole
+from harness.cluster import LOOPS, SLOW_S, Refused, refused, wait_until, wait_whole
 from harness.regions import delaying, lag_ms, routed_around
 from harness.soak_faults import BUCKET, in_bursts
 
@@ -29,6 +29,14 @@ def values(node, bucket, keys):
 
 def wait_no_lag(nodes):
     wait_until('no region lags', lambda: not any(any(lag_ms(node).values()) for node in nodes), 2 * SLOW_S)
+
+
+def refused_as_unreachable(node, request):
+    """The status routes around a member as soon as one loop does. The key's loop may notice the cut later."""
+    if LOOPS:
+        wait_until('its loop notices', lambda: (
+            'cannot be reached' in refused('unavailable', '', node.call, *request).message))
+    return refused('unavailable', 'cannot be reached', node.call, *request)
 
 
 def check_words_without_a_cut(eu, ap):
@@ -55,7 +63,7 @@ def check_words_during_the_cut(firsts):
     assert us('get', 'words', 'most', {'r': 'global_quorum'})['values'] == [b'v']
     for node, word, missing in (firsts[0], 'each_quorum', {'ap'}), (firsts[2], 'global_quorum', {'eu', 'us'}):
         for request in ('put', 'words', 'refused', 'v', {'w': word}), ('get', 'words', 'each', {'r': word}):
-            error = refused('unavailable', 'cannot be reached', node.call, *request)
+            error = refused_as_unreachable(node, request)
             assert error.details['region'] in missing and error.details['region'] in error.message, error
     error = refused('stale', 'were not searched', firsts[2].call, 'get', 'words', 'most',
                     {'context': eu('get', 'words', 'most')['context']})
@@ -107,7 +115,7 @@ def test_both_sides_of_a_cut_serve_and_every_write_ends_up_everywhere(cluster):
         eu('register_put', 'shared', 'leader', 'eu', {'if_match': version})
         assert us('register_get', 'shared', 'leader')['value'] == b'eu'
         for request in ('register_get', 'shared', 'leader'), ('register_add', 'shared', 'refused', 1):
-            refused('unavailable', 'cannot be reached', firsts[2].call, *request)
+            refused_as_unreachable(firsts[2], request)
         check_advice_during_the_cut(firsts[0], firsts[2])
         assert lag_ms(regions[0][1])['ap'] > 1000 < lag_ms(regions[2][1])['us']
 

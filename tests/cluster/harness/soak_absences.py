@@ -48,20 +48,28 @@ def wait_returned(victim, nodes, kept=0):
     wait_recovered(nodes)
     data = pathlib.Path(victim.settings['data_dir'])
     assert not [*data.rglob('given-up.*'), *data.rglob('deleted.*')]
-    assert len([*data.rglob('aside.*')]) == kept, victim.log()
+    assert len([*data.rglob('aside.*')]) == kept * int(victim.settings.get('loops', 1)), victim.log()
 
 
 def cut_off(victim):
-    """Returns when the victim knows that it writes alone. Only its first loop can still answer clients."""
-    def refuses_others_outright():
-        victim.call('put', 'probes', new_value()[:20], b'', {**ALONE, 'ttl_ms': 1})
+    """Returns when each loop of the victim knows that it writes alone. Only its first port still answers."""
+    loops = victim.status()['loops']
+
+    def new_key(loop):
+        while victim.call('locate', 'probes', key := new_value()[:20])['partition'] % loops != loop:
+            pass
+        return key
+
+    def refuses_others_outright(loop):
+        victim.call('put', 'probes', new_key(loop), b'', {**ALONE, 'ttl_ms': 1})
         try:
-            victim.call('put', 'probes', 'two', b'', {'w': 2, 'ttl_ms': 1, 'timeout_ms': 500})
+            victim.call('put', 'probes', new_key(loop), b'', {'w': 2, 'ttl_ms': 1, 'timeout_ms': 500})
         except Refused as error:
             return 'reaches no other member' in error.message
         return False
     victim.faults.only_port = victim.client_port
-    wait_until(f'{victim.name} has no links', refuses_others_outright)
+    wait_until(f'{victim.name} has no links',
+               lambda: all([refuses_others_outright(loop) for loop in range(loops)]))
 
 
 class Absence:

@@ -189,6 +189,7 @@ def test_a_lost_machine_is_replaced_while_a_region_is_away(cluster):
         node.start()
     wait_whole(nodes)
     keys = filled(first, 100)
+    wait_until('all copies are counted', lambda: sum(node.status()['keys'] for node in nodes[:3]) == 200)
     before = lost.status()
     assert 'e3 is running' in command(first, 'identity e3', code=2)
     assert 'no member is called' in command(first, 'identity e4', code=2)

@@ -220,7 +220,8 @@ def test_a_reload_begins_a_sorted_index(cluster):
     node, = start_with_admin(cluster, 'a')
     node.call('put', 'b', 'k', 'v')
     reload(node, '[bucket b]\nsorted = true\n')
-    wait_until('it is built without a scan', lambda: metrics(node)['shoal_sorted_indexes'] == 2)
+    wait_until('it is built without a scan',
+               lambda: metrics(node)['shoal_sorted_indexes'] == 2 * (LOOPS or 1))
 
 
 def test_clients_connect_again_when_lww_changes(cluster):
