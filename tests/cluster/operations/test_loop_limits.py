@@ -9,6 +9,7 @@ import socket
 import pytest
 
 from harness.cluster import Client, Refused, Skipped, patiently, refused, wait_until, wait_voting
+from harness.faults import Faults
 from harness.loops import LOOPS_MAX, add_with_loops
 from harness.python_client import shoal as package
 from harness.reloading import reload
@@ -84,14 +85,19 @@ def test_the_status_warns_before_a_token_is_refused_and_then_names_it(cluster):
 
 
 def test_one_loop_holds_more_than_its_part_of_the_default_memory_for_requests(cluster):
-    node, other = start(cluster, 2, memory_max='8 GiB')
+    node, other = nodes = add_with_loops(cluster, [LOOPS_MAX] * 2)
+    faults = Faults(other)
+    for each in nodes:
+        each.settings['memory_max'] = '8 GiB'
+        each.start()
+    wait_voting(nodes)
     keys = list(itertools.islice(keys_of_loop(node, 0), 80))
-    other.pause()
+    faults.sync_ms = 60000  # a paused node would count as down after a second, and the puts would fail
     with contextlib.ExitStack() as stack:
         for key in keys:
-            stack.enter_context(node.connect()).send('put', 'b', key, bytes(1000000), {'w': 'all'})
+            stack.enter_context(node.connect()).send('put', 'b', key, bytes(1000000), {'dw': 'all'})
         wait_until('they are under way', lambda: node.status()['inflight_bytes'] > 70 << 20)
-    other.resume()
+    other.kill()
 
 
 def test_one_loop_holds_more_than_its_part_of_the_default_memory_for_unread_answers(cluster):
