@@ -41,6 +41,7 @@ type Client struct {
 
 	wakeMonitor  chan struct{}
 	expiredCalls atomic.Int64 // that are not reported yet
+	rateLimited  atomic.Bool  // a node has refused a request for the token's rate
 
 	mu        sync.Mutex // guards the rest, and all nodes, hosts and connections
 	closing   bool       // Close is waiting for locks to be taken or freed

@@ -550,6 +550,7 @@ func (r *request) hasWrongTime(err *Error, now moment) bool {
 func (r *request) repeatsAfter(n *node, err *Error, now moment) bool {
 	_, namesPause := err.Details["retry_after_ms"].(int64)
 	if r.failure = err; err.detail("reason") == "rate_limit" { // This counts as no attempt.
+		r.client.rateLimited.Store(true)
 		r.resumeAt = now + most(err.RetryAfter(), time.Millisecond)
 		return namesPause && r.resumeAt+rateMargin < r.deadline
 	}

@@ -152,8 +152,10 @@ bool timing_await_rate_limit(struct client_turn *turn, struct pending *pending)
     enum { TURN_MS_MAX = 86400000, TURN_MARGIN_US = 50 * 1000 };
     const int64_t after_ms = pending->reply.retry_after_ms;
 
-    if (!reply_has_reason(&pending->reply, REASON_RATE_LIMIT) || after_ms < 0 ||
-        after_ms > TURN_MS_MAX || pending->once ||
+    if (!reply_has_reason(&pending->reply, REASON_RATE_LIMIT))
+        return false;
+    turn->client->rate_limited = true;
+    if (after_ms < 0 || after_ms > TURN_MS_MAX || pending->once ||
         turn->now_us + (uint64_t)after_ms * 1000 + TURN_MARGIN_US >= pending->deadline_us)
         return false;
     pending->attempts--;

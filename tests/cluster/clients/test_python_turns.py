@@ -57,6 +57,14 @@ def test_in_a_small_cluster_they_do_not_all_go_to_one_node():
     assert max(len(list(row)) for _, row in itertools.groupby(get(cluster_of('xyzxy'), KEYS[:300]))) < 32
 
 
+def test_a_client_that_has_reached_its_rate_reads_from_all_nodes_at_once():
+    cluster = cluster_of('xyzxyz')
+    error = shoal._errors.error_of('overloaded', 'too fast')
+    error.details.update(reason='rate_limit', retry_after_ms=1)
+    assert shoal._request.Request(cluster, 'get', {}, 1000, 0).repeats(None, error, 0)
+    assert len(set(get(cluster, KEYS[:64]))) == 6
+
+
 @pytest.mark.parametrize('zones', ['xyzxyz', [''] * 6, 'xxxyyy'])
 def test_the_nodes_share_the_reads(zones):
     cluster = cluster_of(zones)

@@ -76,6 +76,24 @@ static void test_sends_reads_to_the_owners_in_turn(void **state)
     finish(&f);
 }
 
+static void test_spreads_concurrent_reads_after_reaching_a_rate(void **state)
+{
+    const struct rpc_details details = {.retry_after_ms = 100, .reason = REASON_RATE_LIMIT};
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    uint64_t links[NODES];
+    struct fixture f;
+
+    (void)state;
+    start_with_all(&f, links);
+    f.client.route.member_count++; /* now twice the replicas */
+    (void)submit(&f, SHOAL_GET, "refused");
+    assert_non_null(hear(&f));
+    rpc_error_encode(&buffer, f.heard.request.id, RPC_OVERLOADED, "too fast", &details);
+    answer_bytes(&f, f.heard.link, &buffer);
+    expect_reads_in_turn(&f, links);
+    finish(&f);
+}
+
 static void test_sends_concurrent_reads_to_one_zone_at_a_time(void **state)
 {
     static const unsigned zones[NODES] = {0, 1, 0};
@@ -432,6 +450,7 @@ int main(void)
         cmocka_unit_test(test_greets_a_node_before_it_trusts_it_with_a_request),
         cmocka_unit_test(test_sends_writes_to_the_best_owner),
         cmocka_unit_test(test_sends_reads_to_the_owners_in_turn),
+        cmocka_unit_test(test_spreads_concurrent_reads_after_reaching_a_rate),
         cmocka_unit_test(test_sends_concurrent_reads_to_one_zone_at_a_time),
         cmocka_unit_test(test_takes_answers_in_pieces),
         cmocka_unit_test(test_always_says_how_much_time_there_is),
