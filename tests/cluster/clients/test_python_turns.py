@@ -63,6 +63,16 @@ def test_a_client_that_has_reached_its_rate_reads_from_all_nodes_at_once():
     error.details.update(reason='rate_limit', retry_after_ms=1)
     assert shoal._request.Request(cluster, 'get', {}, 1000, 0).repeats(None, error, 0)
     assert len(set(get(cluster, KEYS[:64]))) == 6
+    assert any(len(set(map(cluster.layout.zones.get, get_many(cluster, KEYS[first:first + 100])))) > 1
+               for first in range(20))
+
+
+@pytest.mark.parametrize('zones, rate_limited', [('xyzxyz', True), ([''] * 6, False)])
+def test_batches_that_ignore_zones_go_to_each_owner_in_turn(zones, rate_limited):
+    cluster = cluster_of(zones)
+    cluster.rate_limited = rate_limited
+    for _ in range(20):
+        assert len({get_many(cluster, KEYS[:1])[0] for _ in range(3)}) == 3
 
 
 @pytest.mark.parametrize('zones', ['xyzxyz', [''] * 6, 'xxxyyy'])
