@@ -86,7 +86,8 @@ def test_a_node_of_another_cluster_gets_no_request(cluster):
     result = shoal('load', 'carts.x', '-', '--node', nodes[0].address, '--token-file',
                    tokens.file('app'), stdin=''.join(f'k{i};v\n' for i in range(200)))
     assert result.returncode == 0, result
-    assert (nodes[0].status()['keys'], other.status()['keys']) == (200, 0)
+    wait_until('all loops have reported their keys', lambda: nodes[0].status()['keys'] == 200)
+    assert other.status()['keys'] == 0
     assert 'unauthorized' not in nodes[0].log()  # asking for the cluster is no error
 
 

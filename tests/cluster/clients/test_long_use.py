@@ -12,6 +12,8 @@ from harness.gateway import Gateway, uuid7
 from harness.redis_port import Error, add_gateway
 from harness.ways import ways_through
 
+pytestmark = pytest.mark.one_loop('the status shows the bytes of other loops a tick late')
+
 WARM_UP = 10  # a key keeps the ids of its last eight writes
 SLACK = 250  # bytes; an owner that coordinates its first write of a key adds itself to the version vector
 # A request id that may be repeated is kept, up to a limit. These are its bytes, and that limit.

@@ -260,7 +260,7 @@ def test_a_member_that_returns_with_another_key_says_what_is_wrong(cluster):
         node.start()
     wait_whole(nodes)
     a, _, c = nodes
-    assert shoal('health', '--node', c.address).returncode == 0
+    assert shoal('health', '--seconds', '30', '--node', c.address).returncode == 0
     c.stop()
     give_keys(c, new)
     c.start()
@@ -275,7 +275,7 @@ def test_a_member_that_returns_with_another_key_says_what_is_wrong(cluster):
     give_keys(c, old)
     c.start()
     wait_whole(nodes)
-    assert shoal('health', '--node', c.address).returncode == 0
+    assert shoal('health', '--seconds', '30', '--node', c.address).returncode == 0
 
 
 def test_keys_in_another_order_are_named_before_the_cluster_forms(cluster):

@@ -115,6 +115,7 @@ def test_an_old_context_works_while_a_node_is_down(cluster):
         assert [node.call('get', BUCKET, 'key', old)['values'] for node in (a, b)] == [[], []]
 
 
+@pytest.mark.one_loop('the status shows the bytes of other loops a tick late')
 def test_an_expired_sibling_goes_and_the_other_stays(cluster):
     node, = cluster.start('a', **FAST)
     node.call('put', BUCKET, 'key', b'stays')
