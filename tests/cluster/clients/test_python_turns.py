@@ -45,12 +45,11 @@ def is_even(addresses, nodes):
     return max(collections.Counter(addresses).values()) < 1.25 * len(addresses) / nodes
 
 
-def test_reads_in_a_row_and_the_keys_of_a_batch_stay_in_one_zone():
+def test_reads_in_a_row_stay_in_one_zone():
     cluster = cluster_of('xyzxyz')
     zone_of = cluster.layout.zones.get
     rows = [len(list(row)) for _, row in itertools.groupby(get(cluster, KEYS), zone_of)]
     assert set(rows[1:-1]) == {64}
-    assert len(set(map(zone_of, get_many(cluster, KEYS[:100])))) == 1
 
 
 def test_in_a_small_cluster_they_do_not_all_go_to_one_node():
@@ -63,14 +62,11 @@ def test_a_client_that_has_reached_its_rate_reads_from_all_nodes_at_once():
     error.details.update(reason='rate_limit', retry_after_ms=1)
     assert shoal._request.Request(cluster, 'get', {}, 1000, 0).repeats(None, error, 0)
     assert len(set(get(cluster, KEYS[:64]))) == 6
-    assert any(len(set(map(cluster.layout.zones.get, get_many(cluster, KEYS[first:first + 100])))) > 1
-               for first in range(20))
 
 
-@pytest.mark.parametrize('zones, rate_limited', [('xyzxyz', True), ([''] * 6, False)])
-def test_batches_that_ignore_zones_go_to_each_owner_in_turn(zones, rate_limited):
-    cluster = cluster_of(zones)
-    cluster.rate_limited = rate_limited
+def test_batches_go_to_each_owner_in_turn():
+    """Several batches in a row at the same nodes would exhaust a token's rate."""
+    cluster = cluster_of('xyzxyz')
     for _ in range(20):
         assert len({get_many(cluster, KEYS[:1])[0] for _ in range(3)}) == 3
 
@@ -87,12 +83,10 @@ def test_the_other_zones_share_the_reads_of_a_stopped_one():
     assert is_even(get(cluster_of('xyzxyz'), KEYS, 'y'), 4)
 
 
-def first_choices(_):
-    cluster = cluster_of('xyzxyz')
-    return get(cluster, KEYS[:1]) + get_many(cluster, KEYS[:1])
+def first_choice(_):
+    return get(cluster_of('xyzxyz'), KEYS[:1])[0]
 
 
 def test_forked_processes_begin_in_different_zones():
     with multiprocessing.get_context('fork').Pool(1, maxtasksperchild=1) as pool:
-        gets, batches = zip(*pool.map(first_choices, range(20), 1))
-    assert len(set(gets)) > 1 and len(set(batches)) > 1
+        assert len(set(pool.map(first_choice, range(20), 1))) > 1
