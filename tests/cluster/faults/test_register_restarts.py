@@ -50,7 +50,8 @@ def test_registers_go_on_in_a_rolling_restart_with_an_owner_down(cluster):
         assert [add(b, f'k{i}', after_restart=True) for i in range(8)] == [count] * 8
 
     b.kill()
-    log = max((path for path in b.data.rglob('*.log') if path.read_bytes().strip(b'\0')))
+    # The longest log ends with a register. With several loops, another log may hold none.
+    log = max(b.data.rglob('*.log'), key=lambda path: len(path.read_bytes().rstrip(b'\0')))
     with open(log, 'r+b') as file:
         file.seek(len(file.read().rstrip(b'\0')) - 1)
         file.write(b'\0' + b'?' * 100)
