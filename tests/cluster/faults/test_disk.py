@@ -234,14 +234,17 @@ def test_a_full_disk_takes_deletes_and_space_returns(cluster):
         assert 'make room' in error.message, error
         assert len(taken) > 50, len(taken)
         assert node.call('get', BUCKET, taken[0])['values'], 'reads go on'
-        refused('disk_full', '', node.call, 'put', BUCKET, 'more', b'v' * 200000)
-        assert node.status()['disk_full']
+        # The same key reaches the same loop. Other loops may not have measured the disk again yet.
+        refused('disk_full', '', node.call, 'put', BUCKET, f'fill{len(taken)}', b'v' * 200000)
+        wait_until('the status says so', lambda: node.status()['disk_full'])
         wait_until('the status gives the cure',  # a node judges its fitness at its next tick
                    lambda: 'Make room' in shoal('status', '--node', node.address).stdout)
         wait_until('it logs the lack of space', lambda: 'disk-space-low' in node.log())
         node.kill()  # nor does a full disk keep it from starting and reading
+        logged = len(node.log())
         node.start()
         wait_until('it serves', node.serves)
+        wait_until('it logs the lack of space again', lambda: 'disk-space-low' in node.log()[logged:])
         assert node.call('get', BUCKET, taken[-1])['values']
         for key in taken[:len(taken) * 3 // 4]:
             node.call('delete', BUCKET, key)
@@ -250,7 +253,7 @@ def test_a_full_disk_takes_deletes_and_space_returns(cluster):
         for key in taken[len(taken) * 3 // 4:]:
             assert len(node.call('get', BUCKET, key)['values']) == 1, key
         assert node.call('get', BUCKET, taken[0])['values'] == []
-        wait_until('it logs that space is back', lambda: 'disk-space-ok' in node.log())
+        wait_until('it logs that space is back', lambda: 'disk-space-ok' in node.log()[logged:])
         print(f'# {len(taken)} values of 200 kB in 48 MiB')
         node.stop()
 
