@@ -84,9 +84,9 @@ def test_a_delete_removes_what_was_read_and_nothing_else(cluster):
     put(nodes[0], 'k', b'c', w='all')
     assert nodes[1].call('delete', BUCKET, 'k')['siblings'] == 0  # reads first
     assert values(nodes[2], 'k', {'r': 'all'}) == []
-    before = nodes[0].status()['keys']
+    wait_until('the status counts no key', lambda: nodes[0].status()['keys'] == 0)
     assert nodes[0].call('delete', BUCKET, 'never there')['siblings'] == 0
-    assert nodes[0].status()['keys'] == before
+    assert nodes[0].status()['keys'] == 0
 
 
 def test_a_context_is_good_for_its_own_key_only(cluster):
