@@ -10,6 +10,7 @@ from harness.changes import command, newcomers, reload_all
 from harness.cluster import SLOW_S, Refused, refused, shoal, wait_until, wait_whole
 from harness.faults import Faults
 from harness.full_disks import VALUE, disk, failures
+from harness.purging import wait_purged
 from harness.soak_absences import ALONE, FAST, cut_off, given_up, wait_given_up, wait_returned
 from harness.soak_faults import wait_recovered
 
@@ -112,8 +113,7 @@ def test_a_rescued_write_escapes_a_later_one_only_as_the_guarantees_say(cluster)
     delete(elements, contexts[elements])
     first.call('put', 'b', lww, b'later', {**ALL, 'lww': True})
     first.call('delete', 'b', lww, {**ALL, 'lww': True})
-    wait_until('the tombstones are purged', lambda: all(
-        node.status()['keys'] == 1 and not node.status()['purge']['waiting'] for node in others))
+    wait_purged(others, 2)  # the tombstones of `plain` and `lww`
 
     victim.faults.only_port = 0
     wait_returned(victim, nodes)
