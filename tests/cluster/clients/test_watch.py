@@ -156,7 +156,7 @@ def test_a_watch_outlasts_its_nodes(cluster):
         assert woken.result().values == [b'v'] and line() == '"v"'
         woken = pool.submit(next, watch)
         nodes[2].start()
-        wait_until('a put reaches all', lambda: nodes[1].call('put', 'b', 'other', 'v', {'pw': 3, 'w': 3}))
+        wait_until('a get of the key reaches all', lambda: nodes[1].call('get', 'b', 'k', {'pr': 3, 'r': 3}))
         nodes[0].pause()
         nodes[1].call('delete', 'b', 'k')
         assert woken.result().values == [] and line() == 'not found'
