@@ -3,7 +3,7 @@
 catching up slow enough to be seen."""
 import re
 
-from harness.admin import ask, start_with_admin
+from harness.admin import ask, metrics, start_with_admin
 from harness.cluster import SLOW_S, free_port, shoal, wait_until, wait_whole
 
 KEYS = 200
@@ -41,7 +41,7 @@ def test_a_restarted_node_has_caught_up_when_it_has_the_writes_that_it_missed(cl
     fill(a)
     c.start()
     watch_catching_up(c, 'behind the other owners')
-    assert c.status()['keys'] == KEYS
+    assert metrics(c)['shoal_store_keys'] == KEYS
 
 
 def test_a_new_member_has_caught_up_when_it_has_its_data(cluster):
@@ -54,7 +54,7 @@ def test_a_new_member_has_caught_up_when_it_has_its_data(cluster):
     c.admin_port = port
     c.start()
     watch_catching_up(c, 'still copies its data')
-    assert c.status()['keys'] == KEYS
+    assert metrics(c)['shoal_store_keys'] == KEYS
 
 
 def test_a_node_that_is_not_ready_has_not_caught_up(cluster):

@@ -64,6 +64,7 @@ def test_a_refill_keeps_to_the_limit_of_bytes_and_shows_the_time_left(cluster):
 def test_a_plan_and_its_progress_bar_estimate_the_time(cluster):
     first, *_ = cluster.start('abc', repair_bytes_per_second=LIMIT)
     fill(first)
+    wait_until('the status counts all keys', lambda: first.status()['keys'] == KEYS)
     newcomers(cluster, first, 'd', repair_bytes_per_second=LIMIT)
     assert command(first, 'add d --plan --json')['seconds'] in (3, 4)  # three quarters of the keys
     shown = on_terminal('add', 'd', '--wait', '--seconds', str(int(2 * SLOW_S)), '--node', first.address)

@@ -134,7 +134,7 @@ def test_overwrite_puts_changed_keys_back_and_keeps_new_ones(cluster):
 
 
 def test_a_restore_into_its_own_cluster_leaves_no_record_for_ever(cluster):
-    node, = started(cluster, 'a', **FAST)
+    node, = start_with_admin(cluster, 'a', partitions=16, **FAST)
     for ttl_ms in (500 << doubled for doubled in range(7)):  # until the backup is faster
         ends = time.monotonic() + ttl_ms / 1000
         node.call('register_put', 'b', 'session', 'v', {'ttl_ms': ttl_ms})
@@ -144,11 +144,11 @@ def test_a_restore_into_its_own_cluster_leaves_no_record_for_ever(cluster):
             break
     version = versions(node)['b', 'lasting']
     node.call('register_delete', 'b', 'lasting')
-    wait_until('both are purged', lambda: node.status()['keys'] == 0, 2 * SLOW_S)
+    wait_until('both are purged', lambda: metrics(node)['shoal_store_keys'] == 0, 2 * SLOW_S)
     assert restored(node, directory) == {'added': 1, 'expired': 1}
     assert node.call('register_get', 'b', 'lasting')['version'] > version
     node.call('register_delete', 'b', 'lasting')
-    wait_until('no record is left', lambda: node.status()['keys'] == 0)
+    wait_until('no record is left', lambda: metrics(node)['shoal_store_keys'] == 0)
 
 
 def test_a_backup_can_be_listed_read_and_exported_without_a_cluster(cluster):
