@@ -161,10 +161,12 @@ def test_requests_in_the_queue_end_with_their_own_timeout(cluster):
         asyncio.run(main())
         shoal._pool._WORKERS_MAX, codes = 2, set()
         threads = [threading.Thread(target=wait) for _ in range(5)]
-        for thread in threads:
+        # The pool has no lock, so threads that start together could make a third worker.
+        for count, thread in enumerate(threads, 1):
             thread.start()
-        while len(db._pool._queue) < 3:
-            time.sleep(0.01)
+            while len(db._pool._workers) + len(db._pool._queue) < count:
+                time.sleep(0.01)
+        assert len(db._pool._queue) == 3
         try:
             db.put('b', 'k', 'v', timeout_ms=100)
         except shoal.ShoalError as error:
