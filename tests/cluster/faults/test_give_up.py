@@ -65,8 +65,7 @@ def test_a_member_that_was_cut_off_returns_with_its_own_writes_and_nothing_delet
     for name in 'untouched', 'sibling', 'counter', 'set':
         context = first.call('get', 'b', key[name], {**READ_ALL, 'typed': True})['context']
         first.call('delete', 'b', key[name], {**ALL, 'context': context})
-    wait_until('the tombstones are purged', lambda: all(
-        node.status()['purge']['purged'] >= 4 and not node.status()['purge']['waiting'] for node in others))
+    wait_purged(others, 4)
 
     victim.faults.only_port = 0
     wait_returned(victim, nodes)

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """/caught-up on the admin port, which a rolling update waits for. `repair_bytes_per_second` makes
 catching up slow enough to be seen."""
-import re
-
 from harness.admin import ask, metrics, start_with_admin
 from harness.cluster import SLOW_S, free_port, shoal, wait_until, wait_whole
 
@@ -88,8 +86,7 @@ def test_a_node_has_caught_up_when_it_has_the_sorted_indexes_in_use(cluster):
     def assert_has(buckets, *command):
         done = shoal('--node', c.address, *command)
         assert done.returncode == 0, done.stdout + done.stderr
-        size = re.search(r'^shoal_sorted_index_bytes (.*)', ask(c, '/metrics')[1], re.M)[1]
-        assert int(size) >= buckets * 1_000_000
+        assert metrics(c)['shoal_sorted_index_bytes'] >= buckets * 1_000_000
 
     c.stop()
     c.settings['[bucket declared]\nsorted'] = 'true'
