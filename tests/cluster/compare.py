@@ -10,7 +10,7 @@ BUILD names this tree's build, by default build/quick. It must have the target c
 `tests/run comparison`. A build of another tree needs shoald, shoal and libshoal.so.
 
 Real processes never run twice in the same way. So a case fails only if the newer version is clearly worse
-in the same count and span of five runs out of five. A case is skipped if the machine is too busy to
+in the same count and span of three runs out of three. A case is skipped if the machine is too busy to
 judge it, but most cases must be judged. The output ends with `N passed, N failed, N skipped`."""
 import argparse
 import collections
@@ -31,7 +31,7 @@ from harness.calling import THIS_TREE, Tree  # noqa: E402
 from harness.cluster import Skipped  # noqa: E402
 from harness.side_by_side import Result, Tally  # noqa: E402
 
-RUNS = 5  # If calls need about their whole timeout, chance alone often makes one tree worse in a run.
+RUNS = 3
 STARVED_MAX = 0.5  # Beyond this, the scheduler decides which calls are lost.
 Verdict = collections.namedtuple('Verdict', 'word text new old')  # with the totals of the first run
 

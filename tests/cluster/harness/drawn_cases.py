@@ -197,9 +197,13 @@ def wait_ms(way: str, world: World, stream: Stream) -> int:
     return world.client_round_trip_ms + world.round_trip_ms * (crosses or is_register) + disk_ms
 
 
-def draw_timeout_ms(chance: random.Random, least_wait_ms: int) -> int:
-    """A generous timeout would hide most harm, and nobody would choose one that the calls cannot meet."""
-    timeouts = [each for each in (500, 1000, 2000, DEFAULT_TIMEOUT_MS) if each >= 3 * least_wait_ms]
+def draw_timeout_ms(chance: random.Random, way: str, world: World, *streams: Stream) -> int:
+    """A generous timeout would hide most harm. But with one that barely fits, chance decides which calls
+    are lost. So it has room for three times the least wait, and for six syncs: a write may need two rounds
+    or follow another write of its key, and each time it may just miss a sync, which makes four."""
+    slower = dataclasses.replace(world, sync_ms=2 * world.sync_ms)
+    needed_ms = 3 * max(wait_ms(way, slower, stream) for stream in streams)
+    timeouts = [each for each in (500, 1000, 2000, DEFAULT_TIMEOUT_MS) if each >= needed_ms]
     return chance.choice([timeouts[0], *timeouts[:2]])
 
 
@@ -220,7 +224,7 @@ def draw_light(seed: int, way: str) -> Case:
         waits_ms = [wait_ms(way, world, stream) for stream in streams]
         if max(stream.per_s * ms / 1000 for stream, ms in zip(streams, waits_ms)) >= UNDER_WAY_MIN:
             break
-    timeout_ms = DEFAULT_TIMEOUT_MS if way == 'Redis' else draw_timeout_ms(chance, max(waits_ms))
+    timeout_ms = DEFAULT_TIMEOUT_MS if way == 'Redis' else draw_timeout_ms(chance, way, world, *streams)
     case = Case(seed, way, chance.choice([1, 1, 1, 1, 4]), world, streams, timeout_ms, arrival,
                 workers=0 if arrival == 'in bursts' else chance.choice([0] * 6 + [32, 256]),
                 disturbance=chance.choice(DISTURBANCES), disturbed_s=chance.choice([0.8, 1.5, 2.5]))
@@ -251,7 +255,7 @@ def draw_heavy(seed: int, way: str) -> Case:
 def draw_bystander(chance: random.Random, world: World) -> Bystander:
     way = chance.choice(LIBRARIES)
     stream = dataclasses.replace(draw_stream(chance, way, 0, BYSTANDER_CALLS), per_s=BYSTANDER_PER_S)
-    return Bystander(way, stream, draw_timeout_ms(chance, wait_ms(way, world, stream)))
+    return Bystander(way, stream, draw_timeout_ms(chance, way, world, stream))
 
 
 def draw(seed: int) -> Case:
