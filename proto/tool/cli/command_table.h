@@ -150,7 +150,7 @@ COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "load people people.csv --key email",
     "The value is the whole row; the key is its first column, or --key. If rows have\n"
     "the same key, the last one wins. FILE is UTF-8 or UTF-16; '-' is standard input.\n"
-    "The format comes from --format, or else from the file's extension or content:\n"
+    "The format comes from --format, or else from the file's extension:\n"
     "  csv, tsv   fields may be quoted; the delimiter of csv is detected\n"
     "  jsonl      JSON objects, one on each line or in an array. The key is the member\n"
     "             key, id or _id, or else the first; --key user.id names a nested one\n"

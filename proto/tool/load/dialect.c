@@ -8,11 +8,7 @@
 /* If two delimiters fit a file equally well, the earlier one in this list is chosen. */
 #define DELIMITERS ";\t,|"
 
-enum {
-    SAMPLE_SIZE = 1 << 16,
-    LONG_SAMPLE_SIZE = 1 << 20,
-    ROWS_PER_CHANGE = 10, /* a table's width changes at most once in so many rows */
-};
+enum { SAMPLE_SIZE = 1 << 16, LONG_SAMPLE_SIZE = 1 << 20 };
 
 static const char *const format_names[] = {
     [FORMAT_LINES] = "lines", [FORMAT_KEYS] = "keys",   [FORMAT_CSV] = "csv",
@@ -101,41 +97,22 @@ struct fit {
     unsigned rows;       /* all rows that are not blank */
     unsigned containing; /* the rows that have the delimiter */
     unsigned divided;    /* the rows that have it outside quotes */
-    unsigned changes;    /* the rows below the titles that are not as wide as the row above */
-    unsigned delimiters; /* in the last row */
-    unsigned spaced;     /* the rows in which a space always follows it, as in a sentence */
-    struct bytes title;  /* the row above the first divided one, if any */
 };
 
-static bool is_spaced(struct bytes row, char delimiter)
+static void fit_add_row(struct fit *fit, struct bytes row, char delimiter, bool divided)
 {
-    for (size_t i = 1; i < row.size; i++) {
-        if ((char)row.data[i - 1] == delimiter && row.data[i] != ' ')
-            return false;
-    }
-    return true;
-}
-
-static void fit_add_row(struct fit *fit, struct bytes row, char delimiter, unsigned delimiters)
-{
-    if (delimiters == 0 && (line_trim(row).size == 0 || line_is_fence(row)))
+    if (!divided && (line_trim(row).size == 0 || line_is_fence(row)))
         return;
     fit->rows++;
     fit->containing += contains(row, delimiter);
-    fit->changes += fit->divided > 0 && delimiters != fit->delimiters;
-    fit->divided += delimiters > 0;
-    fit->spaced += delimiters > 0 && is_spaced(row, delimiter);
-    fit->delimiters = delimiters;
-    if (fit->divided == 0)
-        fit->title = line_trim(row);
+    fit->divided += divided;
 }
 
 /* A truncated last row would break ties wrongly, so it counts only if it is the only row. */
 static struct fit measure_fit(struct lines *lines, char delimiter)
 {
     const struct bytes sample = dialect_sample(lines);
-    bool quoted = false, may_quote = true;
-    unsigned found = 0;
+    bool quoted = false, may_quote = true, found = false;
     struct fit fit = {0};
     size_t start = 0;
 
@@ -146,11 +123,11 @@ static struct fit measure_fit(struct lines *lines, char delimiter)
             quoted = !quoted;
         may_quote = strchr(DELIMITERS "\"\r\n", character) || (may_quote && character == ' ');
         if (!quoted && character == delimiter) {
-            found++;
+            found = true;
         } else if (!quoted && (character == '\n' || character == '\r')) {
             fit_add_row(&fit, bytes_of(sample.data + start, i - start), delimiter, found);
             start = i + 1;
-            found = 0;
+            found = false;
         }
     }
     if (lines->ended || fit.rows == 0)
@@ -234,147 +211,41 @@ static const char *check_text(struct bytes sample)
                   : NULL;
 }
 
-/* Whether most rows have another delimiter, and not ';'. If so, `ret_guess` gets it. */
-static bool find_other_delimiter(struct lines *lines, struct dialect *ret_guess)
+/* Returns the delimiter that divides most rows. Returns 0 if none does, or if most rows have ';'.
+ */
+static char find_other_delimiter(struct lines *lines)
 {
     const struct fit usual = measure_fit(lines, ';');
-
-    guess_delimiter(lines, ret_guess);
-    return 2 * usual.containing <= usual.rows && ret_guess->delimiter != '\n' &&
-           2 * measure_fit(lines, ret_guess->delimiter).divided > usual.rows;
-}
-
-static bool fits_most_rows_evenly(struct fit fit)
-{
-    return 2 * fit.divided > fit.rows && fit.changes * ROWS_PER_CHANGE <= fit.rows;
-}
-
-/* A comma in a title must not decide between two delimiters that both fit the rows below it. A tab
- * is the likelier one, because fields seldom contain tabs. */
-static void find_close_rival(struct lines *lines, struct dialect *guess)
-{
-    for (const char *other = "\t,|"; *other && !guess->rival && guess->delimiter != '\t'; other++) {
-        if (*other != guess->delimiter && fits_most_rows_evenly(measure_fit(lines, *other)))
-            guess->rival = *other;
-    }
-    if (guess->rival == '\t') {
-        guess->rival = guess->delimiter;
-        guess->delimiter = '\t';
-    }
-}
-
-/* Whether what seems a title may be the header of a single column. */
-static bool may_head_list(struct bytes title, const struct dialect *given)
-{
-    if (title.size == 0)
-        return false;
-    return !given->key_name ||
-           (title.size == strlen(given->key_name) &&
-            strncasecmp((const char *)title.data, given->key_name, title.size) == 0);
-}
-
-/* Sentences, JSON, and keys such as `Doe, Jane` or `user|7` contain delimiters too. */
-static bool is_surely_table(struct lines *lines, const struct dialect *guess,
-                            const struct dialect *given)
-{
-    const struct fit fit = measure_fit(lines, guess->delimiter);
-    const struct bytes sample = line_trim(dialect_sample(lines));
-
-    if (guess->rival || fit.rows < 2 || !fits_most_rows_evenly(fit) || begins_with(sample, "[") ||
-        begins_with(sample, "{"))
-        return false;
-    if (given->header && !may_head_list(fit.title, given))
-        return true;
-    return !given->key_name && 2 * fit.spaced < fit.divided && guess->delimiter != '|';
-}
-
-/* Where a strict reader of CSV is within a field. */
-enum place { AT_START, IN_TEXT, IN_QUOTES, AT_QUOTE, AFTER_QUOTES, MALFORMED };
-
-static enum place place_after(enum place place, char character, char delimiter)
-{
-    if (place == IN_QUOTES)
-        return character == '"' ? AT_QUOTE : IN_QUOTES;
-    if (character == delimiter || character == '\n' || character == '\r')
-        return AT_START;
-    if (character == '"')
-        return place == AT_START || place == AT_QUOTE ? IN_QUOTES : MALFORMED;
-    if (character == ' ')
-        return place == AT_QUOTE ? AFTER_QUOTES : place;
-    return place == AT_START || place == IN_TEXT ? IN_TEXT : MALFORMED;
-}
-
-/* Whether a quote is misplaced or never closed. Two stray quotes can also form a valid field. Then
- * nearly all lines that they join are as wide as a row. */
-static bool has_stray_quotes(struct lines *lines, char delimiter)
-{
-    const struct bytes sample = dialect_sample(lines);
-    unsigned width = measure_fit(lines, delimiter).delimiters;
-    unsigned all = 0, unquoted = 0, joined = 0, like_rows = 0;
-    enum place place = AT_START;
-    bool continues = false;
-    size_t start = 0;
-
-    for (size_t i = 0; i < sample.size + lines->ended && place != MALFORMED; i++) {
-        const char character = (char)(i < sample.size ? sample.data[i] : '\n');
-
-        place = place_after(place, character, delimiter);
-        all += character == delimiter;
-        unquoted += character == delimiter && place != IN_QUOTES;
-        if (character != '\n' && character != '\r')
-            continue;
-        if (continues || place == IN_QUOTES) {
-            joined += i > start;
-            like_rows += all > 0 && all == width;
-        } else if (unquoted > 0) {
-            width = unquoted;
-        }
-        continues = place == IN_QUOTES;
-        all = unquoted = 0;
-        start = i + 1;
-    }
-    return place == MALFORMED || (continues && lines->ended) || 10 * like_rows > 9 * joined;
-}
-
-static bool check_quotes(struct lines *lines, enum format format, char delimiter, char *ret_error)
-{
-    if (!has_stray_quotes(lines, delimiter))
-        return true;
-    (void)snprintf(ret_error, DIALECT_ERROR_SIZE,
-                   "most rows contain '%s', but some quotes are misplaced or would join rows; try "
-                   "--format %s if quotes enclose fields, or --format lines with your --delimiter "
-                   "if they are ordinary text",
-                   dialect_delimiter_name(delimiter).text, format_names[format]);
-    return false;
-}
-
-/* Changes the format to CSV or TSV if the content calls for it. Returns false if that is in doubt.
- */
-static bool recognise_table(struct lines *lines, struct dialect *dialect, char *ret_error)
-{
     struct dialect guess = {0};
-    char rival[64] = "";
 
-    if (!find_other_delimiter(lines, &guess))
+    if (2 * usual.containing > usual.rows)
+        return 0;
+    /* Fields often contain commas, but seldom tabs. */
+    if (2 * measure_fit(lines, '\t').divided > usual.rows)
+        return '\t';
+    guess_delimiter(lines, &guess);
+    if (guess.delimiter == '\n' || 2 * measure_fit(lines, guess.delimiter).divided <= usual.rows)
+        return 0;
+    return guess.delimiter;
+}
+
+/* Refuses input that may be CSV or TSV. Its content cannot settle that, because keys such as
+ * `59.9,10.7` look the same, and after a wrong guess the rows would replace each other. */
+static bool check_assumed_format(struct lines *lines, char *ret_error)
+{
+    char other;
+
+    if (!find_other_delimiter(lines))
         return true;
     (void)lines_peek(lines, LONG_SAMPLE_SIZE); /* the first rows may be a long preamble */
-    if (!find_other_delimiter(lines, &guess))
+    other = find_other_delimiter(lines);
+    if (!other)
         return true;
-    find_close_rival(lines, &guess);
-    dialect->format = guess.delimiter == '\t' ? FORMAT_TSV : FORMAT_CSV;
-    dialect->assumed = false;
-    if (begins_with(line_trim(dialect_sample(lines)), "sep="))
-        return true;
-    if (is_surely_table(lines, &guess, dialect))
-        return check_quotes(lines, dialect->format, guess.delimiter, ret_error);
-    if (guess.rival)
-        (void)snprintf(rival, sizeof(rival), " (with --delimiter '%s' if that divides the fields)",
-                       dialect_delimiter_name(guess.rival).text);
-    (void)snprintf(
-        ret_error, DIALECT_ERROR_SIZE,
-        "most rows contain '%s', but the format is not certain; try --format %s%s, "
-        "--format keys if each whole line is a key, or --format lines if fields end at ';'",
-        dialect_delimiter_name(guess.delimiter).text, format_names[dialect->format], rival);
+    (void)snprintf(ret_error, DIALECT_ERROR_SIZE,
+                   "most rows contain '%s', so name the format: --format %s if that divides "
+                   "fields that may be quoted, --format keys if each whole line is a key, or "
+                   "--format lines if quotes are text and fields end at ';' or your --delimiter",
+                   dialect_delimiter_name(other).text, other == '\t' ? "tsv" : "csv");
     return false;
 }
 
@@ -396,7 +267,7 @@ bool dialect_choose(const struct arguments *arguments, struct lines *lines,
         (void)snprintf(ret_error, DIALECT_ERROR_SIZE, "%s", error);
         return false;
     }
-    if (dialect.assumed && !dialect.delimiter && !recognise_table(lines, &dialect, ret_error))
+    if (dialect.assumed && !dialect.delimiter && !check_assumed_format(lines, ret_error))
         return false;
     if (dialect.format == FORMAT_CSV || dialect.format == FORMAT_TSV)
         read_sep_line(lines, &dialect);

@@ -103,40 +103,29 @@ def test_the_key_is_found_and_reported_in_every_format(cluster):
     assert 'not printable UTF-8' in done.stderr and json.loads(done.stdout)['key'] == 1, done
 
 
-def test_a_table_is_recognised_without_its_extension(cluster):
+def first_advice(refused):
+    assert refused.returncode == 2 and refused.stdout.startswith('0 stored'), refused
+    return refused.stderr[refused.stderr.index('--'):].split()[:2]
+
+
+def test_a_table_without_its_extension_loads_by_the_first_advice(cluster):
     load = Loader(cluster)
     for delimiter in ',\t|':
         table = 'name,email\n"Lee, Ann",a@x\n"Bob\nand; co","b@x"\nEve,e@x\n'.replace(',', delimiter)
         for content in *saved_variants(table), f'People\n\n{table}', f'sep={delimiter}\n{table}':
-            assert load('a.dat', content, '--key', 'email').stdout.startswith('3 stored')
+            advice = first_advice(load('a.dat', content, '--key', 'email', code=2))
+            assert load('a.dat', content, '--key', 'email', *advice).stdout.startswith('3 stored')
             assert load.get('a@x') and load.get('b@x'), content
-    done = shoal('load', load.bucket, '-', '--node', load.node.address, stdin='1,tea\n2,a; b\n3,milk\n')
-    assert done.returncode == 0 and load.get('2') == ['2,a; b'], done
 
 
 def test_what_may_be_a_table_is_refused_with_its_format(cluster):
     load = Loader(cluster)
-    for content in ('a,1\n', 'Doe, Jane\nDoe, Jo\n', 'user|1\nuser|2\n', '[1,2]\n[1,3]\n', 'a,1|2\nb,3|4\n',
-                    'a,1\nb,1,2\nc,;\n', 'a\t1,5\nb\t2,5\n', 'Doe, Jane\nDoe, Jo\nRoe,Al\n',
-                    'May 1, 2026\na\t1,5\nb\t2,5\n', 'May 1, 2026\na|1,5\nb|2,5\n'):
-        done = load('a', content, code=2)
-        assert done.stdout.startswith('0 stored'), done
-        assert done.stderr.split('--')[1].startswith('format tsv' if '\t' in content else 'format csv'), done
-    for content, flags in (('ID\nuser|1\nuser|2\n', '--key id'), ('at\n1,1\n1,2\n', '--key at'),
-                           ('name\nDoe, Jane\nDoe, Jo\n', '--header')):
-        assert '--format keys' in load('a', content, *flags.split(), code=2).stderr
-
-
-def test_input_with_stray_quotes_is_not_taken_for_a_table(cluster):
-    load = Loader(cluster)
-    for text, delimiter in (('a {"x":1,"y":2}\nb {"x":1,"y":2}\nc {"x":1,"y":2}\n', ' '),
-                            ('a\t1\nb\t"open\nc\t5"\n', '\t'), ('a,"open\nb,5"\nc,1\n', ','),
-                            ('a\t1\nb\t"Hi" there\nc\t2\n', '\t'), ('a,1\nb,2\nc,"open\n', ',')):
-        for content in text, *saved_variants(text):
-            done = load('a', content, code=2)
-            assert done.stdout.startswith('0 stored') and '--format lines with' in done.stderr, done
-        assert load('a', text, '--format', 'lines', '--delimiter', delimiter).stdout.startswith('3 stored')
-    assert load('a', 'a,"5"" long"\nb, "x" \nc,""\n').stdout.startswith('3 stored')
+    for content in ('a,1\n', '1,tea\n2,a; b\n3,milk\n', '/map/@59.9,10.7\n/map/@59.9,10.8\n',
+                    'a [1,2]\nb [1,3]\n', 'user|1\nuser|2\n', 'id,name\n1,a\n2,b\n(2 rows)\n',
+                    'a\t1\nb\t"open\nc\t5"\n', 'May 1, 2026\na\t1,5\nb\t2,5\n'):
+        done = shoal('load', 'b', '-', '--node', load.node.address, stdin=content)
+        assert first_advice(done) == ['--format', 'tsv' if '\t' in content else 'csv'], done
+        assert '--format keys' in done.stderr and 'your --delimiter' in done.stderr, done
 
 
 def test_lines_keep_their_quotes_with_a_warning_unless_they_were_asked_for(cluster):
