@@ -329,7 +329,7 @@ export interface Registers {
    */
   scan(bucket: Data, options?: ScanOptions): AsyncGenerator<RegisterEntry, void>;
   /**
-   * Deletes the registers of a bucket, or those with a `prefix`. An empty prefix is refused.
+   * Deletes the registers of a bucket, or those with a `prefix`. An empty prefix matches all of them.
    * @returns Their number, which is too low if a node failed meanwhile.
    * @throws {@link ShoalError} if it has failed, or may have missed registers. Some may be gone; retry to delete the
    * rest.

@@ -337,7 +337,7 @@ export type RegisterPuts<Input = Data> = Iterable<readonly [Data, Input] | reado
 export type RegisterDeletes = Iterable<Data | readonly [Data, number]>;
 /** Which registers a listing yields. It takes no level, and reads a majority of the owners. */
 export type RegisterListOptions = Omit<ListOptions, 'consistency' | 'r' | 'returnBody'>;
-/** Which registers a drop deletes. To drop all of them, leave `prefix` out; an empty one is refused. */
+/** Which registers a drop deletes. Without a `prefix`, or with an empty one, it deletes all of the bucket. */
 export type RegisterDropOptions = Omit<RegisterListOptions, 'values'>;
 
 /** Gets null for an absent register, and returns null to delete. */
