@@ -612,6 +612,7 @@ static void test_a_loop_borrows_unsynced_bytes_and_the_others_keep_their_share(v
 {
     enum { SHARE = 1 << 16 };
     struct fixture *f = *state;
+    char words[64];
 
     f->unsynced_bytes_max = SHARE;
     make(f, NULL);
@@ -624,6 +625,9 @@ static void test_a_loop_borrows_unsynced_bytes_and_the_others_keep_their_share(v
         assert_in_range(store_unsynced_bytes(f->nodes[i]->replica.store), limit - SHARE / 8,
                         limit + SHARE / 8);
     }
+    (void)snprintf(words, sizeof(words), "%d bytes for all loops", LOOPS * SHARE);
+    assert_non_null(
+        memmem(buffer_bytes(&f->answers[1]).data, f->answers[1].size, words, strlen(words)));
 }
 
 int main(void)
