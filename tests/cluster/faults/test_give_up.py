@@ -78,6 +78,7 @@ def test_a_member_that_was_cut_off_returns_with_its_own_writes_and_nothing_delet
     member = next(each for each in first.call('layout')['members'] if each['name'] == 'd')
     assert (member['zone'], member['weight']) == ('zone-d', 150), member
     assert 'member-returned name=d' in first.log()
+    assert metrics(victim)['shoal_repair_failures_total'] == 0, 'the status would call its refill stuck'
     wait_until('no warning is left', lambda: not any(node.status()['advice'] for node in nodes))
 
 
