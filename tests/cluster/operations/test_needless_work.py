@@ -11,14 +11,16 @@ NEEDLESS = 'shoal_fallback_writes_total', 'shoal_hints_stored_total'
 
 
 def write_all_kinds(node, bucket):
-    def each(method, *params, reads=None):
-        requests = [(method, bucket, key, *params, *([{'context': reads[i]['context']}] if reads else []))
+    """Each type has its own bucket, because an owner that still lacks a delete would refuse another type."""
+    def each(method, *params, reads=None, at=bucket):
+        requests = [(method, at, key, *params, *([{'context': reads[i]['context']}] if reads else []))
                     for i, key in enumerate(keys)]
         # A busy machine may refuse a part of the pipeline.
         return [node.call(*request) if isinstance(answer, Refused) and answer.code == 'overloaded' else answer
                 for request, answer in zip(requests, client.pipeline(requests))]
 
     keys = [f'{node.name}{i}' for i in range(KEYS)]
+    sets, maps, counters = f'{bucket}-sets', f'{bucket}-maps', f'{bucket}-counters'
     with node.connect() as client:
         answers = [
             *each('put', 'new'),
@@ -26,15 +28,15 @@ def write_all_kinds(node, bucket):
             *each('put', 'overwritten', {'overwrite': True}),
             *each('put', 'durable', {'overwrite': True, 'consistency': 'quorum', 'dw': 2}),
             *each('delete'),
-            *each('change', 'set', {'add': ['a', 'b', 'c']}),
-            *each('change', 'set', {'remove': ['a']}),
-            *each('change', 'set', {'remove': ['b']}, reads=each('get')),
-            *each('delete', reads=each('get')),
-            *each('change', 'map', {'set': {'city': 'Oslo'}, 'add': {'visits': 1}}),
-            *each('change', 'map', {'remove': ['city']}),
-            *each('delete', {'consistency': 'all'}),
-            *each('change', 'counter', {'add': 1}),
-            *each('delete', {'consistency': 'all'}),
+            *each('change', 'set', {'add': ['a', 'b', 'c']}, at=sets),
+            *each('change', 'set', {'remove': ['a']}, at=sets),
+            *each('change', 'set', {'remove': ['b']}, reads=each('get', at=sets), at=sets),
+            *each('delete', reads=each('get', at=sets), at=sets),
+            *each('change', 'map', {'set': {'city': 'Oslo'}, 'add': {'visits': 1}}, at=maps),
+            *each('change', 'map', {'remove': ['city']}, at=maps),
+            *each('delete', {'consistency': 'all'}, at=maps),
+            *each('change', 'counter', {'add': 1}, at=counters),
+            *each('delete', {'consistency': 'all'}, at=counters),
             *each('put', 'last', {'lww': True}),
             *each('delete', {'lww': True}),
             *each('register_put', 'locked'),
