@@ -99,7 +99,8 @@ def test_an_interrupted_run_leaves_only_its_log(checkout, tmp_path):
                           stderr=subprocess.PIPE, env={**os.environ, 'TMPDIR': str(temporary)},
                           start_new_session=True) as script:
         try:
-            wait_until('the image is being built', lambda: log.exists() and 'FROM ' in log.read_text())
+            # The client packages and the site are built first.
+            wait_until('the image is being built', lambda: log.exists() and 'FROM ' in log.read_text(), 600)
         finally:
             os.killpg(script.pid, signal.SIGINT)
         said = script.communicate(timeout=4 * SLOW_S)[1]
