@@ -379,6 +379,7 @@ def test_a_disk_that_is_too_small_for_segments_is_told(cluster):
     with mounted(cluster.directory / 'tiny', '-t', 'tmpfs', '-o', 'size=32m', 'none') as place:
         node = cluster.add('a', data_dir=place / 'data').start()
         wait_until('it says so', lambda: 'disk-small bytes=33554432 ' in node.log())
+        wait_until('it serves, and so handles SIGTERM', node.serves)
         node.stop()
         node.settings['segment_bytes'] = '1 MiB'
         wait_until('it serves', node.start().serves)

@@ -139,7 +139,7 @@ def test_long_names_are_logged_whole_and_push_out_no_other_field(cluster):
     tokens.make('wide', 'read', *('\\' * 62 + str(number) for number in range(8)))
     tokens.write()
     os.kill(node.pid, signal.SIGHUP)
-    wait_until('the node has the token', lambda: 'tokens-changed' in node.log())
+    wait_until("the token's last bucket is logged", lambda: '7*"\n' in node.log())
     lines = re.findall(r' audit added_token=wide allow=read bucket="(.*)"\n', node.log())
     assert ' '.join(lines).split() == [r'\x5c' * 62 + f'{number}*' for number in range(8)]
 
