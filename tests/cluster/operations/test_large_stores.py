@@ -3,12 +3,15 @@
 import math
 import time
 
+import pytest
+
 from harness.admin import metrics, start_with_admin
 from harness.changes import command, newcomers
 from harness.cluster import TOOL_S, wait_until
 from harness.large_stores import RECORD_SIZE, insert
 
 
+@pytest.mark.one_loop('each loop begins its scrub at its own time, and repeats the segment that it was in')
 def test_the_scrub_goes_on_after_a_restart(cluster):
     node, = start_with_admin(cluster, 'a', n_max=1, segment_bytes='1 MiB')
     insert(node, 20000)
