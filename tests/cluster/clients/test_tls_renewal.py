@@ -194,6 +194,7 @@ def test_a_name_that_is_only_the_common_name_gets_a_warning(cluster):
     name = issued.file.stem  # also its common name
     node = cluster.add('a', **issued.settings, tls='optional', advertise_client=f'{name}:7401').start()
     wait_until('it warns', lambda: f'subjectAltName=DNS:{name}' in node.log())
+    wait_until('it serves, and so handles SIGTERM', node.serves)
 
 
 def test_the_gateway_judges_a_renewal_as_a_node_does(cluster):

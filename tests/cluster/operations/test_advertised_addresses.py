@@ -18,6 +18,11 @@ def advice(node, about='own_address'):
     return ' '.join(each['text'] for each in node.status()['advice'] if each['about'] == about)
 
 
+def wait_started(node):
+    """Until its loop runs. Before that, the SIGTERM at the end of the test would kill it."""
+    wait_until('it has started', lambda: ' start version=' in node.log())
+
+
 def wait_told(node, *words):
     wait_until('its status and log say so',
                lambda: all(word in advice(node) and word in node.log() for word in words))
@@ -49,7 +54,7 @@ def test_a_useless_address_of_the_name_is_passed_over(cluster, listen, first):
         node, _ = site.add_group(2, listen_node=f'{listen}:{NODE_PORT}')
         node.host.connect('admin')
         site.names.answers['n1'] = [first, '10.77.2.11']
-        wait_until('it has started', node.start().starts)
+        wait_started(node.start())
         assert 'node_address=10.77.2.11:' in node.log()
 
 
@@ -61,7 +66,7 @@ def test_a_node_waits_for_a_late_address_instead_of_changing_its_version_of_ip(c
         node.start()
         wait_until('it waits or starts', lambda: 'no such address' in node.log() or node.starts())
         add_ipv6(site, node.host, 11)
-        wait_until('it has started', node.starts)
+        wait_started(node)
         assert 'node_address=[fd77:2::11]:' in node.log()
 
 
