@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node advertises an address that its peers can use, or names the cause."""
+import pathlib
+import re
 import shutil
+import signal
 
 import pytest
 
@@ -19,8 +22,11 @@ def advice(node, about='own_address'):
 
 
 def wait_started(node):
-    """Until its loop runs. Before that, the SIGTERM at the end of the test would kill it."""
-    wait_until('it has started', lambda: ' start version=' in node.log())
+    """Also waits until the node handles SIGTERM, or the orderly stop after the test would kill it."""
+    def handles_sigterm():
+        status = pathlib.Path(f'/proc/{node.pid}/status').read_text()
+        return int(re.search(r'SigCgt:\s+(\w+)', status)[1], 16) & (1 << (signal.SIGTERM - 1))
+    wait_until('it has started', lambda: node.starts() and handles_sigterm())
 
 
 def wait_told(node, *words):
