@@ -11,7 +11,7 @@ NEEDLESS = 'shoal_fallback_writes_total', 'shoal_hints_stored_total'
 
 
 def write_all_kinds(node, bucket):
-    """Each type has its own bucket, because an owner that still lacks a delete would refuse another type."""
+    """A key changes its type only after a delete at `all`: an owner that lacks the delete would refuse it."""
     def each(method, *params, reads=None, at=bucket):
         requests = [(method, at, key, *params, *([{'context': reads[i]['context']}] if reads else []))
                     for i, key in enumerate(keys)]
@@ -20,7 +20,7 @@ def write_all_kinds(node, bucket):
                 for request, answer in zip(requests, client.pipeline(requests))]
 
     keys = [f'{node.name}{i}' for i in range(KEYS)]
-    sets, maps, counters = f'{bucket}-sets', f'{bucket}-maps', f'{bucket}-counters'
+    sets, retyped = f'{bucket}-sets', f'{bucket}-retyped'
     with node.connect() as client:
         answers = [
             *each('put', 'new'),
@@ -32,13 +32,13 @@ def write_all_kinds(node, bucket):
             *each('change', 'set', {'remove': ['a']}, at=sets),
             *each('change', 'set', {'remove': ['b']}, reads=each('get', at=sets), at=sets),
             *each('delete', reads=each('get', at=sets), at=sets),
-            *each('change', 'map', {'set': {'city': 'Oslo'}, 'add': {'visits': 1}}, at=maps),
-            *each('change', 'map', {'remove': ['city']}, at=maps),
-            *each('delete', {'consistency': 'all'}, at=maps),
-            *each('change', 'counter', {'add': 1}, at=counters),
-            *each('delete', {'consistency': 'all'}, at=counters),
-            *each('put', 'last', {'lww': True}),
-            *each('delete', {'lww': True}),
+            *each('change', 'map', {'set': {'city': 'Oslo'}, 'add': {'visits': 1}}, at=retyped),
+            *each('change', 'map', {'remove': ['city']}, at=retyped),
+            *each('delete', {'consistency': 'all'}, at=retyped),
+            *each('change', 'counter', {'add': 1}, at=retyped),
+            *each('delete', {'consistency': 'all'}, at=retyped),
+            *each('put', 'last', {'lww': True}, at=retyped),
+            *each('delete', {'lww': True}, at=retyped),
             *each('register_put', 'locked'),
             *node.call('put_many', bucket, [[key, 'batch'] for key in keys], {'overwrite': True})['results'],
             *node.call('delete_many', bucket, keys, {'consistency': 'all'})['results']]
