@@ -509,10 +509,11 @@ class Cluster:
 
     def add(self, name, **settings):
         """A node that is not started yet. A setting of None is left out."""
-        given = {'zone': f'zone-{name}', 'cluster_key_file': self.key(),
-                 'listen_client': f'127.0.0.1:{free_port()}',
-                 'listen_node': f'127.0.0.1:{free_port()}', 'segment_bytes': '16 MiB',
-                 'listen_admin': '', 'loops': LOOPS, **settings}
+        # draw_ports remembers only the latest ports, so none is drawn for an address that the caller names.
+        addresses = {key: settings[key] if key in settings else f'127.0.0.1:{free_port()}'
+                     for key in ('listen_client', 'listen_node')}
+        given = {'zone': f'zone-{name}', 'cluster_key_file': self.key(), **addresses,
+                 'segment_bytes': '16 MiB', 'listen_admin': '', 'loops': LOOPS, **settings}
         given = {key: value for key, value in given.items() if value is not None}
         node = Node(self.directory / f'{len(self.nodes)}-{name}', name, given)
         node.forbidden = next(self.forbidden)
