@@ -175,6 +175,13 @@ def shut_clients_out(ward: Ward, exhaust: Callable[[], object], **settings: Any)
 
 
 def take_descriptors(ward: Ward) -> None:
+    """The node ends if it must save its state, for example after a comparison with its peers. That is rare,
+    and the run then tests only a dead node."""
+    def allow_that_end() -> None:
+        if 'file-replace-failed file=state error="Too many open files"' in ward.victim.log():
+            assert ward.victim.wait_ended() == 1
+
+    ward.stack.callback(allow_that_end)
     shut_clients_out(ward, lambda: resource.prlimit(ward.victim.pid, resource.RLIMIT_NOFILE, (3, 3)))
 
 
