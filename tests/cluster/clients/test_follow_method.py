@@ -46,7 +46,9 @@ def test_restarts_a_new_member_and_a_failure_bring_only_the_changes(cluster):
 
     def delete_one(node):
         key = f'ann/{next(numbers)}'
-        node.call('delete', 'b', key, {'pw': 2})
+        # The node may forward this to an owner that was just killed. It tries another owner only if the
+        # delete has a context.
+        node.call('delete', 'b', key, {'pw': 2, 'context': node.call('get', 'b', key)['context']})
         for follower in followers.values():
             found = follower.changes(node)
             assert key in found and all(entry['deleted'] for entry in found.values())
