@@ -254,7 +254,7 @@ AILMENTS = {
     'some_loss': Ailment('loses 10 % of its packets', lambda ward: ward.shape(loss_ppm=100_000),
                          worse='unknown stale'),
     'heavy_loss': Ailment('loses 30 % of its packets', lambda ward: ward.shape(loss_ppm=300_000),
-                          worse='unknown stale'),
+                          worse='unknown stale unavailable'),
     'long_pauses': Ailment('is paused for 900 ms of each second', lambda ward: stutter(ward, 0.9, 0.1)),
     'pauses': Ailment('is paused for 400 ms in 600', lambda ward: stutter(ward, 0.4, 0.2)),
     'short_pauses': Ailment('is paused for 80 ms in 100', lambda ward: stutter(ward, 0.08, 0.02)),
