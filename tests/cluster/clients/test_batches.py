@@ -10,7 +10,7 @@ import pytest
 from harness.admin import metrics
 from harness.batches import KEYS, MIB, codes, fields, forget, heard, results
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
-from harness.cluster import free_port, refused, shoal, wait_whole
+from harness.cluster import free_port, refused, shoal, wait_until, wait_whole
 from harness.loops import start_with_loops
 from harness.node_client import NodeClient
 from harness.proxy import WITHHOLD
@@ -102,7 +102,10 @@ def test_a_peer_gets_one_send_for_a_batch(cluster):
         node.settings['listen_admin'] = f'127.0.0.1:{node.admin_port}'
         node.start()
     wait_whole(nodes)
-    assert sends('put_many', [[key, 'v' * 100] for key in KEYS[:100]], {'w': 'all', 'lww': True}) == [2, 1, 1]
+    # A new node splits a batch until its window has grown, which can outlast ten attempts on a fast machine.
+    puts = [[key, 'v' * 100] for key in KEYS[:100]]
+    wait_until('a batch of puts takes one send for each peer',
+               lambda: sends('put_many', puts, {'w': 'all', 'lww': True}) == [2, 1, 1], steady=True)
     assert sends('get_many', KEYS[:100], {'r': 'all'}) == [2, 1, 1]
     counted = metrics(nodes[0])
     assert counted['shoal_requests_total{method="get_many",code="ok"}'] == 10
