@@ -89,8 +89,9 @@ def first_choice(_):
 
 def test_forked_processes_begin_in_different_zones():
     with multiprocessing.get_context('fork').Pool(1, maxtasksperchild=1) as pool:
-        assert len(set(pool.map(first_choice, range(20), 1))) > 1
+        choices = pool.map(first_choice, range(20), 1)
         # Leaving the block would end the worker with SIGTERM. A worker that has just been forked can lose
         # that signal, because it inherits the handler of conftest.py, and the pool would wait for ever.
         pool.close()
         pool.join()
+    assert len(set(choices)) > 1
