@@ -12,7 +12,7 @@ from ._sync import Client
 from ._types import (DELETE, ChangedMap, Consistency, Delete, Entry, LocalQuorum, Quorum, Read, RegionQuorum,
                      Register, RegisterEntry, Report, Sum, Typed, TypedRead, Versioned, Written)
 
-__version__ = '0.13.0'
+__version__ = '0.14.0'
 __all__ = ['AsyncBucket', 'AsyncBucketRegisters', 'AsyncClient', 'AsyncLock', 'AsyncRegisters', 'BadRequest',
            'Bucket', 'BucketRegisters', 'ChangedMap', 'Client', 'Codec', 'Conflict', 'ContextExpired',
            'DELETE', 'DecodedEntry', 'DecodedRead', 'DecodedRegister', 'DecodedRegisterEntry',
