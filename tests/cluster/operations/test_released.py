@@ -17,7 +17,7 @@ From 7520a05 on, there are also registers and data types, and node4 with the onl
 e7dbcc7 adds no format.
 4fc1306 adds the tags of buckets to the checkpoints.
 00e2aa6 adds a key whose version vector has marks of trimming.
-b14a0dd and a885da3 add no format."""
+b14a0dd, a885da3 and d1f9b6f add no format."""
 import base64
 import json
 import operator
