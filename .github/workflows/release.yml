@@ -40,7 +40,7 @@ jobs:
       - run: |
           deploy/build-helpers/release-notes "${GITHUB_REF_NAME#v}" \
               "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/deploy" >build/notes.md
-          printf '\n%s\n' 'deploy/manual/operate/install.md says which file you need, and how to check it.' \
+          printf '\n%s\n' 'deploy/manual/reference/downloads.md says which file you need, and how to check it.' \
               >>build/notes.md
       - uses: actions/upload-artifact@v7
         with:

@@ -2,7 +2,7 @@
 
 package shoal
 
-// This file decides which region the client uses (use/clients.md, "Regions"). c.mu is held.
+// This file decides which region the client uses (use/regions.md). c.mu is held.
 
 import (
 	"fmt"

@@ -114,9 +114,9 @@ def test_the_checksums_cover_the_files_that_the_manual_lists(downloads):
     assert {*checked, 'SHA256SUMS'} == set(os.listdir(downloads))
     # GitHub renames a file that has other characters, and its checksum would then not be found.
     assert all(re.fullmatch(r'[\w.-]+', name) for name in checked), checked
-    section = read('deploy/manual/operate/install.md').split('\n## The files of a release')[1]
+    section = read('deploy/manual/reference/downloads.md').split('\n## ')[0]
     listed = set()
-    for name in re.findall(r'^\| `(\S+)`', section.split('\n## ')[0], re.M):
+    for name in re.findall(r'^\| `(\S+)`', section, re.M):
         pattern = re.sub('PACKAGE|SYSTEM|ARCH', '*', name.replace('VERSION', VERSION + '*'))
         found = list(downloads.glob(pattern))
         assert found, name

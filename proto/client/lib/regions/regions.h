@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps a handle in its region, fails over, and returns (use/clients.md, "Regions").
+ * Keeps a handle in its region, fails over, and returns (use/regions.md).
  *
  * Only links to the active region come up. A node of another region tells the addresses of all
  * regions during its greeting, and then counts as failed. So the rest of the machine needs to know

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The regions that a client may use, and which of them it uses now (use/clients.md, "Regions").
+// The regions that a client may use, and which of them it uses now (use/regions.md).
 
 const LEAVE_MS = 2000; // how long no node of a region must be usable before the client fails over
 const RETURN_MS = 30_000; // how long the home region must answer before the client returns to it
