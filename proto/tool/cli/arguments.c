@@ -168,6 +168,8 @@ static bool set_value(struct arguments *arguments, const struct flag *flag, cons
         *(bool *)field = false;
         return true;
     case FLAG_TEXT:
+    case FLAG_NAME:
+    case FLAG_DATA:
         *(const char **)field = text;
         return true;
     case FLAG_LEVEL:
@@ -230,6 +232,35 @@ static const char *flag_name(const char *word)
     return word + (word[1] == '-' ? 2 : 1);
 }
 
+/* Whether the word is "--", or a flag of the command. Before the command, any flag counts. */
+static bool is_flag_of(enum command command, const char *word)
+{
+    const char *name = word[0] == '-' ? flag_name(word) : "";
+    const struct flag *flag = find_flag(name, strcspn(name, "="));
+
+    return strcmp(word, "--") == 0 ||
+           (flag && (command == COMMAND_NONE || help_takes(command, flag)));
+}
+
+/* Checks the word after a flag that needs a value. The shell leaves out an unset variable, so
+ * `--zone $ZONE --plan` would lose its --plan, and run for real. */
+static bool check_next_word(enum command command, const struct flag *flag, const char *word)
+{
+    const bool is_users = flag->type == FLAG_NAME || flag->type == FLAG_DATA;
+
+    if (is_users ? !is_flag_of(command, word)
+                 : !is_flag_of(COMMAND_NONE, word) && strncmp(word, "--", 2) != 0)
+        return true;
+    if (flag->type != FLAG_DATA)
+        return complain("--%s needs a value, but '%s' follows it. Is a variable unset? If that is "
+                        "the value, write --%s=%s",
+                        flag->name, word, flag->name, word);
+    (void)complain("warning: '%s' is taken for the value of --%s, and not for a flag. Is a "
+                   "variable unset? --%s=TEXT avoids this warning",
+                   word, flag->name, flag->name);
+    return true;
+}
+
 typedef __uint128_t flag_set; /* a bit for each row of help_flags */
 
 struct seen {
@@ -252,6 +283,8 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
         if (*at + 1 == argc)
             return complain("--%s needs a value", flag->name);
         value = argv[++*at];
+        if (!check_next_word(arguments->command, flag, value))
+            return false;
     }
     if (!takes_value(flag) && value)
         return complain("--%s takes no value", flag->name);
