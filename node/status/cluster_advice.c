@@ -103,7 +103,8 @@ static void advise_on_differences(const struct node *node, const struct cluster_
         [MEMBER_BUCKETS] =
             {VERDICT_ATTENTION, "",
              " has other defaults for buckets, so results depend on the node that is "
-             "asked: give both the same sections, and reload"},
+             "asked: give both the same sections, `default_consistency` and `default_dw`, and "
+             "reload"},
         [MEMBER_AUTH_FILE] =
             {VERDICT_ALARM, "either ",
              " or this node has no client_auth_file, and serves all data without a token"},

@@ -9,7 +9,8 @@ enum { TIMEOUT_MS = 30000 };
 static const char *const sizes[] = {"keys", "registers", "bytes"};
 
 struct sums {
-    json_t *rows; /* maps each bucket's name, in base64, to its sums */
+    json_t *rows;    /* maps each bucket's name, in base64, to its sums */
+    json_t *general; /* the settings of a bucket without a section */
     json_int_t partitions, window_ms, omitted;
 };
 
@@ -61,6 +62,17 @@ static void add_settings(struct sums *sums, json_t *settings)
     }
 }
 
+/* Picks what `default_consistency` and `default_dw` have changed among the defaults of all options.
+ */
+static void add_general(struct sums *sums, const json_t *options)
+{
+    if (json_get_number(options, "dw") != 0)
+        (void)json_object_set(sums->general, "dw", json_object_get(options, "dw"));
+    if (json_object_get(options, "consistency"))
+        (void)json_object_set(sums->general, "consistency",
+                              json_object_get(options, "consistency"));
+}
+
 static json_t *estimate(const struct sums *sums, const json_t *sum, double partitions)
 {
     const double seconds = (double)sums->window_ms / 1000,
@@ -69,7 +81,7 @@ static json_t *estimate(const struct sums *sums, const json_t *sum, double parti
     json_t *row = json_pack("{sO sf sf so}", "bucket", json_object_get(sum, "bucket"), "gets_per_s",
                             (double)json_get_number(sum, "gets") / seconds, "writes_per_s",
                             (double)json_get_number(sum, "writes") / seconds, "settings",
-                            settings ? json_incref(settings) : json_object());
+                            json_incref(settings ? settings : sums->general));
 
     for (unsigned i = 0; i < ARRAY_SIZE(sizes); i++) {
         const json_int_t found = json_get_number(sum, sizes[i]);
@@ -99,17 +111,13 @@ static json_t *largest_first(const struct sums *sums, double partitions)
     return rows;
 }
 
-static void print_row(const json_t *row)
+/* Ends the line. */
+static void print_settings(json_t *settings)
 {
     const char *name, *before = "  (";
     json_t *value;
 
-    printf("%11lld %11lld %15lld %9.1f %9.1f ", json_get_number(row, "keys"),
-           json_get_number(row, "registers"), json_get_number(row, "bytes"),
-           json_real_value(json_object_get(row, "gets_per_s")),
-           json_real_value(json_object_get(row, "writes_per_s")));
-    tool_print_name(json_get_string(row, "bucket"));
-    json_object_foreach(json_object_get(row, "settings"), name, value)
+    json_object_foreach(settings, name, value)
     {
         printf("%s%s = ", before, name);
         if (json_is_string(value))
@@ -121,12 +129,23 @@ static void print_row(const json_t *row)
     (void)puts(*before == ',' ? ")" : "");
 }
 
+static void print_row(const json_t *row)
+{
+    printf("%11lld %11lld %15lld %9.1f %9.1f ", json_get_number(row, "keys"),
+           json_get_number(row, "registers"), json_get_number(row, "bytes"),
+           json_real_value(json_object_get(row, "gets_per_s")),
+           json_real_value(json_object_get(row, "writes_per_s")));
+    tool_print_name(json_get_string(row, "bucket"));
+    print_settings(json_object_get(row, "settings"));
+}
+
 enum exit_code tool_buckets(struct tool *tool)
 {
     json_auto_t *by_name = json_object(), *missing = json_object(), *rows = NULL;
+    json_auto_t *general = json_object();
     json_auto_t *layout = tool_ask(tool, SHOAL_LAYOUT);
     json_auto_t *status = layout ? tool_ask(tool, SHOAL_STATUS) : NULL;
-    struct sums sums = {.rows = by_name};
+    struct sums sums = {.rows = by_name, .general = general};
 
     if (!status)
         return TOOL_ERROR;
@@ -137,13 +156,14 @@ enum exit_code tool_buckets(struct tool *tool)
         return TOOL_ERROR;
     }
     add_settings(&sums, json_object_get(json_object_get(status, "defaults"), "buckets"));
+    add_general(&sums, json_object_get(json_object_get(status, "defaults"), "options"));
     rows = largest_first(&sums,
                          (double)json_get_number(json_object_get(status, "layout"), "partitions"));
     if (sums.omitted > 0)
         tool_complain("up to %lld of the smallest buckets are left out", sums.omitted);
     if (tool->arguments.json) {
-        json_print(json_pack("{sb sO sI sO}", "estimated", true, "buckets", rows, "omitted",
-                             sums.omitted, "missing", missing));
+        json_print(json_pack("{sb sO sO sI sO}", "estimated", true, "buckets", rows, "defaults",
+                             general, "omitted", sums.omitted, "missing", missing));
         return TOOL_OK;
     }
     printf("All numbers are estimates. Sizes are of one copy, and rates of the last %lld s.\n\n",
@@ -152,5 +172,9 @@ enum exit_code tool_buckets(struct tool *tool)
            "bucket (settings)");
     JSON_EACH (row, rows)
         print_row(row);
+    if (json_object_size(general) > 0) {
+        (void)fputs("\nAny other bucket", stdout);
+        print_settings(general);
+    }
     return TOOL_OK;
 }

@@ -24,7 +24,8 @@ LIVE = {'epoch_ms': 500, 'admin_host': ['a.example.net', 'b.example.net'], 'admi
         'disk_free_min': '1 MiB',
         'hint_bytes_max': '1 MiB', 'log_level': 'error', 'slow_request': '1 ms', 'stop_timeout': '20 s',
         'compression': 'true', 'reorder_log': 'false', 'give_up_after': '2 h', 'seed': None,
-        'group_keys_max': 5000, 'group_bytes_max': '64 MiB'}
+        'group_keys_max': 5000, 'group_bytes_max': '64 MiB',
+        'default_consistency': 'quorum', 'default_dw': 1}
 
 
 def test_every_live_setting_applies_and_can_be_taken_back(cluster):
@@ -34,6 +35,7 @@ def test_every_live_setting_applies_and_can_be_taken_back(cluster):
     before = node.status()
     LIVE['seed'] = f'127.0.0.1:{free_port()}'
     done = reload(node, **LIVE)
+    node.drop_client()  # The node closes connections when the default level changes.
     assert set(done['applied']) == set(LIVE) and not done['needs_restart'], done
     status = node.status()
     assert status['memory_max'] == 200 << 20
@@ -45,6 +47,7 @@ def test_every_live_setting_applies_and_can_be_taken_back(cluster):
     assert reload(node)['applied'] == []
 
     assert set(reload(node, **dict.fromkeys(LIVE))['applied']) == set(LIVE)
+    node.drop_client()
     assert all(node.status()[key] == before[key] for key in ('limits', 'memory_max', 'incarnation'))
     node.call('put', 'b', 'k', 'v' * 3000)
     refused('bad_request', '', node.call, 'get', 'b', 'k', {'r': 5})

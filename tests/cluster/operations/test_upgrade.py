@@ -25,7 +25,7 @@ from harness.cluster import (SHOALD, Skipped, patiently, refused, shoal as tool,
                              wait_whole)
 from harness.gateway import uuid7
 from harness.last_release import (LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11,
-                                  V0_12)
+                                  V0_12, V0_13)
 from harness.node_client import NodeClient
 from harness.python_client import shoal
 from harness.regions import found, lag_ms
@@ -650,6 +650,19 @@ def test_both_releases_read_each_others_figures_and_defaults(cluster):
     assert done.returncode == 3 and 'a: has read its keys and tokens, but' in done.stdout, done
     reload(new, 'w = all\n')
     wait_until('both see other defaults', lambda: differing(old) and differing(new))
+
+
+def test_a_node_of_0_13_ignores_the_general_defaults_and_both_releases_say_so(cluster):
+    nodes = old, new = cluster.add_group('ab')
+    old.program = old_tree(V0_13) / 'build' / last_release.SHOALD
+    old.variables['SHOAL_DEFAULT_DW'] = '2'
+    for node in nodes:
+        node.start()
+    wait_whole(nodes)
+    assert 'SHOAL_DEFAULT_DW' in old.log() and not differing(old) and not differing(new)
+    reload(new, default_dw=2)
+    wait_until('both see other defaults', lambda: differing(old) and differing(new))
+    assert new.call('put', 'b', 'k', 'v')['acks']['durable'] == 2
 
 
 @pytest.mark.old_releases

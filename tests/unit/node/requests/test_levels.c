@@ -544,6 +544,143 @@ static void test_a_remove_at_a_wide_level_finds_the_element_in_another_region(vo
     assert_int_equal(node_rig_values(&f->rig, get(f, 1, "set", RPC_QUORUM_ONE)), 0);
 }
 
+/* --- the settings default_consistency and default_dw --- */
+
+static struct fixture *with_general(struct fixture *f, enum consistency level, uint32_t dw)
+{
+    for (unsigned i = 0; i < f->rig.count; i++) {
+        node_of(f, i)->env.config.default_consistency = level;
+        node_of(f, i)->env.config.default_dw = dw;
+    }
+    return f;
+}
+
+static int64_t synced_by(struct fixture *f, unsigned machine, const struct rpc_options *options)
+{
+    assert_string_equal(try_put(f, machine, options), "");
+    return last_number(f, "acks", "durable");
+}
+
+static void test_the_general_level_applies_unless_the_request_decides(void **state)
+{
+    static const struct node_bucket bucket = {
+        .name = "b", .options = {.set = RPC_OPTION_TTL_MS, .ttl_ms = 600000}};
+    struct fixture *f = with_general(form_five(state, &bucket), CONSISTENCY_LOCAL_QUORUM, 0);
+
+    kill_node(f, 1);
+    kill_node(f, 2);
+    assert_string_equal(try_put(f, SPARE, NULL), "unavailable");
+    assert_last_says(f, "the default consistency level \"local_quorum\" needs 2 owners");
+    assert_string_equal(try_get(f, 0, NULL), "unavailable");
+    assert_string_equal(try_change(f, 0, "add", at(f, CONSISTENCY_NONE)), "unavailable");
+    assert_string_equal(try_put(f, 0, with(f, RPC_OPTION_W, 2)), "unavailable");
+    assert_last_says(f, "pw comes from the default consistency level, \"local_quorum\"");
+    assert_string_equal(try_put(f, 0, with(f, RPC_OPTION_W, 1)), "");
+    assert_string_equal(try_put(f, 0, at(f, CONSISTENCY_ONE)), "");
+}
+
+static void test_a_section_with_a_quorum_takes_nothing_of_the_general_level(void **state)
+{
+    static const struct rpc_options sections[] = {
+        {.set = RPC_OPTION_W, .w = 1},
+        {.set = RPC_OPTION_R, .r = 1},
+        {.set = RPC_OPTION_PR, .pr = 1},
+        {.set = RPC_OPTION_PW, .pw = 1},
+        {.set = RPC_OPTION_N, .n = 3},
+        {.set = RPC_OPTION_CONSISTENCY, .consistency = CONSISTENCY_ONE}};
+    static const struct node_bucket bucket = {.name = "b"};
+    struct fixture *f = with_general(form_five(state, &bucket), CONSISTENCY_ALL, 0);
+
+    kill_node(f, 2);
+    assert_string_equal(try_put(f, 0, NULL), "unavailable");
+    for (unsigned i = 0; i < ARRAY_SIZE(sections); i++) {
+        ((struct node_bucket *)node_of(f, 0)->env.config.buckets)->options = sections[i];
+        assert_string_equal(try_put(f, 0, NULL), "");
+        assert_string_equal(try_get(f, 0, NULL), "");
+        assert_string_equal(try_page(f, RPC_LIST, NULL), "");
+    }
+}
+
+static void test_the_general_dw_applies_unless_the_request_or_the_section_has_one(void **state)
+{
+    static const struct node_bucket bucket = {.name = "b"};
+    struct fixture *f = with_general(form_five(state, &bucket), CONSISTENCY_NONE, 3);
+
+    assert_int_equal(synced_by(f, 0, NULL), 3);
+    assert_int_equal(synced_by(f, SPARE, at(f, CONSISTENCY_QUORUM)), 3);
+    assert_int_equal(synced_by(f, SPARE, with(f, RPC_OPTION_DW, 0)), 0);
+    for (unsigned i = 2; i < f->rig.count; i++)
+        kill_node(f, i);
+    assert_string_equal(try_put(f, 0, NULL), "unavailable");
+    assert_last_says(f, "dw comes from the setting default_dw");
+    assert_string_equal(try_page(f, RPC_DROP, with(f, RPC_OPTION_R, 1)), "unavailable");
+    ((struct node_bucket *)node_of(f, 0)->env.config.buckets)->options.set = RPC_OPTION_DW;
+    assert_int_equal(synced_by(f, 0, NULL), 0);
+}
+
+static void test_a_write_that_asks_for_one_node_is_synced_by_one(void **state)
+{
+    struct fixture *f = with_general(form_three_with_key(state, NULL), CONSISTENCY_QUORUM, 2);
+
+    kill_node(f, 1);
+    kill_node(f, 2);
+    assert_int_equal(synced_by(f, 0, with(f, RPC_OPTION_W, 1)), 1);
+    assert_int_equal(synced_by(f, 0, with(f, RPC_OPTION_W, RPC_QUORUM_ONE)), 1);
+    assert_int_equal(synced_by(f, 0, at(f, CONSISTENCY_ONE)), 1);
+    assert_int_equal(synced_by(f, 0, at(f, CONSISTENCY_ANY)), 1);
+}
+
+static void test_the_general_level_spares_registers_and_pages_of_all_buckets(void **state)
+{
+    struct fixture *f = with_general(form_three_with_key(state, NULL), CONSISTENCY_ALL, 3);
+    struct rpc_request everything = {.method = RPC_LIST};
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+
+    kill_node(f, 2);
+    assert_string_equal(try_page(f, RPC_LIST, NULL), "unavailable");
+    assert_last_says(f, "the default consistency level \"all\" is not met in partition");
+    assert_string_equal(try_page(f, RPC_REGISTER_DELETE, NULL), "");
+    at(f, CONSISTENCY_NONE)->set = RPC_OPTION_REGISTERS;
+    f->options.registers = true;
+    assert_string_equal(try_page(f, RPC_LIST, &f->options), "");
+
+    everything.id = ++f->rig.requests;
+    everything.options = *at(f, CONSISTENCY_NONE);
+    rpc_request_encode(&everything, &bytes);
+    node_rig_feed(&f->rig, 0,
+                  &(struct event){.kind = EVENT_CLIENT_BYTES,
+                                  .from = NODE_RIG_CLIENT,
+                                  .bytes = buffer_bytes(&bytes)});
+    assert_string_equal(await(f, everything.id), "");
+}
+
+static unsigned far_syncs;
+
+static bool count_far_syncs(void *context, unsigned from, unsigned to,
+                            const struct message *message)
+{
+    (void)context;
+    far_syncs +=
+        MIN(from, to) >= 3 && message->kind == MESSAGE_APPLY && message->flags & MESSAGE_SYNC;
+    return true;
+}
+
+static void test_a_relayed_write_keeps_its_own_dw(void **state)
+{
+    struct fixture *f = with_general(form_regions(state, 2, 3, set_region), CONSISTENCY_NONE, 2);
+
+    strcpy(key, "k");
+    f->rig.filter = count_far_syncs;
+    at(f, CONSISTENCY_EACH_QUORUM);
+    set_quorum(f, RPC_OPTION_DW, 0);
+    assert_int_equal(synced_by(f, 0, &f->options), 0);
+    assert_true(synced_by(f, 0, NULL) >= 2); /* Nobody waits for the other region. */
+    node_rig_run(&f->rig, 100);
+    assert_int_equal(far_syncs, 0);
+    assert_true(synced_by(f, 0, at(f, CONSISTENCY_EACH_QUORUM)) >= 2);
+    assert_int_equal(far_syncs, 2);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -569,6 +706,12 @@ int main(void)
         TEST(test_pages_at_a_wide_level_see_the_writes_of_another_region),
         TEST(test_a_write_that_another_region_cannot_take_is_not_stored),
         TEST(test_a_remove_at_a_wide_level_finds_the_element_in_another_region),
+        TEST(test_the_general_level_applies_unless_the_request_decides),
+        TEST(test_a_section_with_a_quorum_takes_nothing_of_the_general_level),
+        TEST(test_the_general_dw_applies_unless_the_request_or_the_section_has_one),
+        TEST(test_a_write_that_asks_for_one_node_is_synced_by_one),
+        TEST(test_the_general_level_spares_registers_and_pages_of_all_buckets),
+        TEST(test_a_relayed_write_keeps_its_own_dw),
     };
 
     if (hash_start() < 0)
