@@ -206,6 +206,24 @@ for dies in False, True:
     assert lists() == 2, dies
 """
 
+SYNCED_STEPS = """
+import checkout, index, table
+from shoal._request import Request
+
+synced, written = [], Request.written
+
+def note_syncs(request, answer):
+    synced.append(answer['acks']['durable'])
+    return written(request, answer)
+
+checkout.db.change_map('baskets', 'eve', add={'tea': 1})
+Request.written = note_syncs
+index.save('eve', {'city': 'Bern'})
+table.replace({'tea': '1', 'jam': '2'})
+checkout.check_out('eve', 'order 3')
+assert synced == [1] * 4, synced
+"""
+
 
 def test_the_recipes_hold_in_conflicts_and_on_a_lone_node(cluster):
     node, *others = cluster.start('abc')
@@ -218,6 +236,15 @@ def test_the_recipes_hold_in_conflicts_and_on_a_lone_node(cluster):
         other.kill()
     cart = snippet(RECIPES, 'python', '## A cart').replace('ann', 'joe')
     reader.program('alone.py', cart.replace("'quorum'", "'any'"))
+
+
+def test_the_recipes_sync_the_plain_writes_that_registers_rely_on(cluster):
+    node, = cluster.start('a', partitions=16)
+    reader = LocalReader(cluster.directory, node.address)
+    for name, heading in {'index': '## A lookup by a second attribute', 'checkout': '### Checking out',
+                          'table': '## A table that is replaced every night'}.items():
+        reader.program(f'{name}.py', snippet(RECIPES, 'python', heading))
+    reader.program('synced.py', SYNCED_STEPS)
 
 
 def test_a_transfer_counts_once_if_its_client_dies_or_is_overtaken_at_any_step(cluster):
