@@ -285,6 +285,23 @@ static void test_turns_follow_each_other_while_there_is_work(void **state)
     assert_in_range(fixture->node.seen[EVENT_TURN_END], 10, 12);
 }
 
+static void on_first_event(struct node *node, const struct event *event, struct effects *effects)
+{
+    (void)effects;
+    if (event->kind == EVENT_START)
+        assert_true(event->busy_us < event->now_ms * 1000 / 2);
+    node->done = true;
+}
+
+/* Otherwise its first events would count as signs of a queue. */
+static void test_a_new_loop_has_not_been_busy_since_the_machine_started(void **state)
+{
+    struct fixture *fixture = *state;
+
+    assert_int_equal(run(fixture, on_first_event), 0);
+    assert_int_equal(fixture->node.seen[EVENT_START], 1);
+}
+
 static void on_held_close(struct node *node, const struct event *event, struct effects *effects)
 {
     struct after after = {.write = 1, .synced = true};
@@ -486,6 +503,7 @@ int main(void)
         TEST(test_a_turn_ends_again_until_nothing_arises),
         TEST(test_the_loop_does_not_wait_while_something_is_to_be_read),
         TEST(test_turns_follow_each_other_while_there_is_work),
+        TEST(test_a_new_loop_has_not_been_busy_since_the_machine_started),
         TEST(test_a_client_is_closed_after_its_held_answers),
         TEST(test_a_failed_disk_drops_what_waits_for_it),
         TEST(test_links_come_and_go),
