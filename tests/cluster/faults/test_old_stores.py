@@ -9,7 +9,7 @@ from harness.cluster import shoald, wait_until, wait_whole
 from harness.corpus import CORPUS
 from harness.faults import Faults
 from harness.old_stores import import_aside, wait_warned
-from harness.soak_absences import ALONE, FAST, cut_off, wait_given_up, wait_returned
+from harness.soak_absences import ALONE, FAST, PATIENCE_S, cut_off, wait_given_up, wait_returned
 from harness.soak_faults import wait_recovered
 
 SMALL = {'partitions': 16, 'segment_bytes': '1 MiB'}
@@ -58,6 +58,22 @@ def test_a_returning_member_keeps_its_store_after_a_forced_loss(cluster):
     command(first, 'remove c --lost --force --wait')
     wait_returned(victim.start(), [first, second, victim], kept=1)
     wait_warned([first, second, victim], victim)
+
+
+@pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
+def test_a_returning_member_says_so_if_it_cannot_delete_its_store(cluster):
+    *others, victim = nodes = cluster.start('abcd', **FAST, partitions=16)
+    wait_recovered(nodes)
+    victim.stop()
+    wait_given_up(victim, others)
+    others[2].pause()  # The return waits for all members.
+    victim.start()
+    wait_until('the store is set aside', lambda: 'old-store-set-aside' in victim.log())
+    old_store, = victim.data.glob('store/given-up.*')
+    (old_store / 'folder').mkdir()  # The node deletes only files.
+    others[2].resume()
+    wait_until('the return has ended', lambda: 'rescued_keys=' in victim.log(), PATIENCE_S)
+    assert 'old-store-stays directory=deleted.' in victim.log() and 'old-store-deleted' not in victim.log()
 
 
 @pytest.mark.one_loop('it expects the files of one loop in the folder `store`')
