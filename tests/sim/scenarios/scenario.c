@@ -126,10 +126,8 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     (void)fflush(stdout);
     kept = cluster_form(&cluster) && cluster_quiet(&cluster) &&
            (scenario->script ? script_run(&cluster, scenario->script) : scenario->run(&cluster)) &&
-           (scenario->known_fault || (cluster_quiet(&cluster) && cluster_judge(&cluster)));
-    if (kept && scenario->known_fault)
-        printf("that is a known fault, which this scenario expects\n");
-    else if (kept)
+           cluster_quiet(&cluster) && cluster_judge(&cluster);
+    if (kept)
         printf("kept, %.1f s\n", (double)cluster.heap.now_us / 1e6);
     else
         printf("FAILED; replay: sim_cluster --scenario %s --seed %llu --log\n", scenario->name,

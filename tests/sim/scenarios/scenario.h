@@ -18,7 +18,6 @@ struct scenario {
     unsigned loops;     /* of each node; 0: drawn from the seed */
     unsigned regions;   /* over which the nodes are dealt out; 0: none. "regions_registers_" begins
                            the name of one with a register */
-    bool known_fault;   /* its last step must break a promise, and `run` returns whether it did */
 };
 
 extern const struct scenario scenarios_absences[], scenarios_basic[], scenarios_clocks[],

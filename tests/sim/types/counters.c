@@ -291,14 +291,26 @@ static void excuse(struct reading *reading)
     reading->held->excused = true;
 }
 
+static bool names_twin_of(const struct version_vector *clock, uint64_t run)
+{
+    for (unsigned i = 0; i < clock->count; i++)
+        if (actor_holds_counters(clock->at[i].actor) && clock->at[i].actor.run == run)
+            return true;
+    return false;
+}
+
 /* Whether a remove has seen the increment, with a context whose loss the version vector does not
- * show. The object has nothing of the increment's own actor. Of each other actor, it has all that
- * the context saw, or nothing. */
+ * show. The object has nothing of the increment's own actor, which may have been trimmed from the
+ * context too. Of each other actor, the object has all that the context saw, or nothing. */
 static bool was_seen_without_trace(const struct types_key *held, const struct object *object,
                                    unsigned add)
 {
+    const uint64_t actor = held->adds[add].actor;
+
     for (const struct types_op *op = held->ops; op < held->ops + held->op_count; op++) {
-        bool lacks_actor = false, has_trace = false;
+        bool lacks_actor =
+            !names_twin_of(&op->clock, actor) && !names_twin_of(&object->clock, actor);
+        bool has_trace = false;
 
         if (op->state == OP_REFUSED || !adds_have(&op->seen, add))
             continue;
@@ -308,7 +320,7 @@ static bool was_seen_without_trace(const struct types_key *held, const struct ob
 
             if (!actor_holds_counters(dot.actor))
                 continue;
-            lacks_actor |= dot.actor.run == held->adds[add].actor && own == 0;
+            lacks_actor |= dot.actor.run == actor && own == 0;
             has_trace |= own > 0 && own < dot.counter;
         }
         if (lacks_actor && !has_trace)
