@@ -17,6 +17,9 @@ enum {
     ALONE_MS = 3000,     /* It is logged as an error, which a short stall does not deserve. */
     BLAMED_MS = 2000,    /* All members have reported their broken links within this time. */
     STARTING_MS = 2000,  /* A node that has just started is still finding the members. */
+    LATE_MS = 250,       /* A member that owes a reply for this long may be out of reach. */
+    QUIET_MS = 500,      /* Half of the silence after which a fallback takes a peer's place. */
+    DOUBT_MS = 2000,     /* A node that is cut off has reached that verdict within this time. */
 };
 
 /* Whether the member is another node of this region, and has not been removed. */
@@ -86,6 +89,67 @@ static bool is_beyond_reach(const struct peers *peers, uint64_t id)
     return member->state <= GOSSIP_DEAD && !peer->interactive.port_closed;
 }
 
+static uint64_t owes_for_ms(const struct peers *peers, const struct peer *peer)
+{
+    return peers->awake_ms - peer_silent_since_ms(peers, peer);
+}
+
+/* The same with less patience. A running member would have answered ping_if_several_are_late. */
+static bool seems_beyond_reach(const struct peers *peers, uint64_t id)
+{
+    const struct peer *peer = peer_of(peers, id);
+
+    return is_beyond_reach(peers, id) ||
+           (owes_for_ms(peers, peer) >= LATE_MS &&
+            peers->awake_ms >= peer->interactive.heard_awake_ms + QUIET_MS);
+}
+
+/* Whether this holds for more than half of the region's members. */
+static bool holds_for_most(const struct peers *peers,
+                           bool (*holds)(const struct peers *peers, uint64_t id))
+{
+    const struct cluster *cluster = peers->cluster;
+    unsigned members = 1, count = 0;
+
+    if (peers->awake_ms < peers->connectivity.serves_awake_ms + STARTING_MS - CUT_OFF_MS)
+        return false;
+    for (unsigned i = 0; i < cluster->layout->member_count; i++) {
+        if (!is_neighbour(cluster, i))
+            continue;
+        members++;
+        count += holds(peers, cluster->layout->members[i].id);
+    }
+    return 2 * count > members;
+}
+
+/* Silent owners alone would prove nothing, because two failed nodes look the same to every healthy
+ * one. If all of those said `cut_off`, clients could not tell them from the nodes that are. */
+void connectivity_doubt(struct peers *peers)
+{
+    if (holds_for_most(peers, seems_beyond_reach))
+        peers->env->doubts_until_ms = peers->env->now_ms + DOUBT_MS;
+}
+
+/* An idle link does not show that it is broken. So when a second peer has just become late, this
+ * asks the others too. By the time that a fallback counts, connectivity_doubt knows who answers. */
+static void ping_if_several_are_late(struct peers *peers)
+{
+    unsigned late = 0, newly_late = 0;
+
+    MAP_FOR_EACH (const struct peer, peer, &peers->table) {
+        const uint64_t owed_ms = peer->path ? 0 : owes_for_ms(peers, peer);
+
+        late += owed_ms >= LATE_MS;
+        newly_late += owed_ms >= LATE_MS && owed_ms < QUIET_MS;
+    }
+    if (late < 2 || newly_late == 0)
+        return;
+    MAP_FOR_EACH (struct peer, peer, &peers->table)
+        if (peer_usable(peer) && !peer->path &&
+            peers->awake_ms >= peer->interactive.heard_awake_ms + LATE_MS)
+            (void)lane_ping(peers, &peer->interactive, 0);
+}
+
 /* Pings the members that another one cannot reach, because an idle link would take ten seconds to
  * show that it is broken. */
 static void ping_reported(struct peers *peers, const struct unreached *unreached)
@@ -130,7 +194,6 @@ void connectivity_tick(struct peers *peers)
     const struct cluster *cluster = peers->cluster;
     const struct env *env = peers->env;
     struct connectivity *found = &peers->connectivity;
-    unsigned members = 1, beyond_reach = 0;
     bool blamed = false;
 
     if (env->phase != NODE_SERVING || cluster->self_member < 0) {
@@ -141,23 +204,21 @@ void connectivity_tick(struct peers *peers)
         return;
     }
     list_unreached(peers);
+    ping_if_several_are_late(peers);
     for (unsigned i = 0; i < cluster->layout->member_count; i++) {
         const uint64_t id = cluster->layout->members[i].id;
         const struct cluster_member *member = serving(cluster, id);
 
         if (!is_neighbour(cluster, i))
             continue;
-        members++;
-        beyond_reach += is_beyond_reach(peers, id);
         blamed = blamed || is_to_blame(cluster, env->config.node_id, id);
         if (member)
             ping_reported(peers, &member->meta.unreached);
     }
-    if (peers->awake_ms < found->serves_awake_ms + STARTING_MS - CUT_OFF_MS)
-        beyond_reach = 0;
     found->unfit =
         peers_lasts(peers, blamed, &found->blameless_awake_ms, BLAMED_MS) ? UNFIT_BROKEN_LINK : 0;
-    if (peers_lasts(peers, 2 * beyond_reach > members, &found->connected_awake_ms, CUT_OFF_MS))
+    if (peers_lasts(peers, holds_for_most(peers, is_beyond_reach), &found->connected_awake_ms,
+                    CUT_OFF_MS))
         found->unfit = UNFIT_CUT_OFF;
     note_alone(peers);
 }

@@ -210,11 +210,12 @@ int main(int argc, const char **argv)
     if (argc != 3 || shoal_open(&config, &shoal) || !refuses_mistakes())
         return 2;
     while (scanf("%31s %31s %31s %31s", call, level, bucket, key) == 4) {
+        const bool has_level = !is(level, "none");
         const struct shoal_request request = {
             .bucket = shoal_text(bucket),
             .key = shoal_text(key),
-            .options = {.set = SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_TIMEOUT_MS,
-                        .consistency = level_named(level),
+            .options = {.set = (has_level ? SHOAL_OPTION_CONSISTENCY : 0) | SHOAL_OPTION_TIMEOUT_MS,
+                        .consistency = has_level ? level_named(level) : 0,
                         .overwrite =
                             is(call, "overwrite") || is(call, "put_many") || is(call, "cache"),
                         .lww = is(call, "lww"),

@@ -67,6 +67,42 @@ static bool is_ready(const struct step *step)
     return node_ready(node, why) == step->variant;
 }
 
+/* Whether any of the subject's answers has said `cut_off` before its verdict did. */
+static bool has_doubted(const struct step *step)
+{
+    const struct node *node = step->driver->machines[step->node].parts[MACHINE_LOOP].node;
+
+    return (node->env.doubts_until_ms > 0) == step->variant;
+}
+
+/* Of five nodes in three zones, machines 0 and 3 form the first zone. They are an owner and a
+ * fallback, which together make a quorum. Clients still reach them. */
+static void cut_first_zone(struct sim_cluster *cluster)
+{
+    for (unsigned from = 0; from < SCENARIO_NODES; from++)
+        for (unsigned to = 0; to < SCENARIO_NODES; to++)
+            network_block(&cluster->network, from, to, (from % 3 == 0) != (to % 3 == 0));
+}
+
+static bool library_leaves_zone(struct sim_cluster *cluster)
+{
+    enum { OUTSIDE = 2 }; /* the only node of the third zone, and so an owner */
+    struct workload_order order = library_order(RPC_GET);
+    unsigned value = put(cluster, OUTSIDE);
+    bool kept = value != 0;
+
+    order.request.options.timeout_ms = TIMEOUT_MS_DEFAULT;
+    for (unsigned i = 0; i < 2 * FRESH_GETS && kept; i++) {
+        if (i == FRESH_GETS) {
+            cut_first_zone(cluster);
+            value = put(cluster, OUTSIDE);
+        }
+        kept = rest(cluster, SECOND_US / 10) && shows(cluster, order, value);
+    }
+    network_heal(&cluster->network);
+    return kept;
+}
+
 const struct verb fitness_verbs[FITNESS_VERBS] = {
     {"is_fit", has_verdict, 0},
     {"gets_fit", await_fitness, 0},
@@ -79,6 +115,8 @@ const struct verb fitness_verbs[FITNESS_VERBS] = {
     {"spares_none", may_stop_a_member, false},
     {"is_ready", is_ready, true},
     {"steps_back", is_ready, false},
+    {"has_doubted", has_doubted, true},
+    {"never_doubted", has_doubted, false},
 };
 
 /* Five seconds after an ailment has begun, it may do no more harm than a dead node. */
@@ -103,6 +141,18 @@ const struct scenario scenarios_fitness[] = {
                                             "A spares_none; heal; C gets_fit;"},
     {"sick_minority_is_cut_off",
      .script = "A B split C D E;" FIVE_SECONDS "wait 3000; A B is_cut_off; C D E is_fit; heal;"},
+    {"sick_zone_is_left_at_once", .run = library_leaves_zone, .zones = 3},
+    {"sick_quiet_zone_doubts_at_once",
+     .script = "wait 2000; A D split B C E; A sloppy_put; A has_doubted; A is_fit; heal;",
+     .loops = 1},
+    {"sick_pair_raises_no_doubt",
+     .script = "try_load 100; wait 1000; A B split C D E; wait 4000; end_load;"
+               "C D E never_doubted; heal;",
+     .loops = 1},
+    {"sick_quiet_pair_raises_no_doubt",
+     .script = "wait 2000; A B split C D E; C sloppy_put; wait 900; C sloppy_put;"
+               "wait 900; C sloppy_put; C never_doubted; heal;",
+     .loops = 1},
     {"sick_link_is_broken",
      .script = "A put 3; B split C;" FIVE_SECONDS "B or_object_is_unfit C; A is_fit;"
                "A B C spares_none; heal; B C gets_fit;",

@@ -113,6 +113,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 
     options.scripted = true;
     options.registers = fnmatch("?(regions_|sick_)registers*", scenario->name, FNM_EXTMATCH) == 0;
+    options.zones = scenario->zones;
     options.regions = scenario->regions;
     options.types = fnmatch("types_*", scenario->name, 0) == 0;
     options.trimming = fnmatch("trimming_*", scenario->name, 0) == 0;

@@ -16,6 +16,7 @@ struct scenario {
     unsigned nodes;     /* 0: SCENARIO_NODES */
     unsigned copies;    /* 0: three */
     unsigned loops;     /* of each node; 0: drawn from the seed */
+    unsigned zones;     /* over which the machines are dealt out; 0: drawn from the seed */
     unsigned regions;   /* over which the nodes are dealt out; 0: none. "regions_registers_" begins
                            the name of one with a register */
 };
@@ -41,7 +42,7 @@ struct verb {
     unsigned variant;
 };
 
-enum { FITNESS_VERBS = 11, REGISTER_VERBS = 8, SICKNESS_VERBS = 28 };
+enum { FITNESS_VERBS = 13, REGISTER_VERBS = 8, SICKNESS_VERBS = 28 };
 extern const struct verb sickness_verbs[SICKNESS_VERBS];
 extern const struct verb fitness_verbs[FITNESS_VERBS];
 extern const struct verb register_verbs[REGISTER_VERBS];

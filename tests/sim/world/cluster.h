@@ -40,6 +40,7 @@ struct cluster_options {
     unsigned loops;   /* of each node; 0: whatever the seed says */
     unsigned nodes;   /* 0: whatever the seed says */
     unsigned n_max;   /* copies; 0: whatever the seed says */
+    unsigned zones;   /* 0: whatever the seed says */
     unsigned regions; /* not 0: the run has regions, and a scenario begins with so many */
     bool scripted;    /* a scenario: formation is undisturbed, and the last client uses libshoal */
     bool registers;   /* the run has registers; otherwise the seed decides */
