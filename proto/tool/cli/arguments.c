@@ -251,10 +251,11 @@ static bool check_next_word(enum command command, const struct flag *flag, const
     if (is_users ? !is_flag_of(command, word)
                  : !is_flag_of(COMMAND_NONE, word) && strncmp(word, "--", 2) != 0)
         return true;
-    if (flag->type != FLAG_DATA)
+    if (flag->type != FLAG_DATA) {
         return complain("--%s needs a value, but '%s' follows it. Is a variable unset? If that is "
                         "the value, write --%s=%s",
                         flag->name, word, flag->name, word);
+    }
     (void)complain("warning: '%s' is taken for the value of --%s, and not for a flag. Is a "
                    "variable unset? --%s=TEXT avoids this warning",
                    word, flag->name, flag->name);
@@ -352,9 +353,13 @@ bool arguments_have_one_value(const struct arguments *arguments, unsigned at)
 
 /* Refuses certain flags if they are given twice. Usually the last value counts, but for these flags
  * that would remove backups, leave keys unrestored, or let the rows of a file replace each
- * other. */
+ * other. It warns of the other flags that choose data or set a condition. */
 static bool check_repeated(enum command command, const struct flag *flag)
 {
+    static const char *const choosing[] = {"prefix",  "after",    "before", "at",
+                                           "as",      "backup",   "value",  "file",
+                                           "context", "if-match", "min",    "max"};
+
     if (strcmp(flag->name, "keep") == 0)
         return complain("give --keep once, with commas between its rules");
     if (strcmp(flag->name, "delete") == 0 || strcmp(flag->name, "copy") == 0)
@@ -365,6 +370,10 @@ static bool check_repeated(enum command command, const struct flag *flag)
     if (command == COMMAND_RESTORE &&
         (strcmp(flag->name, "bucket") == 0 || strcmp(flag->name, "prefix") == 0))
         return complain("restore takes one --%s; run it once for each", flag->name);
+    for (unsigned i = 0; i < ARRAY_SIZE(choosing); i++) {
+        if (strcmp(flag->name, choosing[i]) == 0)
+            (void)complain("warning: --%s is repeated, and only the last one counts", flag->name);
+    }
     return true;
 }
 
@@ -471,6 +480,21 @@ static bool choose_zone(struct arguments *arguments)
            complain("the name of a zone has at most %d bytes", CLIENT_ZONE_SIZE - 1);
 }
 
+/* Any quorum flag turns the variable's level off. That is a surprise if the flag is not for the
+ * command's own work, as with --r in a put. */
+static void warn_of_lost_level(const struct arguments *arguments)
+{
+    const bool gets = (help_commands[arguments->command].traits & SIGNED) &&
+                      strcmp(arguments->positional[0], "get") == 0;
+    const bool writes = !gets && help_takes(arguments->command, find_flag("w", strlen("w")));
+
+    if (!(arguments->options.set & (writes ? SHOAL_OPTION_W : SHOAL_OPTION_R))) {
+        (void)complain("warning: SHOAL_CLIENT_CONSISTENCY is ignored beside --n, --r, --w, --pr "
+                       "or --pw, so give --%s too",
+                       writes ? "w" : "r");
+    }
+}
+
 /* Applies SHOAL_CLIENT_CONSISTENCY. The commands for backups and exports ignore it, because a
  * variable that was set for an application must not weaken their quorums. */
 static bool choose_level(struct arguments *arguments)
@@ -487,7 +511,9 @@ static bool choose_level(struct arguments *arguments)
     if (!level_parse(word, &options.consistency))
         return complain("SHOAL_CLIENT_CONSISTENCY takes " CONSISTENCY_NAMES ", not '%s'", variable);
     options.set |= SHOAL_OPTION_CONSISTENCY;
-    if (!level_has_rival(&options))
+    if (level_has_rival(&options))
+        warn_of_lost_level(arguments);
+    else
         arguments->options = options;
     return true;
 }
@@ -517,6 +543,15 @@ static void warn_of_missing_key(const struct arguments *arguments, const char *a
     if (arguments->command == COMMAND_LOCK && arguments->positional_count == 1 && after_dashes &&
         after_dashes[0] != '-')
         (void)complain("warning: no key stands before --, so the next word names the lock");
+}
+
+/* `register del b k --version 7` must not print the tool's version, and then report success. */
+static bool check_version(const struct arguments *arguments)
+{
+    if (arguments->help || arguments->positional_count == 0)
+        return true;
+    return complain("--version only prints the tool's version, so it takes no arguments%s",
+                    arguments->command == COMMAND_REGISTER ? "; the condition is --if-match" : "");
 }
 
 /* A follower without a time limit waits for the cluster for ever. */
@@ -551,7 +586,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
             return false;
     }
     if (arguments->help || arguments->version)
-        return true;
+        return check_version(arguments);
     if (arguments->command == COMMAND_NONE)
         return complain("no command was given");
     if (!check(arguments, seen) || !choose_zone(arguments) || !choose_level(arguments))

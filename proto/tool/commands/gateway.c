@@ -16,6 +16,8 @@ static const char *fault_of(const struct arguments *arguments)
 
     if (arguments->token_file)
         return "the gateway takes no --token-file: it passes on the token of each client";
+    if (settings->certificate_file && !*settings->certificate_file)
+        return "--serve-certificate-file is empty; leave it out to serve without TLS";
     if ((settings->key_file || settings->client_ca_file) && !settings->certificate_file)
         return "--serve-key-file and --serve-client-ca-file need --serve-certificate-file";
     if ((settings->redis_bucket || settings->redis_non_atomic || settings->redis_no_scripts) &&

@@ -2,10 +2,11 @@
 """Mistakes in the tool's command line are refused, or get a warning if a script may rely on them."""
 import re
 import shlex
+import time
 
 import pytest
 
-from harness.cluster import shoal
+from harness.cluster import free_port, shoal
 
 pytestmark = pytest.mark.quick
 ANY_TEXT = '--value', '--prefix', '--after', '--before', '--key'
@@ -61,3 +62,56 @@ def test_keys_values_and_names_may_still_look_like_flags(cluster, tool):
     tool(f'restore {cluster.directory}/backups --bucket --odd --as=--plan')
     assert tool('get -- --plan --x').stdout == '--x'
     assert tool('register add b n -3 --min -5').stdout == '-3\n'
+
+
+def test_an_empty_value_that_lifts_a_limit_is_refused_or_warned_of(tool):
+    tool('put b k v')
+    for line in 'list b --prefix', 'scan b --prefix', 'scan b --before', 'export b --prefix', \
+            'follow b --wait-ms 0 --prefix', 'list b --region':
+        done = tool(f'{line} ""')
+        assert f'warning: {line.split()[-1]} is empty' in done.stderr and 'k' in done.stdout, done
+    assert not tool('scan b --after ""').stderr  # A loop over pages begins like this.
+    assert 'warning' not in tool('drop b --prefix ""', code=2).stderr
+    assert 'authorities are trusted' in tool('get b k --ca-file ""', code=2).stderr
+    said = tool(f'gateway --http 127.0.0.1:{free_port()} --serve-certificate-file "" '
+                '--serve-client-ca-file ""', code=2).stderr
+    assert '--serve-certificate-file is empty' in said and 'clients need no certificate' in said
+
+
+def test_a_unix_time_as_a_ttl_is_warned_of(tool):
+    now, day = int(time.time() * 1000), 86400_000
+    for line in ('put b k v --ttl-ms', 'register put b k v --ttl-ms', 'register touch b k --ttl-ms',
+                 'set add b s x --ttl-ms', 'map set b m f v --key-ttl-ms', 'load b - --ttl-ms'):
+        assert f'{line.split()[-1]} takes a duration' in tool(f'{line} {now + 60_000}').stderr
+    for ttl, warns in ((now - day // 2, True), (now + 364 * day, True), (now - 2 * day, False),
+                       (now + 366 * day, False), (0, False), (21 * day, False), (36500 * day, False)):
+        assert bool(tool(f'put b k v --ttl-ms {ttl}').stderr) == warns, ttl
+
+
+def test_a_level_that_another_flag_turns_off_is_warned_of(tool):
+    for line, lacking in (('put b k v --r 1', '--w'), ('put b k v --pw 1', '--w'), ('get b k --n 1', '--r'),
+                          ('set add b s x --r 1', '--w'), ('del b x --r 1', '--w'), ('drop c --r 1', '--w'),
+                          ('put b k v', ''), ('put b k v --w 1', ''), ('put b k v --dw 1', ''),
+                          ('get b k --r 1', ''), ('set get b s --r 1', ''), ('list b --r 1', '')):
+        said = tool(line, SHOAL_CLIENT_CONSISTENCY='all').stderr
+        assert f'give {lacking} too' in said if lacking else 'warning' not in said, (line, said)
+    assert not tool('put b k v --r 1').stderr
+
+
+def test_a_flag_without_its_effect_is_refused_or_warned_of(cluster, tool):
+    backups = cluster.directory / 'backups'
+    version = int(tool('register put b r 1').stdout)
+    assert '--if-match' in tool(f'register del b r --version {version}', code=2).stderr
+    assert 'no arguments' in tool('put b k -V', code=2).stderr
+    assert tool('put --version').stdout.startswith('shoal ')
+    tool('put b k v')
+    tool(f'backup {backups}')
+    for line, warning in (('put b k v --sibling --lww', 'despite --sibling'),
+                          ('put b k v --retry', 'a new write'),
+                          (f'get b k --backup {backups} --head', '--backup ignores'),
+                          ('drop b --prefix k --prefix x', '--prefix is repeated'),
+                          (f'register put b r 2 --if-match 0 --if-match {version}', '--if-match is repeated'),
+                          ('put b k v --w 1 --w 1 --timeout-ms 20000', ''),
+                          (f'list b --backup {backups} --registers', '')):
+        said = tool(line).stderr
+        assert warning in said and ('warning' in said) == bool(warning), (line, said)
