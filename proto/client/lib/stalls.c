@@ -3,7 +3,23 @@
 
 enum { DOUBLINGS_MAX = 5 };
 
-void stalls_note(const struct client *client, struct endpoint *endpoint, bool has_accepted)
+/* A request that waits for a change has that wait added to its timeout. Without a node, it keeps
+ * only the timeout, so that its caller learns of the outage. If a node answers in time, the caller
+ * sees no change, and asks again. The waits of locks are hidden, and have nobody to tell. */
+static void end_waits(struct pending_table *table, uint64_t now_us)
+{
+    for (unsigned i = 0; i < table->capacity; i++) {
+        struct pending *pending = &table->at[i];
+
+        if ((pending->state == PENDING_WAITING || pending->state == PENDING_PAUSED) &&
+            pending->waits && !pending->hidden && pending->wait_until_us > now_us) {
+            pending->deadline_us -= pending->wait_until_us - now_us;
+            pending->wait_until_us = now_us;
+        }
+    }
+}
+
+void stalls_note(struct client *client, struct endpoint *endpoint, bool has_accepted)
 {
     /* Behind a forwarded port, the addresses that the members advertise are silent for ever. */
     if (!client->stall_us || !(has_accepted || endpoint->seed))
@@ -11,6 +27,7 @@ void stalls_note(const struct client *client, struct endpoint *endpoint, bool ha
     endpoint->stalls++;
     endpoint->stalled_for = MAX(endpoint->addresses, 1U);
     endpoint->retry_us = MIN(endpoint->retry_us, endpoint->failed_us + ENDPOINT_BACKOFF_US_MIN);
+    end_waits(&client->pending, endpoint->failed_us);
 }
 
 bool stalls_may_end(const struct client *client)

@@ -7,8 +7,9 @@
 
 #include "proto/client/lib/client.h"
 
-/* Records that the node's last failure was silence. */
-void stalls_note(const struct client *client, struct endpoint *endpoint, bool has_accepted);
+/* Records that the node's last failure was silence. Watches and followers that it has left without
+ * a node fail after their timeout, however long they were to wait for a change. */
+void stalls_note(struct client *client, struct endpoint *endpoint, bool has_accepted);
 /* Whether some node has failed by silence, and so may yet answer. */
 bool stalls_may_end(const struct client *client);
 /* Returns the further time that a node gets for an answer, because it has been late repeatedly and

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the tool does when its node stalls or is lost."""
 import concurrent.futures
+import subprocess
 import time
 
 import pytest
 
-from harness.cluster import SHOAL, free_port, shoal, wait_until, wait_voting
+from harness.cluster import SHOAL, environment, free_port, patiently, shoal, wait_until, wait_voting
 from harness.c_programs import run_program
 from harness.proxy import Proxy
 
@@ -38,6 +39,35 @@ def test_the_wait_ends_at_the_timeout_or_when_connections_are_refused(cluster):
     assert 'within 2500 ms' in shoal('status', '--node', node.address, '--timeout-ms', 2500).stderr
     assert 'unreachable' in shoal('status', '--node', f'127.0.0.1:{free_port()}').stderr
     node.resume()
+
+
+@pytest.mark.parametrize('names', ['a', 'abc'])
+def test_watchers_report_an_outage_after_their_timeout_and_not_after_their_poll(cluster, names):
+    nodes = cluster.start(names)
+    wait_voting(nodes)
+    nodes[0].call('put', 'b', 'k', 'old', {'w': 'all'})
+    logs = {words: cluster.directory / words for words in ('watch b k', 'follow b --values')}
+    runs = []
+    try:
+        for words, log in logs.items():
+            with log.open('w') as file:
+                command = [SHOAL, *words.split(), '--node', nodes[0].address, '--timeout-ms', '2000']
+                runs.append(subprocess.Popen(command, stdout=file, stderr=file, env=environment()))
+        wait_until('both wait', lambda: '"old"' in logs['watch b k'].read_text()
+                   and 'caught-up' in logs['follow b --values'].read_text())
+        for node in nodes:
+            node.pause()
+        begun = time.monotonic()
+        wait_until('both say so', lambda: all('trying' in log.read_text() for log in logs.values()))
+        assert time.monotonic() - begun < 25  # A poll lasts for 30 s.
+        for node in nodes:
+            node.resume()
+        patiently(nodes[0].call, 'put', 'b', 'k', 'new', despite='unavailable')  # The links may be lost.
+        wait_until('both go on', lambda: all('new' in log.read_text() for log in logs.values()))
+    finally:
+        for run in runs:
+            run.kill()
+            run.wait()
 
 
 def test_a_node_that_answers_from_another_region_counts_as_reached(cluster):
