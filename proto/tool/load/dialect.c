@@ -2,6 +2,7 @@
 #include "proto/tool/load/dialect.h"
 
 #include "proto/tool/backup/export/json_values.h"
+#include "proto/tool/load/titles.h"
 
 #include <stdlib.h>
 
@@ -135,10 +136,74 @@ static struct fit measure_fit(struct lines *lines, char delimiter)
     return fit;
 }
 
+/* Returns the text before the first of the characters `ends`, and removes both from `rest`. */
+static struct bytes take_until(struct bytes *rest, const char *ends)
+{
+    const struct bytes text = *rest;
+    size_t size = 0, taken;
+
+    while (size < text.size && !contains(bytes_of_string(ends), (char)text.data[size]))
+        size++;
+    taken = MIN(size + 1, text.size);
+    *rest = bytes_of(text.data + taken, text.size - taken);
+    return bytes_of(text.data, size);
+}
+
+/* Returns the next line that is not blank, without the blanks around it. */
+static struct bytes take_line(struct bytes *rest)
+{
+    *rest = line_trim(*rest);
+    return line_trim(take_until(rest, "\r\n"));
+}
+
+static bool is_key_name(const struct dialect *dialect, struct bytes cell)
+{
+    if (dialect->format == FORMAT_CSV && cell.size > 1 && cell.data[0] == '"' &&
+        cell.data[cell.size - 1] == '"')
+        cell = bytes_of(cell.data + 1, cell.size - 2);
+    return cell.size == strlen(dialect->key_name) &&
+           strncasecmp((const char *)cell.data, dialect->key_name, cell.size) == 0;
+}
+
+/* Whether the delimiter makes a column of the name that --key gives, in one of the first rows. */
+static bool finds_key_name(struct bytes sample, const struct dialect *dialect, char delimiter)
+{
+    for (unsigned i = 0; i < TITLES_ROWS; i++) {
+        struct bytes row = take_line(&sample);
+
+        if (!contains(row, delimiter))
+            continue;
+        while (row.size > 0) {
+            if (is_key_name(dialect, line_trim(take_until(&row, (char[]){delimiter, '\0'}))))
+                return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the only delimiter that finds the name which --key gives, or 0. That is better evidence
+ * than a count of rows, in which the titles of a short table may outnumber the rest. */
+static char delimiter_of_header(struct lines *lines, const struct dialect *dialect)
+{
+    char found = 0;
+
+    for (const char *candidate = DELIMITERS; dialect->key_name && *candidate; candidate++) {
+        if (!finds_key_name(dialect_sample(lines), dialect, *candidate))
+            continue;
+        if (found)
+            return 0;
+        found = *candidate;
+    }
+    return found;
+}
+
 static void guess_delimiter(struct lines *lines, struct dialect *dialect)
 {
     unsigned most = 0;
 
+    dialect->delimiter = delimiter_of_header(lines, dialect);
+    if (dialect->delimiter)
+        return;
     dialect->delimiter = '\n';
     for (const char *candidate = DELIMITERS; *candidate; candidate++) {
         const unsigned count = measure_fit(lines, *candidate).divided;
@@ -267,7 +332,8 @@ bool dialect_choose(const struct arguments *arguments, struct lines *lines,
         (void)snprintf(ret_error, DIALECT_ERROR_SIZE, "%s", error);
         return false;
     }
-    if (dialect.assumed && !dialect.delimiter && !check_assumed_format(lines, ret_error))
+    if (dialect.assumed && !dialect.delimiter && delimiter_of_header(lines, &dialect) != ';' &&
+        !check_assumed_format(lines, ret_error))
         return false;
     if (dialect.format == FORMAT_CSV || dialect.format == FORMAT_TSV)
         read_sep_line(lines, &dialect);

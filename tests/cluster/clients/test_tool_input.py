@@ -186,6 +186,20 @@ def test_titles_above_the_header_are_left_out(cluster):
     assert done.stdout.startswith('3 stored') and 'look like totals' in done.stderr, done
 
 
+def test_the_name_of_the_key_decides_the_delimiter_of_a_short_table(cluster):
+    load = Loader(cluster)
+    titles = 'Acme, Inc.\nReturns, all shops\n\nMay 3, 2026\n'
+    for name, header, row in (('a', 'id;price', 'r;1,50'), ('a', 'price, net; ID ', '1,50;r'),
+                              ('a.csv', '"id";"price"', 'r;1,50'), ('a.csv', 'price|id', '1,50|r')):
+        for content in saved_variants(f'{titles}{header}\n{row}\n')[1:]:
+            assert load(name, content, '--key', 'id').stdout.startswith('1 stored'), content
+            assert load.get('r') == [row]
+    for content, key in (f'{titles}id;price\nr;1,50\n', '2'), ('id,tags\n1,a;id\n2,b\n3,c\n', 'id'):
+        assert 'name the format' in load('a', content, '--key', key, code=2).stderr
+    load('a.csv', 'id,tags\n1,a;id\n2,b\n', '--key', 'id')
+    assert load.get('1') == ['1,a;id']
+
+
 def test_unusable_files_and_rows_are_explained(cluster):
     load = Loader(cluster)
     for name, content, flags, stored, message in (
