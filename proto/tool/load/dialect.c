@@ -110,7 +110,7 @@ static void fit_add_row(struct fit *fit, struct bytes row, char delimiter, bool 
 }
 
 /* A truncated last row would break ties wrongly, so it counts only if it is the only row. */
-static struct fit measure_fit(struct lines *lines, char delimiter)
+static struct fit measure_fit(struct lines *lines, char delimiter, bool has_quoting)
 {
     const struct bytes sample = dialect_sample(lines);
     bool quoted = false, may_quote = true, found = false;
@@ -120,7 +120,7 @@ static struct fit measure_fit(struct lines *lines, char delimiter)
     for (size_t i = 0; i < sample.size; i++) {
         const char character = (char)sample.data[i];
 
-        if (character == '"' && (quoted || may_quote))
+        if (has_quoting && character == '"' && (quoted || may_quote))
             quoted = !quoted;
         may_quote = strchr(DELIMITERS "\"\r\n", character) || (may_quote && character == ' ');
         if (!quoted && character == delimiter) {
@@ -152,8 +152,12 @@ static struct bytes take_until(struct bytes *rest, const char *ends)
 /* Returns the next line that is not blank, without the blanks around it. */
 static struct bytes take_line(struct bytes *rest)
 {
-    *rest = line_trim(*rest);
-    return line_trim(take_until(rest, "\r\n"));
+    struct bytes line;
+
+    do
+        line = line_trim(take_until(rest, "\r\n"));
+    while (line.size == 0 && rest->size > 0);
+    return line;
 }
 
 static bool is_key_name(const struct dialect *dialect, struct bytes cell)
@@ -206,7 +210,8 @@ static void guess_delimiter(struct lines *lines, struct dialect *dialect)
         return;
     dialect->delimiter = '\n';
     for (const char *candidate = DELIMITERS; *candidate; candidate++) {
-        const unsigned count = measure_fit(lines, *candidate).divided;
+        const unsigned count =
+            measure_fit(lines, *candidate, dialect->format == FORMAT_CSV).divided;
 
         if (count > most) {
             most = count;
@@ -218,10 +223,14 @@ static void guess_delimiter(struct lines *lines, struct dialect *dialect)
     }
 }
 
+/* With the format `lines`, it counts only if it agrees with --delimiter. */
 static void read_sep_line(struct lines *lines, struct dialect *dialect)
 {
     struct bytes line = dialect_sample(lines);
 
+    if (dialect->format == FORMAT_LINES &&
+        (!dialect->delimiter || line.size <= 4 || line.data[4] != (uint8_t)dialect->delimiter))
+        return;
     if (line.size > 5 && memcmp(line.data, "sep=", 4) == 0 && !strchr("\r\n", line.data[4]) &&
         strchr("\r\n", line.data[5]) && lines_next(lines, &line) && !dialect->delimiter)
         dialect->delimiter = (char)line.data[4];
@@ -234,7 +243,7 @@ static bool check_delimiter(struct lines *lines, const struct dialect *dialect, 
 {
     const struct bytes sample = dialect_sample(lines);
     const bool spaces = contains(sample, ' ');
-    struct dialect guess = {0};
+    struct dialect guess = {.format = FORMAT_CSV};
 
     if (dialect->delimiter == '\n' || line_trim(sample).size == 0 ||
         contains(sample, dialect->delimiter))
@@ -246,10 +255,11 @@ static bool check_delimiter(struct lines *lines, const struct dialect *dialect, 
     (void)snprintf(
         ret_error, DIALECT_ERROR_SIZE,
         "no line%s contains the delimiter '%s'; try %s--delimiter '%s', another --format, "
-        "or --format keys if each whole line is a key",
+        "or --format keys%s if each whole line is a key",
         lines->ended ? "" : " in the first 9 MiB", dialect_delimiter_name(dialect->delimiter).text,
         dialect->assumed && guess.delimiter != '\n' ? "--format csv " : "",
-        guess.delimiter == '\n' ? " " : dialect_delimiter_name(guess.delimiter).text);
+        guess.delimiter == '\n' ? " " : dialect_delimiter_name(guess.delimiter).text,
+        given ? " in place of --delimiter" : "");
     return false;
 }
 
@@ -280,16 +290,17 @@ static const char *check_text(struct bytes sample)
  */
 static char find_other_delimiter(struct lines *lines)
 {
-    const struct fit usual = measure_fit(lines, ';');
-    struct dialect guess = {0};
+    const struct fit usual = measure_fit(lines, ';', true);
+    struct dialect guess = {.format = FORMAT_CSV};
 
     if (2 * usual.containing > usual.rows)
         return 0;
     /* Fields often contain commas, but seldom tabs. */
-    if (2 * measure_fit(lines, '\t').divided > usual.rows)
+    if (2 * measure_fit(lines, '\t', true).divided > usual.rows)
         return '\t';
     guess_delimiter(lines, &guess);
-    if (guess.delimiter == '\n' || 2 * measure_fit(lines, guess.delimiter).divided <= usual.rows)
+    if (guess.delimiter == '\n' ||
+        2 * measure_fit(lines, guess.delimiter, true).divided <= usual.rows)
         return 0;
     return guess.delimiter;
 }
@@ -309,16 +320,88 @@ static bool check_assumed_format(struct lines *lines, char *ret_error)
     (void)snprintf(ret_error, DIALECT_ERROR_SIZE,
                    "most rows contain '%s', so name the format: --format %s if that divides "
                    "fields that may be quoted, --format keys if each whole line is a key, or "
-                   "--format lines if quotes are text and fields end at ';' or your --delimiter",
-                   dialect_delimiter_name(other).text, other == '\t' ? "tsv" : "csv");
+                   "--format lines --delimiter '%s' if quotes are text (your --delimiter may also "
+                   "be another, such as ';')",
+                   dialect_delimiter_name(other).text, other == '\t' ? "tsv" : "csv",
+                   dialect_delimiter_name(other).text);
     return false;
+}
+
+/* Returns the text behind the comments and code fences at its beginning. */
+static struct bytes behind_comments(struct bytes text)
+{
+    for (;;) {
+        struct bytes rest = text;
+        const struct bytes line = take_line(&rest);
+        const uint8_t *end = text.data + text.size;
+        const uint8_t *close =
+            begins_with(line, "/*") ? memmem(line.data, (size_t)(end - line.data), "*/", 2) : NULL;
+
+        if (close)
+            text = bytes_of(close + 2, (size_t)(end - close) - 2);
+        else if (rest.size > 0 &&
+                 (begins_with(line, "#") || begins_with(line, "//") || line_is_fence(line)))
+            text = rest;
+        else
+            return text;
+    }
+}
+
+static void skip_comments(struct lines *lines)
+{
+    const struct bytes rest = behind_comments(dialect_sample(lines));
+
+    lines_skip(lines, lines_peek(lines, SAMPLE_SIZE).size - rest.size);
+}
+
+/* Refuses JSON below a comment or a title, whose commas would otherwise suggest a table. */
+static bool check_hidden_json(struct lines *lines, char *ret_error)
+{
+    struct bytes rest = behind_comments(dialect_sample(lines));
+
+    for (unsigned i = 0; !json_values_recognise(rest); i++) {
+        if (i == TITLES_ROWS || contains(take_line(&rest), ';'))
+            return true;
+    }
+    (void)snprintf(ret_error, DIALECT_ERROR_SIZE,
+                   "this looks like JSON, so name the format: --format jsonl. Only comments may "
+                   "stand above the first object");
+    return false;
+}
+
+/* Checks the format `lines` with its default delimiter. */
+static bool check_lines(struct lines *lines, struct dialect *dialect, char *ret_error)
+{
+    if (dialect->format != FORMAT_LINES || dialect->delimiter ||
+        delimiter_of_header(lines, dialect) == ';')
+        return true;
+    if (dialect->assumed)
+        return check_hidden_json(lines, ret_error) && check_assumed_format(lines, ret_error);
+    dialect->overlooked = find_other_delimiter(lines);
+    return true;
+}
+
+static void choose_delimiter(struct lines *lines, struct dialect *dialect)
+{
+    static const char defaults[] = {
+        [FORMAT_LINES] = ';', [FORMAT_KEYS] = '\n', [FORMAT_TSV] = '\t', [FORMAT_JSONL] = '\n'};
+    struct dialect plain = {.format = FORMAT_LINES, .key_name = dialect->key_name};
+
+    if (dialect->format != FORMAT_KEYS && dialect->format != FORMAT_JSONL)
+        read_sep_line(lines, dialect);
+    if (!dialect->delimiter)
+        dialect->delimiter = defaults[dialect->format];
+    plain.delimiter = dialect->delimiter;
+    if (!dialect->delimiter) {
+        guess_delimiter(lines, dialect);
+        guess_delimiter(lines, &plain);
+    }
+    dialect->plain_delimiter = plain.delimiter;
 }
 
 bool dialect_choose(const struct arguments *arguments, struct lines *lines,
                     struct dialect *ret_dialect, char ret_error[static DIALECT_ERROR_SIZE])
 {
-    static const char defaults[] = {
-        [FORMAT_LINES] = ';', [FORMAT_KEYS] = '\n', [FORMAT_TSV] = '\t', [FORMAT_JSONL] = '\n'};
     struct dialect dialect = dialect_of_name(arguments);
     const char *error;
 
@@ -332,17 +415,13 @@ bool dialect_choose(const struct arguments *arguments, struct lines *lines,
         (void)snprintf(ret_error, DIALECT_ERROR_SIZE, "%s", error);
         return false;
     }
-    if (dialect.assumed && !dialect.delimiter && delimiter_of_header(lines, &dialect) != ';' &&
-        !check_assumed_format(lines, ret_error))
+    if (!check_lines(lines, &dialect, ret_error))
         return false;
-    if (dialect.format == FORMAT_CSV || dialect.format == FORMAT_TSV)
-        read_sep_line(lines, &dialect);
-    dialect.spread =
-        dialect.format == FORMAT_JSONL && json_values_span_lines(dialect_sample(lines));
-    if (!dialect.delimiter)
-        dialect.delimiter = defaults[dialect.format];
-    if (!dialect.delimiter)
-        guess_delimiter(lines, &dialect);
+    if (dialect.format == FORMAT_JSONL) {
+        skip_comments(lines);
+        dialect.spread = json_values_span_lines(dialect_sample(lines));
+    }
+    choose_delimiter(lines, &dialect);
     *ret_dialect = dialect;
     return check_delimiter(lines, &dialect, arguments->delimiter != NULL, ret_error);
 }

@@ -8,12 +8,17 @@
 
 enum format { FORMAT_LINES, FORMAT_KEYS, FORMAT_CSV, FORMAT_TSV, FORMAT_JSONL };
 
-enum { DIALECT_ERROR_SIZE = 256 };
+enum { DIALECT_ERROR_SIZE = 320 };
 
 struct dialect {
     enum format format;
     char delimiter; /* is '\n' if the rows have only one column */
     char rival;     /* another delimiter that fits the file equally well, or 0 */
+    /* For CSV and TSV: the delimiter if quotes were text. A stray quote may hide it from the guess.
+     */
+    char plain_delimiter;
+    /* With `--format lines` alone: the delimiter that most rows have in place of ';', or 0. */
+    char overlooked;
     /* The key's column, counted from 1. It is 0 if only `key_name` is known. */
     unsigned long column;
     const char *key_name; /* a column of the header, or a member of JSON objects */
@@ -23,7 +28,7 @@ struct dialect {
 };
 
 /* Decides the dialect. It only peeks at `lines`, except that it consumes Excel's first line
- * "sep=;". */
+ * "sep=;", and comments above JSON. */
 MUST_CHECK bool dialect_choose(const struct arguments *arguments, struct lines *lines,
                                struct dialect *ret_dialect,
                                char ret_error[static DIALECT_ERROR_SIZE]);

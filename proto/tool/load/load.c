@@ -383,6 +383,11 @@ static void report(const struct load *load, bool complete)
     if (dialect->rival)
         tool_complain("--delimiter '%s' fits this file equally well",
                       dialect_delimiter_name(dialect->rival).text);
+    if (dialect->overlooked && load->undivided.count > 0) {
+        tool_complain("warning: most rows lack ';', so whole rows are the keys; --delimiter '%s' "
+                      "would divide them",
+                      dialect_delimiter_name(dialect->overlooked).text);
+    }
     print_warning(&load->repeated, "rows that replace an earlier row with the same key");
     print_warning(&load->undivided, "rows without the delimiter, each its own key");
     print_warning(&load->quoted,

@@ -119,6 +119,27 @@ static bool feed(struct csv_row *csv, struct bytes line)
     return csv_parse(&csv->parser, "\n", 1, on_field, on_row_end, csv) == 1;
 }
 
+struct quote_problem {
+    char text[DIALECT_ERROR_SIZE / 2];
+};
+
+/* The advice names the delimiter, because that of `--format lines` is ';' for any file. */
+static struct quote_problem explain_quote(const struct dialect *dialect, const char *what)
+{
+    struct quote_problem problem;
+    char flags[sizeof("lines --delimiter '\\t'")];
+
+    if (dialect->plain_delimiter == '\n')
+        (void)snprintf(flags, sizeof(flags), "keys%s", dialect->header ? " --header" : "");
+    else
+        (void)snprintf(flags, sizeof(flags), "lines --delimiter '%s'",
+                       dialect_delimiter_name(dialect->plain_delimiter).text);
+    (void)snprintf(problem.text, sizeof(problem.text),
+                   "%s; correct it, or if all quotes in the file are text, use --format %s", what,
+                   flags);
+    return problem;
+}
+
 /* A misplaced quote, as in `nail,5" long`, comes from a program that does not quote its fields. So
  * it is treated as ordinary text. */
 static void take_unquoted(struct rows *rows, struct bytes line)
@@ -129,7 +150,7 @@ static void take_unquoted(struct rows *rows, struct bytes line)
     if (row->columns == 0)
         split_plain(rows, line);
     else if (row->columns++ < rows->dialect.column)
-        set_problem(row, "a misplaced quote hides the key; --format lines reads quotes as text");
+        set_problem(row, explain_quote(&rows->dialect, "a misplaced quote hides the key").text);
 }
 
 static bool read_more_lines(struct csv_row *csv)
@@ -158,7 +179,7 @@ static void split_csv(struct rows *rows, struct bytes line)
     if (!feed(&csv, line))
         take_unquoted(rows, line);
     else if (!read_more_lines(&csv))
-        fail(rows, "a quoted field is not closed properly; --format lines reads quotes as text");
+        fail(rows, explain_quote(&rows->dialect, "a quoted field is not closed properly").text);
     csv_free(&csv.parser);
 }
 

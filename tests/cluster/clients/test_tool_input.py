@@ -2,6 +2,8 @@
 """The files and variables that the tool reads, as people and their programs save them."""
 import gzip
 import json
+import re
+import shlex
 
 from harness.cluster import shoal, shoald, wait_whole
 
@@ -25,8 +27,11 @@ class Loader:
         path = self.node.directory / name
         path.write_bytes(content.encode() if isinstance(content, str) else content)
         done = shoal('load', self.bucket, path, *flags, '--node', self.node.address)
-        assert done.returncode == code, done
+        assert code in (None, done.returncode), done
         return done
+
+    def keys(self):
+        return shoal('scan', self.bucket, '--node', self.node.address).stdout.splitlines()
 
     def get(self, key):
         seen = self.node.call('get', str(self.bucket), key, {'r': 'all'})
@@ -126,6 +131,75 @@ def test_what_may_be_a_table_is_refused_with_its_format(cluster):
         done = shoal('load', 'b', '-', '--node', load.node.address, stdin=content)
         assert first_advice(done) == ['--format', 'tsv' if '\t' in content else 'csv'], done
         assert '--format keys' in done.stderr and 'your --delimiter' in done.stderr, done
+
+
+def advised_flags(done):
+    """Returns the flags of each piece of advice, as a shell would pass them."""
+    flag = r"--format (?:csv|tsv|jsonl|lines|keys)\b|--delimiter '.+?'|--key '.+?'|--header"
+    return [shlex.split(each) for each in re.findall(f'(?:{flag})(?: (?:{flag}))?', done.stderr)]
+
+
+def test_each_advice_of_load_leads_to_the_right_keys(cluster):
+    load = Loader(cluster)
+    films = 'a,"Rocky,1\nb,Love; actually,2\nc,Up,3\n'
+    objects = [{'id': key, 'n': 'x; y'} for key in 'abc']
+    lines, indented = '\n'.join(map(json.dumps, objects)), json.dumps(objects, indent=1)
+    # Each row has a file, its flags, and for each advice in turn the keys, with | between them.
+    for name, content, flags, results in (
+            ('a.csv', films, '', ['a|b|c']),
+            ('a.tsv', films.replace(',', '\t'), '', ['a|b|c']),
+            ('a.csv', films.replace(',', '|'), '', ['a|b|c']),
+            ('a.csv', films.replace(',', ':'), '--delimiter :', ['a|b|c']),
+            ('a.csv', 'sep=:\nid:title:n\n' + films.replace(',', ':'), '--header', ['a|b|c']),
+            ('a.csv', 'id,title,n\n' + films, '--key id', ['a|b|c']),
+            ('a.csv', '"a,1\nb,x;2\nc,3\n', '', ['"a|b|c']),
+            ('a.csv', 'a\n"b\nc\n', '--json', ['"b|a|c']),
+            ('a.csv', 'id\na\n"b\n', '--header', ['"b|a']),
+            ('a.csv', '1,5" nail,a\n2,x;y,b\n', '--key 3 --json', ['a|b']),
+            ('a', 'a,1\n"b",x;2\nc,3\n', '', ['a|b|c', '"b",x;2|a,1|c,3', '"b"|a|c']),
+            ('a', 'a\t1\nb\tx;2\nc\t3\n', '', ['a|b|c', 'a\t1|b\tx;2|c\t3', 'a|b|c']),
+            ('a', 'a 1\nb 2\n', '', ['a|b', 'a 1|b 2']),
+            ('a', '"a",1\nb,2\n', '--delimiter ;', ['a|b', '"a",1|b,2']),
+            ('a.tsv', 'a,1\nb,2\n', '', ['a|b', 'a,1|b,2']),
+            ('a', 'a,1\nb,x;2\nc,3\n', '--format lines --json', ['a|b|c']),
+            ('a', '"a;b";1\nc;2\n', '--json', ['a;b|c']),
+            ('a.csv', 'a,1;5\nb,2;5\n', '--json', ['a|b']),
+            ('a.csv', 'id,n\na,1\n', '', ['a']),
+            ('a.csv', 'Orders\nid,n\na,1\n', '--json', ['a']),
+            ('a.json', '{"_id": {"day": "a"}}', '', ['a']),
+            ('a', f'# made; today\n{lines}', '', ['a|b|c']),
+            ('a', f'\ufeff// one\r\n\r\n// two\r\n{indented}', '', ['a|b|c']),
+            ('a', f'```json\n/* a;\n b */\n{indented}\n```\n', '', ['a|b|c']),
+            ('a', '#\n{"id":"a"}\n', '', ['a'])):
+        done = load(name, content, *flags.split(), code=None)
+        advices = advised_flags(done)
+        assert len(advices) == len(results), (content, advices)
+        for advice, keys in zip(advices, results):
+            replaces = 'keys' in advice and 'keys in place of --delimiter' in done.stderr
+            load(name, content, *([] if replaces else flags.split()), *advice)
+            assert load.keys() == keys.split('|'), (content, advice)
+    assert advised_flags(load('a', f'Here it is:\n{lines}', code=2)) == [['--format', 'jsonl']]
+    assert 'line 3 is skipped' in load('a.jsonl', '# a\n{"id": 1}\n{}\n', code=2).stderr
+
+
+def test_each_advice_in_words_leads_to_the_right_keys(cluster):
+    load = Loader(cluster)
+    table, titled = 'a,1\nb,2\n', 'Prices, May\nsku,n\na,1\nb,2\n'
+    objects, wrapped = '{"id": 0.5, "n": "a"}\n{"n": "b"}\n', {'hits': [{'n': 'a'}, {'n': 'b'}]}
+    for name, content, flags, advice, new_content, new_flags in (
+            ('a.csv', titled, '--header', 'give --key NAME', titled, '--key sku'),
+            ('a.csv', titled, '--header', 'remove the titles', titled.split('\n', 1)[1], '--header'),
+            ('a.csv', 'a,1\rb,2\n', '', 'convert the line ends', table, ''),
+            ('a.csv', 'a,"1\nb,2\n', '', 'correct it', 'a,"1"\nb,2\n', ''),
+            ('a.csv', gzip.compress(table.encode()), '', 'unpack it', table, ''),
+            ('a.csv', table.encode('utf-32'), '', 'save it as UTF-8', table, ''),
+            ('a.csv', 'a,1\nb,2\0\n', '', 'name its --format', 'a,1\nb,2\0\n', '--format csv'),
+            ('a.json', objects, '', '--key names another', objects, '--key n'),
+            ('a', json.dumps(wrapped), '', "jq -c '.hits[]'", '\n'.join(map(json.dumps, wrapped['hits'])),
+             '--key n')):
+        assert advice in load(name, content, *flags.split(), code=None).stderr
+        load(name, new_content, *new_flags.split())
+        assert load.keys() == ['a', 'b'], advice
 
 
 def test_lines_keep_their_quotes_with_a_warning_unless_they_were_asked_for(cluster):
