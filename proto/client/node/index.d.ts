@@ -35,6 +35,11 @@ export interface Report {
   attempts: number;
   /** Why it has failed, if it has. */
   error?: ShoalError;
+  /**
+   * The level that the call, its handle or its client has named, such as 'quorum'. Missing if there is none, or if a
+   * quorum such as `w` replaces a part of it. It is not enumerable, so comparisons and copies leave it out.
+   */
+  consistency?: string;
 }
 
 /** A key that `list` or `scan` has found. */

@@ -61,6 +61,11 @@ export function yieldDefaults(defaults, own) {
   else if (defaults.consistency) defaults.consistency = new HandleLevel(defaults.consistency);
 }
 
+/** @param {Options} options */
+export function namesQuorum(options) {
+  return OF_LEVEL.some((name) => name in options);
+}
+
 /** @param {number | string} quorum @param {number} replicas */
 function sizeOf(quorum, replicas) {
   if (typeof quorum !== 'string') return quorum;
@@ -72,7 +77,7 @@ function sizeOf(quorum, replicas) {
  * @param {string} method @param {Options} options @param {number} [replicas] of each key, in this region
  */
 export function spellOutLevel(method, options, replicas = USUAL_REPLICAS) {
-  if (!OF_LEVEL.some((name) => name in options)) return;
+  if (!namesQuorum(options)) return;
   const [nodes, owners] = LEVELS[options.consistency];
   delete options.consistency;
   // These read only owners, and their `r` counts only this region.

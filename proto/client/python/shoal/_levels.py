@@ -59,6 +59,12 @@ def join_defaults(defaults: dict[str, Any], own: dict[str, Any]) -> dict[str, An
     return defaults | own
 
 
+def whole_level(options: Mapping[str, object]) -> str | None:
+    """The level of a call, unless a quorum replaces a part of it."""
+    level = options.get('consistency')
+    return str(level) if level and options.keys().isdisjoint(OF_LEVEL) else None
+
+
 def spell_out_level(method: str, options: dict[str, Any], layout: Layout | None) -> None:
     """Changes the options of one request to a node, if they have both a level and a quorum."""
     if not any(name in options for name in OF_LEVEL):
