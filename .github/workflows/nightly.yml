@@ -37,9 +37,9 @@ jobs:
           fetch-depth: 0  # The suite `old-releases` builds them from the history.
       # The checkout belongs to the runner's user, and this job runs as root. A clone asks for `.git` itself.
       - run: for path in "$PWD" "$PWD/.git"; do git config --global --add safe.directory "$path"; done
-      # Debian 12 has neither Valkey nor a Kubernetes control plane. The newest one is taken, because each
-      # release of Kubernetes is supported for only about a year.
-      - if: contains(fromJSON('["kubernetes", "manifests", "redis"]'), matrix.suite)
+      # Debian 12 has no Valkey, no SDK of OpenTelemetry and no Kubernetes control plane. The newest control
+      # plane is taken, because each release of Kubernetes is supported for only about a year.
+      - if: contains(fromJSON('["nightly", "kubernetes", "manifests", "redis"]'), matrix.suite)
         uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -209,6 +209,17 @@ suite_java()
     deploy/install-packages java && BUILD=build/quick pytest_marked java
 }
 
+# Debian 12 has no SDK of OpenTelemetry.
+suite_tracing()
+{
+    quietly npm install --prefix build/tracing/npm --ignore-scripts @opentelemetry/api@1.9.0 \
+        @opentelemetry/sdk-trace-node@2.12.2
+    if [[ ! -e build/tracing/conda/bin/python ]] && command -v micromamba >/dev/null; then
+        quietly micromamba create -y -p "$PWD/build/tracing/conda" -c conda-forge opentelemetry-sdk msgpack-python
+    fi
+    BUILD=build/quick pytest_marked tracing
+}
+
 suite_site()
 {
     BUILD=build/quick pytest_marked site
