@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests the client libraries against the cases of client_choices.txt and client_queues.txt. Each library
-has a program in the folder choices, which answers each of these lines with one line:
+"""Tests the client libraries against the cases of client_choices.txt, client_queues.txt and
+client_silence.txt. Each library has a program in the folder choices, which answers each of these lines with
+one line:
 
     open SEEDS ZONE    Makes a new client; - stands for no zone. The answer is `ok`.
     REQUEST            The answer is `ok`, or the code of the error.
@@ -145,11 +146,29 @@ class Case:
         if has:  # the client knows the node's clock only to within a round trip
             assert asked_ms < options['deadline_ms'] < clock_ms() + 2 * options['timeout_ms'], options
 
+    def rest(self):
+        """Lets the connections become old and idle."""
+        self.idle(1.1)
+        self.nodes.left = []
+
+    def check_closed(self, *words):
+        self.repeat(self.is_quiet, 0.004)
+        left = self.nodes.left
+        if words[0] == 'only':
+            assert set(left) == set(words[1:]), left
+        else:
+            *early, _, last = words
+            assert last in left and set(early) <= set(left[:left.index(last)]), left
+
     def take(self, first, *words):
         if first in self.settings:
             self.settings[first] = words
-        elif first in ('connect', 'flood', 'expect'):
+        elif first in ('connect', 'flood', 'expect', 'rest'):
             getattr(self, first)(*words)
+        elif first == 'drop':
+            self.nodes.drop_connections()
+        elif first == 'closed':
+            self.check_closed(*words)
         elif first == 'spread':
             self.nodes.spread = True
         elif first == 'hold':
@@ -159,6 +178,8 @@ class Case:
                 self.nodes.set_state(name, words[-1])
         elif words[0] == 'reaches':
             assert self.request(first) == list(words[1:])
+        elif words[0] == 'waits':
+            assert self.request(first) and self.nodes.unanswered == list(words[2:]), self.nodes.unanswered
         elif words[0] == 'settles':
             self.settle(first, *words[2:])
         elif words[0] == 'visits':
@@ -212,31 +233,27 @@ def check(table, library, *command):
                         raise AssertionError(f'{title}: {" ".join(step)}: reached {reached}') from error
 
 
-@pytest.fixture(params=['choices', 'queues'])
+@pytest.fixture(params=[pytest.param('choices', marks=pytest.mark.nightly),
+                        pytest.param('queues', marks=pytest.mark.nightly), 'silence'])
 def table(request):
     return request.param
 
 
-@pytest.mark.nightly
 def test_libshoal(table):
     check(table, 'libshoal', f'{os.environ["BUILD"]}/tests/cluster/libshoal_choices')
 
 
-@pytest.mark.nightly
 def test_python(table):
     check(table, 'python', sys.executable, '-B', HERE / 'choices/python.py')
 
 
-@pytest.mark.nightly
 def test_asyncio(table):
     check(table, 'asyncio', sys.executable, '-B', HERE / 'choices/python.py', 'asyncio')
 
 
-@pytest.mark.nightly
 def test_node_js(table):
     check(table, 'node_js', 'node', HERE / 'choices/node.mjs')
 
 
-@pytest.mark.nightly
 def test_go(table):
     check(table, 'go', driver(race=False), 'choices')

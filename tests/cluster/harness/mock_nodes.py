@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Four mock nodes for client_choices.txt and client_queues.txt, which describe their layout and their
-states. They run in the caller's thread, while it calls `serve`."""
+"""Four mock nodes for client_choices.txt, client_queues.txt and client_silence.txt, which describe their
+layout and their states. They run in the caller's thread, while it calls `serve`."""
 import contextlib
 import heapq
 import itertools
@@ -16,7 +16,7 @@ METHODS = [*UPKEEP, 'get', 'put', 'change', 'scan', 'register_put', 'get_many', 
 UNFIT = {'unfit': 'disk_full', 'cut_off': 'cut_off', 'broken_link': 'broken_link', 'stranded': 'cut_off',
          'full': 'disk_full'}
 STATES = {'well', 'slow', 'stuttering', 'busy', 'far', 'sleepy', 'refusing', 'down', 'narrow', 'older',
-          'overloaded', *UNFIT}
+          'overloaded', 'silent', 'sluggish', *UNFIT}
 REFUSALS = {'refusing': 'unavailable', 'full': 'disk_full', 'overloaded': 'overloaded'}
 STEP_S = 0.004
 NARROW_BYTES_PER_S = 500_000
@@ -29,6 +29,8 @@ def clock_ms():
 def delay_s(state, method, options):
     if state == 'stuttering':
         return max(0.4 - time.monotonic() % 0.5, 0)
+    if state == 'sluggish':
+        return 0.4
     if state == 'slow' or state == 'busy' and method not in UPKEEP:
         return 0.15
     if state == 'far' or state == 'sleepy' and method == 'hello':
@@ -41,6 +43,9 @@ class MockNodes:
         self.states = dict.fromkeys(ZONES, 'well')
         self.greeted = set()
         self.requests = []  # the names of the nodes that got them, with ! for a retry
+        self.unanswered = []  # the same for those that came to a silent node, or over a dropped connection
+        self.left = []  # the name of the node, for each connection that the client has closed
+        self._dropped = set()
         self.written = []  # the key and the first bytes of the value of each put
         self.hold_s = 0  # answers are held until no request has come for so long
         self._held, self._held_until = [], 0
@@ -98,6 +103,10 @@ class MockNodes:
             if state == 'down' and key.data[0] == name and key.data[1]:
                 self._hang_up(key.fileobj)
 
+    def drop_connections(self):
+        """Nothing is answered on the connections that are open now, as if a firewall had forgotten them."""
+        self._dropped = {key.fileobj for key in self._selector.get_map().values()}
+
     def _hang_up(self, connection):
         self._selector.unregister(connection)
         connection.close()
@@ -115,12 +124,17 @@ class MockNodes:
         with contextlib.suppress(OSError):
             data = connection.recv(1 << 16)
         self._reads_at = time.monotonic() + len(data) / NARROW_BYTES_PER_S
+        if not data:
+            self.left.append(name)
         if not data or self.states[name] == 'down':
             self._hang_up(connection)
             return
         unpacker.feed(data)
         for _, msgid, method, params in unpacker:
-            self._take(connection, name, msgid, method, params)
+            if self.states[name] != 'silent' and connection not in self._dropped:
+                self._take(connection, name, msgid, method, params)
+            elif method not in UPKEEP:
+                self.unanswered.append(name)
 
     def _take(self, connection, name, msgid, method, params):
         state = self.states[name]

@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The links of Python's blocking client, whose threads have a router each, and rest between their calls
+(LOAD.md). These tests use no sockets and no clock."""
+import msgpack
+import pytest
+
+from harness.python_client import shoal
+
+pytestmark = pytest.mark.quick
+
+A, B, C = ADDRESSES = [f'127.0.0.1:{port}' for port in (1, 2, 3)]
+PING_IDLE, CLOSE_DOUBTED, GIVE_UP = 3, 4, 6  # in ticks of silence
+
+
+class Thread:
+    def __init__(self, cluster, connected=ADDRESSES):
+        self.cluster, self.router = cluster, shoal._router.Router(cluster)
+        for address in connected:
+            self.pick(address)
+            self.links[address].calls.clear()
+            self.links[address].verified = True
+        self.router.now = 60
+
+    @property
+    def links(self):
+        return {node.address: link for node, link in self.router._links.items()}
+
+    def pick(self, *owners, needs=''):
+        """Returns the address that a put would be sent to."""
+        request = shoal._request.Request(self.cluster, 'put', {}, 5000, self.router.now)
+        request.writes, request.needs = True, needs
+        link = self.router.pick(request, list(owners))
+        return link and link.node.address
+
+    def send(self, address):
+        self.router.call(self.links[address], 'put', (), lambda _: None)
+
+    def wait(self, ticks, answering=()):
+        for _ in range(ticks):
+            self.router.now += shoal._router.TICK_S
+            self.router.tick(searching=False)
+            for link in map(self.links.get, answering):
+                for msgid in list(link.calls):
+                    assert not link.feed(msgpack.packb([1, msgid, None, {}]), self.router.now)
+
+    def usable(self):
+        """The addresses whose links it still uses."""
+        return [address for address in ADDRESSES if self.pick(address) == address]
+
+
+@pytest.fixture
+def cluster():
+    return shoal._cluster.Cluster(ADDRESSES, None, None)
+
+
+def test_an_idle_link_is_not_used_until_it_has_answered_its_ping(cluster):
+    thread = Thread(cluster)
+    thread.send(A)
+    thread.wait(PING_IDLE - 1)
+    assert thread.usable() == [B, C]
+    thread.router.news = False
+    thread.wait(1, answering=[C])
+    assert thread.router.news, 'waiting requests look again'
+    assert thread.usable() == [C]
+
+
+def test_other_threads_give_up_only_their_links_to_the_silent_node(cluster):
+    thread, other = Thread(cluster), Thread(cluster)
+    thread.send(A)
+    thread.wait(GIVE_UP, answering=[B, C])
+    assert thread.usable() == other.usable() == [B, C]
+
+
+def test_no_thread_waits_again_when_all_links_were_dropped(cluster):
+    thread, other = Thread(cluster), Thread(cluster)
+    thread.send(A)
+    thread.wait(CLOSE_DOUBTED)
+    assert list(thread.links) == [A] and other.usable() == []
+    assert not any(node.failures for node in cluster.nodes())
+
+
+def test_a_rest_between_two_calls_does_not_void_the_answers_to_the_pings(cluster):
+    thread, other = Thread(cluster), Thread(cluster)
+    thread.send(A)
+    thread.wait(PING_IDLE, answering=[B, C])
+    thread.router.now += 60
+    thread.wait(1)
+    assert other.usable() == ADDRESSES
+
+
+def test_the_silence_of_an_avoided_node_leaves_the_other_links_alone(cluster):
+    thread = Thread(cluster)
+    thread.links[A].recovery_asked = True
+    thread.send(A)
+    thread.wait(CLOSE_DOUBTED)
+    assert thread.usable() == [B, C]
