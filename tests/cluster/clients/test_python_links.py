@@ -94,3 +94,37 @@ def test_the_silence_of_an_avoided_node_leaves_the_other_links_alone(cluster):
     thread.send(A)
     thread.wait(CLOSE_DOUBTED)
     assert thread.usable() == [B, C]
+
+
+def after_a_lost_greeting(cluster, rest_s):
+    """A thread that is connected to B. It has dialled A, which has closed the link during its rest."""
+    thread = Thread(cluster, [B])
+    assert thread.pick(A, B) == B
+    thread.router.now += rest_s
+    thread.router.fail(thread.links[A], 'closed the connection')
+    thread.router.now += 1
+    return thread
+
+
+def test_a_quiet_thread_dials_no_owners_for_its_next_thousand_attempts(cluster):
+    thread = after_a_lost_greeting(cluster, 11)
+    assert {thread.pick(A, C) for _ in range(1000)} == {B} and list(thread.links) == [B]
+    assert thread.pick(A, C) == B and set(thread.links) == {A, B, C}
+
+
+def test_a_greeting_that_fails_at_once_does_not_make_a_thread_quiet(cluster):
+    thread = after_a_lost_greeting(cluster, 0)
+    assert thread.pick(A) == B and A in thread.links
+
+
+def test_a_quiet_thread_dials_for_a_batch(cluster):
+    thread = after_a_lost_greeting(cluster, 11)
+    assert thread.pick(A, needs='put_many') is None and A in thread.links
+
+
+def test_a_quiet_thread_dials_when_it_has_lost_its_last_link(cluster):
+    thread = after_a_lost_greeting(cluster, 11)
+    thread.router.fail(thread.links[B], 'closed the connection')
+    assert thread.pick(A) is None
+    thread.router.search()
+    assert set(thread.links) == {A, C}
