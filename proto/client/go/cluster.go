@@ -7,6 +7,7 @@ package shoal
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"time"
@@ -233,8 +234,9 @@ func (c *Client) lastFailure() string {
 	return given[0] + "; also, " + c.failure.Message
 }
 
-// noNode returns the error of a request that has found no node.
-func (c *Client) noNode() *Error {
+// noNode returns the error of a request that has found no node. timeout is the time that the request
+// had, if that has passed.
+func (c *Client) noNode(timeout time.Duration) *Error {
 	var strangers []*node
 	elsewhere := false
 	for _, n := range c.nodes {
@@ -261,6 +263,10 @@ func (c *Client) noNode() *Error {
 		if h.lookingUp && len(h.nodes) == 0 {
 			err.Message, err.Details = "the lookup of "+h.name+" has not ended", nil
 		}
+	}
+	if timeout > 0 {
+		ms := timeout.Round(time.Millisecond).Milliseconds()
+		err.Message += fmt.Sprintf("; the call's timeout of %d ms has passed", ms)
 	}
 	switch g := &c.regions; {
 	case g.problem != "":
