@@ -167,6 +167,7 @@ func (c *Client) lookUp(h *host) {
 
 // verify checks that a node belongs to the client's cluster, which is that of the first to answer.
 func (c *Client) verify(n *node, id string) *Error {
+	c.hasMetNode = true
 	if id == "" {
 		return newError("unreachable", "%s has not joined a cluster yet", n.label)
 	}
@@ -238,8 +239,9 @@ func (c *Client) lastFailure() string {
 // had, if that has passed.
 func (c *Client) noNode(timeout time.Duration) *Error {
 	var strangers []*node
-	elsewhere := false
+	elsewhere, anyFailed := false, false
 	for _, n := range c.nodes {
+		anyFailed = anyFailed || n.failures > 0
 		if elsewhere = elsewhere || n.region != "" && !c.isLocal(n); n.otherCluster != "" {
 			strangers = append(strangers, n)
 		}
@@ -274,6 +276,9 @@ func (c *Client) noNode(timeout time.Duration) *Error {
 	case !elsewhere && c.unnamed && err.Code == "unreachable":
 		err.Message = "no node can be used: " + err.Message +
 			"; does a node run at the default address? Name others with SHOAL_NODES"
+	case !c.hasMetNode && anyFailed && c.failure.Code == "unreachable" && err.Details == nil:
+		err.Message = "no node can be used: " + err.Message +
+			"; check that a node runs there, and that this is its client port (listen_client)"
 	case !elsewhere || g.active == "" || err.Code != "unreachable":
 		err.Message = "no node can be used: " + err.Message
 	case len(g.failover) == 0:
