@@ -8,6 +8,8 @@
 
 enum { ADDRESS_TEXT_SIZE = 64 };
 
+#define ADDRESS_NO_IPV6 "IPv6 is switched off here, so use an IPv4 address"
+
 struct address {
     uint8_t ip[16]; /* IPv4 as the mapped form ::ffff:a.b.c.d */
     uint16_t port;  /* 0: no address */

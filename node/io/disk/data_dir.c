@@ -10,6 +10,7 @@
 #include "node/io/log.h"
 #include "proto/base/memory.h"
 #include "proto/base/secret_mode.h"
+#include "proto/io/system_limits.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -423,7 +424,7 @@ const char *data_dir_advice(const struct data_dir *data, enum node_file file, in
         return "raise the file size limit (ulimit -f, LimitFSIZE)";
     case EMFILE:
     case ENFILE:
-        return "raise the limit of open files (ulimit -n, LimitNOFILE)";
+        return system_limit_files_remedy(-r);
     default:
         return "check the disk; " DATA_DIR_REMOUNT;
     }

@@ -9,6 +9,7 @@
 #include "node/store/recovery/copy.h"
 #include "node/store/state_file.h"
 #include "proto/base/memory.h"
+#include "proto/io/system_limits.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -395,7 +396,7 @@ static const char *reshard_advice(int error)
         return "it is damaged or old, and has not caught up; empty it if others have all its keys";
     case EMFILE:
     case ENFILE:
-        return "raise the limit of open files (ulimit -n, LimitNOFILE)";
+        return system_limit_files_remedy(error);
     default:
         return "check the disk and start again";
     }

@@ -2,10 +2,10 @@
  *
  * The error message, with a remedy, for a port or a thread that could not be opened. */
 #include "node/io/loop/loop.h"
+#include "proto/io/system_limits.h"
 
 #include <errno.h>
 #include <stdio.h>
-#include <string.h>
 
 int loop_format_error(char ret_error[static NODE_ERROR_SIZE], const char *what,
                       const struct address *address, int r)
@@ -21,9 +21,10 @@ int loop_format_error(char ret_error[static NODE_ERROR_SIZE], const char *what,
         remedy = ": this machine has no such address";
     else if (r == -EACCES)
         remedy = ": ports below 1024 take root, or CAP_NET_BIND_SERVICE";
-    else if (r == -EMFILE)
-        remedy = ": raise the limit of open files (ulimit -n, LimitNOFILE)";
+    else if (r == -EAFNOSUPPORT && address && !address_is_ipv4(address))
+        remedy = ": " ADDRESS_NO_IPV6;
     (void)snprintf(ret_error, NODE_ERROR_SIZE, "%s%s%s: %s%s", what, address ? " " : "", text,
-                   strerror(-r), remedy);
+                   (address ? system_limit_explain(-r) : system_limit_explain_thread(-r)).text,
+                   remedy);
     return LOOP_E_FAILED;
 }

@@ -4,6 +4,7 @@
 #include "node/base/disk_health.h"
 #include "node/io/log.h"
 #include "proto/base/memory.h"
+#include "proto/io/system_limits.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -54,7 +55,8 @@ static int start_all(struct threads *threads, char *ret_error)
 
         if (r == 0)
             continue;
-        (void)snprintf(ret_error, NODE_ERROR_SIZE, "thread of loop %u: %s", i, strerror(-r));
+        (void)snprintf(ret_error, NODE_ERROR_SIZE, "thread of loop %u: %s", i,
+                       system_limit_explain_thread(-r).text);
         return r;
     }
     return 0;

@@ -4,6 +4,7 @@
 #include "node/io/clock.h"
 #include "node/io/config/value.h"
 #include "node/io/start/setup.h"
+#include "proto/io/system_limits.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -28,6 +29,7 @@ struct throwaway {
     uint16_t ports[NODES][PORTS]; /* 0: not chosen yet */
     pid_t nodes[NODES];           /* 0 if that node is not running */
     pid_t gateway;                /* 0 if the gateway is not running */
+    int gateway_error;            /* the errno of its fork */
     uint16_t http_port;
     bool has_gateway;
     unsigned ready; /* how many nodes have answered */
@@ -156,8 +158,8 @@ static int reserve_port(uint16_t *port, bool with_udp)
             return MIN(tcp, 0);
         udp = bind_port(SOCK_DGRAM, port);
         (void)close(udp >= 0 ? udp : tcp);
-        if (udp >= 0)
-            return 0;
+        if (udp != -EADDRINUSE)
+            return MIN(udp, 0);
         *port = 0;
     }
     return -EADDRINUSE;
@@ -169,8 +171,8 @@ static int reserve_or_refuse(uint16_t *port, bool with_udp, const char *flag, ch
 
     if (r == 0)
         return 0;
-    if (*port == 0)
-        return node_refuse(ret_error, "cannot find a free port: %s", strerror(-r));
+    if (*port == 0 || r == -EMFILE || r == -ENFILE)
+        return node_refuse(ret_error, "cannot find a free port: %s", system_limit_explain(-r).text);
     return node_refuse(ret_error, "port %u: %s; %s 0 chooses a free one", *port, strerror(-r),
                        flag);
 }
@@ -296,6 +298,7 @@ static void start_gateway(struct throwaway *cluster)
     const pid_t parent = getpid();
 
     cluster->gateway = fork();
+    cluster->gateway_error = errno;
     if (cluster->gateway == 0) {
         become_child(parent);
         become_gateway(cluster);
@@ -312,7 +315,8 @@ static int start_node(struct throwaway *cluster, unsigned node, char *ret_error)
         exit(cluster->node_main(cluster->arguments, cluster->count, cluster->values));
     }
     if (child < 0)
-        return node_refuse(ret_error, "cannot start a node: %s", strerror(errno));
+        return node_refuse(ret_error, "cannot start a node: %s",
+                           system_limit_explain_thread(errno).text);
     cluster->nodes[node] = child;
     return 0;
 }
@@ -452,7 +456,8 @@ static int check_running(struct throwaway *cluster, char *ret_error)
         }
     }
     if (cluster->gateway < 0)
-        return node_refuse(ret_error, "cannot start a process for the gateway");
+        return node_refuse(ret_error, "cannot start a process for the gateway: %s",
+                           system_limit_explain_thread(cluster->gateway_error).text);
     if (cluster->gateway > 0 && waitpid(cluster->gateway, NULL, WNOHANG) != 0) {
         cluster->gateway = 0;
         return node_refuse(ret_error, "the gateway of the throwaway cluster has ended");
@@ -469,7 +474,8 @@ static int supervise(struct throwaway *cluster, const sigset_t *signals, bool un
     bool ready = false;
 
     if (watched[0].fd < 0)
-        return node_refuse(ret_error, "cannot wait for signals: %s", strerror(errno));
+        return node_refuse(ret_error, "cannot wait for signals: %s",
+                           system_limit_explain(errno).text);
     while (check_running(cluster, ret_error) == 0) {
         struct signalfd_siginfo got;
         char input[PIPE_BUF];

@@ -9,6 +9,9 @@
 #include "proto/client/lib/queue.h"
 #include "proto/client/lib/watch/waits.h"
 #include "proto/gateway/io/server.h"
+#include "proto/io/system_limits.h"
+
+#include <errno.h>
 
 enum { PROBE_PAUSE_US = 2000 * 1000 };
 enum { HANDLE_SIZE = 128 << 10 }; /* a handle's fixed memory: read buffer, layout and sockets */
@@ -208,6 +211,8 @@ bool probes_open(struct server *server)
         struct shoal *shoal;
         const int r = program->open_node(program->context, program->nodes[i], &shoal);
 
+        if (r == -ENOMEM || r == -EMFILE || r == -ENFILE)
+            return server_log("%s", system_limit_explain(-r).text);
         if (r)
             return server_log("%s", shoal_outcome_text(r));
         handle_new(server, shoal);
