@@ -17,7 +17,8 @@ MUST_CHECK bool net_split(const char *text, char ret_host[static NET_HOST_SIZE],
 
 /* Resolves "host:port" with the system's resolver, which may block for a long time. Returns how
  * many addresses it has stored, which is at most `max` and may be 0. A negative result is an EAI_
- * code for gai_strerror. The host "*" stands for all local addresses. */
+ * code for gai_strerror. The hosts "*" and "[::]" stand for all local addresses, also
+ * on a kernel without IPv6. */
 MUST_CHECK int net_resolve(const char *text, struct address *ret_addresses, unsigned max);
 
 bool net_is_any(const struct address *address);
