@@ -287,6 +287,18 @@ static void find_wrong_addresses(const struct node *node, struct buffer *list)
     }
 }
 
+static bool has_unseen_member(const struct cluster *cluster)
+{
+    for (unsigned i = 0; cluster->layout && i < cluster->layout->member_count; i++) {
+        const struct layout_member *member = &cluster->layout->members[i];
+        const struct cluster_member *gossiped = cluster_find(cluster, member->id);
+
+        if (!member->removed && (!gossiped || !gossiped->has_meta))
+            return true;
+    }
+    return false;
+}
+
 /* A proxy or a tunnel may make these addresses work, so they change no verdict. If they do not
  * work, other advice raises the alarm, and this names the cause. */
 static void find_unusable_addresses(const struct node *node, struct buffer *list)
@@ -312,6 +324,14 @@ static void find_unusable_addresses(const struct node *node, struct buffer *list
             "all nodes the same version of IP, or use [::] in listen_node",
             config->name, member->meta.name, address, config->only_ip_version);
         return;
+    }
+    if (config->lacked_ip_version != 0 && has_unseen_member(&node->cluster)) {
+        advice_add(list, topic,
+                   "%s listens only for IPv%u, because at its start its machine lacked the IPv%u "
+                   "address of the name in listen_node. If the silent members use IPv%u, restart "
+                   "%s when that address is there",
+                   config->name, config->only_ip_version, config->lacked_ip_version,
+                   config->lacked_ip_version, config->name);
     }
 }
 

@@ -2,7 +2,9 @@
 #include "node/io/net/address_choice.h"
 
 #include "node/io/net/net.h"
+#include "node/io/net/own_address.h"
 
+#include <errno.h>
 #include <stdio.h>
 
 unsigned address_only_version(const struct address *listening)
@@ -15,6 +17,11 @@ unsigned address_only_version(const struct address *listening)
 /* From the best to the worst. */
 enum flaw { NO_FLAW, LINK_LOCAL, LOOPBACK, UNROUTABLE, NOT_LISTENED_AT, OTHER_VERSION };
 
+static bool is_local(const struct address *address)
+{
+    return net_try_address(address) == 0 && !local_address_is_lacking(address);
+}
+
 static enum flaw flaw_of(const struct address *address, const struct address *listening)
 {
     if (listening && address_only_version(listening) != 0 &&
@@ -25,7 +32,7 @@ static enum flaw flaw_of(const struct address *address, const struct address *li
     /* An address that the machine does not have may lead to it through NAT. */
     if (listening && !net_is_any(listening) &&
         memcmp(address->ip, listening->ip, sizeof(address->ip)) != 0 &&
-        (address_is_loopback(listening) || net_try_address(address) == 0))
+        (address_is_loopback(listening) || is_local(address)))
         return NOT_LISTENED_AT;
     if (address_is_loopback(address))
         return LOOPBACK;
@@ -50,6 +57,24 @@ struct address address_choose(const struct address *all, unsigned count,
             best = i;
     }
     return all[best];
+}
+
+unsigned address_lacking_version(const struct address *all, unsigned count)
+{
+    bool named[2] = {false, false}, present[2] = {false, false}; /* IPv6, IPv4 */
+
+    for (unsigned i = 0; i < count; i++) {
+        const bool ipv4 = address_is_ipv4(&all[i]);
+
+        if (address_is_loopback(&all[i]) || net_is_link_local(&all[i]) ||
+            net_try_address(&all[i]) == -EAFNOSUPPORT)
+            continue;
+        named[ipv4] = true;
+        present[ipv4] |= !local_address_is_lacking(&all[i]);
+    }
+    if (!named[0] || !named[1] || present[0] == present[1])
+        return 0;
+    return present[0] ? 4 : 6;
 }
 
 static void describe(const struct node_config *config, const char *problem, const char *remedy,

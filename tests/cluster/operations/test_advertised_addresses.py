@@ -76,6 +76,82 @@ def test_a_node_waits_for_a_late_address_instead_of_changing_its_version_of_ip(c
         assert 'node_address=[fd77:2::11]:' in node.log()
 
 
+def bind_anything(host):
+    """Sets ip_nonlocal_bind, as users of keepalived do. It holds only for the host's own namespace."""
+    with host.entered():
+        for version in 4, 6:
+            pathlib.Path(f'/proc/sys/net/ipv{version}/ip_nonlocal_bind').write_text('1')
+
+
+@pytest.mark.parametrize('binds_anything', [False, True])
+def test_a_node_waits_for_its_only_ipv6_address_although_the_resolver_puts_it_last(cluster, binds_anything):
+    with named_hosts(cluster) as site:
+        node, _ = site.add_group(2, listen_node=f'n1:{NODE_PORT}')
+        if binds_anything:
+            bind_anything(node.host)
+        site.names.answers['n1'] = []
+        node.start()
+        wait_until('it waits for its name', lambda: 'unresolved' in node.log())
+        site.names.answers['n1'] = ['fd77:2::11', '10.77.2.11']
+        wait_until('it waits or starts', lambda: "lacks the name's IPv6" in node.log() or node.starts())
+        add_ipv6(site, node.host, 11)
+        wait_started(node)
+        assert 'node_address=[fd77:2::11]:' in node.log()
+
+
+def test_an_ipv6_address_that_never_comes_is_named_only_while_members_are_silent(cluster):
+    with named_hosts(cluster) as site:
+        n1, n2 = nodes = site.add_group(2, partitions=16)
+        wait_whole([node.start() for node in nodes])
+        n1.stop()
+        n2.stop()
+        newcomer = site.add_node('n3', seed=[f'10.77.2.99:{NODE_PORT}'])
+        for node in n1, newcomer:
+            name = node.host.name
+            node.settings['listen_node'] = f'{name}:{NODE_PORT}'
+            site.names.answers[name] = [f'fd77:2::{node.host.number}', node.host.addresses['default']]
+            node.start()
+        for node in n1, newcomer:
+            wait_until('it names the cause', lambda: 'lacked at the start (then restart this node), or UDP '
+                       'is blocked' in str(node.status()['waiting_for']))
+        wait_until('it advises', lambda: 'If the silent members use IPv6, restart n1' in advice(n1))
+        wait_whole([n1, n2.start()])
+        wait_until('the advice is gone', lambda: not advice(n1))
+
+
+def test_an_address_behind_nat_is_no_problem_where_any_address_can_be_bound(cluster):
+    with named_hosts(cluster) as site:
+        node = site.add_node('n1', listen_node=f'10.77.2.11:{NODE_PORT}',
+                             advertise_node=f'10.77.2.99:{NODE_PORT}')
+        bind_anything(node.host)
+        wait_until('it serves', node.start().serves)
+        assert not advice(node) and 'address-unusable' not in node.log()
+
+
+@pytest.mark.parametrize('setting', ['listen_node', 'listen_client', 'listen_admin'])
+@pytest.mark.parametrize('host', ['[fe80::1%eth2]', '[FE80::1%absent]', 'near'])
+def test_a_link_local_address_to_listen_at_is_refused_with_the_cause(cluster, setting, host):
+    with named_hosts(cluster) as site:
+        node = site.add_node('n1', **{setting: f'{host}:7777'})
+        site.names.answers['near'] = ['fe80::1']
+        assert node.start().wait_ended() == 1
+        assert f'{setting} = {host}:7777: a node cannot listen at a link-local' in node.log()
+
+
+def test_a_seed_that_leads_to_the_node_itself_is_not_called_silent(cluster):
+    """The node's second address stands for a load balancer. A silent seed beside it is the larger problem."""
+    with named_hosts(cluster) as site:
+        n1, n2, _ = site.add_group()
+        for node, more in (n1, []), (n2, [f'10.77.2.99:{NODE_PORT}']):
+            node.host.connect('proxy')
+            node.settings['seed'] = [f'{node.host.addresses["proxy"]}:{NODE_PORT}', *more]
+            node.start()
+        wait_until('n1 says so', lambda: str(n1.status()['waiting_for']).endswith(
+            '`seed` leads to this node itself: use a name with the addresses of all nodes, and no load '
+            'balancer'))
+        wait_until('n2 blames the silent seed', lambda: 'firewall' in str(n2.status()['waiting_for']))
+
+
 @pytest.mark.parametrize('listen, only, words', [
     ('0.0.0.0', 'fd77:2::11', 'listens only for IPv4. Use [::] in listen_node'),
     ('0.0.0.0', '127.0.1.1', 'a loopback address'),
