@@ -39,16 +39,20 @@ struct subject {
 };
 
 struct command {
-    char words[2 * TEXT_SIZE];
+    char words[3 * TEXT_SIZE];
 };
 
-/* The name is quoted for a shell if it needs that. */
-static struct command command_with(const char *before, const char *name, const char *after)
+/* The names are quoted for a shell if they need that. `second` may be NULL. */
+static struct command command_with(const char *verb, const char *first, const char *second,
+                                   const char *flags)
 {
+    const struct shell_names names = shell_names(first, second);
+    const bool flags_first = *flags && names.text[0] == '-';
     struct command command;
 
-    (void)snprintf(command.words, sizeof(command.words), "%.500s %s%s%s", before,
-                   shell_word(name).text, *after ? " " : "", after);
+    (void)snprintf(command.words, sizeof(command.words), "%s %s%s%s", verb,
+                   flags_first ? flags : names.text, *flags ? " " : "",
+                   flags_first ? names.text : flags);
     return command;
 }
 
@@ -178,7 +182,7 @@ static void advise_on_region(struct adviser *adviser, unsigned region)
         return;
     }
     advise(adviser, subject,
-           command_with("region remove", subject.name, "--lost" ONLY_THE_PLAN).words,
+           command_with("region remove", subject.name, NULL, "--lost" ONLY_THE_PLAN).words,
            "no member of the region %s answers: check the network. The region catches up when it "
            "returns. Giving it up loses the writes that only it has; if it is lost for good, see "
            "the risk with",
@@ -400,7 +404,6 @@ static bool is_second_loss(const struct adviser *adviser, const struct layout_me
 static void advise_to_replace(struct adviser *adviser, const struct layout_member *member)
 {
     const struct subject subject = {"member", member->name, false};
-    const struct command replace = command_with("replace", member->name, "");
     const char *successor = successor_of(adviser, member);
     const bool has_namesake = has_new_namesake(adviser, member->name);
     const char *remedy = has_namesake ? ", and " HAS_NAMESAKE : CHECK_IT;
@@ -411,11 +414,12 @@ static void advise_to_replace(struct adviser *adviser, const struct layout_membe
     if (has_namesake)
         step = "";
     if (!weakens && !is_held(adviser->node)) {
-        advise(adviser, subject, command_with(replace.words, successor, "").words,
+        advise(adviser, subject, command_with("replace", member->name, successor, "").words,
                "%s does not answer%s. If it is lost, %srun", member->name, remedy, step);
         return;
     }
-    advise(adviser, subject, command_with(replace.words, successor, "--force --plan").words,
+    advise(adviser, subject,
+           command_with("replace", member->name, successor, "--force --plan").words,
            "%s does not answer%s. %s Only if its disk is lost for good, %ssee the risk with",
            member->name, remedy,
            weakens ? "It may have the last copies of acknowledged writes."
@@ -447,7 +451,7 @@ static void advise_on_member(struct adviser *adviser, unsigned index)
     const bool held = is_held(adviser->node);
 
     if (!runs && some_region_is_away(adviser) && !is_joining(adviser, index)) {
-        advise(adviser, subject, command_with("identity", member->name, "").words,
+        advise(adviser, subject, command_with("identity", member->name, NULL, "").words,
                START_IT ". Members cannot change while a region is away. Only if its machine is "
                         "lost for good, start a new one with the file from",
                member->name);
@@ -544,13 +548,12 @@ static void advise_on_blocked_return(struct adviser *adviser, struct subject sub
                                      const char *ago, const struct layout_member *absent)
 {
     const struct epoch *epoch = adviser->node->cluster.epoch;
-    const struct command replace = command_with("replace", absent->name, "");
 
     if (epoch->stage == EPOCH_STABLE && count_weakened(adviser, absent->id) == 0 &&
         adviser->loss.answering + 1 == adviser->loss.members && !is_held(adviser->node) &&
         strcmp(given_up_find_name(&epoch->given_up, subject.name)->region,
                adviser->layout->regions[absent->region].name) == 0) {
-        advise(adviser, subject, command_with(replace.words, subject.name, "").words,
+        advise(adviser, subject, command_with("replace", absent->name, subject.name, "").words,
                WAITS_FOR_ABSENT " and not given up. If that member is lost for good, run",
                subject.name, ago, absent->name);
         return;
@@ -620,7 +623,6 @@ static void advise_on_given_up(struct adviser *adviser, const struct given_up_me
     const struct subject subject = {"given_up", member->name, false};
     const struct cluster_member *gossiped = cluster_find(&node->cluster, member->id);
     const struct rough_time ago = rough_time(MAX(node->env.wall_ms, member->at_ms) - member->at_ms);
-    const struct command replace = command_with("replace", member->name, "");
 
     if (epoch_has_member(node->cluster.epoch, member->id)) {
         advise(adviser, subject, "", "%s was given up %s ago, has returned, and is refilling",
@@ -632,11 +634,11 @@ static void advise_on_given_up(struct adviser *adviser, const struct given_up_me
     if (gossiped && gossiped->state == GOSSIP_ALIVE) {
         advise_on_return(adviser, subject, ago.text);
     } else if (has_new_namesake(adviser, member->name)) {
-        advise(adviser, subject, command_with(replace.words, member->name, "").words,
+        advise(adviser, subject, command_with("replace", member->name, member->name, "").words,
                "%s was given up %s ago, and " HAS_NAMESAKE ". If it is lost, run", member->name,
                ago.text);
     } else {
-        advise(adviser, subject, command_with("remove", member->name, "--lost").words,
+        advise(adviser, subject, command_with("remove", member->name, NULL, "--lost").words,
                "%s was given up %s ago, and rejoins by itself when it is started. If it is lost, "
                "start a new node and use `shoal replace`. To go on without it, run",
                member->name, ago.text);
@@ -655,7 +657,7 @@ static void advise_on_newcomer(struct adviser *adviser, const struct cluster_mem
         adviser->node->progress.changing)
         return;
     if (namesake < 0) {
-        advise(adviser, subject, command_with("add", name, "--wait").words,
+        advise(adviser, subject, command_with("add", name, NULL, "--wait").words,
                "%s runs, but has not been added. Stop it, or run", name);
     } else if (!adviser->doubts.silent[namesake]) {
         advise(adviser, subject, "", "a second node is called %s. Stop it, or give it another name",

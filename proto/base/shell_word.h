@@ -5,6 +5,7 @@
 
 #include <assert.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <string.h>
 
 enum { SHELL_WORD_SIZE_MAX = 63 };
@@ -25,4 +26,22 @@ static inline struct shell_word shell_word(const char *name)
         end = stpcpy(end, *name == '\'' ? "'\\''" : (const char[]){*name, '\0'});
     *end = plain ? '\0' : '\'';
     return word;
+}
+
+/* The last words of a command of the tool. */
+struct shell_names {
+    char text[2 * sizeof(struct shell_word) + sizeof("-- ")];
+};
+
+/* Quotes one name, or two if `second` is not NULL. The tool would take a name that begins with "-"
+ * for a flag, so the result then begins with "--", and the command's flags must stand before it. */
+static inline struct shell_names shell_names(const char *first, const char *second)
+{
+    const bool like_flag = *first == '-' || (second && *second == '-');
+    struct shell_names names;
+
+    (void)snprintf(names.text, sizeof(names.text), "%s%s%s%s", like_flag ? "-- " : "",
+                   shell_word(first).text, second ? " " : "",
+                   second ? shell_word(second).text : "");
+    return names;
 }

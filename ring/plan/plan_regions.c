@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The planner's commands for regions, and its checks that hold for each region. */
+#include "proto/base/shell_word.h"
 #include "ring/plan/planner.h"
 
 #include <stdio.h>
@@ -245,7 +246,7 @@ static void check_none_awaited(struct planner *planner, const char *region)
             planner_refuse(planner,
                            "%s was given up, and may have writes that no other node has: start it "
                            "and wait for its return, or first run `shoal remove --lost %s`",
-                           name, name);
+                           name, shell_names(name, NULL).text);
         }
     }
 }

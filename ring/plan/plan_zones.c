@@ -60,7 +60,7 @@ static void warn_of_inheritance(const struct planner *planner, const struct layo
         (void)snprintf(plan->warning, sizeof(plan->warning),
                        "%s inherits the zone '%s', although its settings say '%s'. If they are "
                        "right, run `shoal zone %s=%s` afterwards",
-                       member->name, member->zone, zone, shell_word(member->name).text,
+                       member->name, member->zone, zone, shell_names(member->name, NULL).text,
                        shell_word(zone).text);
     }
     size = strlen(plan->warning);
@@ -69,7 +69,7 @@ static void warn_of_inheritance(const struct planner *planner, const struct layo
                        "%s%s inherits the weight %u, although its settings say %u. If they are "
                        "right, run `shoal weight %s=%u` afterwards",
                        size > 0 ? ". " : "", member->name, member->weight, node->weight,
-                       shell_word(member->name).text, node->weight);
+                       shell_names(member->name, NULL).text, node->weight);
     }
 }
 

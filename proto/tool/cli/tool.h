@@ -105,8 +105,9 @@ json_t *tool_reload_members(struct tool *tool, unsigned refused_tries);
 /* Prints the names, separated by commas, between `before` and `after`. Prints nothing if there are
  * no names. */
 void tool_print_settings(const char *before, const json_t *names, const char *after);
-/* Prints the flags with which a pasted command reaches the same cluster as this one did. */
-void tool_print_connection_flags(const struct arguments *arguments);
+/* Prints an advised command, with the flags by which it reaches the same cluster as this one did.
+ */
+void tool_print_command(const struct arguments *arguments, const char *command);
 void tool_wait_a_moment(struct tool *tool); /* pauses between two polls of the members */
 
 enum { NODE_NAME_SIZE = 64 };

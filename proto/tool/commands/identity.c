@@ -4,6 +4,7 @@
  * is no change of members, so it also works while other members are away. */
 #include "proto/crypto/identity.h"
 
+#include "proto/base/shell_word.h"
 #include "proto/tool/cli/tool.h"
 #include "proto/tool/io/secret_file.h"
 
@@ -86,8 +87,8 @@ static enum exit_code complain_of_no_member(const json_t *status, const char *na
         if (json_has_string(member, "name", name)) {
             return tool_complain("%s was given up, so a new machine does not need its identity: "
                                  "start a node with the same name and an empty data_dir, and run "
-                                 "`shoal replace %s %s`",
-                                 name, name, name);
+                                 "`shoal replace %s`",
+                                 name, shell_names(name, name).text);
         }
     }
     return tool_complain("no member is called '%s': `shoal status` lists the members", name);

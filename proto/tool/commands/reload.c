@@ -213,8 +213,8 @@ static void print_result(const struct tool *tool, const json_t *result, bool wai
 
         printf("  %s", json_get_string(each, "text"));
         if (command[0]) {
-            printf(": shoal %s", command);
-            tool_print_connection_flags(&tool->arguments);
+            printf(": ");
+            tool_print_command(&tool->arguments, command);
         }
         puts("");
     }

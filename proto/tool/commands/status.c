@@ -90,7 +90,7 @@ static void print_flag(const char *flag, const char *value)
     (void)putchar('\'');
 }
 
-void tool_print_connection_flags(const struct arguments *arguments)
+static void print_connection_flags(const struct arguments *arguments)
 {
     for (unsigned i = 0; !arguments->nodes_from_variable && i < arguments->node_count; i++)
         print_flag("--node", arguments->nodes[i]);
@@ -102,6 +102,16 @@ void tool_print_connection_flags(const struct arguments *arguments)
     print_flag("--certificate-file", arguments->tls_settings.certificate_file);
     print_flag("--key-file", arguments->tls_settings.key_file);
     print_flag("--server-name", arguments->tls_settings.server_name);
+}
+
+void tool_print_command(const struct arguments *arguments, const char *command)
+{
+    const char *names = strstr(command, " -- "); /* No flag may follow this. */
+    const size_t size = names ? (size_t)(names - command) : strlen(command);
+
+    printf("shoal %.*s", (int)size, command);
+    print_connection_flags(arguments);
+    printf("%s", command + size);
 }
 
 /* On a terminal, the text is wrapped between words. Scripts get it in one line. */
@@ -146,8 +156,8 @@ static void print_advice(const struct tool *tool, const json_t *status)
         print_labelled(json_get_bool(each, "alarm") ? "ALARM" : label,
                        json_get_string(each, "text"));
         if (command[0]) {
-            printf(":%sshoal %s", terminal_is(stdout) ? "\n                 " : " ", command);
-            tool_print_connection_flags(&tool->arguments);
+            printf(":%s", terminal_is(stdout) ? "\n                 " : " ");
+            tool_print_command(&tool->arguments, command);
         }
         (void)putchar('\n');
     }

@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the operator has written is in effect, or the plan, the reload and the status say that it is not."""
 import pathlib
+import re
 import shlex
 import shutil
+import subprocess
 
 import pytest
 
 from harness.certificates import Authority, replace
-from harness.cluster import refused, shoal, wait_until, wait_whole
+from harness.cluster import SHOAL, refused, shoal, wait_until, wait_whole
 from harness.reloading import reload, write
 from harness.tokens import Tokens
 
@@ -48,6 +50,27 @@ def test_an_edited_zone_or_weight_leads_to_its_command(cluster):
     for command in wanted:
         run(node, f'{command} --wait')
     wait_status(node, 'Healthy', [])
+
+
+@pytest.mark.parametrize('name', ["it's$HOME", '-x'])
+def test_advised_commands_can_be_pasted_whatever_a_node_is_called(cluster, name):
+    def paste(command):
+        done = subprocess.run(['sh', '-c', f'shoal() {{ "$TOOL" "$@"; }}; {command}'], capture_output=True,
+                              text=True, env={'TOOL': SHOAL, 'SHOAL_NODES': member.address})
+        assert done.returncode == 0, done
+
+    def printed(verb):
+        return wait_until(f'the status advises `{verb}`', lambda: re.search(
+            f'(?m)shoal {verb} .*--node.*$', shoal('status', '--node', member.address).stdout))[0]
+
+    member, = cluster.start('a', partitions=16)
+    node = cluster.add(name, partitions=16, seed=[member.settings['listen_node']]).start()
+    paste(wait_until('the new node names its command', lambda: re.search(
+        '`(shoal add .*?)`', str(node.status()['waiting_for'])))[1].replace(' add ', ' add --plan ', 1))
+    paste(printed('add'))
+    write(node, weight=200)
+    run(node, 'reload', 3)
+    paste(printed('weight'))
 
 
 def test_a_difference_from_a_command_or_a_default_changes_no_verdict(cluster):
