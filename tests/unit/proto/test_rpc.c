@@ -366,7 +366,7 @@ static void test_wrong_options_are_named_with_what_was_expected(void **state)
         {"get", "timeout_ms", "\xcd\xea\x61",
          "option 'timeout_ms' must be a number from 1 to 60000; got 60001"},
         {"get", "timeout_ms", "\xca\x3f\x80\x80\x80",
-         "option 'timeout_ms' must be a number from 1 to 60000; got a float"},
+         "option 'timeout_ms' must be a whole number from 1 to 60000; got a float"},
         {"put", "sloppy", "\x01", "option 'sloppy' must be true or false; got an integer"},
         {"put", "context", "\x01", "option 'context' must be bytes or nil; got an integer"},
         {"put", "request_id",
