@@ -5,6 +5,8 @@ use_directory_urls: false
 theme:
   name: material
   font: false  # It would come from Google.
+  # Keep search.suggest off. Material has reached its end of life, and the suggestions in Debian's
+  # version have a known flaw (CVE-2026-73295).
   features: [navigation.tabs]
 extra_css: [assets/style.css]
 extra_javascript: [assets/diagrams.js]
