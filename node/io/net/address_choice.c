@@ -63,6 +63,9 @@ unsigned address_lacking_version(const struct address *all, unsigned count)
 {
     bool named[2] = {false, false}, present[2] = {false, false}; /* IPv6, IPv4 */
 
+    /* A reload checks a numeric address on the thread of gossip, which must not block. */
+    if (count < 2)
+        return 0;
     for (unsigned i = 0; i < count; i++) {
         const bool ipv4 = address_is_ipv4(&all[i]);
 
