@@ -139,6 +139,20 @@ bool config_is_bucket_key(const char *key)
                   : strcmp(key, "sorted") == 0 || strcmp(key, "keep_deletes") == 0;
 }
 
+static int refuse_key(const char *section, const char *key, const struct source *source,
+                      char *errors)
+{
+    char allowed[LIST_SIZE];
+
+    if (setting_find(key)) {
+        return config_add_error(errors,
+                                "%s: '%s' is not a key of [%s]; move it above the first section",
+                                source->text, key, section);
+    }
+    return config_add_error(errors, "%s: unknown key '%s' in [%s]: %s are allowed there",
+                            source->text, key, section, allowed_keys(allowed));
+}
+
 int config_set_bucket(struct config *config, const char *section, const char *key, const char *text,
                       const struct source *source, char *errors)
 {
@@ -156,10 +170,8 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
         return config_add_error(errors, "%s: [%s] %s = %s: %s", source->text, section, key, text,
                                 fault);
     }
-    if (!config_is_bucket_key(key)) {
-        return config_add_error(errors, "%s: unknown key '%s' in [%s]: %s are allowed there",
-                                source->text, key, section, allowed_keys(allowed));
-    }
+    if (!config_is_bucket_key(key))
+        return refuse_key(section, key, source, errors);
     bucket = find_or_add_bucket(&config->node, name);
     if (!bucket) {
         return config_add_error(errors, "%s: [%s]: more than %d buckets", source->text, section,

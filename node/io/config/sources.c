@@ -145,8 +145,11 @@ static int on_pair(void *user, const char *section, const char *key, const char 
     if (*section) {
         config_set_bucket(reader->config, section, key, value, &source, errors);
     } else if (!setting && config_is_bucket_key(key)) {
-        config_add_error(errors, "%s: '%s' belongs below a line such as [bucket NAME]", origin,
-                         key);
+        const bool has_general = strcmp(key, "dw") == 0 || strcmp(key, "consistency") == 0;
+
+        config_add_error(errors, "%s: '%s' belongs below a line such as [bucket NAME]%s%s", origin,
+                         key, has_general ? "; for all buckets, set default_" : "",
+                         has_general ? key : "");
     } else if (!setting) {
         unknown_key(errors, origin, "key", key, setting_suggest(key));
     } else {

@@ -169,7 +169,11 @@ static void test_unknown_keys_and_flags_are_errors_with_a_suggestion(void **stat
     assert_error(fixture, read_text(fixture, "name = a\nsibling_max = 3\n"),
                  "file:2: unknown key 'sibling_max'; did you mean 'siblings_max'?");
     assert_error(fixture, read_text(fixture, "consistency = all\n"),
-                 "file:1: 'consistency' belongs below a line such as [bucket NAME]");
+                 "file:1: 'consistency' belongs below a line such as [bucket NAME]; for all "
+                 "buckets, set default_consistency");
+    assert_error(
+        fixture, read_text(fixture, "[bucket b]\nw = 1\ndefault_dw = 2\n"),
+        "file:3: 'default_dw' is not a key of [bucket b]; move it above the first section");
     assert_error(fixture, read_flags(fixture, "--sed=x", NULL), "did you mean 'seed'?");
     assert_error(fixture, read_text(fixture, "seed = a:7501, b:7501\n"), "repeat the line");
     assert_error(fixture, read_text(fixture, "cluster_key = x\n"),
