@@ -39,7 +39,7 @@ paths:
             Shoal-Explain: &explainHeader {$ref: "#/components/headers/Explain"}
             Shoal-Owners: &ownersHeader {$ref: "#/components/headers/Owners"}
             Shoal-Fallbacks: &fallbacksHeader {$ref: "#/components/headers/Fallbacks"}
-            Shoal-Unfit: {$ref: "#/components/headers/Unfit"}
+            Shoal-Unfit: &unfitHeader {$ref: "#/components/headers/Unfit"}
           content: &bytes {application/octet-stream: {schema: {type: string, format: binary}}}
         "300":
           description: Siblings. Merge them, and put the result with the context.
@@ -69,6 +69,7 @@ paths:
             Shoal-Explain: *explainHeader
             Shoal-Owners: *ownersHeader
             Shoal-Fallbacks: *fallbacksHeader
+            Shoal-Unfit: *unfitHeader
             Shoal-Siblings: {description: The number of values now., required: true, schema: {type: integer}}
           content: *state
         "204": {description: Done., headers: *writtenHeaders}
@@ -158,7 +159,11 @@ paths:
       responses: &stateAnswers
         "200":
           description: Done.
-          headers: {Shoal-Explain: *explainHeader, Shoal-Owners: *ownersHeader, Shoal-Fallbacks: *fallbacksHeader}
+          headers:
+            Shoal-Explain: *explainHeader
+            Shoal-Owners: *ownersHeader
+            Shoal-Fallbacks: *fallbacksHeader
+            Shoal-Unfit: *unfitHeader
           content: *state
         default: *failure
     post:
@@ -438,7 +443,7 @@ components:
       description: The nodes that took part in place of an owner. For a batch, the most of any item.
       schema: {type: integer}
     Unfit:
-      description: Why the node that answered is unfit. It is absent if the node is fit. Writes and errors have it too.
+      description: Why the node that answered is unfit. It is absent if the node is fit.
       schema: {type: string}
     ETag: {description: The register's version in double quotes., schema: {type: string, pattern: '^"[1-9][0-9]*"$'}}
 
@@ -456,6 +461,7 @@ components:
         Shoal-Explain: *explainHeader
         Shoal-Owners: *ownersHeader
         Shoal-Fallbacks: *fallbacksHeader
+        Shoal-Unfit: *unfitHeader
       content: *error
 
   schemas:

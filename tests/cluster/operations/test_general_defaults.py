@@ -12,7 +12,7 @@ from harness.ways import ways_through
 SECTIONS = '[bucket expiring]\nttl_ms = 600000\n[bucket fast]\nw = 1\n'
 
 
-def test_no_client_overwrites_after_a_read_that_missed_the_general_level(cluster):
+def test_no_client_overwrites_after_a_read_that_missed_the_general_level(cluster, patient_clients):
     """With `w = 1` the write itself could succeed, and would leave the values that the read has missed."""
     node, *others = nodes = cluster.start('abc', loops=1)
     for each in nodes:
