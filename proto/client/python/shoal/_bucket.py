@@ -5,10 +5,10 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
-from ._batches.many import triples
+from ._batches.many import put_rows
 from ._data_types import convert_fields
 from ._drop import ALL
-from ._errors import ShoalError
+from ._errors import ShoalError, warn
 from ._following.changes import ChangeBatch
 from ._following.follower import Follower, Known
 from ._levels import join_defaults
@@ -81,6 +81,9 @@ class _Handle:
         if method in ('list', 'scan', 'drop') and defaults.get('r') in ('global_quorum', 'each_quorum'):
             defaults['r'] = 'quorum'  # the `r` of a listing counts only its own region
         overwrites = checked.get('overwrite', defaults.get('overwrite'))
+        if overwrites and 'overwrite' not in checked and given.get('context', b'') is None:
+            warn("context=None lets the handle's overwrite replace all values; give a context, or leave it "
+                 'out')
         puts = method in ('put', 'put_many')
         if (puts and not overwrites) or (method == 'delete' and 'context' in checked):
             defaults.pop('r', None)  # a node refuses read quorums in a request that reads nothing
@@ -102,8 +105,15 @@ class _Handle:
                               values=done.values and self._decode(done.values), owners=done.owners,
                               fallbacks=done.fallbacks)
 
-    def _encode_items(self, items: Puts[Any]) -> list[tuple[Data, Data, bytes | None]]:
-        return [(key, self._encode(value), context) for key, value, context in triples(items)]
+    def _encode_items(self, items: Puts[Any]) -> list[Any]:
+        return [(key, self._encode(value), *context) for key, value, *context in put_rows(items)]
+
+    def _encode_merged(self, value: Any) -> Data:
+        encoded = self._encode(value)
+        if value is None and self._codec:  # without a codec, the put refuses it
+            warn("the function of update has returned None, which replaces the key's values; return the new "
+                 'value, or use put to store None')
+        return encoded
 
     @staticmethod
     @contextmanager
@@ -194,7 +204,7 @@ class Bucket(_Handle):
         """Replaces a key's values with `merge(values)`, and returns the last put's result. `merge` may run
         again and see its own earlier result. See `Client.update`."""
         return self._written(self._client.update(
-            self.name, key, lambda values: self._encode(merge(self._decode(values))),
+            self.name, key, lambda values: self._encode_merged(merge(self._decode(values))),
             **self._options('update', options)))
 
     def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> DecodedTypedRead:
@@ -317,7 +327,7 @@ class AsyncBucket(_Handle):
         async, and may run again and see its own earlier result. See `Client.update`."""
         async def encoded(values: list[bytes]) -> Data:
             merged = merge(self._decode(values))
-            return self._encode(await merged if isinstance(merged, Awaitable) else merged)
+            return self._encode_merged(await merged if isinstance(merged, Awaitable) else merged)
 
         return self._written(
             await self._client.update(self.name, key, encoded, **self._options('update', options)))

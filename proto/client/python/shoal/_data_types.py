@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 import msgpack
 
 from ._cluster import Node
+from ._contexts import EMPTY
 from ._errors import ShoalError, error_of
 from ._link import Link
 from ._options import split_options, to_amount, to_bytes
@@ -106,7 +107,7 @@ class TypedRequest(Request):
         return super().repeats(node, error, now) and not (self._increments and self.may_apply)
 
     def read(self, answer: Answer) -> Typed:
-        context = answer['context'] or (_NO_CONTEXT if answer['type'] else b'')
+        context = answer['context'] or (_NO_CONTEXT if answer['type'] else EMPTY)
         return Typed(answer['type'], value_of(answer), context, key_expires_ms=answer.get('key_expires_ms'),
                      expires_ms=answer.get('expires_ms'), expiry=dict(answer.get('expiry', ())),
                      others=list(answer['others']), explain=answer.get('explain'),

@@ -2,7 +2,7 @@
 """Takes a scan from page to page, for the blocking and the asyncio client."""
 from typing import Generic, TypeVar
 
-from ._errors import error_of
+from ._errors import error_of, warn
 from ._options import Options, to_bytes
 from ._request import Request
 from ._types import Data, Entry, RegisterEntry
@@ -30,6 +30,8 @@ class Scan(Generic[E]):
         for name, key in ('prefix', prefix), ('after', after), ('before', before):
             if key is not None:
                 self._options[name] = to_bytes(name, key, 0, 1024)
+        if self._options.get('before') == b'' and not reverse:  # in reverse, it asks for the first page
+            warn('an empty `before` sets no bound, so the scan goes on to the last key; give a key, or None')
         self.done = limit == 0
 
     def next_page(self, request: Request) -> Request:

@@ -13,7 +13,7 @@ from .._base import BaseClient
 from .._batches.many import get_many
 from .._cluster import log
 from .._errors import ShoalError, error_of, is_temporary
-from .._options import check_options, to_bytes
+from .._options import check_options, to_bytes, to_flag
 from .._request import Request
 from .._steps import Returned, Steps, follow, follow_async, pauses
 from .._system import now
@@ -84,7 +84,8 @@ class Follower:
         self._wait_s = options.pop('wait_ms', math.inf) / 1000
         if self._wait_s < 0:
             raise error_of('bad_request', 'wait_ms must not be negative')
-        self._client, self._known, self._values, self._decode = client, known, bool(values), decode
+        self._client, self._known, self._decode = client, known, decode
+        self._values = to_flag('values', values)
         self._subject = f'the follower of {bucket!r}'
         on_outage = options.pop('on_outage', None)
         self._report, self._shows_outages = outage_reporter(self._subject, on_outage), on_outage is None

@@ -11,6 +11,7 @@ from django.core.exceptions import ImproperlyConfigured
 
 from .. import BadRequest, Conflict, Overloaded, ShoalError, Timeout, TooLarge, Unavailable
 from .._cluster import log
+from .._options import to_flag
 from ._shared import CACHE_BUCKET, IGNORE_OUTAGES, client_options, connect, in_thread, sessions_bucket, ttl_ms
 
 _KEY_BYTES_MAX, _VALUE_BYTES_MAX = 1024, 8 << 20
@@ -48,7 +49,8 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
             raise ImproperlyConfigured(f'the cache and the sessions cannot share the bucket {bucket!r}, '
                                        'because cache.clear() would end all sessions')
         self._registers = connect(location, client_options(options), bucket)
-        self._ignored = (Unavailable, Timeout, Overloaded) if options.get(IGNORE_OUTAGES) else ()
+        ignores = to_flag(IGNORE_OUTAGES, options.get(IGNORE_OUTAGES))
+        self._ignored = (Unavailable, Timeout, Overloaded) if ignores else ()
 
     def get(self, key: object, default: Any = None, version: int | None = None) -> Any:
         """Returns the cached value, or `default` if there is none."""
