@@ -42,11 +42,11 @@ export interface ClientOptions {
   logger?: Logger;
   /** Use TLS for all nodes. So do a node named shoals://HOST:PORT and each of the next four options. */
   tls?: boolean;
-  /** The nodes' authorities, in PEM. Default: SHOAL_CA_FILE, or those of Node.js. */
+  /** The path of a PEM file with the authorities to trust. Default: SHOAL_CA_FILE, or those of Node.js. */
   caFile?: string;
-  /** For nodes that ask for a client certificate. Default: SHOAL_CERTIFICATE_FILE. */
+  /** The path of a PEM file, for nodes that ask for a client certificate. Default: SHOAL_CERTIFICATE_FILE. */
   certificateFile?: string;
-  /** That certificate's private key. Default: SHOAL_KEY_FILE, or the certificate's file. */
+  /** The path of that certificate's private key. Default: SHOAL_KEY_FILE, or the certificate's file. */
   keyFile?: string;
   /** Verify this name for all nodes, not their hosts. Default: SHOAL_SERVER_NAME. */
   serverName?: string;
@@ -166,6 +166,8 @@ export interface Codec<Value> {
 
 /** Which keys a drop deletes, and at which level. To drop all keys, leave `prefix` out; an empty one is refused. */
 export interface DropOptions extends Omit<ListOptions, 'values' | 'returnBody'> {
+  /** The keys in one page. **It does not limit how many are deleted,** so it causes a warning. */
+  limit?: number;
   /** How many nodes must store each delete. See {@link WriteOptions.w}. */
   w?: RegionQuorum;
   /** How many owners must store each delete. See {@link WriteOptions.pw}. */
@@ -337,7 +339,10 @@ export type RegisterPuts<Input = Data> = Iterable<readonly [Data, Input] | reado
 export type RegisterDeletes = Iterable<Data | readonly [Data, number]>;
 /** Which registers a listing yields. It takes no level, and reads a majority of the owners. */
 export type RegisterListOptions = Omit<ListOptions, 'consistency' | 'r' | 'returnBody'>;
-/** Which registers a drop deletes. Without a `prefix`, or with an empty one, it deletes all of the bucket. */
+/**
+ * Which registers a drop deletes. Without a `prefix`, it deletes all of the bucket. So does an empty or undefined one,
+ * with a warning. `limit` causes a warning too, because it is only the size of a page.
+ */
 export type RegisterDropOptions = Omit<RegisterListOptions, 'values'>;
 
 /** Gets null for an absent register, and returns null to delete. */

@@ -1,18 +1,62 @@
 // SPDX-License-Identifier: Apache-2.0
 // JavaScript drops surplus arguments in silence. Here each argument takes effect or is a TypeError.
+import { isProxy } from 'node:util/types';
+import { warnOnce } from './errors.js';
 
 const OPTIONS_TAGS = ['[object Object]', '[object Module]'];
+const FUNCTION_OPTIONS = ['onRequest', 'onOutage', 'known'];
 
 /**
- * Returns the entries of an options object. `false` counts as no options, so that callers can write `wanted && {
- * ttlMs }`.
- * @param {unknown} options @returns {[string, any][]}
+ * The names of the properties that Object.entries misses: those that are inherited, such as the getters of a class, or
+ * not enumerable. Methods are left out.
+ * @param {object} object
  */
-export function optionEntries(options) {
+export function hiddenNames(object) {
+  const names = [];
+  // The search ends before Object.prototype, which may be that of another realm, as under Jest.
+  for (let at = object; at && (at === object || !Object.hasOwn(at, 'isPrototypeOf')); at = Object.getPrototypeOf(at)) {
+    for (const name of Object.getOwnPropertyNames(at)) {
+      if (Object.prototype.propertyIsEnumerable.call(object, name)) continue;
+      if (typeof Object.getOwnPropertyDescriptor(at, name)?.value !== 'function') names.push(name);
+    }
+  }
+  return names;
+}
+
+/** @param {any} object */
+function isLiteral(object) {
+  return Object.getPrototypeOf(object) === Object.prototype && !isProxy(object) &&
+    Object.getOwnPropertyNames(object).length === Object.keys(object).length;
+}
+
+/**
+ * The options that Object.entries misses. An unknown one is not refused, because a class may have other members.
+ * @param {any} options @param {readonly string[]} known @returns {[string, any][]}
+ */
+function hiddenOptions(options, known) {
+  const hidden = hiddenNames(options);
+  for (const name of hidden.filter((each) => !known.includes(each) && !each.startsWith('_'))) {
+    warnOnce(`the options have a getter or an inherited property '${name}', which this call does not know and ignores`);
+  }
+  return known.filter((name) => !Object.prototype.propertyIsEnumerable.call(options, name)).flatMap((name) => {
+    const value = options[name];
+    if (typeof value === 'function' && FUNCTION_OPTIONS.includes(name)) return [[name, value.bind(options)]];
+    return hidden.includes(name) || (isProxy(options) && value !== undefined) ? [[name, value]] : [];
+  });
+}
+
+/**
+ * Returns the entries of an options object, including the `known` ones that are getters or inherited. `false` counts as
+ * no options, so that callers can write `wanted && { ttlMs }`.
+ * @param {unknown} options @param {readonly string[]} known @returns {[string, any][]}
+ */
+export function optionEntries(options, known) {
   if (options === undefined || options === null || options === false) return [];
   const tag = Object.prototype.toString.call(options);
-  if (OPTIONS_TAGS.includes(tag)) return Object.entries(options);
-  throw new TypeError(`options must be an object with named properties, not of type ${tag.slice(8, -1)}`);
+  if (!OPTIONS_TAGS.includes(tag)) {
+    throw new TypeError(`options must be an object with named properties, not of type ${tag.slice(8, -1)}`);
+  }
+  return isLiteral(options) ? Object.entries(options) : [...Object.entries(options), ...hiddenOptions(options, known)];
 }
 
 /** @param {string} name @param {unknown[]} parameters @param {number} most */
@@ -49,11 +93,11 @@ export function refuseSurplus({ prototype }, throwing) {
 
 /**
  * Merges a change with the options that follow it as a separate argument.
- * @template T @param {T} change @param {unknown} options @returns {T}
+ * @template T @param {T} change @param {unknown} options @param {readonly string[]} known @returns {T}
  */
-export function joined(change, options) {
-  const all = Object.fromEntries(optionEntries(change));
-  for (const [name, value] of optionEntries(options)) {
+export function joined(change, options, known) {
+  const all = Object.fromEntries(optionEntries(change, known));
+  for (const [name, value] of optionEntries(options, known)) {
     if (all[name] === undefined || all[name] === null) all[name] = value;
     else if (value !== undefined && value !== null) throw new TypeError(`option '${name}' is given twice`);
   }

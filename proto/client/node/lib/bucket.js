@@ -2,11 +2,11 @@
 // A handle for one bucket, with default options and decoded values; index.d.ts describes it.
 import { joined, refuseSurplus } from './arguments.js';
 import { toFields } from './data_types.js';
-import { ShoalError } from './errors.js';
+import { ShoalError, warnOnce } from './errors.js';
 import { DECODE } from './following/follower.js';
 import { entryOf, several } from './batches/many.js';
 import { yieldDefaults } from './levels.js';
-import { KNOWN, exact, given, protocolOptions, toBytes } from './options.js';
+import { KNOWN, exact, given, literal, protocolOptions, toBytes } from './options.js';
 import { registerEntryOf } from './batches/register_many.js';
 import { converted } from './watch.js';
 
@@ -148,10 +148,10 @@ class BucketRegisters {
     return this.#registers.drop(this.#name, this.#options('register_drop', options));
   }
 
-  /** @param {keyof KNOWN} method @param {Options} [own] */
-  #options(method, own) {
-    const defaults = defaultsFor(method, this.#defaults);
-    if (own?.keepTtl) delete defaults.ttlMs;
+  /** @param {keyof KNOWN} method @param {Options} [options] */
+  #options(method, options) {
+    const [own, defaults] = [literal(KNOWN[method], options), defaultsFor(method, this.#defaults)];
+    if (own.keepTtl) delete defaults.ttlMs;
     // A handle's level and quorums are meant for its plain keys, and must not weaken a scan of registers.
     delete defaults.consistency;
     delete defaults.r;
@@ -174,7 +174,7 @@ export class Bucket {
 
   /** @param {Client} client @param {Data} name @param {BucketOptions & {codec?: any}} [options] */
   constructor(client, name, options) {
-    const { codec, ...defaults } = given(options);
+    const { codec, ...defaults } = given(literal([...KNOWN.bucket, 'codec'], options));
     protocolOptions('bucket', defaults);
     this.#client = client;
     this.#name = toBytes('bucket', name, 1, 255);
@@ -207,8 +207,9 @@ export class Bucket {
 
   /** @type {Api<any>['putMany']} */
   async putMany(entries, options) {
-    /** @type {[Data, Data, Uint8Array | undefined][]} */
-    const encoded = several(entries).map(entryOf).map(([key, value, context]) => [key, this.#codec.encode(value), context]);
+    /** @type {any[]} */
+    const encoded = several(entries).map(entryOf).map(([key, value, ...context]) =>
+      [key, this.#codec.encode(value), ...context]);
     return this.#decodedAll(this.#client.putMany(this.#name, encoded, this.#options('putMany', options)));
   }
 
@@ -219,8 +220,14 @@ export class Bucket {
 
   /** @type {Api<any>['update']} */
   async update(key, merge, options) {
-    const encoded = async (/** @type {Buffer[]} */ values) =>
-      this.#codec.encode(await merge(this.#decoded({ values }).values));
+    const encoded = async (/** @type {Buffer[]} */ values) => {
+      const merged = await merge(this.#decoded({ values }).values);
+      const bytes = this.#codec.encode(merged);
+      if (merged === undefined && bytes !== undefined) { // otherwise the put refuses it
+        warnOnce("the function of update has returned undefined, which replaces the key's values; return the new value");
+      }
+      return bytes;
+    };
     return this.#decoded(
       await this.#client.update(this.#name, key, encoded, this.#options('update', options)));
   }
@@ -249,12 +256,12 @@ export class Bucket {
 
   /** @type {Api<any>['changeSet']} */
   async changeSet(key, change, options) {
-    return this.#client.changeSet(this.#name, key, this.#options('changeSet', joined(change, options)));
+    return this.#client.changeSet(this.#name, key, this.#options('changeSet', joined(change, options, KNOWN.changeSet)));
   }
 
   /** @type {Api<any>['changeMap']} */
   async changeMap(key, change, options) {
-    change = joined(change, options);
+    change = joined(change, options, KNOWN.changeMap);
     const set = toFields('set', change.set, (value) => this.#codec.encode(value));
     return this.#client.changeMap(this.#name, key, { ...this.#options('changeMap', change), set });
   }
@@ -291,12 +298,16 @@ export class Bucket {
     return this.#client.drop(this.#name, this.#options('drop', options));
   }
 
-  /** Adds the defaults that make sense for this call. @param {keyof KNOWN} method @param {Options} [own] */
-  #options(method, own) {
-    const defaults = defaultsFor(method, this.#defaults);
+  /** Adds the defaults that make sense for this call. @param {keyof KNOWN} method @param {Options} [options] */
+  #options(method, options) {
+    const [own, defaults] = [literal(KNOWN[method], options), defaultsFor(method, this.#defaults)];
     const { context, expiresMs, overwrite = defaults.overwrite && !context } = given(own);
     if (expiresMs !== undefined) delete defaults.ttlMs;
     if (context) delete defaults.overwrite;
+    if (defaults.overwrite && 'context' in own && !('overwrite' in given(own))) {
+      warnOnce(`option 'context' of put is ${own.context}, so the handle's 'overwrite' replaces all values; ` +
+        'if you mean that, leave the option out');
+    }
     if (method === 'list') delete defaults.returnBody;
     // The `r` of a listing counts only its own region.
     if (KNOWN[method].includes('limit') && /^(global|each)_quorum$/i.test(defaults.r)) defaults.r = 'quorum';

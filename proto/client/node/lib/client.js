@@ -12,7 +12,7 @@ import { DECODE, Follower } from './following/follower.js';
 import { declareGroups } from './groups.js';
 import { Lock, Locks } from './lock.js';
 import { many } from './batches/many.js';
-import { checkTimeout, exact, given, protocolOptions, splitOptions, toBytes } from './options.js';
+import { KNOWN, checkTimeout, exact, given, literal, protocolOptions, splitOptions, toBytes } from './options.js';
 import { Registers } from './registers.js';
 import { Request, readOf } from './request.js';
 import { scan } from './scan.js';
@@ -88,7 +88,8 @@ export class Client {
   static fromUrl(url, options) {
     checkCount('fromUrl', [...arguments], 2);
     const parsed = parseUrl(url);
-    return new this(parsed.nodes, { ...parsed.options, ...given(options), ...parsed.tls && { tls: true } });
+    const own = given(literal(KNOWN.client, options));
+    return new this(parsed.nodes, { ...parsed.options, ...own, ...parsed.tls && { tls: true } });
   }
 
   get region() {
@@ -174,13 +175,13 @@ export class Client {
 
   /** @type {Api['changeSet']} */
   async changeSet(bucket, key, change, more) {
-    const { add, remove, ...options } = protocolOptions('changeSet', joined(change, more));
+    const { add, remove, ...options } = protocolOptions('changeSet', joined(change, more, KNOWN.changeSet));
     return this.#request([bucket, key], options).change(Change.ofSet(add, remove), ({ size }) => Number(BigInt(size)));
   }
 
   /** @type {Api['changeMap']} */
   async changeMap(bucket, key, change, more) {
-    const { set, add, remove, ...options } = protocolOptions('changeMap', joined(change, more));
+    const { set, add, remove, ...options } = protocolOptions('changeMap', joined(change, more, KNOWN.changeMap));
     return this.#request([bucket, key], options).change(Change.ofMap(set, add, remove),
       (answer) => counted({ size: Number(BigInt(answer.size)), counters: mapOf(answer.counters ?? []) }, answer));
   }

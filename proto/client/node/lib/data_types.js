@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Changes of counters, sets and maps, and their values as JavaScript's own types. It does no I/O.
 import { isMap, isUint8Array } from 'node:util/types';
+import { hiddenNames } from './arguments.js';
 import { counted } from './counts.js';
-import { errorOf } from './errors.js';
+import { errorOf, warnOnce } from './errors.js';
 import { Output } from './msgpack.js';
 import { exact, toBytes, toInt64 } from './options.js';
 
@@ -43,6 +44,9 @@ export function toFields(part, fields, convert) {
   fields ??= {};
   if (!isMap(fields) && Object.prototype.toString.call(fields) !== '[object Object]') {
     throw new TypeError(`'${part}' must be an object or a Map`);
+  }
+  if (!isMap(fields) && hiddenNames(fields).length > 0) {
+    warnOnce(`'${part}' has getters or inherited properties, which do not become fields; give a plain object or a Map`);
   }
   return new Map(limited(isMap(fields) ? fields : Object.entries(fields), ([name, content]) =>
     /** @type {const} */ ([toName(part, name), convert(content)])));

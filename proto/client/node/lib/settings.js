@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a client's settings from its arguments, a URL or the environment.
 import { closeSync, openSync, readSync } from 'node:fs';
+import { warnOnce } from './errors.js';
 import { holdsSecret, splitAddress } from './layout.js';
 import { toLevel } from './levels.js';
 
@@ -44,7 +45,8 @@ export function parseUrl(url) {
   }
   /** @type {import('../index.js').ClientOptions} */
   const options = match[1] ? { token: decodeURIComponent(match[1]) } : {};
-  for (const [name, value] of new URLSearchParams(match[3])) {
+  const settings = new URLSearchParams(match[3]);
+  for (const [name, value] of settings) {
     if (name === 'cluster_id') {
       options.clusterId = value;
     } else if (['region', 'failover', 'zone', 'consistency'].includes(name)) {
@@ -57,6 +59,7 @@ export function parseUrl(url) {
     } else {
       throw new TypeError(`timeout_ms in the URL must be a number, not '${value}'`);
     }
+    if (value !== settings.get(name)) warnOnce(`the URL has several values for ${name}, and only the last one counts`);
   }
   return { nodes: withPorts(decodeURIComponent(match[2])), options, tls: SECURE.test(match[0]) };
 }

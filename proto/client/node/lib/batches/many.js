@@ -4,8 +4,9 @@
 import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
 import { batcher } from './bundle.js';
+import { isContext } from '../contexts.js';
 import { withCounts } from '../counts.js';
-import { ShoalError, errorOf } from '../errors.js';
+import { ShoalError, errorOf, warnOnce } from '../errors.js';
 import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options.js';
 
 /** @import { Data } from '../../index.js' */
@@ -31,13 +32,19 @@ export function entryOf(entry) {
   throw new TypeError('an entry must be [key, value] or [key, value, context]');
 }
 
-/** @param {'get' | 'put' | 'delete'} method @param {any} given @returns {Item} */
-function itemOf(method, given) {
+/** @param {'get' | 'put' | 'delete'} method @param {any} given @param {Options} shared @returns {Item} */
+function itemOf(method, given, shared) {
   if (method === 'put') {
     const [key, value, context] = entryOf(given);
+    if (shared.overwrite && given.length === 3 && (context === undefined || context === null)) {
+      warnOnce(`an entry of putMany has the context ${context}, so it overwrites its key; if you mean that, write [key, value]`);
+    }
     return {
       key: toBytes('key', key, 1, 1024), value: toBytes('value', value, 0, 8 << 20), own: protocolOptions(method, { context }),
     };
+  }
+  if (method === 'delete' && isUint8Array(given) && isContext(Buffer.from(given))) {
+    throw new TypeError('a context stands in the place of a key; write one entry as [[key, context]]');
   }
   if (method === 'get' || !Array.isArray(given)) return { key: toBytes('key', given, 1, 1024), own: {} };
   if (given.length > 2) throw new TypeError('a key to delete must be key or [key, context]');
@@ -143,7 +150,7 @@ export async function many(newRequest, method, bucket, given, options) {
   const name = toBytes('bucket', bucket, 1, 255);
   const shared = protocolOptions(`${method}Many`, options);
   const withContext = splitOptions(shared)[1]; // nothing is read then
-  const rows = several(given).map((each) => itemOf(method, each));
+  const rows = several(given).map((each) => itemOf(method, each, shared));
   checkTimeout(shared.timeout_ms ?? 1);
   if (rows.length === 0) return [];
   const optionsOf = (/** @type {Item} */ { own }) => 'context' in own ? { ...withContext, ...own } : { ...shared };
