@@ -16,7 +16,8 @@ const (
 	batchBytesMax, elementBytesMax = 256 << 10, 64 << 10
 )
 
-// An Item is one key of a write of many keys. A delete ignores its Value.
+// An Item is one key of a write of many keys. A delete ignores its Value, but refuses one that is
+// a causal context, which belongs into Option.
 type Item struct {
 	Key   string
 	Value []byte
@@ -115,6 +116,9 @@ func checkMembers(m *method, items []Item, allowed optionSet) *Error {
 		err := checkSize("a key", item.Key, keyBytesMax)
 		if err == nil && m.hasValue {
 			err = checkValue(item.Value)
+		}
+		if err == nil && m == methodDelete && item.Option.id == optNone && isContext(item.Value) {
+			err = badRequest("the Value of the key %q is a causal context; give it as Option: Seen(context)", item.Key)
 		}
 		if err == nil && item.Option.id != optNone {
 			_, err = new(options).apply("an Item of this call", []Option{item.Option}, allowed)

@@ -67,6 +67,7 @@ func (g *Registers) lock(ctx context.Context, call, key string, ttl time.Duratio
 	if err != nil {
 		return nil, r.finish(err)
 	}
+	g.client.warnOfOptions([]Option{TTL(ttl)})
 	host, _ := os.Hostname()
 	l := &Lock{registers: g, key: key, ttl: ttl, renewed: make(chan struct{}), trace: r.trace,
 		holder: []byte(fmt.Sprintf("%s %d %016x", host, os.Getpid(), g.client.random()))}

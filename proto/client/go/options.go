@@ -14,13 +14,15 @@ import (
 // those and [W], [PW] and [DW]; a write uses R and PR only if it reads the key first.
 //
 // Durations are rounded up to milliseconds. One between 0 and a millisecond is refused, because
-// TTL(60), for example, would mean 60 nanoseconds.
+// TTL(60), for example, would mean 60 nanoseconds. A ttl such as TTL(3600000) causes a warning (see
+// Config.Logf), and so does one that looks like a Unix time.
 type Option struct {
-	id     option
-	number int64
-	text   string
-	bytes  []byte
-	report func(error)
+	id        option
+	lacksUnit bool // of a duration
+	number    int64
+	text      string
+	bytes     []byte
+	report    func(error)
 }
 
 // Consistency chooses the quorums with one word, so it excludes [N], [R], [W], [PR] and [PW] in the
@@ -167,7 +169,7 @@ func duration(id option, d time.Duration) Option {
 	if d != 0 && d < time.Millisecond {
 		return Option{id: id, number: -1, text: d.String()}
 	}
-	return Option{id: id, number: ceilMS(d)}
+	return Option{id: id, number: ceilMS(d), lacksUnit: lacksUnit(d)}
 }
 
 type option uint8
