@@ -281,6 +281,10 @@ static bool read_batch(struct http_request *request)
 
 void http_batch(struct http_request *request)
 {
-    if (read_batch(request))
-        submit_all(request);
+    if (!read_batch(request))
+        return;
+    if (request->options.registers && request->options.plain.ttl_ms &&
+        json_object_get(request->json, "get"))
+        http_warn(request, "ttl_ms has no effect on a get");
+    submit_all(request);
 }

@@ -3,6 +3,7 @@
  * Reads the names in a path, the query, and the headers that are options. What a route does not
  * accept is refused, since a condition or quorum that is silently ignored can lose data. */
 #include "proto/base/base64.h"
+#include "proto/client/lib/ttl.h"
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_scan.h"
@@ -239,6 +240,18 @@ static bool read_headers(struct http_request *request, const char *accepted)
     return !key.data || reads || http_read_idempotency_key(request, key);
 }
 
+static void warn_of_mistakes(struct http_request *request)
+{
+    const struct http_options *options = &request->options;
+    const uint64_t ttl_ms = MAX(options->plain.ttl_ms, options->key_ttl_ms);
+
+    if (ttl_ms && ttl_looks_like_unix_time(ttl_ms, shoal_unix_ms(NULL)))
+        http_warn(request, "a ttl takes a duration, but this looks like a Unix time");
+    /* In reverse, an empty bound asks for the first page. */
+    if (options->before.data && options->before.size == 0 && !options->reverse)
+        http_warn(request, "before is empty, so the scan goes on to the last key");
+}
+
 bool http_read_options(struct http_request *request, struct bytes query, const char *accepted)
 {
     while (query.size > 0) {
@@ -251,5 +264,6 @@ bool http_read_options(struct http_request *request, struct bytes query, const c
         return HTTP_BAD(request, "consistency excludes n, r, w, pr and pw, whose place it takes");
     if (request->options.force)
         request->options.plain.set |= SHOAL_OPTION_FORCE;
+    warn_of_mistakes(request);
     return finish_texts(request) && read_headers(request, accepted);
 }

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/cli/warnings.h"
 
+#include "proto/client/lib/ttl.h"
 #include "proto/tool/cli/tool.h"
 #include "proto/tool/io/wait.h"
-
-#define DAY_MS UINT64_C(86400000)
 
 /* An unset variable in quotes gives an empty value, which lifts the limit that these flags set. */
 static void warn_of_empty_values(const struct arguments *arguments)
@@ -15,7 +14,8 @@ static void warn_of_empty_values(const struct arguments *arguments)
         const char *name, *value, *effect;
     } flags[] = {
         {"prefix", refuses_prefix ? NULL : arguments->prefix, "it leaves out no key"},
-        {"before", arguments->before, "it leaves out no key"},
+        /* In reverse, an empty bound asks for the first page. */
+        {"before", arguments->reverse ? NULL : arguments->before, "it leaves out no key"},
         {"region", arguments->region, "it chooses no region"},
         {"ca-file", arguments->tls_settings.ca_file, "the system's authorities are trusted"},
         {"serve-client-ca-file", arguments->gateway.client_ca_file, "clients need no certificate"},
@@ -28,18 +28,13 @@ static void warn_of_empty_values(const struct arguments *arguments)
     }
 }
 
-/* The range is narrow, so that round figures for "nearly for ever", such as 50 years, pass. The
- * first condition is for a machine whose clock was never set. */
 static void warn_of_unix_time(const struct shoal_options *options)
 {
-    const uint64_t now_ms = host_now_ms();
-
-    if (options->ttl_ms > DAY_MS * 365 && options->ttl_ms + DAY_MS >= now_ms &&
-        options->ttl_ms <= now_ms + DAY_MS * 365) {
+    if (ttl_looks_like_unix_time(options->ttl_ms, host_now_ms())) {
         tool_complain("warning: --%s takes a duration, but this looks like a Unix time; as a "
                       "duration, it is %u years",
                       options->set & SHOAL_OPTION_KEY_TTL_MS ? "key-ttl-ms" : "ttl-ms",
-                      (unsigned)(options->ttl_ms / (DAY_MS * 365)));
+                      (unsigned)(options->ttl_ms / TTL_YEAR_MS));
     }
 }
 

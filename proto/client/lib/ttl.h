@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A check for the tool and the gateway, which can warn. libshoal itself writes to no stream. */
+#pragma once
+
+#include "proto/base/base.h"
+
+#define TTL_YEAR_MS (365 * UINT64_C(86400000))
+
+/* The range is narrow, so that round figures for "nearly for ever", such as 50 years, pass. The
+ * first condition is for a machine whose clock was never set. */
+static inline bool ttl_looks_like_unix_time(uint64_t ttl_ms, uint64_t now_ms)
+{
+    return ttl_ms > TTL_YEAR_MS && ttl_ms + TTL_YEAR_MS / 365 >= now_ms &&
+           ttl_ms <= now_ms + TTL_YEAR_MS;
+}
