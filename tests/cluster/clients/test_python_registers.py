@@ -78,7 +78,8 @@ def check_handle(registers):
     assert (entry.value, entry.version) == ({'age': 2}, registers.get('ann').version)
     fails('BadRequest', 'prefix', registers.drop, prefix='')
     assert registers.drop(prefix='c') == 1 and registers.add('count').value == 1
-    assert registers.drop(limit=1) == 2 and not list(registers.list())
+    with pytest.warns(RuntimeWarning, match='size of a page'):
+        assert registers.drop(limit=1) == 2 and not list(registers.list())
 
 
 def test_both_clients_have_all_calls(cluster):

@@ -32,7 +32,8 @@ def test_drop(shoal_client):
     bucket.registers.put('a1', 'stays')
     pytest.raises(TypeError, bucket.drop, prefix=None)
     pytest.raises(shoal.BadRequest, bucket.drop, prefix='')
-    assert bucket.drop(prefix='a', limit=1, w=3) == 3
+    with pytest.warns(RuntimeWarning, match='size of a page'):
+        assert bucket.drop(prefix='a', limit=1, w=3) == 3
 
     async def rest():
         async with shoal.AsyncClient() as db:

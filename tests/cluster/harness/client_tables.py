@@ -16,7 +16,12 @@ def rows(name):
     return found
 
 
+def paragraphs(name):
+    """The lines of each paragraph."""
+    return [block.splitlines() for block in '\n'.join(_lines(name)).strip().split('\n\n')]
+
+
 def scripts(name):
     """Each paragraph is a case: a title, and then steps with ; between them."""
-    blocks = [block.splitlines() for block in '\n'.join(_lines(name)).strip().split('\n\n')]
-    return [(title, [step.split() for step in ';'.join(steps).split(';')]) for title, *steps in blocks]
+    return [(title, [step.split() for step in ';'.join(steps).split(';')])
+            for title, *steps in paragraphs(name)]

@@ -1,0 +1,255 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the lines of clients/client_mistakes.txt. Go and C get a program that is made of their lines.
+
+Each function run_* takes cases, which are dicts with a line's `code` and the values of its names. For each it
+returns 'ok' or the error's code, the error's message, and the warnings. A library's call that warns is made
+twice, to show that it warns only once."""
+import asyncio
+import contextlib
+import functools
+import inspect
+import json
+import shlex
+import string
+import types
+import warnings
+from collections.abc import Iterator
+from datetime import timedelta
+
+from harness import go_client
+from harness.c_programs import CC, FLAGS, run_program
+from harness.client_rules import CLIENTS
+from harness.client_tables import HERE
+from harness.cluster import REQUEST_TIMEOUT_MS, shoal as tool
+from harness.gateway import Gateway
+from harness.python_client import shoal
+
+
+class WithBucket:
+    """Gives the calls of a client the form of a handle's."""
+
+    def __init__(self, target, bucket):
+        self.target, self.bucket = target, bucket
+
+    def __getattr__(self, name):
+        member = getattr(self.target, name)
+        if name == 'registers':
+            return WithBucket(member, self.bucket)
+        return functools.partial(member, self.bucket)
+
+
+async def _attempt(code, names):
+    try:
+        result = eval(code, names)
+        result = result[-1] if isinstance(result, tuple) else result  # the others prepare the call
+        if inspect.iscoroutine(result):
+            await result
+        elif hasattr(result, '__aiter__'):
+            [each async for each in result]
+        elif isinstance(result, Iterator):
+            list(result)
+    except (TypeError, ValueError) as error:
+        return 'refused', str(error)
+    except shoal.ShoalError as error:
+        return error.code, error.message
+    return 'ok', ''
+
+
+async def _python_case(case, names):
+    names |= {**case, 'STALE': bytes(case['STALE']), 'FRESH': bytes(case['FRESH']), 'shoal': shoal,
+              'types': types, 'timedelta': timedelta, 'Repr': types.SimpleNamespace(dumps=repr, loads=repr)}
+    with warnings.catch_warnings(record=True) as warned:
+        warnings.simplefilter('ignore')
+        warnings.simplefilter('default', RuntimeWarning)
+        outcome = await _attempt(case['code'], names)
+        if warned:
+            await _attempt(case['code'], names)
+    return *outcome, [str(each.message) for each in warned]
+
+
+def run_python(cluster, node, cases, awaited=False, handle=False):
+    async def run_all(other):
+        async with shoal.AsyncClient(node.address) if awaited else contextlib.nullcontext(other) as db:
+            bucket = db.bucket if handle else functools.partial(WithBucket, db)
+            return [await _python_case(case, {'db': db, 'other': other, 'b': bucket(case['B']),
+                                              'NODE': node.address}) for case in cases]
+
+    with shoal.Client(node.address) as other:
+        return asyncio.run(run_all(other))
+
+
+def run_node_js(cluster, node, cases, kind='client'):
+    return json.loads(run_program('node', HERE / 'node_mistake_rows.mjs', node.address, REQUEST_TIMEOUT_MS,
+                                  kind, stdin=json.dumps(cases)).stdout)
+
+
+GO = '''package main
+
+import (
+    "context"
+    "encoding/json"
+    "errors"
+    "log"
+    "os"
+    "strings"
+    "time"
+
+    . "shoal"
+)
+
+var (
+    ctx          = context.Background()
+    db           *Client
+    b            *Bucket
+    g            *Registers
+    B            string
+    STALE, FRESH CausalContext
+    NOW          time.Duration
+)
+
+func open(query string) (*Client, error) { return Open("shoal://" + os.Args[1] + query) }
+
+func failure[T any](_ T, err error) error { return err }
+
+func main() {
+    var cases []struct {
+        B            string
+        STALE, FRESH []byte
+        NOW          time.Duration
+    }
+    var outcomes [][]any
+    json.NewDecoder(os.Stdin).Decode(&cases)
+    for i, call := range []func() error{$calls} {
+        var logged strings.Builder
+        log.SetOutput(&logged)
+        B, STALE, FRESH, NOW = cases[i].B, cases[i].STALE, cases[i].FRESH, cases[i].NOW*time.Millisecond
+        db, _ = open("?timeout_ms=" + os.Args[2])
+        b, g = db.Bucket(B), db.Registers(B)
+        failed := &Error{Code: "ok"}
+        if err := call(); err != nil && !errors.As(err, &failed) {
+            panic(err)
+        }
+        if logged.Len() > 0 && !strings.Contains(logged.String(), "URL") { // Each client warns of its URL.
+            call()
+        }
+        warnings := strings.Split(logged.String(), "\\n")
+        outcomes = append(outcomes, []any{failed.Code, failed.Message, warnings[:len(warnings)-1]})
+        db.Close()
+    }
+    json.NewEncoder(os.Stdout).Encode(outcomes)
+}
+'''
+
+
+def run_go(cluster, node, cases):
+    folder = cluster.directory / 'go'
+    folder.mkdir()
+    (folder / 'go.mod').write_text(
+        f'module mistakes\ngo 1.19\nrequire shoal v0.0.0\nreplace shoal => "{go_client.PACKAGE}"\n')
+    calls = ', '.join(f'func() error {{ return failure({case["code"]}) }}' for case in cases)
+    (folder / 'main.go').write_text(string.Template(GO).substitute(calls=calls))
+    program = go_client.build(folder, 'go_mistakes', 'build')
+    return json.loads(run_program(program, node.address, REQUEST_TIMEOUT_MS, stdin=json.dumps(cases)).stdout)
+
+
+C = '''#include <shoal.h>
+#include <shoal_register.h>
+#include <stdio.h>
+
+static struct shoal *shoal;
+static struct shoal_bytes B, STALE;
+static uint64_t OLD, NOW;
+static struct shoal_reply reply;
+
+/* A drop goes on to its last page. */
+static int call(struct shoal_request request)
+{
+    struct shoal_page page;
+    int r;
+
+    request.options.set |= SHOAL_OPTION_TIMEOUT_MS;
+    request.options.timeout_ms = $timeout_ms;
+    while ((r = shoal_call(shoal, &request, &reply)) == 0 && shoal_page_open(&reply, &page) &&
+           page.cursor_size > 0) {
+        request.value = shoal_view(page.cursor, page.cursor_size);
+        shoal_reply_fini(&reply);
+    }
+    return r;
+}
+
+static int drop(struct shoal_bytes prefix, uint32_t set)
+{
+    return call((struct shoal_request){SHOAL_DROP, B, prefix,
+                                       .options = {.set = set, .n = set == SHOAL_OPTION_LIMIT}});
+}
+
+static int delete_with(struct shoal_bytes context, uint32_t set)
+{
+    return call((struct shoal_request){SHOAL_DELETE, B, shoal_text("a/1"),
+                                       .options = {.set = set, .context = context}});
+}
+
+static int put_with_ttl(uint64_t ttl_ms)
+{
+    return call((struct shoal_request){SHOAL_PUT, B, shoal_text("c"),
+                                       .options = {.set = SHOAL_OPTION_TTL_MS, .ttl_ms = ttl_ms}});
+}
+
+static int put_register(struct shoal_register_options options)
+{
+    return shoal_register_put(shoal, B, shoal_text("a/1"), shoal_text("v"), &options, &reply);
+}
+
+static void report(int outcome)
+{
+    puts(outcome > 0 ? "refused" : outcome < 0 ? "errno" : reply.failed ? reply.code : "ok");
+    shoal_reply_fini(&reply);
+}
+
+int main(int argc, const char **argv)
+{
+    if (shoal_open(&(struct shoal_config){.nodes = argv + 1, .node_count = argc - 1}, &shoal))
+        return 1;
+    $calls
+    shoal_close(shoal);
+    return 0;
+}
+'''
+
+
+def run_c(cluster, node, cases):
+    """libshoal refuses with a number, so its outcomes have no message."""
+    def statements(B, STALE, OLD, NOW, code, **_):
+        escaped = ''.join(f'\\{byte:o}' for byte in STALE)
+        return (f'B = shoal_text("{B}"), STALE = shoal_view("{escaped}", {len(STALE)}), OLD = {OLD}, '
+                f'NOW = {NOW}; report({code});\n')
+
+    source, libraries = cluster.directory / 'mistakes.c', go_client.BUILD / 'proto/client'
+    source.write_text(string.Template(C).substitute(calls=''.join(statements(**case) for case in cases),
+                                                    timeout_ms=REQUEST_TIMEOUT_MS))
+    run_program(*CC, *FLAGS, f'-I{CLIENTS}', source, '-o', source.with_suffix(''), f'-L{libraries}',
+                f'-Wl,-rpath,{libraries}', '-lshoal')
+    done = run_program(source.with_suffix(''), node.address)
+    return [(code, None, done.stderr.splitlines()) for code in done.stdout.split()]
+
+
+def run_http(cluster, node, cases):
+    """A line has the method, the path below /v1/, and perhaps a JSON body or a header."""
+    http = Gateway(cluster, [node]).start().http()
+    for case in cases:
+        method, target, rest = (string.Template(case['code']).substitute(case) + ' ').split(' ', 2)
+        body = json.loads(rest) if rest.startswith('{') else None
+        headers = dict([rest.strip().split(':')]) if rest and not body else {}
+        answer = http(None, method, f'/v1/{target}', body, **headers)
+        error = answer.json if answer.status >= 400 else {'code': 'ok', 'message': ''}
+        yield error['code'], error['message'], answer.headers.get_all('Warning', [])
+
+
+def run_tool(cluster, node, cases):
+    """A line may begin with a variable."""
+    for case in cases:
+        words = shlex.split(string.Template(case['code']).substitute(case))
+        variables = dict([words.pop(0).split('=')]) if '=' in words[0] else {}
+        done = tool(*words, variables={'SHOAL_NODES': node.address, **variables})
+        yield ('refused' if done.returncode > 1 else done.returncode or 'ok', done.stderr,
+               [line for line in done.stderr.splitlines() if 'warning' in line])
