@@ -169,32 +169,49 @@ static bool is_key_name(const struct dialect *dialect, struct bytes cell)
            strncasecmp((const char *)cell.data, dialect->key_name, cell.size) == 0;
 }
 
-/* Whether the delimiter makes a column of the name that --key gives, in one of the first rows. */
-static bool finds_key_name(struct bytes sample, const struct dialect *dialect, char delimiter)
+/* Returns the first row in which the delimiter makes a column of the name that --key gives. The
+ * result is empty if none of the first rows has that column. */
+static struct bytes find_key_row(struct bytes sample, const struct dialect *dialect, char delimiter)
 {
     for (unsigned i = 0; i < TITLES_ROWS; i++) {
-        struct bytes row = take_line(&sample);
+        const struct bytes row = take_line(&sample);
 
-        if (!contains(row, delimiter))
-            continue;
-        while (row.size > 0) {
-            if (is_key_name(dialect, line_trim(take_until(&row, (char[]){delimiter, '\0'}))))
-                return true;
+        for (struct bytes rest = row; rest.size > 0;) {
+            if (is_key_name(dialect, line_trim(take_until(&rest, (char[]){delimiter, '\0'}))))
+                return row;
         }
     }
-    return false;
+    return (struct bytes){0};
+}
+
+/* Whether the delimiter may only divide a list within a field, as in `1,sms;email`. That is so if
+ * the row has another delimiter too, or continues a quoted field. */
+static bool may_be_list(struct bytes sample, struct bytes row, char delimiter)
+{
+    bool quoted = false;
+
+    for (const char *other = DELIMITERS; *other; other++) {
+        if (*other != delimiter && contains(row, *other))
+            return true;
+    }
+    for (const uint8_t *at = sample.data; at < row.data; at++)
+        quoted ^= *at == '"';
+    return quoted;
 }
 
 /* Returns the only delimiter that finds the name which --key gives, or 0. That is better evidence
  * than a count of rows, in which the titles of a short table may outnumber the rest. */
 static char delimiter_of_header(struct lines *lines, const struct dialect *dialect)
 {
+    const struct bytes sample = dialect_sample(lines);
     char found = 0;
 
     for (const char *candidate = DELIMITERS; dialect->key_name && *candidate; candidate++) {
-        if (!finds_key_name(dialect_sample(lines), dialect, *candidate))
+        const struct bytes row = find_key_row(sample, dialect, *candidate);
+
+        if (row.size == 0)
             continue;
-        if (found)
+        if (found || may_be_list(sample, row, *candidate))
             return 0;
         found = *candidate;
     }

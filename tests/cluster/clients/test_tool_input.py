@@ -263,7 +263,7 @@ def test_titles_above_the_header_are_left_out(cluster):
 def test_the_name_of_the_key_decides_the_delimiter_of_a_short_table(cluster):
     load = Loader(cluster)
     titles = 'Acme, Inc.\nReturns, all shops\n\nMay 3, 2026\n'
-    for name, header, row in (('a', 'id;price', 'r;1,50'), ('a', 'price, net; ID ', '1,50;r'),
+    for name, header, row in (('a', 'id;price', 'r;1,50'), ('a', 'price; ID ', '1,50;r'),
                               ('a.csv', '"id";"price"', 'r;1,50'), ('a.csv', 'price|id', '1,50|r')):
         for content in saved_variants(f'{titles}{header}\n{row}\n')[1:]:
             assert load(name, content, '--key', 'id').stdout.startswith('1 stored'), content
@@ -272,6 +272,20 @@ def test_the_name_of_the_key_decides_the_delimiter_of_a_short_table(cluster):
         assert 'name the format' in load('a', content, '--key', key, code=2).stderr
     load('a.csv', 'id,tags\n1,a;id\n2,b\n', '--key', 'id')
     assert load.get('1') == ['1,a;id']
+    for content in 'id,n\na,1\nb,2\nx;id\ny,3\n', 'id\na,1\nb,2\nx;id\ny,3\n':
+        load('a.csv', content, '--key', 'id', code=None)
+        assert load.keys() == ['a', 'b', 'x;id', 'y'], content
+
+
+def test_a_list_in_a_field_is_not_taken_for_the_header(cluster):
+    load = Loader(cluster)
+    for outer, inner in ',;', ',|', ';,', '\t;', '|,':
+        for field in '"sms/email/fax"', 'sms/email', 'email/sms', '"sms\nemail/fax\npost/fax"':
+            table = f'id:e-mail:channels\n1:a@x:{field}\n2:b@x:post/fax\n3:c@x:sms\n4:d@x:sms\n5:e@x:sms\n'
+            for name in 'a.csv', 'a':
+                done = load(name, table.replace(':', outer).replace('/', inner), '--key', 'email', code=2)
+                assert "no column 'email'" in done.stderr or 'name the format' in done.stderr, done
+                assert load.keys() == [], (outer, inner, field, name)
 
 
 def test_unusable_files_and_rows_are_explained(cluster):
