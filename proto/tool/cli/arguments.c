@@ -242,23 +242,31 @@ static bool is_flag_of(enum command command, const char *word)
            (flag && (command == COMMAND_NONE || help_takes(command, flag)));
 }
 
+/* Whether the word cannot be meant as the flag's value. */
+static bool is_refused_value(enum command command, const struct flag *flag, const char *word)
+{
+    if (flag->type == FLAG_NAME)
+        return is_flag_of(command, word);
+    return is_flag_of(COMMAND_NONE, word) || strncmp(word, "--", 2) == 0;
+}
+
 /* Checks the word after a flag that needs a value. The shell leaves out an unset variable, so
  * `--zone $ZONE --plan` would lose its --plan, and run for real. */
 static bool check_next_word(enum command command, const struct flag *flag, const char *word)
 {
-    const bool is_users = flag->type == FLAG_NAME || flag->type == FLAG_DATA;
+    /* Values such as "--" and "-n" are common in users' data, so they get no warning. */
+    const bool is_long = strncmp(word, "--", 2) == 0 && word[2];
 
-    if (is_users ? !is_flag_of(command, word)
-                 : !is_flag_of(COMMAND_NONE, word) && strncmp(word, "--", 2) != 0)
-        return true;
-    if (flag->type != FLAG_DATA) {
+    if (flag->type != FLAG_DATA && is_refused_value(command, flag, word)) {
         return complain("--%s needs a value, but '%s' follows it. Is a variable unset? If that is "
                         "the value, write --%s=%s",
                         flag->name, word, flag->name, word);
     }
-    (void)complain("warning: '%s' is taken for the value of --%s, and not for a flag. Is a "
-                   "variable unset? --%s=TEXT avoids this warning",
-                   word, flag->name, flag->name);
+    if (is_long && is_flag_of(command, word)) {
+        (void)complain("warning: '%s' is taken for the value of --%s, and not for a flag. Is a "
+                       "variable unset? --%s=TEXT avoids this warning",
+                       word, flag->name, flag->name);
+    }
     return true;
 }
 

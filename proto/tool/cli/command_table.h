@@ -34,7 +34,7 @@ COMMAND(PUT, tool_put, ROUTES | VERBOSE, "put", "BUCKET KEY [VALUE | -]", 2, 3,
     "after-us request-id retry value file", "stores a value",
     "put fruit apple red --consistency quorum",
     "The value is an argument, '-' for standard input, or --file. For a variable,\n"
-    "scripts use --value, which takes any text: shoal put --value \"$v\" -- BUCKET \"$k\"\n"
+    "scripts use --value, which takes any text: shoal put --value=\"$v\" -- BUCKET \"$k\"\n"
     "It replaces all values of the key. With --context it replaces only the values\n"
     "that were read with that context. With --sibling it replaces none.\n")
 COMMAND(DEL, tool_del, ROUTES | VERBOSE, "del", "BUCKET KEY", 2, 2,

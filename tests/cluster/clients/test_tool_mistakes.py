@@ -52,8 +52,8 @@ def test_an_unset_variable_deletes_nothing(cluster, tool):
 
 
 def test_keys_values_and_names_may_still_look_like_flags(cluster, tool):
-    for text, warns in ('--json', True), ('--', True), ('--plan', False), ('--x', False), ('-', False):
-        assert bool(tool(f'put --value {text} -- --odd {text}').stderr) == warns
+    for text in '--json', '--', '--plan', '--x', '-', '-n', '-h', '-json', '---':
+        assert bool(tool(f'put --value {text} -- --odd {text}').stderr) == (text == '--json'), text
         assert tool(f'get -- --odd {text}').stdout == text
         assert not tool(f'put --value={text} -- --odd {text}').stderr
     assert tool('scan --prefix --json -- --odd').stdout == '--json\n'
