@@ -242,11 +242,11 @@ static bool is_flag_of(enum command command, const char *word)
            (flag && (command == COMMAND_NONE || help_takes(command, flag)));
 }
 
-/* Whether the word cannot be meant as the flag's value. */
+/* Whether the word cannot be meant as the flag's value. People guess --dry-run for --plan. */
 static bool is_refused_value(enum command command, const struct flag *flag, const char *word)
 {
     if (flag->type == FLAG_NAME)
-        return is_flag_of(command, word);
+        return is_flag_of(command, word) || strcmp(word, "--dry-run") == 0;
     return is_flag_of(COMMAND_NONE, word) || strncmp(word, "--", 2) == 0;
 }
 
@@ -262,7 +262,7 @@ static bool check_next_word(enum command command, const struct flag *flag, const
                         "the value, write --%s=%s",
                         flag->name, word, flag->name, word);
     }
-    if (is_long && is_flag_of(command, word)) {
+    if (is_long && (flag->type == FLAG_NAME || is_flag_of(command, word))) {
         (void)complain("warning: '%s' is taken for the value of --%s, and not for a flag. Is a "
                        "variable unset? --%s=TEXT avoids this warning",
                        word, flag->name, flag->name);

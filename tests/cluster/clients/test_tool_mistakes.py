@@ -46,7 +46,7 @@ def test_an_unset_variable_deletes_nothing(cluster, tool):
     for line in ('drop b --zone --prefix=tmp/', 'drop b --zone --registers', 'drop b --zone -registers',
                  'drop b --zone --plan', '--zone --registers drop b', 'del --zone -- b new',
                  'drop b --node --registers', f'{restore} --zone --plan', f'{restore} --zone --dry-run',
-                 f'{restore} --as --plan', f'--as --diff {restore}'):
+                 f'{restore} --as --plan', f'{restore} --as --dry-run', f'--as --diff {restore}'):
         assert 'needs a value' in tool(line, code=2).stderr
     assert tool('scan b').stdout.split() == ['new', 'old']
 
@@ -59,7 +59,8 @@ def test_keys_values_and_names_may_still_look_like_flags(cluster, tool):
     assert tool('scan --prefix --json -- --odd').stdout == '--json\n'
     assert tool('scan --after --json --before --x -- --odd').stdout == '--plan\n'
     tool(f'backup -- {cluster.directory}/backups --odd')
-    tool(f'restore {cluster.directory}/backups --bucket --odd --as=--plan')
+    said = tool(f'restore {cluster.directory}/backups --bucket --odd --as=--plan').stderr
+    assert said.count('variable unset') == 1 and "'--odd' is taken" in said
     assert tool('get -- --plan --x').stdout == '--x'
     assert tool('register add b n -3 --min -5').stdout == '-3\n'
 
