@@ -288,6 +288,10 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
 
     if (!flag)
         return complain_of_flag(arguments->command, argv[*at], name, size);
+    /* In redis-cli and psql, -h names the host. Printing the help would report success. */
+    if (strcmp(argv[*at], "-h") == 0 && arguments->command != COMMAND_NONE && *at + 1 < argc &&
+        argv[*at + 1][0] != '-')
+        return complain("-h only prints the help; name a node with --node");
     if (takes_value(flag) && !value) {
         if (*at + 1 == argc)
             return complain("--%s needs a value", flag->name);
@@ -554,7 +558,7 @@ static void warn_of_missing_key(const struct arguments *arguments, const char *a
 }
 
 /* `register del b k --version 7` must not print the tool's version, and then report success. */
-static bool check_version(const struct arguments *arguments)
+static bool check_help_or_version(const struct arguments *arguments)
 {
     if (arguments->help || arguments->positional_count == 0)
         return true;
@@ -594,7 +598,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
             return false;
     }
     if (arguments->help || arguments->version)
-        return check_version(arguments);
+        return check_help_or_version(arguments);
     if (arguments->command == COMMAND_NONE)
         return complain("no command was given");
     if (!check(arguments, seen) || !choose_zone(arguments) || !choose_level(arguments))

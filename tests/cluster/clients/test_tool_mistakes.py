@@ -104,6 +104,10 @@ def test_a_flag_without_its_effect_is_refused_or_warned_of(cluster, tool):
     version = int(tool('register put b r 1').stdout)
     assert '--if-match' in tool(f'register del b r --version {version}', code=2).stderr
     assert 'no arguments' in tool('put b k -V', code=2).stderr
+    for line in 'put b k -h localhost', 'put b k v -h localhost', 'del -h localhost b', 'drop b -h localhost':
+        assert 'with --node' in tool(line, code=2).stderr
+    for line in '-h register', 'register put -h', 'register put b k -h --json', 'register --help put':
+        assert tool(line).stdout == tool('help register').stdout
     assert tool('put --version').stdout.startswith('shoal ')
     tool('put b k v')
     tool(f'backup {backups}')
