@@ -496,8 +496,9 @@ static bool choose_zone(struct arguments *arguments)
  * command's own work, as with --r in a put. */
 static void warn_of_lost_level(const struct arguments *arguments)
 {
-    const bool gets = (help_commands[arguments->command].traits & SIGNED) &&
-                      strcmp(arguments->positional[0], "get") == 0;
+    const bool gets = help_commands[arguments->command].traits & SIGNED
+                          ? strcmp(arguments->positional[0], "get") == 0
+                          : strstr(arguments->mode, "get") != NULL; /* only bench has a mode */
     const bool writes = !gets && help_takes(arguments->command, find_flag("w", strlen("w")));
 
     if (!(arguments->options.set & (writes ? SHOAL_OPTION_W : SHOAL_OPTION_R))) {

@@ -93,7 +93,8 @@ def test_a_level_that_another_flag_turns_off_is_warned_of(tool):
     for line, lacking in (('put b k v --r 1', '--w'), ('put b k v --pw 1', '--w'), ('get b k --n 1', '--r'),
                           ('set add b s x --r 1', '--w'), ('del b x --r 1', '--w'), ('drop c --r 1', '--w'),
                           ('put b k v', ''), ('put b k v --w 1', ''), ('put b k v --dw 1', ''),
-                          ('get b k --r 1', ''), ('set get b s --r 1', ''), ('list b --r 1', '')):
+                          ('get b k --r 1', ''), ('set get b s --r 1', ''), ('list b --r 1', ''),
+                          ('bench --mode get --r 1 --requests 1 --keys 1', '')):
         said = tool(line, SHOAL_CLIENT_CONSISTENCY='all').stderr
         assert f'give {lacking} too' in said if lacking else 'warning' not in said, (line, said)
     assert not tool('put b k v --r 1').stderr
