@@ -375,18 +375,21 @@ static void skip_comments(struct lines *lines)
 static bool check_hidden_json(struct lines *lines, char *ret_error)
 {
     struct bytes rest = behind_comments(dialect_sample(lines));
+    unsigned titles = 0;
 
-    for (unsigned i = 0; !json_values_recognise(rest); i++) {
-        if (i == TITLES_ROWS || contains(take_line(&rest), ';'))
+    for (; !json_values_recognise(rest); titles++) {
+        if (titles == TITLES_ROWS || contains(take_line(&rest), ';'))
             return true;
     }
     (void)snprintf(ret_error, DIALECT_ERROR_SIZE,
                    "this looks like JSON, so name the format: --format jsonl. Only comments may "
-                   "stand above the first object");
+                   "stand above the first object%s",
+                   titles ? ". Use --format keys if each whole line is a key" : "");
     return false;
 }
 
-/* Checks the format `lines` with its default delimiter. */
+/* Checks the format `lines` with its default delimiter. If the user has named that format, another
+ * delimiter is not refused, but noted in `overlooked` for a warning. */
 static bool check_lines(struct lines *lines, struct dialect *dialect, char *ret_error)
 {
     if (dialect->format != FORMAT_LINES || dialect->delimiter ||

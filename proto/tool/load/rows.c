@@ -127,13 +127,15 @@ struct quote_problem {
 static struct quote_problem explain_quote(const struct dialect *dialect, const char *what)
 {
     struct quote_problem problem;
-    char flags[sizeof("lines --delimiter '\\t'")];
+    char flags[sizeof("keys --header without --key")];
 
-    if (dialect->plain_delimiter == '\n')
-        (void)snprintf(flags, sizeof(flags), "keys%s", dialect->header ? " --header" : "");
-    else
+    if (dialect->plain_delimiter == '\n') {
+        (void)snprintf(flags, sizeof(flags), "keys%s without --key",
+                       dialect->header ? " --header" : "");
+    } else {
         (void)snprintf(flags, sizeof(flags), "lines --delimiter '%s'",
                        dialect_delimiter_name(dialect->plain_delimiter).text);
+    }
     (void)snprintf(problem.text, sizeof(problem.text),
                    "%s; correct it, or if all quotes in the file are text, use --format %s", what,
                    flags);

@@ -178,7 +178,7 @@ def test_each_advice_of_load_leads_to_the_right_keys(cluster):
             replaces = 'keys' in advice and 'keys in place of --delimiter' in done.stderr
             load(name, content, *([] if replaces else flags.split()), *advice)
             assert load.keys() == keys.split('|'), (content, advice)
-    assert advised_flags(load('a', f'Here it is:\n{lines}', code=2)) == [['--format', 'jsonl']]
+    assert advised_flags(load('a', f'Here it is:\n{lines}', code=2))[0] == ['--format', 'jsonl']
     assert 'line 3 is skipped' in load('a.jsonl', '# a\n{"id": 1}\n{}\n', code=2).stderr
 
 
@@ -194,6 +194,9 @@ def test_each_advice_in_words_leads_to_the_right_keys(cluster):
             ('a.csv', gzip.compress(table.encode()), '', 'unpack it', table, ''),
             ('a.csv', table.encode('utf-32'), '', 'save it as UTF-8', table, ''),
             ('a.csv', 'a,1\nb,2\0\n', '', 'name its --format', 'a,1\nb,2\0\n', '--format csv'),
+            ('a.csv', 'id\n"a\nb\n', '--key id', 'use --format keys --header without --key', 'id\na\nb\n',
+             '--format keys --header'),
+            ('a', 'a\n{"x"}\nb\n', '', '--format keys if each', 'a\nb\n', '--format keys'),
             ('a.json', objects, '', '--key names another', objects, '--key n'),
             ('a', json.dumps(wrapped), '', "jq -c '.hits[]'", '\n'.join(map(json.dumps, wrapped['hits'])),
              '--key n')):
