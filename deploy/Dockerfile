@@ -69,6 +69,7 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /usr/bin/getent \
     cp --parents --recursive --no-dereference /usr/share/common-licenses /image && \
     echo 'shoal:x:7400:7400::/var/lib/shoal:/bin/sh' >/image/etc/passwd && \
     echo 'shoal:x:7400:' >/image/etc/group && \
+    echo 'This tells shoald that the root file system ends with the container.' >/image/etc/shoal-image && \
     mkdir -p /owned/etc/shoal /owned/var/lib/shoal && \
     mkdir -m 1777 /image/tmp && \
     chroot /image /usr/bin/shoald --version && \

@@ -86,6 +86,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} cannot use its settings file, so its next start will fail: `shoal status` says why"
+      - alert: ShoalFilesVanished
+        expr: shoal_check_failed{check="store_in_place"} == 1
+        labels: {severity: page}
+        annotations:
+          summary: "files of {{ $labels.instance }} were deleted or moved: do not stop it, and see `shoal status`"
       - alert: ShoalDamage
         expr: shoal_store_unreadable_keys > 0 or shoal_store_corrupt_bytes > 0
         labels: {severity: ticket}

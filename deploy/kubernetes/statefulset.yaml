@@ -55,6 +55,8 @@ spec:
             - {name: SHOAL_LISTEN_NODE, value: "[$(POD_IP)]:7501"}
             # Clients learn this from the layout. A name outlasts restarts.
             - {name: SHOAL_ADVERTISE_CLIENT, value: "$(SHOAL_NAME).shoal-nodes.$(POD_NAMESPACE).svc:7401"}
+            # `shoal doctor` would ask to remove `expect`, which a new installation needs.
+            - {name: SHOAL_ACCEPT, value: seeds}
             # For the tool, in `kubectl exec -i`. No pod holds a token.
             - {name: SHOAL_TOKEN_FILE, value: /dev/stdin}
           ports:

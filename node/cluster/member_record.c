@@ -79,7 +79,9 @@ static void encode_fitness(const struct member_meta *meta, struct buffer *buffer
 
 void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
 {
-    const bool has_trouble = meta->unfit || meta->unreached.ids[0] || meta->opening.stage;
+    /* An optional field can be left out only together with all that follow it. */
+    const bool has_opening = meta->opening.stage || meta->boot_digest;
+    const bool has_fitness = meta->unfit || meta->unreached.ids[0] || has_opening;
 
     buffer_append_u8(buffer, MEMBER_META_VERSION);
     buffer_append_text(buffer, meta->name);
@@ -112,14 +114,16 @@ void member_meta_encode(const struct member_meta *meta, struct buffer *buffer)
         buffer_append_u64(buffer, meta->defaults_digest);
     buffer_append_u8(buffer, (uint8_t)meta->disk);
     buffer_append_text(buffer, meta->internal);
-    if (meta->memory_bytes > 0 || has_trouble)
+    if (meta->memory_bytes > 0 || has_fitness)
         buffer_append_u64(buffer, meta->memory_bytes);
-    if (has_trouble)
+    if (has_fitness)
         encode_fitness(meta, buffer);
-    if (meta->opening.stage) {
+    if (has_opening) {
         buffer_append_u8(buffer, (uint8_t)meta->opening.stage);
         buffer_append_u16(buffer, (uint16_t)meta->opening.thousandths);
     }
+    if (meta->boot_digest)
+        buffer_append_u32(buffer, meta->boot_digest);
 }
 
 static void decode_keys(struct reader *reader, struct member_meta *meta)
@@ -234,5 +238,7 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
         reader.rest.size = 0;
     decode_fitness(&reader, ret_meta);
     decode_opening(&reader, ret_meta);
+    if (reader.rest.size >= sizeof(uint32_t))
+        ret_meta->boot_digest = reader_u32(&reader);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

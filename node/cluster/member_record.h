@@ -19,7 +19,8 @@
  *     memory_bytes u64
  *     unfit u16 (enum unfit from UNFIT_DISK_SLOW on, and then UNFIT_SLOW), count u8,
  *         the ids of so many unreached members u64 each
- *     opening u8 (enum opening_stage), its thousandths u16 */
+ *     opening u8 (enum opening_stage), its thousandths u16
+ *     boot_digest u32 */
 #pragma once
 
 #include "gossip/gossip.h"
@@ -113,6 +114,8 @@ struct member_meta {
     unsigned unfit; /* bits of enum unfit; derived from `disk` for a node before 0.8 */
     struct unreached unreached;
     struct member_opening opening;
+    /* Of its machine's boot id, to tell which members share a machine; 0: not reported. */
+    uint32_t boot_digest;
 };
 
 /* Returns the progress as one number, which keeps growing from one stage to the next. */

@@ -4,6 +4,6 @@ env_lib = static_library('env',
   'config.c',
   'env.c',
   'quorums.c',
-  'settings.c',
+  'settings.c', 'setup_facts.c',
   dependencies: [store_dep, metrics_dep])
 env_dep = declare_dependency(link_with: env_lib, dependencies: [store_dep, metrics_dep])

@@ -365,6 +365,10 @@ static void advise_on_fitness(struct adviser *adviser, unsigned index)
         return;
     if (unfit & UNFIT_READ_ONLY)
         unfit &= ~UNFIT_DISK_FULL;
+    /* A deleted directory takes no new files, and the cure for a failed disk is to stop the node.
+     */
+    if (advice_has_topic(adviser->findings, "store_in_place", member->name))
+        unfit &= ~UNFIT_DISK_FAILED;
     if (has_wrong_address(adviser, member->name))
         unfit &= ~(UNFIT_BROKEN_LINK | UNFIT_CUT_OFF);
     for (unsigned reason = 1U << (UNFIT_REASONS - 1); reason > 0; reason >>= 1) {

@@ -6,6 +6,7 @@
  * - advice.c judges the members and regions: who is away, unfit or given up.
  * - cluster_advice.c judges replicas, changes of members, settings that differ, and backups.
  * - findings.c judges what only a node itself can see, such as the requests that fail there.
+ * - check_table.h judges the set-up, such as the file system of the store.
  *
  * A node sends its *findings* to the other members in its pongs, so every status shows those of all
  * members. A list has the same form in memory and on the wire. Each piece consists of:

@@ -3,6 +3,7 @@
  * Advice on the cluster as a whole: its replicas, a change of members that is stuck, settings that
  * are wrong or differ between members, and backups. */
 #include "node/status/advice.h"
+#include "node/status/checks.h"
 #include "node/status/status.h"
 #include "ring/zones.h"
 
@@ -146,12 +147,13 @@ static void advise_on_setup(const struct node *node, struct buffer *list)
         const struct layout_region *region = &layout->regions[i];
 
         if (epoch_region_serves(cluster->epoch, i) && region->owner_count > 0 &&
-            region->owner_count < region->copies) {
+            region->owner_count < region->copies && !checks_accepts(node, "copies")) {
             advice_add(list, topic_of(VERDICT_ATTENTION, "too_few_nodes", region->name),
                        "the region %s has too few nodes for %u copies, only %u: add one",
                        region->name, (unsigned)region->copies, (unsigned)region->owner_count);
         }
     }
+    checks_advise(node, true, list);
     if (layout_lacks_zones(layout)) {
         advice_add(list, topic_of(VERDICT_ATTENTION, "zones", ""),
                    "there are too few zones, so some partitions have two owners in one. `shoal "

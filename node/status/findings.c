@@ -3,6 +3,7 @@
  * The problems that only a node itself can see. Other members show these texts unchanged, so each
  * names the node, and none says "this node". */
 #include "node/status/advice.h"
+#include "node/status/checks.h"
 #include "node/status/status.h"
 
 #include <inttypes.h>
@@ -103,13 +104,18 @@ static void find_in_store(const struct node *node, const struct loop_status *sum
     }
 }
 
+bool findings_lack_descriptors(const struct node_config *config, const struct loop_status *sum)
+{
+    return config->open_segments_max > 0 && sum->segments > config->open_segments_max / 4 * 3;
+}
+
 /* Warns when three quarters are used of a count that grows with the store's size or age. */
 static void find_ending_counts(const struct node *node, const struct loop_status *sum,
                                struct buffer *list)
 {
     const struct node_config *config = &node->env.config;
 
-    if (config->open_segments_max > 0 && sum->segments > config->open_segments_max / 4 * 3) {
+    if (findings_lack_descriptors(config, sum) && !checks_accepts(node, "open_files")) {
         advice_add(list, own(node, VERDICT_ATTENTION, "open_files"),
                    "the store of %s has %" PRIu64
                    " files, and its reads are slower with more than %u. Raise its limit of open "
@@ -341,6 +347,7 @@ void findings_add(const struct node *node, const struct loop_status *sum, struct
 
     if (node->cluster.is_out)
         return;
+    checks_advise(node, false, list);
     failures_advise(node, sum, list);
     connections_advise(node, sum, list);
     find_unusable_addresses(node, list);
@@ -385,6 +392,12 @@ void findings_take_figures(struct node *node, struct bytes told)
     memcpy(driver, told.data, sizeof(*driver));
     repair_status_set_figures(&node->background,
                               bytes_of(told.data + sizeof(*driver), told.size - sizeof(*driver)));
+}
+
+void findings_take_setup(struct node *node, struct bytes facts)
+{
+    assert(facts.size == sizeof(node->findings.setup));
+    memcpy(&node->findings.setup, facts.data, facts.size);
 }
 
 void findings_take_address_problem(struct node *node, struct bytes text)

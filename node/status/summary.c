@@ -102,8 +102,8 @@ static bool word_absence(const struct node *node, const struct loop_status *sum,
     return has_alarm;
 }
 
-void verdict_pack(const struct node *node, const struct loop_status *sum, struct top_viewer viewer,
-                  struct buffer *buffer)
+const char *verdict_pack(const struct node *node, const struct loop_status *sum,
+                         struct top_viewer viewer, struct buffer *buffer)
 {
     const bool serves = node->env.phase == NODE_SERVING;
     CLEANUP(buffer_fini) struct buffer list = {0}, findings = {0}, absence = {0};
@@ -129,4 +129,5 @@ void verdict_pack(const struct node *node, const struct loop_status *sum, struct
         pack_text(buffer, (const char *)absence.data);
     else
         pack_nil(buffer);
+    return wording.title;
 }

@@ -181,6 +181,9 @@ MUST_CHECK int tls_seal(struct tls_stream *stream, struct bytes content, struct 
 /* Tells the peer that nothing follows. Does nothing a second time, or after a failure. */
 void tls_close(struct tls_stream *stream, struct buffer *wire);
 
+/* Returns the host name that the client asked for (SNI). It is NULL if the client sent none, as
+ * when it dials an IP address. */
+const char *tls_asked_name(const struct tls_stream *stream);
 /* Whether the server asked for a client certificate, and the client sent none. */
 bool tls_is_anonymous(const struct tls_stream *stream);
 /* Describes the failure after TLS_E_FAILED. The text reads as if it followed the peer's name, as in

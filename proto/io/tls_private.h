@@ -19,10 +19,6 @@ BIO_METHOD *tls_buffers_new(void);
  * found. */
 bool tls_authority_is_unknown(long result);
 
-/* Returns the host name that the client asked for (SNI). It is NULL if the client sent none, as
- * when it dials an IP address. */
-const char *tls_asked_name(const struct tls_stream *stream);
-
 /* Returns the text of OpenSSL's last error, and clears its error queue. */
 const char *tls_take_reason(void);
 

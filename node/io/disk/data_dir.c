@@ -27,6 +27,7 @@
 
 /* The remedy for a file system that lacks something which the store needs. */
 #define USE_LOCAL_DISK "move data_dir with all its files to a local disk, or into a Docker volume"
+#define NO_TILDE       ": only a shell expands ~, so write an absolute path"
 
 const char *data_dir_file_name(enum node_file file)
 {
@@ -111,7 +112,7 @@ static int refuse_directory(const char *path, int error, bool create, char *ret_
                            path, strerror(error), status.st_uid, geteuid(), geteuid(), getegid());
     }
     return node_refuse(ret_error, "data_dir %s cannot be opened: %s%s", path, strerror(error),
-                       open_advice(error, create));
+                       error == ENOENT && path[0] == '~' ? NO_TILDE : open_advice(error, create));
 }
 
 /* `shoald --check` may run as root, and must not leave a lock that the node cannot open. */
@@ -487,7 +488,7 @@ static int read_checking_mode(int directory, const char *path, size_t size_max, 
 
     if (fd < 0) {
         return node_refuse(ret_error, "%s cannot be opened: %s%s", path, strerror(errno),
-                           secret_remedy(errno));
+                           errno == ENOENT && path[0] == '~' ? NO_TILDE : secret_remedy(errno));
     }
     is_file = fstat(fd, &status) == 0 && !S_ISDIR(status.st_mode);
     if (is_file && !secret && (status.st_mode & (S_IWGRP | S_IWOTH))) {

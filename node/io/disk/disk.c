@@ -152,6 +152,7 @@ void disk_unlink(struct disk *disk, const struct effect *effect)
                                      .id = effect->file,
                                      .held = held,
                                      .slot = disk_give_up_file(disk, effect->file, sound)};
+    file_tally_removed(&disk->files, effect->file);
     worker_add(&disk->syncer, &unlinking->job);
     /* Compaction may drop records that were needed only while this file existed, so the unlink must
      * be durable first. The next sync runs after this job, and begins with the directory. */

@@ -14,6 +14,7 @@
 
 #include "node/io/disk/data_dir.h"
 #include "node/io/disk/fault_backoff.h"
+#include "node/io/disk/presence.h"
 #include "node/io/disk/segments.h"
 #include "node/io/loop/feed.h"
 #include "node/io/loop/worker.h"
@@ -64,6 +65,7 @@ struct disk {
     const struct data_dir *data; /* used to find the spare files of other loops; may be NULL */
     unsigned loops;              /* how many loops share the file system */
     struct segments segments;
+    struct file_tally files;
     /* The numbers of the last write that was accepted from the core, the last that has reached the
      * page cache, and the last that was synced. */
     uint64_t taken, written, synced;

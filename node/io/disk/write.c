@@ -55,6 +55,8 @@ static void open_file(struct disk *disk, struct write *write)
     write->result = segments_open(&disk->segments, write->file, true, &write->segment, &created);
     write->created |= created;
     disk->directory_unsynced |= created;
+    if (created)
+        file_tally_made(&disk->files, write->file, write->segment->fd);
     if (write->result == 0 && write->segment->sync_failed)
         write->result = -EIO;
     if (write->result == 0)

@@ -27,6 +27,7 @@ enum mail_kind {
     MAIL_SETTINGS,      /* `bytes` has the live settings, encoded as in EVENT_SETTINGS */
     MAIL_SETTINGS_READ, /* the settings file was read; `bytes` is a struct reload_report */
     MAIL_ADDRESS,       /* `bytes` is as in EVENT_ADDRESS_PROBLEM */
+    MAIL_SETUP_FACTS,   /* `bytes` is a struct setup_facts */
     MAIL_RELOAD,        /* `client` of the loop `from` asks for a reload with `request` */
     MAIL_RELOADED,      /* answers MAIL_RELOAD; `bytes` is an error message, or empty */
     MAIL_OBSERVE,       /* the loop must call its observer (node/io/loop/loop.h) */

@@ -19,18 +19,17 @@ static int config_file_error(char *ret_error, const char *path, const char *why)
     return CONFIG_E_INVALID;
 }
 
-int setup_read_config(struct config *config, const char *path,
-                      char ret_error[static CONFIG_ERROR_SIZE])
+int setup_read_config_text(const char *path, struct buffer *text,
+                           char ret_error[static CONFIG_ERROR_SIZE])
 {
-    CLEANUP(buffer_fini) struct buffer text = {0};
     FILE *file = fopen(path, "re");
     size_t got;
     bool broken;
 
     if (!file)
         return config_file_error(ret_error, path, strerror(errno));
-    buffer_reserve(&text, CONFIG_FILE_SIZE_MAX + 1);
-    got = fread(text.data, 1, CONFIG_FILE_SIZE_MAX, file);
+    buffer_reserve(text, CONFIG_FILE_SIZE_MAX + 1);
+    got = fread(text->data, 1, CONFIG_FILE_SIZE_MAX, file);
     broken = ferror(file) || !feof(file);
     (void)fclose(file);
     if (broken) {
@@ -38,10 +37,21 @@ int setup_read_config(struct config *config, const char *path,
                                  got < CONFIG_FILE_SIZE_MAX ? "cannot be read: is it a file?"
                                                             : "is larger than 1 MiB");
     }
-    text.data[got] = '\0';
-    if (text_file_is_utf16(bytes_of(text.data, got)))
+    text->size = got;
+    buffer_append_u8(text, 0);
+    return 0;
+}
+
+int setup_read_config(struct config *config, const char *path,
+                      char ret_error[static CONFIG_ERROR_SIZE])
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+
+    if (setup_read_config_text(path, &text, ret_error) != 0)
+        return CONFIG_E_INVALID;
+    if (text_file_is_utf16(bytes_of(text.data, text.size - 1)))
         return config_file_error(ret_error, path, TEXT_FILE_UTF16);
-    if (strlen((const char *)text.data) != got)
+    if (strlen((const char *)text.data) != text.size - 1)
         return config_file_error(ret_error, path, "holds a zero byte: not a text file");
     return config_read_text(config, path, (const char *)text.data, ret_error);
 }
@@ -88,4 +98,5 @@ void setup_log_warnings(const struct config *config)
         log_write(LOG_WARNING, "settings-ignored reason=\"%.*s\"", size, (const char *)rest.data);
         rest = bytes_of(end + 1, rest.size - (size_t)size - 1);
     }
+    start_files_log_paths(config);
 }

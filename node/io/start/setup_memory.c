@@ -35,10 +35,12 @@ void setup_memory(struct setup *setup)
         value_if_configured(config, "unsynced_bytes_max", node->store.unsynced_bytes_max);
 }
 
-static void warn_above_share(const char *key, uint64_t chosen, uint64_t share)
+static void warn_above_share(const struct setup *setup, const char *key, uint64_t chosen,
+                             uint64_t share)
 {
     if (chosen <= share)
         return;
+    setup->settings->overcommitted = key;
     log_write(LOG_WARNING,
               "memory-overcommitted setting=%s bytes=%" PRIu64 " share_bytes=%" PRIu64
               " hint=\"the node may pass memory_max: remove this setting, or raise memory_max\"",
@@ -55,7 +57,9 @@ void setup_memory_start(const struct setup *setup)
     allocator_start(node->memory_max);
     log_write(LOG_INFO, "memory max_bytes=%" PRIu64 " for_keys_bytes=%" PRIu64, node->memory_max,
               shares.key_bytes * loops);
+    setup->settings->overcommitted = NULL;
     if (node->memory_max / loops < LOOP_MEMORY_MIN) {
+        setup->settings->overcommitted = "loops";
         log_write(LOG_WARNING,
                   "memory-overcommitted setting=loops hint=\"the node may pass memory_max: each "
                   "loop needs %d MiB of it\"",
@@ -67,6 +71,7 @@ void setup_memory_start(const struct setup *setup)
                   " hint=\"the machine or the control group allows less: lower memory_max\"",
                   memory_limit_read(1));
     }
-    warn_above_share("inflight_bytes_max", node->chosen.inflight, shares.inflight * loops);
-    warn_above_share("unsynced_bytes_max", node->chosen.unsynced, shares.store.unsynced * loops);
+    warn_above_share(setup, "inflight_bytes_max", node->chosen.inflight, shares.inflight * loops);
+    warn_above_share(setup, "unsynced_bytes_max", node->chosen.unsynced,
+                     shares.store.unsynced * loops);
 }

@@ -235,6 +235,7 @@ static void set_variables(const struct throwaway *cluster, unsigned node)
     set_variable("SHOAL_LISTEN_CLIENT", "%s:%u",
                  cluster->open && node == 0 ? "0.0.0.0" : "127.0.0.1", ports[CLIENT_PORT]);
     set_variable("SHOAL_LISTEN_ADMIN", "127.0.0.1:%u", ports[ADMIN_PORT]);
+    set_variable("SHOAL_ACCEPT", "lasting_store");
     set_variable("SHOAL_NODES_PER_MACHINE", "%d", NODES);
     set_variable("SHOAL_PARTITIONS", "64"); /* listing and dropping visit each of them */
     if (!cluster->logs)

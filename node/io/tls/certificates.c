@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-enum { DAY_S = 86400 };
+enum { DAY_S = 86400, REFUSAL_SHOWN_S = 3600 };
 static const double watch_s = 0.5;
 
 static_assert((int)TLS_ERROR_SIZE <= (int)NODE_ERROR_SIZE, "an error is passed on whole");
@@ -20,18 +20,51 @@ static int64_t now_s(void)
     return (int64_t)(clock_wall_ms() / 1000);
 }
 
+static bool lacks_name(const struct tls_context *context, const char *host)
+{
+    return !tls_context_covers(context, host) || tls_context_needs_common_name(context, host);
+}
+
 /* The node advertises these names to clients. So they count as names that the certificate must
  * have, even before any client has used them. */
 static void note_advertised_name(struct certificates *certificates)
 {
+    const char *const advertised[] = {certificates->config->internal_host_port,
+                                      certificates->config->client_host_port};
     struct tls_served *served = &certificates->served;
     char host[NET_HOST_SIZE];
     uint16_t port;
 
-    if (net_split(certificates->config->client_host_port, host, &port))
+    certificates->lacked_name[0] = '\0';
+    for (unsigned i = 0; i < ARRAY_SIZE(advertised); i++) {
+        if (!net_split(advertised[i], host, &port))
+            continue;
         tls_names_add(&served->names, served->context, host);
-    if (net_split(certificates->config->internal_host_port, host, &port))
-        tls_names_add(&served->names, served->context, host);
+        if (lacks_name(served->context, host))
+            (void)snprintf(certificates->lacked_name, sizeof(certificates->lacked_name), "%s",
+                           host);
+    }
+    if (!certificates->lacked_name[0])
+        certificates->refused_s = 0;
+}
+
+bool certificates_may_be_refused(struct certificates *certificates, const struct tls_stream *stream)
+{
+    const char *asked = tls_asked_name(stream);
+    bool may;
+
+    mutex_lock(&certificates->mutex);
+    may =
+        certificates->lacked_name[0] && (!asked || lacks_name(certificates->served.context, asked));
+    mutex_unlock(&certificates->mutex);
+    return may;
+}
+
+void certificates_note_refusal(struct certificates *certificates)
+{
+    mutex_lock(&certificates->mutex);
+    certificates->refused_s = now_s();
+    mutex_unlock(&certificates->mutex);
 }
 
 void certificates_note_used_name(struct certificates *certificates, const struct tls_stream *stream,
@@ -206,6 +239,10 @@ void certificates_report(struct certificates *certificates, struct tls_report *r
     (void)snprintf(report->settings, sizeof(report->settings), "tls_certificate_file%s%s",
                    *certificates->config->tls_key_file ? ", tls_key_file" : "",
                    *certificates->config->tls_client_ca_file ? ", tls_client_ca_file" : "");
+    (void)snprintf(report->lacked_name, sizeof(report->lacked_name), "%s",
+                   certificates->lacked_name);
+    report->name_refused =
+        certificates->refused_s > 0 && now_s() < certificates->refused_s + REFUSAL_SHOWN_S;
     /* With `tls = optional` all clients may be plain ones, and those can use the node. */
     if (!certificates->wanted ||
         tls_served_holds(&certificates->served, certificates->served.judged_s, report->refusal))

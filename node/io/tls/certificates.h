@@ -19,7 +19,9 @@ struct certificates {
     ev_timer watch;
     pthread_mutex_t mutex; /* protects the fields below */
     struct tls_served served;
-    bool wanted; /* TLS is required, or a client has tried it */
+    bool wanted;                     /* TLS is required, or a client has tried it */
+    char lacked_name[TLS_NAME_SIZE]; /* as in struct tls_report */
+    int64_t refused_s;               /* when a client last refused this certificate; 0: never */
 };
 
 /* Reads the files. On failure it returns NODE_E_CONFIG, with a message in `ret_error`. Call
@@ -42,6 +44,11 @@ struct tls_stream *certificates_accept(struct certificates *certificates, bool a
  * certificates can be checked for it. Call it after the handshake on the socket `fd`. */
 void certificates_note_used_name(struct certificates *certificates, const struct tls_stream *stream,
                                  int fd);
+/* Whether the certificate lacks an advertised name, and this client may be looking for that. A
+ * client that dials an IP address does not say which name it expects. */
+bool certificates_may_be_refused(struct certificates *certificates,
+                                 const struct tls_stream *stream);
+void certificates_note_refusal(struct certificates *certificates);
 /* Fills in the report's fields about the certificate. It leaves those about connections alone. */
 void certificates_report(struct certificates *certificates, struct tls_report *report);
 void certificates_metrics_text(struct certificates *certificates, struct buffer *text);

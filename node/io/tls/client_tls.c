@@ -108,6 +108,8 @@ void client_tls_decrypt(struct client_tls *tls, struct tls_client *client, struc
         connection_close(connection);
         return;
     }
+    if (r == TLS_E_CLOSED || tls->content.size > 0)
+        client->may_refuse = false;
     /* The socket then reports the end of the input, as for a plain client that has half-closed. */
     if (r == TLS_E_CLOSED)
         (void)shutdown(connection->fd, SHUT_RD);
@@ -235,6 +237,8 @@ static void continue_handshake(struct client_tls *tls, struct tls_client *client
 {
     struct handshake *handshake = client->handshake;
 
+    if (handshake->wire.size > 0 && handshake->result == TLS_E_MORE)
+        client->may_refuse = certificates_may_be_refused(tls->certificates, handshake->stream);
     if (handshake->wire.size > 0 || client->asked_ms == 0)
         client->asked_ms = clock_us() / 1000;
     queue_raw_output(client, &handshake->wire);
@@ -326,6 +330,8 @@ void client_tls_ended(struct client_tls *tls, struct tls_client *client)
     } else if (handshake) {
         free_handshake(handshake);
     }
+    if (client->may_refuse)
+        certificates_note_refusal(tls->certificates);
     tls_free(TAKE(client->stream));
     set_kind(tls, client, CLIENT_CLOSING);
     tls->counts[CLIENT_CLOSING]--;

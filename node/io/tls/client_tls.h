@@ -39,6 +39,9 @@ struct tls_client {
     enum client_kind kind;
     uint64_t accepted_ms;
     uint64_t asked_ms; /* when the node last sent its part of the handshake */
+    /* The client has got a certificate that may lack its name, and has sent nothing since the
+     * handshake. Some clients refuse a certificate by just closing, without an alert. */
+    bool may_refuse;
     struct handshake *handshake;
     struct tls_stream *stream; /* NULL until the handshake is complete */
     TAILQ_ENTRY(tls_client) in_waiting;

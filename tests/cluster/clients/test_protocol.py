@@ -76,6 +76,7 @@ def test_maps_inside_of_answers_have_the_keys_that_are_documented(cluster):
     assert set(status['counters']) == named(table['counters']), set(status['counters'])
     assert set(status['versions']) == named(table['versions']), status['versions']
     assert set(status['layout']) == named(table['layout']), set(status['layout'])
+    check_keys('check', status['checks'][0])
     check_keys('region', status['regions'][0])
     check_keys('member', status['members'][0])
     check_keys('report', wait_until('a report', lambda: nodes[0].status()['members'][0]['repair']))

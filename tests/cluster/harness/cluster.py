@@ -341,6 +341,7 @@ class Node:
         self.client = None
         self.fate = None  # what it may end with, once it was asked to
         self.variables = {}
+        self.accepted = 'lasting_store'  # /tmp may be in memory, and some tests mount a tmpfs
         self.directory.mkdir(parents=True, exist_ok=True)
 
     @property
@@ -364,10 +365,11 @@ class Node:
         """Only from the main thread: the node dies with the thread that started it."""
         assert not self.running()
         config = self.write_config()
+        variables = {**environment(), 'SHOAL_ACCEPT': self.accepted, **self.variables}
         with open(self.log_path, 'ab') as log:
             self.process = subprocess.Popen(
                 [self.program, '--config', config, *flags], stdin=subprocess.DEVNULL, stdout=log,
-                stderr=log, env={**environment(), **self.variables}, preexec_fn=self._prepare)
+                stderr=log, env=variables, preexec_fn=self._prepare)
         self.fate = None
         return self
 

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from harness.admin import ask, metrics, start_with_admin
+from harness.admin import ask, metrics, start_with_admin, with_admin
 from harness.changes import LEAST_MEMORY, overfill
 from harness.cluster import LOOPS, Refused, free_port, patiently, refused, shoal, shoald, wait_until
 from harness.reloading import differing, reload, write
@@ -25,13 +25,15 @@ LIVE = {'epoch_ms': 500, 'admin_host': ['a.example.net', 'b.example.net'], 'admi
         'hint_bytes_max': '1 MiB', 'log_level': 'error', 'slow_request': '1 ms', 'stop_timeout': '20 s',
         'compression': 'true', 'reorder_log': 'false', 'give_up_after': '2 h', 'seed': None,
         'group_keys_max': 5000, 'group_bytes_max': '64 MiB',
-        'default_consistency': 'quorum', 'default_dw': 1}
+        'default_consistency': 'quorum', 'default_dw': 1, 'accept': 'tls'}
 
 
 def test_every_live_setting_applies_and_can_be_taken_back(cluster):
     marked = re.findall(r'(?m)^\* --([a-z-]+)', shoald('--help').stdout)
     assert {flag.replace('-', '_') for flag in marked} == set(LIVE)
-    node, = start_with_admin(cluster, 'a', loops=2)
+    node, = with_admin(cluster, 'a', loops=2)
+    node.accepted = ''  # The variable would override the file.
+    wait_until('it serves', node.start().serves)
     before = node.status()
     LIVE['seed'] = f'127.0.0.1:{free_port()}'
     done = reload(node, **LIVE)

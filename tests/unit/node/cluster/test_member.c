@@ -202,6 +202,7 @@ static void test_the_longest_fits_a_gossip_record(void **state)
     longest.flags |= MEMBER_CAPACITY | MEMBER_REGION | MEMBER_DEFAULTS;
     longest.key_count = CLUSTER_KEYS_MAX;
     longest.opening.stage = OPENING_READS;
+    longest.boot_digest = 1;
     for (uint64_t id = 1; id <= UNREACHED_MAX; id++)
         unreached_add(&longest.unreached, id);
     member_meta_encode(&longest, &buffer);
