@@ -188,6 +188,11 @@ static bool set_value(struct arguments *arguments, const struct flag *flag, cons
         return parse_integer(flag, text, field);
     case FLAG_NODE:
         return add_node(arguments, text);
+    case FLAG_ACCEPT:
+        if (arguments->accepted_count == ARRAY_SIZE(arguments->accepted))
+            return complain("--accept is given too often");
+        arguments->accepted[arguments->accepted_count++] = text;
+        return true;
     case FLAG_CONTEXT:
         return parse_context(arguments, text);
     case FLAG_REQUEST_ID:

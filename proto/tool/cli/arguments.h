@@ -99,7 +99,9 @@ struct arguments {
     uint64_t connections, rate, keys, value_size, get_percent;
     uint64_t batch; /* How many requests `bench` submits together, or 0 for no batches. */
     const char *bucket, *mode, *pace;
-    uint64_t copies; /* for `region add`; 0 if not given */
+    uint64_t copies;          /* for `region add`; 0 if not given */
+    const char *accepted[64]; /* for `doctor`: the names of checks */
+    unsigned accepted_count;
     bool runs, wait, watch, plan, force, lost;
 };
 

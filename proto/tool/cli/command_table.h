@@ -242,6 +242,14 @@ COMMAND(STATUS, tool_status, VERBOSE, "status", "", 0, 0, "seconds wait watch",
     "  stray          the node runs, but is not a member\n"
     "--wait follows a change of members, and says whether it was completed or cancelled.\n"
     "Exit code 2: it was cancelled or overridden meanwhile, or not done in --seconds.\n")
+COMMAND(DOCTOR, tool_doctor, 0, "doctor", "", 0, 0, "accept",
+    "checks the set-up of all members for dangers",
+    "doctor --accept tls",
+    "It changes nothing. Failed checks come first, each with its remedy. A check is\n"
+    "unseen if some member could not look. manual/reference/doctor.md lists them all.\n"
+    "A token must be for admin or operate.\n"
+    "Exit code 0: nothing has failed; 2: a member could not be asked; else 3: a check\n"
+    "has failed, and is not accepted.\n")
 COMMAND(HEALTH, tool_health, 0, "health", "", 0, 0, "seconds",
     "checks whether the named nodes serve requests",
     "health --node 10.0.0.1:7401",

@@ -221,6 +221,8 @@ const struct flag help_flags[] = {
     {"wait", FLAG_ON, ARGUMENT(wait), 0, 0, 0, NULL, "show the progress until it is done"},
     {"pace", FLAG_TEXT, ARGUMENT(pace), 0, 0, 0, "PACE",
      "gentle, normal or fast: the share of time for background work"},
+    {"accept", FLAG_ACCEPT, 0, 0, 0, 0, "CHECK",
+     "do not fail because of this check; may be repeated"},
     {"watch", FLAG_ON, ARGUMENT(watch), 0, 0, 0, NULL, "show it again every second"},
     {"plan", FLAG_ON, ARGUMENT(plan), SHOAL_OPTION_PLAN, 0, 0, NULL, "only show what would change"},
     {"force", FLAG_ON, ARGUMENT(force), SHOAL_OPTION_FORCE, 0, 0, NULL,

@@ -44,6 +44,7 @@ enum flag_type {
     FLAG_NUMBER32, /* uint32_t, or int32_t with a maximum that fits */
     FLAG_INTEGER,  /* struct integer_flag; the value may be negative if the flag's `max` is 0 */
     FLAG_NODE,
+    FLAG_ACCEPT,
     FLAG_CONTEXT,
     FLAG_REQUEST_ID,
 };

@@ -97,6 +97,17 @@ void tool_print_details(const struct tool *tool, const struct shoal_reply *reply
 /* Whether a get with SHOAL_OPTION_TYPED has failed because a node is older than data types. */
 bool tool_lacks_types(const struct shoal_reply *reply);
 
+/* Opens a handle that asks only this member. Returns an outcome of libshoal. The caller closes the
+ * handle even after a failure. */
+MUST_CHECK int tool_open_member(const struct tool *tool, const char *address,
+                                struct shoal **ret_shoal);
+/* `member` is as in the status. `address` is the one from the command line if the member answers
+ * there, which `is_named` says. Otherwise it is the advertised one, or "" if that is not known. */
+typedef json_t *member_question(struct tool *tool, const json_t *member, const char *address,
+                                bool is_named, void *context);
+/* Returns an array with the result of `ask` for each member, in the order of their names, or NULL
+ * if the members cannot be found out. */
+json_t *tool_ask_members(struct tool *tool, member_question *ask, void *context);
 /* Makes each member read its files again, and prints the failures. Returns an array of answers,
  * each with `node` and perhaps `error`, or NULL if the members cannot be found out. A node may
  * refuse new cluster keys until gossip has reached it, so it is asked up to `refused_tries`
@@ -108,6 +119,9 @@ void tool_print_settings(const char *before, const json_t *names, const char *af
 /* Prints an advised command, with the flags by which it reaches the same cluster as this one did.
  */
 void tool_print_command(const struct arguments *arguments, const char *command);
+/* Prints a line of the status, without its newline. On a terminal, the text is wrapped between
+ * words. Scripts get it in one line. */
+void tool_print_labelled(const char *label, const char *text);
 void tool_wait_a_moment(struct tool *tool); /* pauses between two polls of the members */
 
 enum { NODE_NAME_SIZE = 64 };

@@ -46,6 +46,16 @@ static json_t *call_reload(struct tool *tool, struct shoal *shoal, unsigned refu
     }
 }
 
+int tool_open_member(const struct tool *tool, const char *address, struct shoal **ret_shoal)
+{
+    const int r = tool_open_node(tool, address, ret_shoal);
+
+    /* A member's address may lead to another cluster, which must not see the token. */
+    if (r == 0 && shoal_cluster_id(tool->shoal)[0])
+        return shoal_expect_cluster(*ret_shoal, shoal_cluster_id(tool->shoal));
+    return r;
+}
+
 /* Returns the node's answer, or a map with `error`. In both cases, `node` holds the node's name. */
 static json_t *reload_node(struct tool *tool, const char *address, const char *name,
                            unsigned refused_tries)
@@ -53,11 +63,8 @@ static json_t *reload_node(struct tool *tool, const char *address, const char *n
     struct shoal *shoal = NULL;
     const json_t *error;
     json_t *result;
-    int r = *address ? tool_open_node(tool, address, &shoal) : 0;
+    const int r = *address ? tool_open_member(tool, address, &shoal) : 0;
 
-    /* A member's address may lead to another cluster, which must not see the token. */
-    if (shoal && shoal_cluster_id(tool->shoal)[0])
-        r = shoal_expect_cluster(shoal, shoal_cluster_id(tool->shoal));
     if (!*address)
         result = failure("unseen", "has not been heard of: give it the new file before it starts");
     else if (r != 0)
@@ -100,7 +107,7 @@ static void ask_name(const struct tool *tool, const char *node,
     (void)snprintf(ret_name, NODE_NAME_SIZE, "%s", json_get_string(health, "name"));
 }
 
-json_t *tool_reload_members(struct tool *tool, unsigned refused_tries)
+json_t *tool_ask_members(struct tool *tool, member_question *ask, void *context)
 {
     char names[SHOAL_NODES_MAX][NODE_NAME_SIZE];
     json_auto_t *status = tool_ask(tool, SHOAL_STATUS), *members = NULL;
@@ -113,16 +120,26 @@ json_t *tool_reload_members(struct tool *tool, unsigned refused_tries)
     for (unsigned n = 0; n < tool->arguments.node_count; n++)
         ask_name(tool, tool->arguments.nodes[n], names[n]);
     JSON_EACH (member, members) {
-        const char *name = json_get_string(member, "name");
-        const char *address = named_address(tool, names, name);
+        const char *named = named_address(tool, names, json_get_string(member, "name"));
+        const char *address = named ? named : json_get_string(member, "address");
 
-        /* A stray is not asked to reload: that would show it the admin token. */
-        if (!tool_owns_data(member))
-            continue;
-        address = address ? address : json_get_string(member, "address");
-        (void)json_array_append_new(results, reload_node(tool, address, name, refused_tries));
+        /* A stray is not asked: that would show it the admin token. */
+        if (tool_owns_data(member))
+            (void)json_array_append_new(results, ask(tool, member, address, named, context));
     }
     return results;
+}
+
+static json_t *reload_member(struct tool *tool, const json_t *member, const char *address,
+                             bool is_named, void *refused_tries)
+{
+    (void)is_named;
+    return reload_node(tool, address, json_get_string(member, "name"), *(unsigned *)refused_tries);
+}
+
+json_t *tool_reload_members(struct tool *tool, unsigned refused_tries)
+{
+    return tool_ask_members(tool, reload_member, &refused_tries);
 }
 
 static json_t *reload_named(struct tool *tool)

@@ -114,8 +114,7 @@ void tool_print_command(const struct arguments *arguments, const char *command)
     printf("%s", command + size);
 }
 
-/* On a terminal, the text is wrapped between words. Scripts get it in one line. */
-static void print_labelled(const char *label, const char *text)
+void tool_print_labelled(const char *label, const char *text)
 {
     enum { INDENT = 16, COLUMNS_MAX = 100 };
     const size_t columns =
@@ -142,7 +141,7 @@ static void print_advice(const struct tool *tool, const json_t *status)
     const char *absence = json_get_string(json_object_get(status, "verdict"), "absence");
 
     if (absence[0]) {
-        print_labelled("ALARM", absence);
+        tool_print_labelled("ALARM", absence);
         (void)putchar('\n');
     }
     JSON_EACH (each, json_object_get(status, "advice")) {
@@ -153,8 +152,8 @@ static void print_advice(const struct tool *tool, const json_t *status)
 
         if (json_get_bool(each, "in_absence"))
             continue;
-        print_labelled(json_get_bool(each, "alarm") ? "ALARM" : label,
-                       json_get_string(each, "text"));
+        tool_print_labelled(json_get_bool(each, "alarm") ? "ALARM" : label,
+                            json_get_string(each, "text"));
         if (command[0]) {
             printf(":%s", terminal_is(stdout) ? "\n                 " : " ");
             tool_print_command(&tool->arguments, command);
@@ -493,6 +492,8 @@ static enum exit_code show_status(struct tool *tool)
     if (!status)
         return TOOL_ERROR;
     if (tool->arguments.json) {
+        /* These are for `doctor`, and their texts would mislead a script that looks for a word. */
+        (void)json_object_del(status, "checks");
         json_print(json_incref(status));
     } else {
         if (tool->arguments.watch)
