@@ -23,6 +23,7 @@ from harness.c_programs import CC, FLAGS, WRITES_REACH_ALL, run_program
 from harness.changes import command, filled, repeating
 from harness.cluster import (SHOALD, Skipped, patiently, refused, shoal as tool, wait_until, wait_voting,
                              wait_whole)
+from harness.doctor import advice_on, doctor
 from harness.gateway import uuid7
 from harness.last_release import (LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11,
                                   V0_12, V0_13)
@@ -298,6 +299,26 @@ def test_a_trial_upgrade_under_load_can_be_taken_back(cluster, release):
 
 
 @pytest.mark.old_releases
+def test_doctor_takes_members_before_0_14_for_unseen(cluster):
+    a, b, c = nodes = cluster.add_group('abc', partitions=16)
+    for node in nodes:
+        node.program = old_tree(V0_13) / last_release.SHOALD
+        node.start()
+    wait_voting(nodes)
+    done = tool('doctor', '--node', c.address)
+    assert done.returncode == 2 and 'release 0.14' in done.stderr, done
+    for node in a, b:
+        node.stop()
+        node.program = SHOALD
+        node.start()
+    wait_voting(nodes)
+    code, checks = doctor('--node', c.address)
+    assert code == 3 and not any(check['result'] == 'passed' for check in checks.values())
+    assert (checks['copies']['result'], checks['copies']['nodes']) == ('unseen', ['c'])
+    assert checks['same']['result'] == 'failed' and '0.13.0 (at c)' in checks['same']['text']
+    assert not any(advice_on(node, 'machines') for node in nodes)
+
+
 def test_scans_of_registers_name_an_old_owner_and_leave_nothing_that_it_cannot_open(cluster):
     def scanned(node, **options):
         return [entry['key'] for entry in node.call('scan', 'b', options)['entries']]
