@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """pages.py OUT: gathers the site's pages in OUT/docs, and writes OUT/mkdocs.yml. deploy/site runs it.
+It also leaves the source of Python's reference in OUT/python.
 
 The site has all pages that can be reached from the README. They keep their places in the tree, so their
 links work both here and in the repository."""
@@ -10,6 +11,7 @@ import re
 import sys
 from pathlib import Path
 
+import python_options
 import python_reference
 import shoal
 
@@ -75,7 +77,7 @@ def content(path: Path) -> bytes:
     return SOURCE_PAGE.format(path.relative_to(ROOT), text).encode()
 
 
-def navigation(files: list[Path]) -> list[object]:
+def navigation(files: list[Path]) -> list[dict[str, list[str]]]:
     """The order comes from the tables of contents. A page is in the first section that names it."""
     sections = {'Shoal': [ROOT / 'README.md', ROOT / 'deploy/CHANGELOG.md'],
                 'Guide': [MANUAL / 'README.md', *linked_from(MANUAL / 'README.md', r'\n\d+\. \[[^]]*\]\(')]}
@@ -103,6 +105,7 @@ def main(out: Path) -> None:
             {'TypeScript API': 'typescript/classes/index.Client.html'}, internals]
     settings = {'INHERIT': str(HERE / 'mkdocs.yml'), 'site_name': f'Shoal {shoal.__version__}', 'nav': tabs}
     (out / 'mkdocs.yml').write_text(json.dumps(settings, ensure_ascii=False))
+    python_options.copy_package(Path(shoal.__file__).parent, out / 'python/shoal')
 
 
 if __name__ == '__main__':
