@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """pages.py OUT: gathers the site's pages in OUT/docs, and writes OUT/mkdocs.yml. deploy/site runs it.
-It also leaves the source of Python's reference in OUT/python.
+It also leaves the source of Python's reference in OUT/python, and the search's ranking in OUT/ranking.js.
 
 The site has all pages that can be reached from the README. They keep their places in the tree, so their
 links work both here and in the repository."""
@@ -92,6 +92,11 @@ def navigation(files: list[Path]) -> list[dict[str, list[str]]]:
             for title, members in sections.items()]
 
 
+def ranking(last_pages: list[str]) -> str:
+    locations = [page.replace('README', 'index').removesuffix('md') + 'html' for page in last_pages]
+    return f'\nglobalThis.LAST_PAGES = {json.dumps(locations)};\n' + (HERE / 'ranking.js').read_text()
+
+
 def main(out: Path) -> None:
     files, python_pages = reachable(), python_reference.pages()
     contents = {name_in_site(path): content(path) for path in files}
@@ -106,6 +111,7 @@ def main(out: Path) -> None:
     settings = {'INHERIT': str(HERE / 'mkdocs.yml'), 'site_name': f'Shoal {shoal.__version__}', 'nav': tabs}
     (out / 'mkdocs.yml').write_text(json.dumps(settings, ensure_ascii=False))
     python_options.copy_package(Path(shoal.__file__).parent, out / 'python/shoal')
+    (out / 'ranking.js').write_text(ranking(['deploy/CHANGELOG.md', *internals['Internals']]))
 
 
 if __name__ == '__main__':
