@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-# The settings of the site. pages.py adds its name and its navigation.
+# The settings of the site. pages.py adds its name, its navigation and the folder `theme`.
 site_dir: html
 use_directory_urls: false
 theme:
   name: material
   font: false  # It would come from Google.
+  palette: {scheme: default}  # This loads the dark colours too, to which theme/main.html switches.
   # Keep search.suggest off. Material has reached its end of life, and the suggestions in Debian's
   # version have a known flaw (CVE-2026-73295).
   features: [navigation.tabs]

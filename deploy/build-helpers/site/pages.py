@@ -108,7 +108,8 @@ def main(out: Path) -> None:
     *manual, internals = navigation(files)
     tabs = [*manual, {'Python API': list(python_pages)},
             {'TypeScript API': 'typescript/classes/index.Client.html'}, internals]
-    settings = {'INHERIT': str(HERE / 'mkdocs.yml'), 'site_name': f'Shoal {shoal.__version__}', 'nav': tabs}
+    settings = {'INHERIT': str(HERE / 'mkdocs.yml'), 'site_name': f'Shoal {shoal.__version__}', 'nav': tabs,
+                'theme': {'custom_dir': str(HERE / 'theme')}}
     (out / 'mkdocs.yml').write_text(json.dumps(settings, ensure_ascii=False))
     python_options.copy_package(Path(shoal.__file__).parent, out / 'python/shoal')
     (out / 'ranking.js').write_text(ranking(['deploy/CHANGELOG.md', *internals['Internals']]))
