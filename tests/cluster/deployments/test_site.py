@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs deploy/site, and uses the site in Chromium. SCREENSHOTS may name a folder for pictures of it."""
 import html.parser
+import inspect
 import os
 import re
 import subprocess
+import typing
 import urllib.parse
 
 import pytest
@@ -11,21 +13,54 @@ import pytest
 from harness.browser import Browser
 from harness.cluster import wait_until
 from harness.manual import ROOT, read
+from harness.python_client import shoal
 
 pytestmark = pytest.mark.site
 
-HTML = ROOT / 'build/site/html'
+HTML, DOCS = ROOT / 'build/site/html', ROOT / 'build/site/docs'
 SEARCHES = {
     'compare-and-swap': 'use/registers', 'eventual consistency': 'concepts', 'rebalancing': 'operate/members',
     'decommission': 'operate/members', 'change feed': 'use/following', 'retention': 'operate/backup',
     'backpressure': 'operate/overload', 'pagination': 'use/ranges', 'disaster recovery': 'operate/restore',
     'high availability': 'concepts', 'durability': 'reference/guarantees', 'TTL': 'use/plain-keys',
     'rolling upgrade': 'operate/upgrade', 'vector clock': 'concepts', 'upgrading': 'operate/upgrade',
-    'remove a node': 'operate/members', 'TypeScript': '../../proto/client/node/index'}
+    'remove a node': 'operate/members', 'TypeScript': '../../proto/client/node/index',
+    'secondary index': 'use/recipes', 'auto increment': 'use/recipes', 'count keys': 'reference/tool',
+    'list buckets': 'reference/tool', 'queue': 'use/ranges', 'audit log': 'reference/status-and-log',
+    'OpenTelemetry': 'use/tracing', 'optimistic locking': 'use/registers', 'conflict resolution': 'concepts',
+    'capacity planning': 'operate/sizing', 'sharding': 'concepts'}
 RESULTS = "[...document.querySelectorAll('.md-search-result__item > a:first-child')].map((a) => a.pathname)"
+DRAWN = "document.querySelectorAll('.diagram > svg:has(.node, .actor)').length"
 # The whole query arrives at once, so that no result belongs to a part of it.
 PASTE = '''const box = document.querySelector('.md-search__input');
     box.focus(); box.value = arguments[0]; box.dispatchEvent(new KeyboardEvent('keyup'));'''
+# The id of each call in Python's reference, with the names in its tables.
+OPTIONS = '''Object.fromEntries([...document.querySelectorAll('.doc-function')].map((call) => [
+    call.querySelector('.doc-heading').id,
+    [...call.querySelectorAll('td:first-child > code')].map((name) => name.textContent)]))'''
+# Takes a screenshot of a picture, and tells the brightness of its top edge, from 0 to 1, and the contrast
+# within each of its labels, as WCAG defines it. An image counts as one label.
+MEASURE = '''const [picture, png, done] = arguments;
+    const image = new Image();
+    image.onload = () => {
+      const canvas = new OffscreenCanvas(image.width, image.height)
+        .getContext('2d', { willReadFrequently: true });
+      canvas.drawImage(image, 0, 0);
+      const whole = picture.getBoundingClientRect();
+      const shades = ({ x, y, width, height }) => {
+        const { data } = canvas.getImageData(x - whole.x, y - whole.y, Math.ceil(width), Math.ceil(height));
+        const linear = (i) => (data[i] / 255) ** 2.2;
+        return Float64Array.from({ length: data.length / 4 },
+          (_, i) => 0.2126 * linear(4 * i) + 0.7152 * linear(4 * i + 1) + 0.0722 * linear(4 * i + 2)).sort();
+      };
+      const labels = [...picture.querySelectorAll('text, span')].filter((label) => label.textContent.trim());
+      done([shades({ x: whole.x + 20, y: whole.y + 2, width: 1, height: 1 })[0],
+        (labels.length ? labels : [picture]).map((label) => {
+          const sorted = shades(label.getBoundingClientRect());
+          return [label.textContent, (sorted.at(-1) + 0.05) / (sorted[0] + 0.05)];
+        })]);
+    };
+    image.src = `data:image/png;base64,${png}`;'''
 
 
 class Document(html.parser.HTMLParser):
@@ -67,14 +102,71 @@ def browser(chromium, request):
     assert not chromium.get_log('browser')  # A request to another host would have failed, and be here.
 
 
-@pytest.mark.parametrize('words', SEARCHES)
-def test_a_search_has_the_right_page_among_its_first_three(browser, words):
+def search(browser, words):
     browser.execute_script(PASTE, '')
     wait_until('the search is ready', lambda: 'Type to start' in browser.value(
         "document.querySelector('.md-search-result__meta').textContent"))
     browser.execute_script(PASTE, words)
-    found = wait_until('there are results', lambda: browser.value(RESULTS))
+    return wait_until('there are results', lambda: browser.value(RESULTS))
+
+
+def pages_with(pattern):
+    """Maps their addresses to their Markdown."""
+    return {str(page.relative_to(DOCS)).replace('README', 'index').replace('.md', '.html'): text
+            for page in sorted(DOCS.rglob('*.md')) if re.search(pattern, text := page.read_text())}
+
+
+@pytest.mark.parametrize('words', SEARCHES)
+def test_a_search_has_the_right_page_among_its_first_three(browser, words):
+    found = search(browser, words)
     assert os.path.normpath(f'/deploy/manual/{SEARCHES[words]}.html') in found[:3], found
+
+
+@pytest.mark.parametrize('words, last', [
+    ('Merkle', '/repair/index.html'), ('changelog', '/deploy/CHANGELOG.html'),
+    ('Paxos', '/node/REGISTERS.html')])
+def test_the_pages_for_users_rank_above_the_design_pages_and_the_changelog(browser, words, last):
+    def has_loaded():  # The list grows as the reader scrolls.
+        browser.execute_script("document.querySelector('.md-search__scrollwrap').scrollBy(0, 10000)")
+        return last in browser.value(RESULTS)
+
+    search(browser, words)
+    wait_until(f'{last} is found', has_loaded)
+    for_users = [bool(re.match(r'/(index|python/|deploy/(manual|kubernetes)/|proto/client/.*index)', page))
+                 for page in browser.value(RESULTS)]
+    assert for_users[0] and for_users == sorted(for_users, reverse=True), browser.value(RESULTS)
+
+
+def test_the_copy_button_takes_the_commands_without_prompts_and_output(site, browser):
+    browser.execute_cdp_cmd('Browser.grantPermissions', {'permissions': ['clipboardReadWrite']})
+    pages = pages_with('```console')
+    assert 'deploy/manual/tutorial.html' in pages
+    for page, text in pages.items():
+        browser.get(site + page)
+        sessions = re.findall(r'```console\n(.*?)```', text, re.S)
+        blocks = browser.find_elements('css selector', 'pre:has(.gp)')
+        for session, block in zip(sessions, blocks, strict=True):
+            browser.execute_script("arguments[0].scrollIntoView({ block: 'center' })", block)
+            button, = wait_until('it has its button', lambda: block.find_elements('tag name', 'button'))
+            button.click()
+            copied = browser.execute_async_script('navigator.clipboard.readText().then(arguments[0])')
+            commands = re.findall(r'^ *\$ ((?:.*\\\n)*.*)', session, re.M)
+            assert re.findall('.+', copied) == '\n'.join(commands).splitlines(), page
+
+
+def test_each_call_of_python_shows_all_its_options(site, browser):
+    checked = set()
+    for name in sorted(name for name in shoal.__all__ if (HTML / f'python/{name}.html').exists()):
+        browser.get(f'{site}python/{name}.html')
+        shown = {anchor.rpartition('.')[2]: names for anchor, names in browser.value(OPTIONS).items()}
+        for call, function in inspect.getmembers(getattr(shoal, name), inspect.isfunction):
+            if not call.startswith('_') and (rest := inspect.getfullargspec(function).varkw):
+                hint = function.__annotations__[rest]
+                hint = eval(hint, function.__globals__) if isinstance(hint, str) else hint
+                options, = typing.get_args(hint)
+                assert all(shown[call].count(it) == 1 for it in options.__annotations__), (name, call, shown)
+                checked.add(f'{name}.{call}')
+    assert {'Client.put', 'AsyncClient.bucket', 'Bucket.scan', 'AsyncBucketRegisters.add'} <= checked
 
 
 def test_all_links_resolve_and_no_page_loads_from_another_host(site):
@@ -97,16 +189,26 @@ def test_all_links_resolve_and_no_page_loads_from_another_host(site):
     assert not broken, '\n'.join(broken[:50])
 
 
-def test_all_diagrams_are_drawn(site, browser):
-    docs = HTML.with_name('docs')
-    counts = {str(page.relative_to(docs)): count for page in docs.rglob('*.md')
-              if (count := page.read_text().count('```mermaid'))}
-    assert counts['README.md'] == read('README.md').count('```mermaid')
-    drawn = "document.querySelectorAll('.diagram > svg:has(.node, .actor)').length"
-    for page in sorted(counts, reverse=True):
-        browser.get(site + page.replace('README', 'index').replace('.md', '.html'))
-        wait_until(f'{page} has its diagrams', lambda: browser.value(drawn) == counts[page])
-    browser.wait_for('.diagram', 'stands in')
+def test_all_diagrams_and_charts_are_drawn_and_readable_in_the_readers_theme(site, browser):
+    pages = pages_with(r'```mermaid|\.svg\)')
+    assert pages['index.html'].count('```mermaid') == read('README.md').count('```mermaid') > 0
+    for page, text in pages.items():
+        browser.get(site + page)
+        wait_until(f'{page} has its diagrams', lambda: browser.value(DRAWN) == text.count('```mermaid'))
+        pictures = browser.value("[...document.querySelectorAll('.diagram > svg, article img[src$=svg]')]")
+        assert pictures, page
+        for scheme in 'light', 'dark':
+            browser.prefer(scheme)
+            wait_until(f'the page is {scheme}', lambda: (scheme == 'dark') == browser.value(
+                'parseInt(getComputedStyle(document.body).backgroundColor.slice(4)) < 128'))
+            for picture in pictures:
+                browser.execute_script("arguments[0].scrollIntoView({ block: 'center' })", picture)
+                edge, labels = browser.execute_async_script(MEASURE, picture, picture.screenshot_as_base64)
+                assert edge < 0.1 if scheme == 'dark' else edge > 0.7, (page, scheme)
+                assert not [label for label, contrast in labels if contrast < 4.5], (page, scheme, labels)
+    browser.refresh()
+    assert browser.value('document.body.dataset.mdColorScheme') == 'slate'
+    browser.prefer('light')
 
 
 @pytest.mark.parametrize('page, selector, words', [

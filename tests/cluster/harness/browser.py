@@ -21,6 +21,7 @@ class Browser(webdriver.Chrome):
     def __init__(self, url):
         options = webdriver.ChromeOptions()
         for flag in ('--headless', '--disable-gpu', '--disable-dev-shm-usage', '--disable-component-update',
+                     '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-sync',
                      '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
                      *['--no-sandbox'] * (os.geteuid() == 0)):
             options.add_argument(flag)
@@ -44,6 +45,10 @@ class Browser(webdriver.Chrome):
         self.execute_cdp_cmd('Emulation.setDeviceMetricsOverride',
                              {'width': width, 'height': height, 'deviceScaleFactor': 1, 'mobile': True})
 
+    def prefer(self, scheme):
+        self.execute_cdp_cmd('Emulation.setEmulatedMedia',
+                             {'features': [{'name': 'prefers-color-scheme', 'value': scheme}]})
+
 
 class Page(Browser):
     def __init__(self, node):
@@ -52,8 +57,7 @@ class Page(Browser):
     def check(self, state):
         for width, scheme in VIEWS:
             self.resize(width, 700)
-            self.execute_cdp_cmd('Emulation.setEmulatedMedia',
-                                 {'features': [{'name': 'prefers-color-scheme', 'value': scheme}]})
+            self.prefer(scheme)
             assert self.value('document.documentElement.scrollWidth') == width
             red = self.value('parseInt(getComputedStyle(document.body).backgroundColor.slice(4))')
             assert (red < 128) == (scheme == 'dark')
