@@ -99,6 +99,8 @@ static bool seems_beyond_reach(const struct peers *peers, uint64_t id)
 {
     const struct peer *peer = peer_of(peers, id);
 
+    if (peer && peer->interactive.port_closed) /* It has crashed, and gossip will soon say so. */
+        return false;
     return is_beyond_reach(peers, id) ||
            (owes_for_ms(peers, peer) >= LATE_MS &&
             peers->awake_ms >= peer->interactive.heard_awake_ms + QUIET_MS);
@@ -122,12 +124,20 @@ static bool holds_for_most(const struct peers *peers,
     return 2 * count > members;
 }
 
+void connectivity_hold_doubt(struct peers *peers)
+{
+    peers->env->doubts_until_ms = peers->env->now_ms + DOUBT_MS;
+}
+
 /* Silent owners alone would prove nothing, because two failed nodes look the same to every healthy
  * one. If all of those said `cut_off`, clients could not tell them from the nodes that are. */
-void connectivity_doubt(struct peers *peers)
+bool connectivity_doubt(struct peers *peers)
 {
-    if (holds_for_most(peers, seems_beyond_reach))
-        peers->env->doubts_until_ms = peers->env->now_ms + DOUBT_MS;
+    const bool doubts = holds_for_most(peers, seems_beyond_reach);
+
+    if (doubts)
+        connectivity_hold_doubt(peers);
+    return doubts;
 }
 
 /* An idle link does not show that it is broken. So when a second peer has just become late, this

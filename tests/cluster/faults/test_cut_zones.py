@@ -7,6 +7,7 @@ import itertools
 
 import pytest
 
+from harness.cluster import wait_until
 from harness.regions import delaying, found
 from harness.ways import ways_through
 
@@ -53,3 +54,21 @@ def test_no_client_takes_a_result_from_a_zone_that_is_cut_off(cluster, loops, ha
             keys = use_all(lambda: 'cut_off' in nodes[0].log())
         answers = outside.call('get_many', 'new', keys, {'consistency': 'local_quorum'})['results']
         assert [key for key, answer in zip(keys, answers) if not answer['values']] == []
+
+
+def test_a_loop_passes_its_doubt_on_with_the_answer(cluster):
+    """The client's own loop has sent nothing to the silent nodes, so it could not know."""
+    node, *others = nodes = cluster.start('abcde', loops=2, **SETTINGS)
+    for key in map(str, itertools.count()):
+        place = node.call('locate', 'b', key)
+        owners = [owner['name'] for owner in place['owners']]
+        if place['partition'] % 2 == 1 and node.name in owners:
+            break
+    fallback = next(each for each in nodes if each.name not in owners)
+    wait_until('its first second has passed', lambda: node.status()['uptime_ms'] > 2000)
+    for other in set(others) - {fallback}:
+        other.pause()
+    answer = node.call('put', 'b', key, 'v')
+    for other in others:
+        other.resume()
+    assert (answer['acks']['fallbacks'], answer.get('unfit')) == (1, 'cut_off')

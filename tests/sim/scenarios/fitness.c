@@ -153,6 +153,9 @@ const struct scenario scenarios_fitness[] = {
      .script = "wait 2000; A B split C D E; C sloppy_put; wait 900; C sloppy_put;"
                "wait 900; C sloppy_put; C never_doubted; heal;",
      .loops = 1},
+    {"sick_survivors_have_no_doubt",
+     .script = "wait 2000; B C E kill; wait 300; A sloppy_put; A never_doubted; B C E start;",
+     .loops = 1},
     {"sick_link_is_broken",
      .script = "A put 3; B split C;" FIVE_SECONDS "B or_object_is_unfit C; A is_fit;"
                "A B C spares_none; heal; B C gets_fit;",
