@@ -4,7 +4,6 @@
 #include "node/io/net/net.h"
 #include "node/io/net/own_address.h"
 
-#include <errno.h>
 #include <stdio.h>
 
 unsigned address_only_version(const struct address *listening)
@@ -59,18 +58,25 @@ struct address address_choose(const struct address *all, unsigned count,
     return all[best];
 }
 
+/* False after ipv6.disable=1 at the boot, and with the sysctl disable_ipv6. */
+static bool ipv6_is_on(void)
+{
+    const struct address loopback = {.ip[15] = 1};
+
+    return net_try_address(&loopback) == 0;
+}
+
 unsigned address_lacking_version(const struct address *all, unsigned count)
 {
     bool named[2] = {false, false}, present[2] = {false, false}; /* IPv6, IPv4 */
 
     /* A reload checks a numeric address on the thread of gossip, which must not block. */
-    if (count < 2)
+    if (count < 2 || !ipv6_is_on())
         return 0;
     for (unsigned i = 0; i < count; i++) {
         const bool ipv4 = address_is_ipv4(&all[i]);
 
-        if (address_is_loopback(&all[i]) || net_is_link_local(&all[i]) ||
-            net_try_address(&all[i]) == -EAFNOSUPPORT)
+        if (address_is_loopback(&all[i]) || net_is_link_local(&all[i]))
             continue;
         named[ipv4] = true;
         present[ipv4] |= !local_address_is_lacking(&all[i]);

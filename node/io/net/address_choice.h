@@ -12,7 +12,7 @@ struct address address_choose(const struct address *all, unsigned count,
                               const struct address *listening);
 
 /* Returns 4 or 6 if a name has addresses of both versions of IP, and the machine has one only of
- * the other version. Otherwise it returns 0. */
+ * the other version. Otherwise it returns 0, as it does if IPv6 is switched off. */
 unsigned address_lacking_version(const struct address *all, unsigned count);
 
 /* Returns 4 or 6 if a socket at this address has only that version of IP, and 0 if it has both. */

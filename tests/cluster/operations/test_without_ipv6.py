@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """On a kernel without IPv6, "every address" means those of IPv4, for each port of a node and a gateway."""
+import pathlib
 import socket
 
 import pytest
@@ -26,10 +27,15 @@ def test_every_port_of_a_node_opens(cluster, anywhere):
         assert 'address-unusable' not in nodes[0].log()
 
 
-def test_a_name_with_both_versions_is_not_waited_for(cluster):
+@pytest.mark.parametrize('switched_off_by', ['boot', 'sysctl'])
+def test_a_name_with_both_versions_is_not_waited_for(cluster, switched_off_by):
     with named_hosts(cluster) as site:
         node, _ = site.add_group(2, listen_node=f'n1:{NODE_PORT}')
-        node.forbidden = call_filter.IPV6
+        if switched_off_by == 'boot':
+            node.forbidden = call_filter.IPV6
+        else:
+            with node.host.entered():  # It holds only for the host's own namespace.
+                pathlib.Path('/proc/sys/net/ipv6/conf/all/disable_ipv6').write_text('1')
         site.names.answers['n1'] = ['fd77:2::11', '10.77.2.11']
         wait_until('it answers', node.start().status)
         assert 'node_address=10.77.2.11:' in node.log() and 'setting=listen_node' not in node.log()
