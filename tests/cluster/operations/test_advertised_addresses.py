@@ -105,15 +105,16 @@ def test_an_ipv6_address_that_never_comes_is_named_only_while_members_are_silent
         wait_whole([node.start() for node in nodes])
         n1.stop()
         n2.stop()
-        newcomer = site.add_node('n3', seed=[f'10.77.2.99:{NODE_PORT}'])
+        newcomer = site.add_node('n3', seed=[f'10.77.2.99:{NODE_PORT}'],  # Long names leave the least room.
+                                 expect=['n3', *(f'shoal-production-{number}' for number in range(9))])
         for node in n1, newcomer:
             name = node.host.name
             node.settings['listen_node'] = f'{name}:{NODE_PORT}'
             site.names.answers[name] = [f'fd77:2::{node.host.number}', node.host.addresses['default']]
             node.start()
         for node in n1, newcomer:
-            wait_until('it names the cause', lambda: 'lacked at the start (then restart this node), or UDP '
-                       'is blocked' in str(node.status()['waiting_for']))
+            wait_until('it names the cause', lambda: str(node.status()['waiting_for']).endswith(
+                'started before its IPv6 or IPv4 address (then restart it)'))
         wait_until('it advises', lambda: 'If the silent members use IPv6, restart n1' in advice(n1))
         wait_whole([n1, n2.start()])
         wait_until('the advice is gone', lambda: not advice(n1))
@@ -150,6 +151,15 @@ def test_a_seed_that_leads_to_the_node_itself_is_not_called_silent(cluster):
             '`seed` leads to this node itself: use a name with the addresses of all nodes, and no load '
             'balancer'))
         wait_until('n2 blames the silent seed', lambda: 'firewall' in str(n2.status()['waiting_for']))
+
+
+def test_the_first_node_under_a_name_for_all_nodes_suspects_no_load_balancer(cluster):
+    with named_hosts(cluster) as site:
+        node, _ = site.add_group(2, listen_node=f'*:{NODE_PORT}', seed=[f'nodes:{NODE_PORT}'])
+        add_ipv6(site, node.host, 11)
+        site.names.answers['nodes'] = ['fd77:2::11', '10.77.2.11']
+        node.start()
+        wait_until('it says so', lambda: str(node.status()['waiting_for']).endswith('names this node alone'))
 
 
 @pytest.mark.parametrize('listen, only, words', [
