@@ -73,6 +73,15 @@ def test_every_setting_is_passed_on_from_the_variables_or_named_as_fixed():
         assert passed != (f'`{setting}`' in fixed or setting.startswith(('listen_', 'advertise_'))), setting
 
 
+def test_the_gateway_of_the_small_file_is_recreated_with_every_setting_of_the_nodes():
+    """Otherwise `up` trusts its last health, and succeeds although no node can start."""
+    def variables(part):
+        return set(re.findall(r'\$\{(\w+)', json.dumps(part)))
+
+    model = yaml.safe_load(read('deploy/compose-small.yaml'))
+    assert set() < variables(model['x-settings']) <= variables(model['services']['gateway'])
+
+
 def test_the_page_lists_the_names_that_a_project_must_avoid():
     model = yaml.safe_load(FILE.read_text())
     assert [name for name in [*model['services'], *model['volumes']]
