@@ -189,6 +189,12 @@ static void decode_opening(struct reader *reader, struct member_meta *meta)
         meta->opening = (struct member_opening){(enum opening_stage)stage, MIN(thousandths, 1000U)};
 }
 
+/* A node before 0.14 omits it. */
+static uint32_t decode_boot_digest(struct reader *reader)
+{
+    return reader->rest.size >= sizeof(uint32_t) ? reader_u32(reader) : 0;
+}
+
 bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
 {
     struct reader reader = {.rest = bytes};
@@ -238,7 +244,6 @@ bool member_meta_decode(struct bytes bytes, struct member_meta *ret_meta)
         reader.rest.size = 0;
     decode_fitness(&reader, ret_meta);
     decode_opening(&reader, ret_meta);
-    if (reader.rest.size >= sizeof(uint32_t))
-        ret_meta->boot_digest = reader_u32(&reader);
+    ret_meta->boot_digest = decode_boot_digest(&reader);
     return !reader.failed && ret_meta->loops >= 1 && ret_meta->loops <= LOOPS_MAX;
 }

@@ -121,6 +121,8 @@ static void pack_check(const struct check_view *view, const struct check *check,
     pack_entry_str(buffer, "remedy", check->remedy);
     if (checks_accepts(view->node, check->name))
         pack_entry_bool(buffer, "accepted", true);
+    if (check->run == check_by_hand)
+        pack_entry_bool(buffer, "by_hand", true);
     if (check->traits & CHECK_ONE_IS_ENOUGH)
         pack_entry_bool(buffer, "one_is_enough", true);
     if (check->traits & CHECK_COMPARES)

@@ -184,9 +184,10 @@ static json_t *join_check(const json_t *nodes, const json_t *first, bool accepte
         add_to_group(groups, text_at(node, check), node);
     }
     word_groups(groups, json_array_size(nodes), "; ", &text);
-    return json_pack("{ss ss ss sO so ss}", "name", name, "title", json_get_string(first, "title"),
-                     "result", result_names[joined], "nodes", names, "text",
-                     json_text(buffer_bytes(&text)), "remedy", json_get_string(first, "remedy"));
+    return json_pack("{ss ss ss sO so ss sb}", "name", name, "title",
+                     json_get_string(first, "title"), "result", result_names[joined], "nodes",
+                     names, "text", json_text(buffer_bytes(&text)), "remedy",
+                     json_get_string(first, "remedy"), "by_hand", json_get_bool(first, "by_hand"));
 }
 
 static bool is_accepted(const struct arguments *arguments, const char *name)
@@ -231,9 +232,12 @@ static void print_field(const char *label, const char *text)
 static void print_check(const json_t *check, enum result result)
 {
     if (result != FAILED) {
-        printf("  %-14s %s\n", json_get_string(check, "name"), json_get_string(check, "title"));
-        if (json_get_string(check, "text")[0])
-            print_field("", json_get_string(check, "text"));
+        const char *detail =
+            json_get_string(check, json_get_bool(check, "by_hand") ? "remedy" : "text");
+
+        printf("  %-16s %s\n", json_get_string(check, "name"), json_get_string(check, "title"));
+        if (detail[0])
+            printf("  %-16s (%s)\n", "", detail);
         return;
     }
     printf("\nFAILED %s", json_get_string(check, "name"));

@@ -26,7 +26,6 @@ from harness.tokens import Tokens, start_with_tokens
 
 SMALL = {'partitions': 16, 'segment_bytes': '1 MiB'}
 PRODUCTION = 'deploy/manual/operate/production.md'
-BY_HAND = 'no node can see this'
 
 
 def start_all(nodes):
@@ -53,7 +52,7 @@ def test_the_manual_and_the_table_name_the_same_checks(cluster):
     in_status, others, by_hand = re.split(r'^## ', read('deploy/manual/reference/doctor.md'), flags=re.M)[2:5]
     shown = re.findall(r'shoal_check_failed\{check="(\w+)"', ask(node, '/metrics')[1])
     assert re.findall(r'^\| `(\w+)`', in_status, re.M) == shown
-    unseen = [check['name'] for check in checks if check['text'] == BY_HAND]
+    unseen = [check['name'] for check in checks if check.get('by_hand')]
     assert shown + re.findall(r'^\| `(\w+)`', others, re.M) + unseen == names
     assert re.findall(r'`(\w+)`', by_hand) == unseen
 
@@ -118,7 +117,7 @@ def test_a_cluster_that_follows_the_manual_passes_every_check_that_can_be_seen(c
         assert shoal('backup', here / 'backups', *flags).returncode == 0
         wait_until('nothing fails', lambda: doctor(*flags)[0] == 0)
         for name, check in doctor(*flags)[1].items():
-            assert check['result'] == 'passed' or check['text'] == BY_HAND, name
+            assert check['result'] == 'passed' or check['by_hand'], name
         assert 'advice' not in shoal('status', *flags).stdout
         for node in nodes:
             node.stop()
@@ -151,6 +150,7 @@ def test_the_command_joins_the_members_results(cluster):
     assert results == sorted(results, key=order.index)
     text = shoal('doctor', '--node', c.address).stdout
     assert text.index('FAILED zones at a, b') < text.index(checks['zones']['remedy']) < text.index('Passed')
+    assert checks['ntp']['result'] == 'unseen' and checks['ntp']['remedy'] in text
     assert 'checks' not in shoal('status', '--json', '--node', c.address).stdout
     assert [each['alarm'] for each in advice_on(a, 'zones')] == [False] and not advice_on(a, 'machines')
 
@@ -247,7 +247,7 @@ def replace_by_copy(path):
 
 def swap_for_copy(path):
     path.rename(path.with_name('former'))
-    shutil.copytree(path.with_name('former'), path)
+    shutil.copytree(path.with_name('former'), path, copy_function=os.link)  # as `cp -al` does
 
 
 LOSSES = {
@@ -262,7 +262,7 @@ LOSSES = {
 
 
 def test_files_that_vanish_are_an_alarm_while_reads_and_probes_go_on(cluster):
-    nodes = start_all([with_admin(cluster, [name], loops=loops, loop_port_step=1000, **SMALL)[0]
+    nodes = start_all([with_admin(cluster, [name], loops=loops, **SMALL)[0]
                        for name, (loops, _) in LOSSES.items()])
     for node in nodes:
         for key in range(30):
@@ -292,7 +292,7 @@ def test_files_that_vanish_are_an_alarm_while_reads_and_probes_go_on(cluster):
 
 def test_files_that_the_node_removes_itself_raise_no_alarm(cluster):
     """Compaction removes segments all the while, under links, and after a start that has copied the store."""
-    node = cluster.add('a', loops=1, loop_port_step=1000, compression='true', **SMALL)
+    node = cluster.add('a', loops=1, compression='true', **SMALL)
     for name in 'real', 'store':
         (node.directory / name).mkdir()
     node.data.symlink_to('real')
