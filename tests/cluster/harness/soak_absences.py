@@ -48,6 +48,7 @@ def wait_returned(victim, nodes, kept=0):
     wait_recovered(nodes)
     data = pathlib.Path(victim.settings['data_dir'])
     assert not [*data.rglob('given-up.*'), *data.rglob('deleted.*')]
+    assert 'files-vanished' not in victim.log()  # It has moved its old store itself.
     assert len([*data.rglob('aside.*')]) == kept * int(victim.settings.get('loops', 1)), victim.log()
 
 

@@ -302,7 +302,7 @@ def test_a_trial_upgrade_under_load_can_be_taken_back(cluster, release):
 def test_doctor_takes_members_before_0_14_for_unseen(cluster):
     a, b, c = nodes = cluster.add_group('abc', partitions=16)
     for node in nodes:
-        node.program = old_tree(V0_13) / last_release.SHOALD
+        node.program = old_tree(V0_13) / 'build' / last_release.SHOALD
         node.start()
     wait_voting(nodes)
     done = tool('doctor', '--node', c.address)
