@@ -77,6 +77,7 @@ func (r *request) warnOfLostPrefix(given []Option) {
 // proto/model/context_token.h.
 func isContext(data []byte) bool {
 	const tokenBytesMin, macBytes = 25, 16
+	const macZerosMax = 5 // A MAC is random, and one in 30 billion has more. Packed numbers usually do.
 	token := usable(data, true)
 	if len(token) < tokenBytesMin || token[0] < 1 || token[0] > 3 {
 		return false
@@ -85,6 +86,9 @@ func isContext(data []byte) bool {
 	if token[0] > 1 {
 		end += 4 + int64(binary.LittleEndian.Uint32(token[end:])) // the counters of a data type
 	}
+	if end+4+macBytes < size && binary.LittleEndian.Uint16(token[end:]) == 0 {
+		return false // Without a clock, it has no request ids and no timestamp either.
+	}
 	for _, itemBytes := range []int64{20, 16} { // the clock, and the request ids
 		if end+2 > size {
 			return false
@@ -92,5 +96,5 @@ func isContext(data []byte) bool {
 		end += 2 + itemBytes*int64(binary.LittleEndian.Uint16(token[end:]))
 	}
 	timestampBytes := size - end - macBytes
-	return (timestampBytes == 0 || timestampBytes == 8) && !bytes.HasSuffix(token, make([]byte, macBytes))
+	return (timestampBytes == 0 || timestampBytes == 8) && bytes.Count(token[size-macBytes:], []byte{0}) <= macZerosMax
 }

@@ -5,6 +5,7 @@ import { READ_ONLY } from './options.js';
 
 const TOKEN_BYTES_MIN = 25;
 const MAC_BYTES = 16;
+const MAC_ZEROS_MAX = 5; // a MAC is random, and one in 30 billion has more; packed numbers usually do
 
 /**
  * Whether the counts in `data` add up to its size as those of a context do. For random bytes, the chance of that is
@@ -17,9 +18,12 @@ export function isContext(data) {
   if (token[0] < 1 || token[0] > 3) return false;
   let end = 5; // the version, and the id of the cluster key
   if (token[0] > 1) end += 4 + token.readUInt32LE(end); // the counters of a data type
+  // Without a clock, it has no request ids and no timestamp either.
+  if (!token[end] && !token[end + 1] && token.length !== end + 4 + MAC_BYTES) return false;
   for (const itemBytes of [20, 16]) { // the clock, and the request ids
     if (end + 2 > token.length) return false;
     end += 2 + itemBytes * token.readUInt16LE(end);
   }
-  return [0, 8].includes(token.length - end - MAC_BYTES) && token.subarray(-MAC_BYTES).some(Boolean); // 8: a timestamp
+  return [0, 8].includes(token.length - end - MAC_BYTES) && // 8: a timestamp
+    token.subarray(-MAC_BYTES).filter((byte) => byte === 0).length <= MAC_ZEROS_MAX;
 }
