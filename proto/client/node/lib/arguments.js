@@ -30,6 +30,18 @@ function isLiteral(object) {
 }
 
 /**
+ * Reads a method, or a property that a Proxy does not list. A strict Proxy throws for each name that it lacks.
+ * @param {any} options @param {string} name
+ */
+function undeclared(options, name) {
+  try {
+    return name in Object.prototype ? undefined : options[name];
+  } catch {
+    return warnOnce('the options are a Proxy that throws for some names, so those options count as not given');
+  }
+}
+
+/**
  * The options that Object.entries misses. An unknown one is not refused, because a class may have other members.
  * @param {any} options @param {readonly string[]} known @returns {[string, any][]}
  */
@@ -38,10 +50,13 @@ function hiddenOptions(options, known) {
   for (const name of hidden.filter((each) => !known.includes(each) && !each.startsWith('_'))) {
     warnOnce(`the options have a getter or an inherited property '${name}', which this call does not know and ignores`);
   }
-  return known.filter((name) => !Object.prototype.propertyIsEnumerable.call(options, name)).flatMap((name) => {
-    const value = options[name];
-    if (typeof value === 'function' && FUNCTION_OPTIONS.includes(name)) return [[name, value.bind(options)]];
-    return hidden.includes(name) || (isProxy(options) && value !== undefined) ? [[name, value]] : [];
+  const proxy = isProxy(options);
+  return known.flatMap((name) => {
+    if (!(proxy || name in options) || Object.prototype.propertyIsEnumerable.call(options, name)) return [];
+    if (hidden.includes(name)) return [[name, options[name]]];
+    const value = undeclared(options, name);
+    if (typeof value === 'function') return FUNCTION_OPTIONS.includes(name) ? [[name, value.bind(options)]] : [];
+    return value === undefined || value === null ? [] : [[name, value]];
   });
 }
 
