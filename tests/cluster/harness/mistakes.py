@@ -11,8 +11,10 @@ import inspect
 import json
 import shlex
 import string
+import struct
 import types
 import warnings
+import xmlrpc.client
 from collections.abc import Iterator
 from datetime import timedelta
 
@@ -57,7 +59,8 @@ async def _attempt(code, names):
 
 async def _python_case(case, names):
     names |= {**case, 'STALE': bytes(case['STALE']), 'FRESH': bytes(case['FRESH']), 'shoal': shoal,
-              'types': types, 'timedelta': timedelta, 'Repr': types.SimpleNamespace(dumps=repr, loads=repr)}
+              'struct': struct, 'types': types, 'timedelta': timedelta, 'xmlrpc': xmlrpc,
+              'Repr': types.SimpleNamespace(dumps=repr, loads=repr)}
     with warnings.catch_warnings(record=True) as warned:
         warnings.simplefilter('ignore')
         warnings.simplefilter('default', RuntimeWarning)
