@@ -197,7 +197,7 @@ export class Monitor {
     this.#looking = false;
     for (const node of this.#nodes()) {
       const { connection, health } = node;
-      if (!connection || health.slow) {
+      if (!connection || connection.doubted || health.slow) { // a dropped connection is not the node's fault
         [health.late, health.checkLooks] = [false, undefined];
         continue;
       }
