@@ -96,9 +96,9 @@ def test_the_silence_of_an_avoided_node_leaves_the_other_links_alone(cluster):
     assert thread.usable() == [B, C]
 
 
-def after_a_lost_greeting(cluster, rest_s):
+def after_a_lost_greeting(cluster, rest_s, connected=(B,)):
     """A thread that is connected to B. It has dialled A, which has closed the link during its rest."""
-    thread = Thread(cluster, [B])
+    thread = Thread(cluster, connected)
     assert thread.pick(A, B) == B
     thread.router.now += rest_s
     thread.router.fail(thread.links[A], 'closed the connection')
@@ -115,6 +115,38 @@ def test_a_quiet_thread_dials_no_owners_for_its_next_thousand_attempts(cluster):
 def test_a_greeting_that_fails_at_once_does_not_make_a_thread_quiet(cluster):
     thread = after_a_lost_greeting(cluster, 0)
     assert thread.pick(A) == B and A in thread.links
+
+
+def node_at(cluster, address):
+    return cluster.hosts[address].nodes[0]
+
+
+def test_a_quiet_thread_prefers_a_healthy_link_to_a_slow_owner(cluster):
+    thread = after_a_lost_greeting(cluster, 11, [B, C])
+    cluster.avoid(node_at(cluster, C), '', thread.router.now)
+    assert thread.pick(C, A) == B and set(thread.links) == {B, C}
+
+
+def test_a_quiet_thread_does_not_dial_a_slow_node_to_ask_for_its_recovery(cluster):
+    thread = after_a_lost_greeting(cluster, 11)
+    cluster.avoid(node_at(cluster, A), '', thread.router.now)
+    thread.router.now += 11
+    assert thread.pick(A) == B and list(thread.links) == [B]
+
+
+@pytest.mark.parametrize('trouble', ['slow', 'cut_off', 'error'])
+def test_a_quiet_thread_dials_owners_when_its_only_node_is_in_trouble(cluster, trouble):
+    """The other nodes have been restarted, and count as failed until they are connected again."""
+    thread = after_a_lost_greeting(cluster, 11)
+    for address in A, C:
+        cluster.failed(node_at(cluster, address), shoal.ShoalError('unreachable', ''), thread.router.now)
+    thread.router.now += 11
+    if trouble == 'error':
+        cluster.shun(node_at(cluster, B), True, thread.router.now)
+    else:
+        cluster.avoid(node_at(cluster, B), '' if trouble == 'slow' else trouble, thread.router.now)
+    thread.pick(A, B, C)
+    assert set(thread.links) == {A, B, C}
 
 
 def test_a_quiet_thread_dials_for_a_batch(cluster):
