@@ -16,8 +16,8 @@ const (
 	batchBytesMax, elementBytesMax = 256 << 10, 64 << 10
 )
 
-// An Item is one key of a write of many keys. A delete ignores its Value, but refuses one that is
-// a causal context, which belongs into Option.
+// An Item is one key of a write of many keys. A delete ignores its Value, but warns of one that
+// looks like a causal context, which belongs into Option.
 type Item struct {
 	Key   string
 	Value []byte
@@ -53,6 +53,7 @@ func (b *Bucket) PutMany(ctx context.Context, items []Item, opts ...Option) ([]W
 // It takes the write options, [LWW] and [ReturnValues].
 func (b *Bucket) DeleteMany(ctx context.Context, items []Item, opts ...Option) ([]Written, error) {
 	r, err := b.request(ctx, "Bucket.DeleteMany", opts, forDelete)
+	r.client.warnOfContexts(items)
 	return many(r, err, methodDelete, items, 1<<optContext, (*parser).written,
 		func(r *request, p *writePlace) (Written, *Error) { return r.sendInTurn(p, (*request).delete) })
 }
@@ -116,9 +117,6 @@ func checkMembers(m *method, items []Item, allowed optionSet) *Error {
 		err := checkSize("a key", item.Key, keyBytesMax)
 		if err == nil && m.hasValue {
 			err = checkValue(item.Value)
-		}
-		if err == nil && m == methodDelete && item.Option.id == optNone && isContext(item.Value) {
-			err = badRequest("the Value of the key %q is a causal context; give it as Option: Seen(context)", item.Key)
 		}
 		if err == nil && item.Option.id != optNone {
 			_, err = new(options).apply("an Item of this call", []Option{item.Option}, allowed)

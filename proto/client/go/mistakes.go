@@ -72,6 +72,17 @@ func (r *request) warnOfLostPrefix(given []Option) {
 	}
 }
 
+// warnOfContexts takes the items of a delete. They may be those of a put, whose values can be any bytes.
+func (c *Client) warnOfContexts(items []Item) {
+	for i := range items {
+		if items[i].Option.id == optNone && isContext(items[i].Value) {
+			c.warnOnce("the Value of an Item looks like a causal context, but DeleteMany ignores it and " +
+				"removes all values; give a context as Option: Seen(context)")
+			return
+		}
+	}
+}
+
 // isContext reports whether the counts in data add up to its size as those of a causal context do. For
 // random bytes, the chance of that is below one in a billion. The layout is that of
 // proto/model/context_token.h.

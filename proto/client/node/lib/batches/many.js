@@ -43,12 +43,21 @@ function itemOf(method, given, shared) {
       key: toBytes('key', key, 1, 1024), value: toBytes('value', value, 0, 8 << 20), own: protocolOptions(method, { context }),
     };
   }
-  if (method === 'delete' && isUint8Array(given) && isContext(Buffer.from(given))) {
-    throw new TypeError('a context stands in the place of a key; write one entry as [[key, context]]');
-  }
   if (method === 'get' || !Array.isArray(given)) return { key: toBytes('key', given, 1, 1024), own: {} };
   if (given.length > 2) throw new TypeError('a key to delete must be key or [key, context]');
   return { key: toBytes('key', given[0], 1, 1024), own: protocolOptions(method, { context: given[1] }) };
+}
+
+/**
+ * Refuses [key, context] without its array. Other shapes only warn, because a binary key may look like a context too.
+ * @param {any[]} entries
+ */
+function checkForContexts(entries) {
+  const first = entries.findIndex((each) => isUint8Array(each) && isContext(Buffer.from(each)));
+  if (first === 1 && entries.length === 2 && !Array.isArray(entries[0])) {
+    throw new TypeError('a context stands in the place of a key; write one entry as [[key, context]]');
+  }
+  if (first >= 0) warnOnce('a key of deleteMany looks like a context; if it is one, write [[key, context]]');
 }
 
 /**
@@ -150,7 +159,9 @@ export async function many(newRequest, method, bucket, given, options) {
   const name = toBytes('bucket', bucket, 1, 255);
   const shared = protocolOptions(`${method}Many`, options);
   const withContext = splitOptions(shared)[1]; // nothing is read then
-  const rows = several(given).map((each) => itemOf(method, each, shared));
+  const entries = several(given);
+  if (method === 'delete') checkForContexts(entries);
+  const rows = entries.map((each) => itemOf(method, each, shared));
   checkTimeout(shared.timeout_ms ?? 1);
   if (rows.length === 0) return [];
   const optionsOf = (/** @type {Item} */ { own }) => 'context' in own ? { ...withContext, ...own } : { ...shared };
