@@ -7,6 +7,7 @@
 #include "node/io/net/net.h"
 #include "proto/metrics/exposition.h"
 
+#include <arpa/inet.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
@@ -48,14 +49,24 @@ static void note_advertised_name(struct certificates *certificates)
         certificates->refused_s = 0;
 }
 
+static bool is_address(const char *host)
+{
+    struct in6_addr ip;
+
+    return inet_pton(AF_INET, host, &ip) == 1 || inet_pton(AF_INET6, host, &ip) == 1;
+}
+
 bool certificates_may_be_refused(struct certificates *certificates, const struct tls_stream *stream)
 {
     const char *asked = tls_asked_name(stream);
     bool may;
 
     mutex_lock(&certificates->mutex);
-    may =
-        certificates->lacked_name[0] && (!asked || lacks_name(certificates->served.context, asked));
+    if (asked)
+        may = lacks_name(certificates->served.context, asked);
+    else
+        may = tls_bad_certificate(stream) || is_address(certificates->lacked_name);
+    may = may && certificates->lacked_name[0];
     mutex_unlock(&certificates->mutex);
     return may;
 }

@@ -45,7 +45,8 @@ struct tls_stream *certificates_accept(struct certificates *certificates, bool a
 void certificates_note_used_name(struct certificates *certificates, const struct tls_stream *stream,
                                  int fd);
 /* Whether the certificate lacks an advertised name, and this client may be looking for that. A
- * client that dials an IP address does not say which name it expects. */
+ * client that dials an IP address does not say which name it expects, and nor do health checks. So
+ * it counts only if it has sent an alert, or if the certificate lacks an address. */
 bool certificates_may_be_refused(struct certificates *certificates,
                                  const struct tls_stream *stream);
 void certificates_note_refusal(struct certificates *certificates);

@@ -13,6 +13,8 @@ enum {
     HANDSHAKE_MS = 10000,
     /* How long a client may be silent in its handshake while others wait for theirs. */
     PATIENCE_MS = 1000,
+    /* A client that stays longer than this after it has got the certificate has not refused it. */
+    REFUSAL_MS = 5000,
     HANDSHAKES_MIN = 8,
     HANDSHAKES_MAX = 256,
     /* The helper thread gets at most this many first messages of handshakes at once. Further ones
@@ -233,12 +235,24 @@ static void establish(struct client_tls *tls, struct tls_client *client)
     free_handshake(handshake);
 }
 
+/* If a handshake fails for a certificate, the side that sends the alert is the one that refuses. */
+static void watch_for_refusal(const struct client_tls *tls, struct tls_client *client)
+{
+    const struct handshake *handshake = client->handshake;
+    const bool node_sends = handshake->wire.size > 0;
+    const bool is_refused = handshake->stream && tls_bad_certificate(handshake->stream);
+
+    if (is_refused && node_sends)
+        client->may_refuse = false;
+    else if (is_refused || (node_sends && handshake->result == TLS_E_MORE))
+        client->may_refuse = certificates_may_be_refused(tls->certificates, handshake->stream);
+}
+
 static void continue_handshake(struct client_tls *tls, struct tls_client *client)
 {
     struct handshake *handshake = client->handshake;
 
-    if (handshake->wire.size > 0 && handshake->result == TLS_E_MORE)
-        client->may_refuse = certificates_may_be_refused(tls->certificates, handshake->stream);
+    watch_for_refusal(tls, client);
     if (handshake->wire.size > 0 || client->asked_ms == 0)
         client->asked_ms = clock_us() / 1000;
     queue_raw_output(client, &handshake->wire);
@@ -330,7 +344,7 @@ void client_tls_ended(struct client_tls *tls, struct tls_client *client)
     } else if (handshake) {
         free_handshake(handshake);
     }
-    if (client->may_refuse)
+    if (client->may_refuse && clock_us() / 1000 < client->asked_ms + REFUSAL_MS)
         certificates_note_refusal(tls->certificates);
     tls_free(TAKE(client->stream));
     set_kind(tls, client, CLIENT_CLOSING);

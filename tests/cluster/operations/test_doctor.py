@@ -16,7 +16,7 @@ import time
 import pytest
 
 from harness.admin import ask, metrics, with_admin
-from harness.certificates import Authority, connect, replace
+from harness.certificates import Authority, connect, replace, use_tls
 from harness.cluster import SHOALD, mounted, shoal, shoald, wait_until, wait_voting, wait_whole
 from harness.doctor import advice_on, check_at, doctor, wait_check
 from harness.manual import read, snippet
@@ -379,10 +379,38 @@ def test_a_certificate_without_the_nodes_name_gets_advice_once_it_is_refused(clu
     assert check['result'] == 'failed' and check['text'].endswith('127.0.0.1, to which clients are sent')
     assert not advice_on(node, 'certificate')
 
-    refuse(node, authority.context())
-    advice, = wait_until('the status shows it', lambda: advice_on(node, 'certificate'))
+    advice, = wait_until('the status shows it',
+                         lambda: advice_on(node, 'certificate') or refuse(node, authority.context()))
     assert 'lacks the name 127.0.0.1' in advice['text'] and not advice['alarm']
     renewed = authority.issue('DNS:shoal.test,IP:127.0.0.1')
     replace(own.key, renewed.key.read_bytes())
     replace(own.file, renewed.file.read_bytes())
     wait_check(node, 'certificate', 'passed')
+
+
+def test_a_connection_that_ends_for_another_reason_has_not_refused_the_certificate(cluster):
+    authority = Authority(cluster.directory)
+    own = authority.issue('DNS:shoal.test')
+    by_name, idle, strict = nodes = [cluster.add(name, tls='optional', **own.settings, **SMALL)
+                                     for name in ('by_name', 'idle', 'strict')]
+    by_name.settings['advertise_client'] = f'localhost:{by_name.client_port}'
+    strict.settings.update(tls='required', tls_client_ca_file=authority.file)
+    known = authority.context(own)
+    known.check_hostname = False
+    use_tls(strict, known)
+    start_all(nodes)
+
+    unused = connect(idle.client_port, known)
+    refuse_by_closing(by_name, authority.context())  # A health check does the same, and asks for no name.
+    anonymous = authority.context()
+    anonymous.check_hostname = False
+    with pytest.raises(OSError):  # Here it is the node that refuses.
+        connect(strict.client_port, anonymous).socket.recv(1)
+    time.sleep(5.5)  # A refusal would have come by now (REFUSAL_MS).
+    unused.socket.close()
+    assert 'showed no client certificate' in strict.log()
+    wait_until('it has left', lambda: idle.status()['tls']['connections'] == 0)
+    assert [node.name for node in nodes if advice_on(node, 'certificate')] == []
+
+    wait_until('an alert counts without a name too',
+               lambda: advice_on(by_name, 'certificate') or refuse_with_alert(by_name, authority.context()))
