@@ -154,11 +154,15 @@ struct check_result check_tls(const struct check_view *view)
                         tls_mode_name(mode));
 }
 
-/* The tool reports each backup to all members, and a restart forgets that. */
+/* The tool reports each backup to all members. A restart forgets that, so the node cannot judge
+ * until it has run for as long as a backup counts. */
 struct check_result check_backup(const struct check_view *view)
 {
     const uint64_t done_ms = view->sum->backup_done_ms, now_ms = view->node->env.now_ms;
 
+    if (done_ms == 0 && view->node->replica.files.has_state &&
+        now_ms <= view->node->env.started_ms + BACKUP_OLD_MS)
+        return check_result(CHECK_UNSEEN, "the node has restarted, and forgotten earlier backups");
     if (done_ms == 0)
         return check_result(CHECK_FAILED, "no backup has been reported since the node started");
     if (now_ms <= done_ms + BACKUP_OLD_MS)

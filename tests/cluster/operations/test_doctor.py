@@ -168,6 +168,15 @@ def test_the_command_joins_the_members_results(cluster):
     assert not any(check['result'] == 'passed' for check in checks.values())
 
 
+def test_a_restart_does_not_fail_the_check_of_backups(cluster):
+    node, = start_all([cluster.add('a', **SMALL)])
+    assert check_at(node, 'backup')['result'] == 'failed'
+    node.call('ping', {'backup_done': True})
+    assert check_at(node, 'backup')['result'] == 'passed'
+    node.stop()
+    assert check_at(start_all([node])[0], 'backup')['result'] == 'unseen'
+
+
 def test_another_node_does_not_answer_for_a_member(cluster):
     a, b = cluster.add_group('ab', **SMALL)
     b.settings['advertise_client'] = a.address

@@ -121,6 +121,11 @@ static void test_a_backup_counts_for_a_day(void **state)
     assert_int_equal(check_backup(&view).outcome, CHECK_PASSED);
     env->now_ms += 2 * 3600 * 1000;
     assert_string_equal(check_backup(&view).text, "the last backup was reported 26 h ago");
+
+    /* Even a node that has restarted would have heard of a backup by now. */
+    f->rig.machines[0].node->replica.files.has_state = true;
+    view.sum = &(struct loop_status){0};
+    assert_int_equal(check_backup(&view).outcome, CHECK_FAILED);
     env->now_ms = sum.backup_done_ms;
 }
 
