@@ -37,6 +37,9 @@ CHECK(copies, check_copies, CHECK_OF_CLUSTER,
 CHECK(zone_and_weight, check_zone_and_weight, 0,
     "The zone and the weight in the settings are in effect",
     "Correct the setting and reload, or put it into effect with `shoal zone` or `shoal weight`")
+CHECK(settings, check_settings, 0,
+    "No setting is ignored",
+    "Correct or remove it, and run `shoal reload`. A variable or a port needs a restart")
 CHECK(restart, check_restart, 0,
     "The node could start again with its present files",
     "Restore or correct the file if necessary, and run `shoal reload`, which tests and applies it")
@@ -67,6 +70,9 @@ CHECK(tokens, check_tokens, 0,
 CHECK(tls, check_tls, 0,
     "Clients must use TLS",
     "Set it up as manual/operate/tls.md says. If you trust the network, set accept = tls")
+CHECK(tls_key, check_tls_key, 0,
+    "Other users cannot open the key of the certificate",
+    "Run `chmod o=` on that file. If somebody may have read it, replace the key")
 CHECK(backup, check_backup, CHECK_ONE_IS_ENOUGH,
     "A backup has succeeded within the last day",
     "Run `shoal backup` on a schedule, as manual/operate/backup.md says")

@@ -36,6 +36,11 @@ struct check_result check_memory(const struct check_view *view)
     return view->facts->memory;
 }
 
+struct check_result check_settings(const struct check_view *view)
+{
+    return view->facts->settings;
+}
+
 struct check_result check_data_dir(const struct check_view *view)
 {
     struct check_result result = view->facts->absolute_paths;
@@ -152,6 +157,20 @@ struct check_result check_tls(const struct check_view *view)
         return CHECK_PASSES;
     return check_result(CHECK_FAILED, "TLS is %s, so tokens and data may travel in plain text",
                         tls_mode_name(mode));
+}
+
+struct check_result check_tls_key(const struct check_view *view)
+{
+    const struct env *env = &view->node->env;
+
+    if (env->config.tls == TLS_OFF)
+        return CHECK_PASSES;
+    if (env->tls.key_mode == 0)
+        return check_result(CHECK_UNSEEN, "the key's file cannot be found");
+    if (!(env->tls.key_mode & TLS_KEY_EXPOSED))
+        return CHECK_PASSES;
+    return check_result(CHECK_FAILED, "the key's file has the mode %03o, so every user may open it",
+                        (unsigned)env->tls.key_mode & 0777U);
 }
 
 /* The tool reports each backup to all members. A restart forgets that, so the node cannot judge

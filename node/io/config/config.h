@@ -83,6 +83,8 @@ MUST_CHECK int config_read_arguments(struct config_arguments *ret_arguments, int
 /* Whether the setting was left at its default. */
 bool config_is_default(const struct config *config, const char *key);
 
+/* Takes the first line off `rest`, which is what remains of `warnings` and must not be empty. */
+struct bytes config_next_warning(struct bytes *rest);
 /* Checks that the settings fit together, and adds warnings for those that have no effect. Call it
  * after all sources have been read. */
 MUST_CHECK int config_check(struct config *config, char ret_error[static CONFIG_ERROR_SIZE]);

@@ -92,11 +92,10 @@ void setup_log_warnings(const struct config *config)
     struct bytes rest = buffer_bytes(&config->warnings);
 
     while (rest.size > 0) {
-        const uint8_t *end = memchr(rest.data, '\n', rest.size);
-        int size = (int)(end - rest.data);
+        const struct bytes line = config_next_warning(&rest);
 
-        log_write(LOG_WARNING, "settings-ignored reason=\"%.*s\"", size, (const char *)rest.data);
-        rest = bytes_of(end + 1, rest.size - (size_t)size - 1);
+        log_write(LOG_WARNING, "settings-ignored reason=\"%.*s\"", (int)line.size,
+                  (const char *)line.data);
     }
     start_files_log_paths(config);
 }

@@ -221,6 +221,13 @@ static void take_settings(struct setup_watch *watch)
     struct setup_facts *facts = &watch->facts;
 
     facts->accepted = accepted_checks(&given->accept);
+    facts->settings = setup->settings->start_files.in_effect;
+    if (setup->admin_address.port != 0 && !setup->admin) {
+        check_result_join(&facts->settings,
+                          check_result(CHECK_FAILED,
+                                       "listen_admin has no effect: its default port was taken, so "
+                                       "the node has no admin port. Set another, or `off`"));
+    }
     facts->absolute_paths = setup->settings->start_files.absolute;
     facts->memory = judge_memory(setup, memory_limit_read(1));
     facts->has_settings = true;

@@ -86,6 +86,22 @@ static struct check_result check_paths(const struct config *config)
     return CHECK_PASSES;
 }
 
+/* Names the first setting without effect. `client_open` is exempt: it is then ignored in favour of
+ * tokens, and our Compose files always set it. */
+static struct check_result check_warnings(const struct config *config)
+{
+    static const char exempt[] = "client_open ";
+    struct bytes rest = buffer_bytes(&config->warnings);
+
+    while (rest.size > 0) {
+        const struct bytes line = config_next_warning(&rest);
+
+        if (line.size < strlen(exempt) || memcmp(line.data, exempt, strlen(exempt)) != 0)
+            return check_result(CHECK_FAILED, "%.*s", (int)line.size, (const char *)line.data);
+    }
+    return CHECK_PASSES;
+}
+
 void start_files_note(struct start_files *files, const char *file, const struct config *config)
 {
     const char *const paths[START_FILES] = {file ? file : "", config->node.cluster_key_file,
@@ -96,6 +112,7 @@ void start_files_note(struct start_files *files, const char *file, const struct 
         (void)read_digest(i, paths[i], &files->at[i].digest);
     }
     files->absolute = check_paths(config);
+    files->in_effect = check_warnings(config);
     files->has_expect = config->node.expect.count > 0;
 }
 

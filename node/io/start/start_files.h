@@ -17,7 +17,8 @@ struct start_files {
         char path[PATH_MAX]; /* "" if there is no such file */
         uint64_t digest;     /* of its content */
     } at[START_FILES];
-    struct check_result absolute; /* fails if a path in the settings is relative */
+    struct check_result absolute;  /* fails if a path in the settings is relative */
+    struct check_result in_effect; /* fails if a setting is ignored */
     bool has_expect;
 };
 

@@ -86,6 +86,14 @@ void certificates_note_used_name(struct certificates *certificates, const struct
     mutex_unlock(&certificates->mutex);
 }
 
+static unsigned read_key_mode(const struct node_config *config)
+{
+    const char *key = *config->tls_key_file ? config->tls_key_file : config->tls_certificate_file;
+    struct stat status;
+
+    return stat(key, &status) == 0 ? status.st_mode : 0;
+}
+
 /* A node starts even if clients refuse its certificate, because the other nodes need its copies. */
 int certificates_init(struct certificates *certificates, const struct node_config *config,
                       char ret_error[static NODE_ERROR_SIZE])
@@ -97,7 +105,8 @@ int certificates_init(struct certificates *certificates, const struct node_confi
         (struct certificates){.config = config,
                               .served.files = {config->tls_certificate_file, config->tls_key_file,
                                                config->tls_client_ca_file},
-                              .wanted = config->tls != TLS_OPTIONAL};
+                              .wanted = config->tls != TLS_OPTIONAL,
+                              .key_mode = read_key_mode(config)};
     r = pthread_mutex_init(&certificates->mutex, NULL);
     assert(r == 0);
     offer = tls_served_read(&certificates->served, ret_error);
@@ -156,18 +165,17 @@ static void warn_of_names(const struct certificates *certificates)
 static void log_in_use(const struct certificates *certificates, const char *event)
 {
     const struct node_config *config = certificates->config;
-    const char *key = *config->tls_key_file ? config->tls_key_file : config->tls_certificate_file;
-    struct stat status;
+    const unsigned key_mode = read_key_mode(config);
 
     log_write(LOG_INFO, "%s tls=%s expires=%s client_certificates=%s", event,
               tls_mode_name(config->tls),
               tls_date_of(certificates->served.verdict.ends_first.until_s).text,
               *config->tls_client_ca_file ? "required" : "no");
     warn_of_names(certificates);
-    if (stat(key, &status) == 0 && (status.st_mode & S_IRWXO)) {
+    if (key_mode & TLS_KEY_EXPOSED) {
         log_write(LOG_WARNING,
                   "tls-key-exposed mode=%03o hint=\"every user may open the key's file: chmod o=\"",
-                  status.st_mode & 0777U);
+                  key_mode & 0777U);
     }
 }
 
@@ -201,10 +209,14 @@ static void on_watch(struct ev_loop *loop, ev_timer *watcher, int events)
 {
     struct certificates *certificates = CONTAINER_OF(watcher, struct certificates, watch);
     const enum tls_due due = tls_served_watch(&certificates->served, now_s());
+    const unsigned key_mode = read_key_mode(certificates->config);
     char error[NODE_ERROR_SIZE];
 
     (void)loop;
     (void)events;
+    mutex_lock(&certificates->mutex);
+    certificates->key_mode = key_mode;
+    mutex_unlock(&certificates->mutex);
     if (due != TLS_DUE_NOT)
         (void)reload(certificates, due == TLS_DUE_AGAIN, error);
 }
@@ -252,6 +264,7 @@ void certificates_report(struct certificates *certificates, struct tls_report *r
                    *certificates->config->tls_client_ca_file ? ", tls_client_ca_file" : "");
     (void)snprintf(report->lacked_name, sizeof(report->lacked_name), "%s",
                    certificates->lacked_name);
+    report->key_mode = certificates->key_mode;
     report->name_refused =
         certificates->refused_s > 0 && now_s() < certificates->refused_s + REFUSAL_SHOWN_S;
     /* With `tls = optional` all clients may be plain ones, and those can use the node. */

@@ -22,6 +22,7 @@ struct certificates {
     bool wanted;                     /* TLS is required, or a client has tried it */
     char lacked_name[TLS_NAME_SIZE]; /* as in struct tls_report */
     int64_t refused_s;               /* when a client last refused this certificate; 0: never */
+    unsigned key_mode;               /* as in struct tls_report */
 };
 
 /* Reads the files. On failure it returns NODE_E_CONFIG, with a message in `ret_error`. Call

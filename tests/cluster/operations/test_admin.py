@@ -10,6 +10,7 @@ import pytest
 from harness.admin import ROOT, ask, metrics, start_with_admin, with_admin
 from harness.certificates import Authority
 from harness.cluster import SLOW_S, refused, shoal, shoald, wait_delivered, wait_until, wait_whole
+from harness.doctor import check_at
 from harness.faults import Faults
 from harness.gateway import Gateway
 
@@ -210,6 +211,7 @@ def test_whoever_asks_for_a_taken_default_port_serves_without(cluster):
         node.start()
         wait_whole([node])
     assert 'admin-off' in nodes[1].log(), nodes[1].log_end()
+    assert 'no admin port' in check_at(nodes[1], 'settings')['text']
 
 
 def exported(nodes):

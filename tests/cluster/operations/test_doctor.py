@@ -351,6 +351,30 @@ def test_a_node_says_whether_it_could_start_again(cluster):
     assert check_at(edited, 'restart')['result'] == 'passed'
 
 
+def test_an_ignored_setting_fails_until_it_is_corrected(cluster):
+    tokens = Tokens(cluster)
+    tokens.make('chief', 'admin')
+    node = cluster.add('a', client_open='true', client_auth_file=tokens.path, advertise_internal='a:7402',
+                       **SMALL)
+    node.token = tokens.tokens['chief']
+    wait_check(start_all([node])[0], 'settings', 'failed', 'advertise_internal has no effect')
+    reload(node, advertise_internal=None)
+    assert check_at(node, 'settings')['result'] == 'passed' and 'client_open has no effect' in node.log()
+
+    other = cluster.add('b', **SMALL)
+    other.variables = {'SHOAL_MEMORY_MAXX': '1 GiB'}
+    wait_check(start_all([other])[0], 'settings', 'failed', 'SHOAL_MEMORY_MAXX')
+
+
+def test_a_key_that_every_user_may_open_fails_until_that_is_corrected(cluster):
+    own = Authority(cluster.directory).issue('IP:127.0.0.1')
+    own.key.chmod(0o644)
+    node, = start_all([cluster.add('a', tls='optional', **own.settings, **SMALL)])
+    wait_check(node, 'tls_key', 'failed', 'the mode 644')
+    own.key.chmod(0o640)
+    wait_check(node, 'tls_key', 'passed')
+
+
 def test_a_relative_path_is_named_in_full(cluster, monkeypatch):
     monkeypatch.chdir(cluster.directory)
     node, = start_all([cluster.add('a', data_dir='data', **SMALL)])
