@@ -199,8 +199,9 @@ static bool is_accepted(const struct arguments *arguments, const char *name)
     return false;
 }
 
-/* Returns each check that any member knows, with the failures first. */
-static json_t *join_checks(const struct arguments *arguments, const json_t *nodes)
+/* Returns each check that any member knows, with the failures first, and counts the results. */
+static json_t *join_checks(const struct arguments *arguments, const json_t *nodes,
+                           unsigned counts[static RESULTS])
 {
     json_auto_t *checks = json_array();
     json_t *sorted = json_array();
@@ -217,7 +218,7 @@ static json_t *join_checks(const struct arguments *arguments, const json_t *node
     for (unsigned result = 0; result < RESULTS; result++) {
         JSON_EACH (check, checks) {
             if (json_has_string(check, "result", result_names[result]))
-                (void)json_array_append(sorted, check);
+                counts[result] += json_array_append(sorted, check) == 0;
         }
     }
     return sorted;
@@ -269,9 +270,9 @@ static void print_report(const json_t *checks, const unsigned counts[static RESU
 enum exit_code tool_doctor(struct tool *tool)
 {
     bool is_incomplete = false;
-    json_auto_t *nodes = tool_ask_members(tool, ask_member, &is_incomplete);
-    json_auto_t *checks = join_checks(&tool->arguments, nodes);
     unsigned counts[RESULTS] = {0};
+    json_auto_t *nodes = tool_ask_members(tool, ask_member, &is_incomplete);
+    json_auto_t *checks = join_checks(&tool->arguments, nodes, counts);
 
     if (!nodes || (json_array_size(checks) == 0 && is_incomplete))
         return TOOL_ERROR;
@@ -281,10 +282,6 @@ enum exit_code tool_doctor(struct tool *tool)
         if (!find_check(checks, tool->arguments.accepted[i]))
             tool_complain("warning: --accept %s: there is no such check",
                           tool->arguments.accepted[i]);
-    }
-    JSON_EACH (check, checks) {
-        for (unsigned result = 0; result < RESULTS; result++)
-            counts[result] += json_has_string(check, "result", result_names[result]);
     }
     if (tool->arguments.json)
         json_print(json_pack("{sO}", "checks", checks));
