@@ -33,7 +33,8 @@ CHECK(status, check_status, 0,
     "Follow the advice of `shoal status`")
 CHECK(copies, check_copies, CHECK_OF_CLUSTER,
     "Each region has at least three copies",
-    "If there are too few members, add a node with `shoal add`. Otherwise run `shoal replicas 3`")
+    "If there are too few members, add a node with `shoal add`. Otherwise run `shoal replicas 3`, "
+    "with --region if there are several")
 CHECK(zone_and_weight, check_zone_and_weight, 0,
     "The zone and the weight in the settings are in effect",
     "Correct the setting and reload, or put it into effect with `shoal zone` or `shoal weight`")
@@ -45,9 +46,10 @@ CHECK(restart, check_restart, 0,
     "Restore or correct the file if necessary, and run `shoal reload`, which tests and applies it")
 CHECK(data_dir, check_data_dir, 0,
     "Paths are absolute, and data_dir is not under /tmp",
-    "Write absolute paths. To move data_dir to a place such as /var/lib/shoal, stop the node first")
+    "Write absolute paths, and run `shoal reload`. To move data_dir to a place such as "
+    "/var/lib/shoal, stop the node first")
 CHECK(seeds, check_seeds, 0,
-    "A node that has lost its disk would find this cluster",
+    "A node that has lost its disk would not form a new cluster",
     "Give each node two `seed` lines, remove those with `expect`, and run `shoal reload`")
 CHECK(barriers, check_barriers, 0,
     "The store is mounted so that syncs reach the disk",
@@ -77,7 +79,7 @@ CHECK(backup, check_backup, CHECK_ONE_IS_ENOUGH,
     "A backup has succeeded within the last day",
     "Run `shoal backup` on a schedule, as manual/operate/backup.md says")
 CHECK(give_up, check_give_up, 0,
-    "The cluster restores the copies of a lost member by itself",
+    "No setting or hold keeps the cluster from giving up a lost member",
     "End a hold with `shoal hold 0`, and set give_up_after to a time")
 CHECK(sizing, check_by_hand, 0,
     "Loops and partitions suit the data to come",
