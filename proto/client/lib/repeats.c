@@ -160,14 +160,15 @@ bool repeats_ask_fit_node(struct client_turn *turn, struct pending *pending)
     const enum rpc_method method = pending->request.method;
     const bool repeatable = method == RPC_GET || method == RPC_PUT || method == RPC_LIST ||
                             method == RPC_SCAN || pending_reads_first(pending);
+    const bool is_first = !pending->asked_again;
 
-    if (!repeatable || !turn->client->routing || pending->asked_again || pending->waits ||
+    if (!repeatable || !turn->client->routing || pending->waits ||
         !repeats_allowed(turn, pending) ||
         turn->now_us >= (pending->submitted_us + pending->deadline_us) / 2)
         return false;
     pending->asked_again = true;
     pending->patient_us = 0;
-    if (!pick_finds_fit(turn, pending))
+    if (!pick_finds_fit(turn, pending, is_first))
         return false;
     pending->maybe_applied |= pending_sends_write(pending);
     pending_clear_reply(pending);
