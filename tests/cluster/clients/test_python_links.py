@@ -64,6 +64,17 @@ def test_an_idle_link_is_not_used_until_it_has_answered_its_ping(cluster):
     assert thread.usable() == [C]
 
 
+def test_a_node_is_not_slow_because_its_idle_link_was_dropped(cluster):
+    thread = Thread(cluster)
+    thread.send(A)
+    thread.wait(PING_IDLE, answering=[C])
+    cluster.allows_one_more_slow = lambda: True  # Without a layout, it would allow none.
+    for _ in range(20):
+        thread.router.now += 0.01
+        thread.router.look()
+    assert node_at(cluster, A).health.slow and not node_at(cluster, B).health.slow
+
+
 def test_other_threads_give_up_only_their_links_to_the_silent_node(cluster):
     thread, other = Thread(cluster), Thread(cluster)
     thread.send(A)
@@ -127,11 +138,11 @@ def test_a_quiet_thread_prefers_a_healthy_link_to_a_slow_owner(cluster):
     assert thread.pick(C, A) == B and set(thread.links) == {B, C}
 
 
-def test_a_quiet_thread_does_not_dial_a_slow_node_to_ask_for_its_recovery(cluster):
+def test_a_quiet_thread_dials_a_slow_node_to_ask_for_its_recovery(cluster):
     thread = after_a_lost_greeting(cluster, 11)
     cluster.avoid(node_at(cluster, A), '', thread.router.now)
     thread.router.now += 11
-    assert thread.pick(A) == B and list(thread.links) == [B]
+    assert thread.pick(A) == B and set(thread.links) == {A, B}
 
 
 @pytest.mark.parametrize('trouble', ['slow', 'cut_off', 'error'])
