@@ -69,8 +69,8 @@ def test_a_node_is_not_slow_because_its_idle_link_was_dropped(cluster):
     thread.send(A)
     thread.wait(PING_IDLE, answering=[C])
     cluster.allows_one_more_slow = lambda: True  # Without a layout, it would allow none.
-    for _ in range(20):
-        thread.router.now += 0.01
+    for _ in range(300):
+        thread.router.now += shoal._health.LOOK_S
         thread.router.look()
     assert node_at(cluster, A).health.slow and not node_at(cluster, B).health.slow
 
