@@ -33,7 +33,7 @@ void check_result_join(struct check_result *worst, struct check_result other);
 struct setup_facts {
     uint64_t accepted; /* the setting `accept`, with a bit for each row of the table of checks */
     /* The results of the checks of these names, which only the driver can make. */
-    struct check_result store_in_place, lasting_store, barriers, restart, memory, settings;
+    struct check_result store_in_place, lasting_store, barriers, restart, memory, settings, system;
     struct check_result absolute_paths, outside_tmp; /* the two parts of the check `data_dir` */
     bool has_settings;                               /* the remaining fields are known */
     /* These two describe the settings as they were last read, and so the next start. */

@@ -39,8 +39,9 @@ CHECK(zone_and_weight, check_zone_and_weight, 0,
     "The zone and the weight in the settings are in effect",
     "Correct the setting and reload, or put it into effect with `shoal zone` or `shoal weight`")
 CHECK(settings, check_settings, 0,
-    "No setting is ignored",
-    "Correct or remove it, and run `shoal reload`. A variable or a port needs a restart")
+    "No setting is ignored or misleading",
+    "Correct or remove it, and run `shoal reload`. A variable or a port needs a restart. If it is "
+    "the name of the member or the cluster, keep it and set accept = settings")
 CHECK(restart, check_restart, 0,
     "The node could start again with its present files",
     "Restore or correct the file if necessary, and run `shoal reload`, which tests and applies it")
@@ -60,6 +61,10 @@ CHECK(memory, check_memory, 0,
 CHECK(open_files, check_open_files, 0,
     "The limit of open files is high enough",
     "Allow 1048576 open files (ulimit -Hn, LimitNOFILE), and restart the node")
+CHECK(system, check_system, 0,
+    "The system has refused no feature that the node has tried to use",
+    "Allow netlink sockets (under systemd, add AF_NETLINK to RestrictAddressFamilies), and restart "
+    "the node")
 CHECK(same, check_same, CHECK_COMPARES,
     "All members have the same version and limits",
     "Finish the upgrade, or give all nodes the same setting and run `shoal reload`")

@@ -41,6 +41,11 @@ struct check_result check_settings(const struct check_view *view)
     return view->facts->settings;
 }
 
+struct check_result check_system(const struct check_view *view)
+{
+    return view->facts->system;
+}
+
 struct check_result check_data_dir(const struct check_view *view)
 {
     struct check_result result = view->facts->absolute_paths;

@@ -136,7 +136,7 @@ static bool read_now(struct disk *disk, const struct coming_read *read)
     into = (struct iovec){.iov_base = disk->scratch.data, .iov_len = read->size};
     got = preadv2(segment->fd, &into, 1, (off_t)read->offset, disk->reads_wait ? 0 : RWF_NOWAIT);
     if (got < 0 && errno == EOPNOTSUPP && !disk->reads_wait) {
-        disk->reads_wait = true;
+        __atomic_store_n(&disk->reads_wait, true, __ATOMIC_RELAXED); /* setup_watch.c reads it */
         log_write(LOG_WARNING, "reads-wait reason=\"the store's file system cannot say whether a "
                                "read would wait: slow reads will delay other requests\"");
         got = preadv2(segment->fd, &into, 1, (off_t)read->offset, 0);

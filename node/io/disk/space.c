@@ -107,7 +107,8 @@ static void done_spare(struct job *job)
 
     segment_pool_done(&spare->disk->segments.spares, spare->slot, spare->error == 0);
     if (spare->error == EOPNOTSUPP && !spare->disk->segment_pool_refused) {
-        spare->disk->segment_pool_refused = true;
+        /* The thread of setup_watch.c reads it too. */
+        __atomic_store_n(&spare->disk->segment_pool_refused, true, __ATOMIC_RELAXED);
         log_write(LOG_WARNING,
                   "disk-reserves-nothing hint=\"this file system cannot allocate space in advance, "
                   "so deletes fail if another program fills it; give the node a volume of its own, "

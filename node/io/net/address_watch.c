@@ -17,6 +17,7 @@ struct address_watch {
     ev_timer again;
     struct feed *feed;
     struct own_address *own;
+    bool is_blind;
     bool warned; /* that the machine's addresses cannot be listed */
     /* The errand's thread uses only the remaining fields. */
     struct address advertised;
@@ -39,7 +40,8 @@ static void look(struct errand *errand)
 
 static void warn_if_unlisted(struct address_watch *watch)
 {
-    if (watch->local.error == 0 || watch->warned)
+    watch->is_blind = watch->local.error != 0;
+    if (!watch->is_blind || watch->warned)
         return;
     watch->warned = true;
     log_write(
@@ -105,6 +107,11 @@ struct address_watch *address_watch_new(const char *name, struct own_address *ow
     ev_init(&watch->again, on_again);
     timer_start(loop, &watch->again, 0.);
     return watch;
+}
+
+bool address_watch_is_blind(const struct address_watch *watch)
+{
+    return watch && watch->is_blind;
 }
 
 void address_watch_free(struct address_watch *watch)

@@ -16,5 +16,7 @@
 /* `name` is the host and port that the node advertises. The caller keeps ownership of `own`. */
 struct address_watch *address_watch_new(const char *name, struct own_address *own,
                                         struct ev_loop *loop, struct feed *feed);
+/* Whether the last attempt to list the addresses has failed. Accepts NULL. */
+bool address_watch_is_blind(const struct address_watch *watch);
 /* Accepts NULL. */
 void address_watch_free(struct address_watch *watch);

@@ -131,6 +131,47 @@ static struct check_result judge_memory(const struct setup *setup, uint64_t allo
     return CHECK_PASSES;
 }
 
+static struct check_result judge_settings(const struct setup_watch *watch)
+{
+    const struct setup *setup = watch->setup;
+    const char *seed = resolver_unknown_seed(&watch->threads->control_loop.resolver);
+
+    if (setup->settings->start_files.in_effect.outcome != CHECK_PASSED)
+        return setup->settings->start_files.in_effect;
+    if (setup->admin_address.port != 0 && !setup->admin) {
+        return check_result(CHECK_FAILED, "listen_admin has no effect: its default port was taken, "
+                                          "so the node has no admin port. Set another, or `off`");
+    }
+    if (seed)
+        return check_result(CHECK_FAILED, "seed = %.250s has no effect: it has no address", seed);
+    return CHECK_PASSES;
+}
+
+/* ZFS lacks both features of a file system. It serves well if it has a reservation and fast disks,
+ * which no node can see. */
+static struct check_result judge_system(const struct threads *threads)
+{
+    struct check_result result = CHECK_PASSES;
+
+    if (address_watch_is_blind(threads->control_loop.address_watch)) {
+        return check_result(CHECK_FAILED, "the node cannot list the machine's addresses, so it "
+                                          "cannot follow its name to a new one");
+    }
+    for (unsigned i = 0; i < threads->count; i++) {
+        const struct disk *disk = &threads->all[i]->loop.disk;
+
+        if (__atomic_load_n(&disk->segment_pool_refused, __ATOMIC_RELAXED)) {
+            return check_result(CHECK_UNSEEN, "the file system cannot allocate space in advance, "
+                                              "so make sure that no other program can fill it");
+        }
+        if (__atomic_load_n(&disk->reads_wait, __ATOMIC_RELAXED)) {
+            result = check_result(CHECK_UNSEEN, "the file system cannot say whether a read would "
+                                                "wait, so make sure that its reads are fast");
+        }
+    }
+    return result;
+}
+
 static void take_look(struct errand *errand)
 {
     struct setup_watch *watch = CONTAINER_OF(errand, struct setup_watch, look);
@@ -141,6 +182,8 @@ static void take_look(struct errand *errand)
     facts->barriers = watch->mounts.barriers;
     facts->outside_tmp = watch->outside_tmp;
     facts->memory = judge_memory(watch->setup, watch->memory_allowed);
+    facts->settings = judge_settings(watch);
+    facts->system = judge_system(watch->threads);
     if (!watch->outdated)
         facts->restart = watch->restart;
     tell_changes(watch);
@@ -221,13 +264,7 @@ static void take_settings(struct setup_watch *watch)
     struct setup_facts *facts = &watch->facts;
 
     facts->accepted = accepted_checks(&given->accept);
-    facts->settings = setup->settings->start_files.in_effect;
-    if (setup->admin_address.port != 0 && !setup->admin) {
-        check_result_join(&facts->settings,
-                          check_result(CHECK_FAILED,
-                                       "listen_admin has no effect: its default port was taken, so "
-                                       "the node has no admin port. Set another, or `off`"));
-    }
+    facts->settings = judge_settings(watch);
     facts->absolute_paths = setup->settings->start_files.absolute;
     facts->memory = judge_memory(setup, memory_limit_read(1));
     facts->has_settings = true;

@@ -4,6 +4,7 @@
 #include "node/io/disk/data_dir.h"
 #include "node/io/log.h"
 #include "node/io/start/setup.h"
+#include "node/status/checks.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -86,12 +87,14 @@ static struct check_result check_paths(const struct config *config)
     return CHECK_PASSES;
 }
 
-/* Names the first setting without effect. `client_open` is exempt: it is then ignored in favour of
- * tokens, and our Compose files always set it. */
+/* Names the first setting that has no effect or misleads. `client_open` is exempt: it is then
+ * ignored in favour of tokens, and our Compose files always set it. */
 static struct check_result check_warnings(const struct config *config)
 {
     static const char exempt[] = "client_open ";
+    const struct config_list *accept = &config->node.accept;
     struct bytes rest = buffer_bytes(&config->warnings);
+    char error[CONFIG_ERROR_SIZE];
 
     while (rest.size > 0) {
         const struct bytes line = config_next_warning(&rest);
@@ -99,6 +102,15 @@ static struct check_result check_warnings(const struct config *config)
         if (line.size < strlen(exempt) || memcmp(line.data, exempt, strlen(exempt)) != 0)
             return check_result(CHECK_FAILED, "%.*s", (int)line.size, (const char *)line.data);
     }
+    for (unsigned i = 0; i < accept->count; i++) {
+        if (!checks_bit(accept->at[i])) {
+            return check_result(CHECK_FAILED,
+                                "accept = %.250s has no effect: there is no such check",
+                                accept->at[i]);
+        }
+    }
+    if (config_check_names(config, error) != 0)
+        return check_result(CHECK_FAILED, "%.*s", (int)strcspn(error, "\n"), error);
     return CHECK_PASSES;
 }
 

@@ -18,7 +18,7 @@ struct start_files {
         uint64_t digest;     /* of its content */
     } at[START_FILES];
     struct check_result absolute;  /* fails if a path in the settings is relative */
-    struct check_result in_effect; /* fails if a setting is ignored */
+    struct check_result in_effect; /* fails if a setting is ignored or misleads */
     bool has_expect;
 };
 

@@ -9,6 +9,7 @@ import pytest
 
 from harness import call_filter
 from harness.cluster import shoal, wait_until, wait_whole
+from harness.doctor import wait_check
 from harness.named_hosts import NODE_PORT, named_hosts
 
 
@@ -250,3 +251,4 @@ def test_a_node_that_cannot_list_its_addresses_warns(cluster):
         node.forbidden = call_filter.NETLINK
         wait_until('it serves', node.start().serves)
         wait_until('it warns', lambda: 'AF_NETLINK' in node.log())
+        wait_check(node, 'system', 'failed', 'cannot list')

@@ -9,6 +9,7 @@ import tempfile
 import pytest
 
 from harness.cluster import shoald, wait_until
+from harness.doctor import wait_check
 
 pytestmark = pytest.mark.quick
 
@@ -195,6 +196,7 @@ def test_a_misleading_name_is_refused_unless_the_node_is_a_member_already(cluste
     node.start('--zone', '\u201cz\u201d')
     wait_until('it serves', node.serves)
     assert 'name-misleading' in node.log()
+    wait_check(node, 'settings', 'failed', 'only looks like a plain one')
 
 
 def test_files_from_windows_are_read_or_their_encoding_is_named(cluster):

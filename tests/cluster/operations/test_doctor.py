@@ -19,6 +19,7 @@ from harness.admin import ask, metrics, with_admin
 from harness.certificates import Authority, connect, replace, use_tls
 from harness.cluster import SHOALD, mounted, shoal, shoald, wait_until, wait_voting, wait_whole
 from harness.doctor import advice_on, check_at, doctor, wait_check
+from harness.faults import Faults
 from harness.manual import read, snippet
 from harness.named_hosts import named_hosts
 from harness.reloading import reload, write
@@ -58,13 +59,13 @@ def test_the_manual_and_the_table_name_the_same_checks(cluster):
 
 
 @contextlib.contextmanager
-def real_disk():
+def real_disk(*features):
     """The tests' own directories lie under /tmp, and perhaps in a container's layer."""
     with tempfile.TemporaryDirectory(prefix='shoal-test-', dir='/var/tmp') as folder:
         image = pathlib.Path(folder, 'image')
         image.touch()
         os.truncate(image, 4 << 30)
-        subprocess.run(['mkfs.ext4', '-q', '-O', '^has_journal', image], check=True)
+        subprocess.run(['mkfs.ext4', '-q', '-O', ','.join(['^has_journal', *features]), image], check=True)
         with mounted(pathlib.Path(folder, 'disk'), '-o', 'loop', image) as disk:
             yield disk
 
@@ -236,6 +237,7 @@ def test_a_store_that_does_not_last_gets_advice_until_that_is_accepted(cluster):
         assert [metrics(node)['shoal_check_failed{check="lasting_store"}'] for node in nodes] == [0, 1, 0]
 
         assert reload(b, accept=['lasting_store', 'of_a_later_release'])['applied'] == ['accept']
+        wait_check(b, 'settings', 'failed', 'accept = of_a_later_release has no effect')
         assert not advice_on(b, 'lasting_store') and 'accept = of_a_later_release has no effect' in b.log()
         assert doctor('--node', a.address)[1]['lasting_store']['result'] == 'accepted'
         wait_until('a forgets it', lambda: not advice_on(a, 'lasting_store'))
@@ -364,6 +366,29 @@ def test_an_ignored_setting_fails_until_it_is_corrected(cluster):
     other = cluster.add('b', **SMALL)
     other.variables = {'SHOAL_MEMORY_MAXX': '1 GiB'}
     wait_check(start_all([other])[0], 'settings', 'failed', 'SHOAL_MEMORY_MAXX')
+
+
+def test_a_seed_without_an_address_fails_until_it_is_removed(cluster):
+    node, = start_all([cluster.add('a', **SMALL)])
+    node.stop()
+    node.settings['seed'] = 'pod.test:7501'
+    Faults(node).lookups_fail = 1000
+    wait_check(start_all([node])[0], 'settings', 'failed', 'seed = pod.test:7501 has no effect')
+    reload(node, seed=None)
+    assert check_at(node, 'settings')['result'] == 'passed'
+
+
+def test_a_file_system_that_lacks_a_feature_does_not_pass(cluster):
+    with real_disk('^extent,^64bit') as disk:  # ext4 needs extents to allocate in advance
+        unreserved = cluster.add('a', data_dir=disk / 'a', **SMALL)
+        waiting = cluster.add('b', **SMALL)
+        Faults(waiting).no_nowait = 1
+        start_all([unreserved, waiting])[1].call('put', 'b', 'k', b'v')
+        waiting.stop()
+        start_all([waiting])[0].call('get', 'b', 'k')
+        wait_check(waiting, 'system', 'unseen', 'whether a read would wait')
+        wait_check(unreserved, 'system', 'unseen', 'cannot allocate space in advance')
+        unreserved.stop()
 
 
 def test_a_key_that_every_user_may_open_fails_until_that_is_corrected(cluster):
