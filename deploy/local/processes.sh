@@ -68,7 +68,8 @@ start_node()
     size=$(wc -c <"$home/log")
     # A session of its own: Ctrl-C is for this script, not for the node.
     # An older release would refuse `accept` in the file, but only warns of the variable.
-    SHOAL_ACCEPT=lasting_store setsid "$build/node/io/shoald" --config "$home/shoald.conf" </dev/null >>"$home/log" 2>&1 &
+    SHOAL_ACCEPT=lasting_store,${SHOAL_ACCEPT-} \
+        setsid "$build/node/io/shoald" --config "$home/shoald.conf" </dev/null >>"$home/log" 2>&1 &
     echo $! >"$home/pid"
     disown # so that bash does not comment on its end
     wait_begun $! "$home/log" "$size" || {

@@ -4,6 +4,7 @@
 #include "node/io/clock.h"
 #include "node/io/config/value.h"
 #include "node/io/start/setup.h"
+#include "proto/base/memory.h"
 #include "proto/io/system_limits.h"
 
 #include <errno.h>
@@ -217,10 +218,13 @@ __attribute__((format(printf, 2, 3))) static void set_variable(const char *name,
         abort();
 }
 
-/* The caller's variables are dropped, because they may describe a real node. */
+/* The caller's variables are dropped, because they may describe a real node. Only the checks that
+ * it accepts are kept. */
 static void set_variables(const struct throwaway *cluster, unsigned node)
 {
     const uint16_t *ports = cluster->ports[node];
+    const char *given = getenv("SHOAL_ACCEPT");
+    CLEANUP(mem_freep) char *accepted = mem_string(given ? given : "");
 
     (void)clearenv();
     set_variable("SHOAL_NAME", "node%u", node + 1);
@@ -235,7 +239,7 @@ static void set_variables(const struct throwaway *cluster, unsigned node)
     set_variable("SHOAL_LISTEN_CLIENT", "%s:%u",
                  cluster->open && node == 0 ? "0.0.0.0" : "127.0.0.1", ports[CLIENT_PORT]);
     set_variable("SHOAL_LISTEN_ADMIN", "127.0.0.1:%u", ports[ADMIN_PORT]);
-    set_variable("SHOAL_ACCEPT", "lasting_store");
+    set_variable("SHOAL_ACCEPT", "lasting_store,%s", accepted);
     set_variable("SHOAL_NODES_PER_MACHINE", "%d", NODES);
     set_variable("SHOAL_PARTITIONS", "64"); /* listing and dropping visit each of them */
     if (!cluster->logs)

@@ -13,6 +13,7 @@ import pytest
 
 from harness.client_rules import CLIENTS, execute
 from harness.cluster import SLOW_S, environment, free_port, not_installed, shoal as tool, shoald
+from harness.doctor import doctor
 from harness.gateway import Http
 from harness.manual import ROOT, snippet
 
@@ -91,7 +92,7 @@ test('keepTtl', async () => {
 @pytest.mark.parametrize('is_open', [False, True])
 def test_the_readme_runs_against_it_and_nothing_is_left(tmp_path, is_open):
     variables = {**environment(), 'TMPDIR': str(tmp_path), 'SHOAL_DATA_DIR': str(tmp_path / 'real'),
-                 'SHOAL_CONFIG': 'missing.conf'}
+                 'SHOAL_CONFIG': 'missing.conf', 'SHOAL_ACCEPT': 'tls'}
     flags = ['--client-open', f'--port={free_port()}'] if is_open else ['--port=0']
     with subprocess.Popen([SHOALD, '--throwaway', '--until-eof', *flags], env=variables, text=True,
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
@@ -105,6 +106,7 @@ def test_the_readme_runs_against_it_and_nothing_is_left(tmp_path, is_open):
         assert re.search(r'expires_ms": ?[1-9]', tool('register', 'get', 'b', 'k', '--json', '--node',
                                                       address).stdout)
         assert tool('buckets', '--node', address).returncode == 0
+        assert doctor('--node', address)[1]['tls']['result'] == 'accepted'
         if is_open:
             process.send_signal(signal.SIGINT)
             process.wait(SLOW_S)
