@@ -327,7 +327,8 @@ enum request_next forwarding_reply(struct requests *requests, struct request *re
     if (request_outgrows_answers(requests, request, message->payload.size) &&
         request_queue_again(requests, request, message->payload.size))
         return REQUEST_ENDS;
-    if (message->flags & MESSAGE_DOUBTS)
+    request->answer.doubts = message->flags & MESSAGE_DOUBTS;
+    if (request->answer.doubts)
         connectivity_hold_doubt(requests->peers);
     buffer_append(&answer, message->payload.data, message->payload.size);
     request_answer(requests, request, &answer);

@@ -56,19 +56,21 @@ def test_no_client_takes_a_result_from_a_zone_that_is_cut_off(cluster, loops, ha
         assert [key for key, answer in zip(keys, answers) if not answer['values']] == []
 
 
-def test_a_loop_passes_its_doubt_on_with_the_answer(cluster):
-    """The client's own loop has sent nothing to the silent nodes, so it could not know."""
-    node, *others = nodes = cluster.start('abcde', loops=2, **SETTINGS)
+@pytest.mark.parametrize('is_forwarded', [False, pytest.param(True, marks=pytest.mark.nightly)])
+def test_a_loop_passes_its_doubt_on_with_the_answer(cluster, is_forwarded):
+    """The client's own loop has sent nothing to the silent nodes, so it could not know. If the client asks
+    the fallback, the answer also passes from one node to another."""
+    owner, *others = cluster.start('abcde', loops=2, **SETTINGS)
     for key in map(str, itertools.count()):
-        place = node.call('locate', 'b', key)
-        owners = [owner['name'] for owner in place['owners']]
-        if place['partition'] % 2 == 1 and node.name in owners:
+        place = owner.call('locate', 'b', key)
+        owners = [each['name'] for each in place['owners']]
+        if place['partition'] % 2 == 1 and owners[0] == owner.name:
             break
-    fallback = next(each for each in nodes if each.name not in owners)
-    wait_until('its first second has passed', lambda: node.status()['uptime_ms'] > 2000)
+    fallback = next(each for each in others if each.name not in owners)
+    wait_until('its first second has passed', lambda: owner.status()['uptime_ms'] > 2000)
     for other in set(others) - {fallback}:
         other.pause()
-    answer = node.call('put', 'b', key, 'v')
+    answer = (fallback if is_forwarded else owner).call('put', 'b', key, 'v')
     for other in others:
         other.resume()
     assert (answer['acks']['fallbacks'], answer.get('unfit')) == (1, 'cut_off')
