@@ -100,6 +100,7 @@ def test_a_destructor_may_use_a_client_that_is_collected_with_it(cluster):
                 self.db.close()
                 print('stored')
 
+        gc.disable()  # An earlier collection could put a socket before its owner, and the socket would warn.
         own = shoal.Client(sys.argv[1])
         work('k', own)
         lease = Lease()
