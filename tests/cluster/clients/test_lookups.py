@@ -23,7 +23,7 @@ COMMANDS = '''get b k, put b k v, del b k, get-many b k, watch b k, counter add 
     map get b k, register get b k, lock b k -- true, list b, scan b, follow b --retry-seconds 0,
     load b @/rows.csv, drop b, backup @/new, restore @/old --yes, export, import @/export, status, health,
     locate b k, top, buckets, group, consistency, bench --seconds 1, add n, remove n, replace n m, identity n,
-    weight n=2, zone n=z, replicas, region remove r, cancel, hold 1m, repair, compact, reload,
+    weight n=2, zone n=z, replicas, region remove r, cancel, hold 1m, repair, compact, reload, doctor,
     key add @/copy.key'''
 
 
