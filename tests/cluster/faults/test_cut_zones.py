@@ -60,12 +60,11 @@ def test_no_client_takes_a_result_from_a_zone_that_is_cut_off(cluster, loops, ha
 def test_a_loop_passes_its_doubt_on_with_the_answer(cluster, is_forwarded):
     """The client's own loop has sent nothing to the silent nodes, so it could not know. If the client asks
     the fallback, the answer also passes from one node to another."""
-    owner, *others = cluster.start('abcde', loops=2, **SETTINGS)
-    for key in map(str, itertools.count()):
-        place = owner.call('locate', 'b', key)
-        owners = [each['name'] for each in place['owners']]
-        if place['partition'] % 2 == 1 and owners[0] == owner.name:
-            break
+    nodes = cluster.start('abcde', loops=2, **SETTINGS)
+    key = next(key for key in map(str, range(100)) if nodes[0].call('locate', 'b', key)['partition'] % 2 == 1)
+    owners = [each['name'] for each in nodes[0].call('locate', 'b', key)['owners']]
+    owner = next(each for each in nodes if each.name == owners[0])
+    others = [each for each in nodes if each is not owner]
     fallback = next(each for each in others if each.name not in owners)
     wait_until('its first second has passed', lambda: owner.status()['uptime_ms'] > 2000)
     for other in set(others) - {fallback}:
