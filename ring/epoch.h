@@ -11,6 +11,7 @@
  *     switching  to          from, and also in to */
 #pragma once
 
+#include "proto/model/indexes.h"
 #include "ring/change.h"
 #include "ring/declaration.h"
 #include "ring/given_up.h"
@@ -54,6 +55,7 @@ struct epoch {
     struct given_up given_up;
     struct groups groups; /* A bucket keeps its groups for ever. */
     struct declaration declaration;
+    struct indexes indexes;
 };
 
 /* Epochs are reference-counted within one thread. Release each result with epoch_free. */

@@ -14,6 +14,8 @@ enum {
     TIMEOUT_MS_MAX = 60000,
     RPC_FAIR_TIMEOUT_MS = 20, /* The cluster is not blamed for a call that allows less time. */
     RPC_PAGE_KEYS_MAX = 1000,
+    RPC_QUERY_SIZE_MAX = 16384,
+    RPC_QUERY_CURSOR_SIZE_MAX = 2048,
     RPC_FOLLOW_CURSOR_SIZE_MAX = 4 << 20, /* Other cursors are no longer than a key. */
     /* The highest value that the protocol accepts for n, r, w and the like. A layout allows
      * less. */
@@ -119,6 +121,7 @@ enum rpc_error rpc_error_of(struct bytes text);
     X(RATE_LIMIT, "rate_limit")                                                                    \
     X(BAD_CURSOR, "bad_cursor")                                                                    \
     X(ID_AHEAD, "id_ahead")                                                                        \
+    X(NO_INDEX, "no_index")                                                                        \
     X(TLS, "tls")                                                                                  \
     X(CERTIFICATE, "certificate") /* only libshoal gives this and those below */                   \
     X(OTHER_CLUSTER, "other_cluster")                                                              \

@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Fills the page of a query from the merged records of a round.
+ *
+ * The index only proposes keys. An owner whose copy lacks a term is silent about the key, although
+ * that copy may be the newer one. The merge then flags the record, and settle.c replaces it by the
+ * result of a get. So a key is shown only under a term of a value that readers see.
+ *
+ * A key that is written during the query may have left its term by then, as a ticket does that is
+ * ordered by its last change. If its new term still belongs on this page, the key *moves* there.
+ * Otherwise a busy key would be missing from pages that it matches all the time. */
+#include "node/listing/page.h"
+#include "node/listing/query.h"
+#include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
+
+#include <stdlib.h>
+
+struct match {
+    struct slice_record record;
+    struct bytes place;  /* the entry under which the key is shown */
+    struct buffer moved; /* holds `place` if the key has moved */
+};
+
+struct matches {
+    unsigned count;
+    struct match *at;
+    struct buffer terms; /* scratch space */
+};
+
+static void matches_fini(struct matches *matches)
+{
+    for (unsigned i = 0; i < matches->count; i++)
+        buffer_fini(&matches->at[i].moved);
+    mem_free(matches->at);
+    buffer_fini(&matches->terms);
+}
+
+/* Whether `a` comes before `b` in the order of the page. */
+static bool comes_before(const struct page *page, struct bytes a, struct bytes b)
+{
+    return (page->request.options.reverse ? bytes_compare(b, a) : bytes_compare(a, b)) < 0;
+}
+
+/* Whether the entry lies between the beginning of the page and the round's `end`. An empty `end` is
+ * that of the query. */
+static bool is_on_page(const struct page *page, struct bytes entry, struct bytes end)
+{
+    const struct query *query = page->index_query;
+
+    return bytes_compare(entry, buffer_bytes(&query->low)) >= 0 &&
+           bytes_compare(entry, buffer_bytes(&query->high)) < 0 &&
+           (query->start.size == 0 || comes_before(page, buffer_bytes(&query->start), entry)) &&
+           (end.size == 0 || !comes_before(page, end, entry));
+}
+
+static void find_shown_terms(const struct page_entry *entry, struct bytes fields,
+                             struct buffer *ret_terms)
+{
+    buffer_clear(ret_terms);
+    for (unsigned i = 0; i < entry->shown_count; i++) {
+        if (entry->is_register)
+            terms_of_value(fields, entry->state.value, ret_terms);
+        else if (!version_is_item(entry->shown[i]))
+            terms_of_value(fields, entry->shown[i]->value, ret_terms);
+    }
+}
+
+/* Adds the key to the matches, unless none of its terms is on the page. */
+static void try_entry(const struct page *page, const struct page_entry *entry, struct bytes end,
+                      struct matches *matches)
+{
+    struct match match = {.record = entry->record, .place = slice_place(&entry->record)};
+    const struct term *terms;
+    size_t count;
+
+    find_shown_terms(entry, buffer_bytes(&page->index_query->fields), &matches->terms);
+    terms = (const struct term *)matches->terms.data;
+    count = matches->terms.size / sizeof(*terms);
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal(term_bytes(&terms[i]), entry->record.term)) {
+            matches->at[matches->count++] = match;
+            return;
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        buffer_clear(&match.moved);
+        buffer_append(&match.moved, terms[i].data, terms[i].size);
+        buffer_append(&match.moved, entry->record.key.data, entry->record.key.size);
+        match.place = buffer_bytes(&match.moved);
+        if (is_on_page(page, match.place, end)) {
+            matches->at[matches->count++] = match;
+            return;
+        }
+    }
+    buffer_fini(&match.moved);
+}
+
+static int compare_places(const void *left, const void *right)
+{
+    const struct match *a = left, *b = right;
+
+    return bytes_compare(a->place, b->place);
+}
+
+/* Finds the matches among the first `count` records, in ascending order. */
+static void find_matches(struct listing *listing, const struct page *page,
+                         const struct scan_part *part, unsigned count, struct matches *ret_matches)
+{
+    CLEANUP(entry_fini) struct page_entry entry = page_blank_entry(listing, page);
+    struct reader reader = slice_records(part->slice);
+
+    ret_matches->at = mem_resize(NULL, count + 1, sizeof(*ret_matches->at));
+    for (; count > 0 && entry_next(&entry, listing->env, &reader); count--)
+        try_entry(page, &entry, part->last, ret_matches);
+    qsort(ret_matches->at, ret_matches->count, sizeof(*ret_matches->at), compare_places);
+}
+
+/* Lets the part end before the first record whose get has failed, and returns how many records are
+ * left. settle.c has made sure that this is not the first record. */
+static unsigned cut_at_doubt(struct page *page, struct scan_part *part)
+{
+    struct bytes previous = {0};
+    struct slice_record record;
+    unsigned count = 0;
+
+    for (struct reader reader = slice_records(part->slice); slice_next(&reader, &record); count++) {
+        if (settle_is_due(page, &record)) {
+            assert(count > 0);
+            page->full = true;
+            part->last = previous;
+            break;
+        }
+        previous = slice_place(&record);
+    }
+    return count;
+}
+
+/* A key with siblings comes once for each of their terms. Any other comes once on a page. */
+static bool is_repeat(const struct query *query, const struct match *match,
+                      const struct page_entry *entry, struct bytes passed)
+{
+    return bytes_equal(match->place, passed) ||
+           (map_get_number(&query->shown, hash64(query->scope.bucket_key, entry->record.key)) &&
+            (entry->shown_count == 1 || match->moved.size > 0));
+}
+
+static void show(struct listing *listing, struct page *page, struct page_entry *entry)
+{
+    struct query *query = page->index_query;
+    CLEANUP(buffer_fini) struct buffer cursor = {0};
+
+    query_cursor_encode(&query->scope, scan_page_passed(page), &cursor);
+    entry->cursor = buffer_bytes(&cursor);
+    page_add_entry(listing, page, entry);
+    map_set_number(&query->shown, hash64(query->scope.bucket_key, entry->record.key), 1);
+}
+
+void query_take_entries(struct listing *listing, struct page *page, struct scan_part part)
+{
+    CLEANUP(entry_fini) struct page_entry entry = page_blank_entry(listing, page);
+    CLEANUP(matches_fini) struct matches matches = {0};
+    const unsigned settled = cut_at_doubt(page, &part);
+    struct bytes shown = {0};
+
+    find_matches(listing, page, &part, settled, &matches);
+    for (unsigned i = 0; i < matches.count; i++) {
+        const struct match *match =
+            &matches.at[page->request.options.reverse ? matches.count - 1 - i : i];
+        const struct bytes passed = scan_page_passed(page);
+
+        entry.record = match->record;
+        if (!entry_open(&entry, listing->env) || is_repeat(page->index_query, match, &entry, shown))
+            continue;
+        if (!page_has_room(page, &entry)) {
+            page->full = true;
+            return;
+        }
+        /* A key that has moved into an earlier round comes late, but the cursor never goes back. */
+        if (passed.size == 0 || comes_before(page, passed, match->place))
+            scan_page_pass(page, match->place);
+        show(listing, page, &entry);
+        shown = match->place;
+    }
+    page->ended = part.last.size == 0;
+    if (!page->ended)
+        scan_page_pass(page, part.last);
+}
+
+/* The get must hear as many owners as the query, whatever the bucket's settings say. */
+struct rpc_options query_get_options(const struct page *page)
+{
+    const struct rpc_options *asked = &page->request.options;
+    struct rpc_options options = {.set = RPC_OPTION_NOTFOUND_OK};
+
+    if (asked->set & RPC_OPTION_CONSISTENCY) {
+        options.set |= RPC_OPTION_CONSISTENCY;
+        options.consistency = asked->consistency;
+    } else if (asked->set & RPC_OPTION_R || asked->consistency != CONSISTENCY_NONE) {
+        /* A bucket's level has raised `r`, which counts only this region (page_quorums.c). */
+        options.set |= RPC_OPTION_R | RPC_OPTION_PR;
+        options.r = options.pr = asked->r;
+    } else {
+        options.set |= RPC_OPTION_CONSISTENCY;
+        options.consistency = CONSISTENCY_LOCAL_QUORUM;
+    }
+    return options;
+}
