@@ -7,7 +7,7 @@
  *     the client's loop fills a page          page.c              scan_page.c
  *     it saves round trips                    empty_partitions.c, read_ahead.c
  *     a loop asks the owners, and merges      gather.h, merge.h   the same
- *     gets decide doubtful registers          settle.c            the same
+ *     gets decide doubtful registers          settle.c, gets.h    the same
  *     an owner reads from its store           list_read.c         scan_read.c
  *     the payloads between them               slice.h             scan_query.h
  *
@@ -34,11 +34,11 @@ struct ownership {
     struct buffer members, held;
 };
 
-enum { OWNERS_NOTES = 256 };
+enum { GET_NOTES = 256 };
 
-/* How the last gets have fared for the registers that have one set of owners (settle.c). */
-struct owners_note {
-    uint64_t owners;    /* a hash of that set */
+/* How the last gets have fared for one register, or for those with one set of owners (gets.h). */
+struct get_note {
+    uint64_t subject;   /* a hash of the register's name, or of that set */
     uint64_t worked_us; /* when a get has last succeeded */
     uint64_t until_ms;  /* a get has failed, so pages make no further ones before this time */
     uint64_t walk;      /* `walks` at that failure */
@@ -60,7 +60,7 @@ struct listing {
     unsigned settling_gets;  /* the gets that pages have under way (settle.c) */
     unsigned quick_reads;    /* of scans, since the disk was last slow (scan_read.c) */
     uint64_t walks; /* counts the listings of registers whose first page came to this loop */
-    struct owners_note notes[OWNERS_NOTES];
+    struct get_note notes[GET_NOTES];
     TAILQ_HEAD(owner_reads, owner_read) list_reads, scan_reads; /* oldest first */
     uint64_t search_ms; /* when the searches for a prefix go on (list_read.c); UINT64_MAX: never */
     struct ownership ownership;
