@@ -20,11 +20,11 @@ static void check_merged(const struct scan_query *query, struct bytes merged)
 
     must(scan_part_decode(merged, &part));
     for (struct reader reader = slice_records(part.slice); slice_next(&reader, &record);) {
-        const int order = bytes_compare(former, record.key);
+        const int order = bytes_compare(former, slice_place(&record));
 
-        must(scan_covers(query, record.key));
+        must(scan_covers(query, slice_place(&record)));
         must(former.size == 0 || (query->reverse ? order > 0 : order < 0));
-        former = record.key;
+        former = slice_place(&record);
     }
 }
 

@@ -13,6 +13,7 @@ fuzzers = {
   'message': proto_dep,
   'noise': proto_dep,
   'object': proto_dep,
+  'query': listing_dep,
   'range': listing_dep,
   'redis': [gateway_dep, watchdog_dep,
     declare_dependency(link_args: '-Wl,--wrap=shoal_next,--wrap=shoal_submit,' +
@@ -22,6 +23,7 @@ fuzzers = {
   'scan': proto_dep,
   'script': [gateway_dep, watchdog_dep],
   'seal': proto_dep,
+  'terms': [terms_dep, dep_jansson],
   'token': proto_dep,
 }
 
