@@ -5,6 +5,7 @@
 #include "node/machine.h"
 #include "node/status/status.h"
 #include "proto/wire/rpc_batch.h"
+#include "proto/wire/rpc_index.h"
 
 /* A handler either packs `answer`, which is then counted and sent, or leaves it empty and sees to
  * it that the client is answered later. */
@@ -85,6 +86,43 @@ static void declare_groups(struct node *node, struct client_call *call)
     }
     pack_map(result_of(call), 1);
     pack_entry_bool(&call->answer, "grouped", is_grouped);
+}
+
+/* Whether the epoch has declared or dropped this index, and a running member may not know yet. One
+ * that is down does not count, because a declaration must be repeatable without it. */
+static bool index_is_spreading(const struct node *node, const struct declared_index *index)
+{
+    const struct epoch *epoch = node->cluster.epoch;
+    const struct epoch_progress *progress = &node->progress;
+    bool is_changed = false, is_awaited = progress->number != epoch->number;
+
+    for (unsigned i = 0; i < epoch->changes.count; i++)
+        is_changed |= memcmp(&epoch->changes.at[i].index, index, sizeof(*index)) == 0;
+    for (unsigned i = 0; i < progress->count; i++)
+        is_awaited |= progress->waiting[i].what == WAIT_ANNOUNCE;
+    return is_changed && is_awaited && !node->cluster.all_announced;
+}
+
+/* Clients repeat `declare_index` and `drop_index` until they are done, so a busy control only means
+ * "not yet". A repeated declaration never reaches the control, because its token may be too weak to
+ * declare the index again after a drop. */
+static void set_index(struct node *node, struct client_call *call)
+{
+    const struct rpc_request *request = call->request;
+    struct declared_index index;
+    struct rpc_refusal why;
+
+    if (rpc_index_decode(request, &index, &why) != 0)
+        rpc_error_encode(&call->answer, request->id, why.error, why.message, &RPC_NO_DETAILS);
+    else if (node->cluster.is_out)
+        answer_not_ready(call, node->cluster.forming);
+    else if (indexes_have(&node->cluster.epoch->indexes, &index) ==
+             (request->method == RPC_DECLARE_INDEX))
+        rpc_index_answer(request, !index_is_spreading(node, &index), &call->answer);
+    else if (node->asks_control)
+        rpc_index_answer(request, false, &call->answer);
+    else
+        ask_control(node, call);
 }
 
 void receive_answer(struct node *node, const struct note *note, struct bytes bytes)
@@ -270,12 +308,25 @@ void receive_client_garbage(struct node *node, const struct address *from, struc
                 (int)why.size, (const char *)why.data);
 }
 
-/* Any token for a bucket may declare the groups that the bucket has already. That changes nothing,
- * and the layout shows them to such a token anyway. */
+/* Whether the request can change nothing, because the bucket has that index already. A node without
+ * an epoch cannot tell, and answers `not_ready`, so that the client tries again. */
+static bool repeats_index(const struct node *node, const struct rpc_request *request)
+{
+    const struct epoch *epoch = node->cluster.epoch;
+    struct declared_index index;
+    struct rpc_refusal why;
+
+    return rpc_index_decode(request, &index, &why) == 0 &&
+           (!epoch || indexes_have(&epoch->indexes, &index));
+}
+
+/* Any token for a bucket may declare the groups or an index that the bucket has already. That
+ * changes nothing, and such a token can list them anyway. */
 static bool token_allows(struct node *node, struct client *client,
                          const struct rpc_request *request)
 {
-    if (request->method == RPC_GROUP && has_those_groups(node, request)) {
+    if ((request->method == RPC_GROUP && has_those_groups(node, request)) ||
+        (request->method == RPC_DECLARE_INDEX && repeats_index(node, request))) {
         const struct auth_token *token = client_token(&node->clients, client);
 
         if (token && auth_sees(token, request->bucket))

@@ -20,6 +20,8 @@ static int compare(const struct change *a, const struct change *b)
         names = strcmp(a->zone, b->zone);
     if (names == 0)
         names = memcmp(&a->bucket, &b->bucket, sizeof(a->bucket));
+    if (names == 0)
+        names = memcmp(&a->index, &b->index, sizeof(a->index));
     return names != 0 ? names : strcmp(a->region, b->region);
 }
 
@@ -46,6 +48,8 @@ static void append_change(struct buffer *buffer, const struct change *change)
         buffer_append_text(buffer, change->region);
     if (change_names_bucket(change))
         grouped_bucket_encode(&change->bucket, buffer);
+    if (change_names_index(change))
+        declared_index_encode(&change->index, buffer);
 }
 
 /* A set's digest is the sum of its changes' digests. */
@@ -64,6 +68,8 @@ static bool is_valid(const struct change *change)
                change->name[0] != '\0';
     if (change_names_bucket(change))
         return change->bucket.size > 0;
+    if (change_names_index(change))
+        return change->index.bucket_size > 0;
     if (change->kind == CHANGE_REGION)
         return change->value <= LAYOUT_OWNERS_MAX;
     return change->kind >= CHANGE_ADD && change->kind <= CHANGE_KEEP;
@@ -120,6 +126,11 @@ bool change_names_bucket(const struct change *change)
     return change->kind == CHANGE_GROUP || change->kind == CHANGE_NOT_EMPTY;
 }
 
+bool change_names_index(const struct change *change)
+{
+    return change->kind == CHANGE_INDEX || change->kind == CHANGE_DROP_INDEX;
+}
+
 bool change_removes(const struct change *change)
 {
     return change->kind == CHANGE_REMOVE || change->kind == CHANGE_REPLACE;
@@ -151,6 +162,15 @@ bool changes_remove_any(const struct changes *changes)
     return false;
 }
 
+unsigned changes_of_indexes(const struct changes *changes)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < changes->count; i++)
+        count += change_names_index(&changes->at[i]);
+    return count;
+}
+
 void changes_encode(const struct changes *changes, struct buffer *buffer)
 {
     buffer_append_u32(buffer, changes->count);
@@ -178,6 +198,8 @@ void changes_read(struct reader *reader, struct changes *changes)
             reader_text(reader, change.region, REGION_NAME_SIZE_MAX);
         if (change_names_bucket(&change))
             change.bucket = grouped_bucket_read(reader);
+        if (change_names_index(&change))
+            change.index = declared_index_read(reader);
         reader->failed |= !is_valid(&change);
         reader->failed |=
             changes->count > 0 && compare(&changes->at[changes->count - 1], &change) >= 0;

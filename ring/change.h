@@ -5,6 +5,7 @@
 #pragma once
 
 #include "proto/model/groups.h"
+#include "proto/model/indexes.h"
 #include "ring/layout.h"
 
 enum change_kind {
@@ -17,12 +18,14 @@ enum change_kind {
     /* Removes member `id` at once, without its data or its agreement. `value` is 0 if an operator
      * asked. For an automatic removal it is the Unix time in ms, and the member may rejoin. */
     CHANGE_REMOVE,
-    CHANGE_HOLD,      /* value = Unix time in ms until which the epoch must not end */
-    CHANGE_FULL,      /* `value` 1 keeps new partitions off member `id`; 0 undoes that */
-    CHANGE_REGION,    /* sets the replica count of `region`, which may be new; 0 drains it */
-    CHANGE_KEEP,      /* cancels the removals of member `id` earlier in this set */
-    CHANGE_GROUP,     /* starts giving `bucket` key groups (declaration.h) */
-    CHANGE_NOT_EMPTY, /* aborts a CHANGE_GROUP: a member has a record in `bucket` */
+    CHANGE_HOLD,       /* value = Unix time in ms until which the epoch must not end */
+    CHANGE_FULL,       /* `value` 1 keeps new partitions off member `id`; 0 undoes that */
+    CHANGE_REGION,     /* sets the replica count of `region`, which may be new; 0 drains it */
+    CHANGE_KEEP,       /* cancels the removals of member `id` earlier in this set */
+    CHANGE_GROUP,      /* starts giving `bucket` key groups (declaration.h) */
+    CHANGE_NOT_EMPTY,  /* aborts a CHANGE_GROUP: a member has a record in `bucket` */
+    CHANGE_DROP_INDEX, /* drops `index`; it sorts first, so that it makes room for declarations */
+    CHANGE_INDEX,      /* declares `index`, unless indexes_add finds an obstacle */
 };
 
 struct change {
@@ -35,6 +38,7 @@ struct change {
     char zone[ZONE_SIZE_MAX + 1];
     char region[REGION_NAME_SIZE_MAX + 1]; /* "": the default region */
     struct grouped_bucket bucket;
+    struct declared_index index;
 };
 
 /* All zeroes is the empty set. */
@@ -51,11 +55,13 @@ void changes_subtract(struct changes *changes, const struct changes *other);
 uint64_t changes_next_rev(const struct changes *changes);
 
 bool change_names_bucket(const struct change *change); /* GROUP or NOT_EMPTY */
+bool change_names_index(const struct change *change);  /* INDEX or DROP_INDEX */
 bool change_removes(const struct change *change);      /* REMOVE or REPLACE */
 /* Whether the change at this index is a removal that no later one takes back. */
 bool changes_remove_at(const struct changes *changes, unsigned index);
 bool changes_remove(const struct changes *changes, uint64_t id);
 bool changes_remove_any(const struct changes *changes);
+unsigned changes_of_indexes(const struct changes *changes); /* how many declare or drop one */
 
 void changes_encode(const struct changes *changes, struct buffer *buffer);
 /* Reads into an empty set, which needs changes_fini even on failure. */

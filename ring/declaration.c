@@ -3,12 +3,13 @@
 
 #include "ring/epoch.h"
 
-/* Whether a declaration of groups may proceed. Any other change aborts the declaration, because its
- * bucket would otherwise refuse writes for as long as a move of data or a hold lasts. */
+/* Whether a declaration of groups may proceed. Any other change, except one of an index, aborts the
+ * declaration, because its bucket would otherwise refuse writes for as long as a move of data or a
+ * hold lasts. */
 static bool leaves_way_for_declaration(const struct epoch *next)
 {
     for (unsigned i = 0; i < next->changes.count; i++)
-        if (next->changes.at[i].kind != CHANGE_GROUP)
+        if (next->changes.at[i].kind != CHANGE_GROUP && !change_names_index(&next->changes.at[i]))
             return false;
     return next->stage == EPOCH_STABLE && !epoch_has_queued_changes(next);
 }
@@ -18,7 +19,8 @@ static void begin_first_wanted(struct epoch *next)
     for (unsigned i = 0; i < next->changes.count && next->groups.count < GROUPED_BUCKETS_MAX; i++) {
         const struct grouped_bucket *bucket = &next->changes.at[i].bucket;
 
-        if (!groups_find(&next->groups, grouped_bucket_name(bucket))) {
+        if (next->changes.at[i].kind == CHANGE_GROUP &&
+            !groups_find(&next->groups, grouped_bucket_name(bucket))) {
             next->declaration = (struct declaration){DECLARATION_CHECKING, *bucket};
             return;
         }

@@ -14,6 +14,7 @@ enum {
     EPOCH_FORMAT_FULL = 2,
     EPOCH_FORMAT_REGIONS = 3, /* the goals are followed by the copies of each region */
     EPOCH_FORMAT_GROUPS = 4,  /* the copies are followed by the groups and the declaration */
+    EPOCH_FORMAT_INDEXES = 5, /* the declaration is followed by the secondary indexes */
 };
 
 const char *const epoch_stage_names[EPOCH_STAGES] = {"stable", "copying", "switching"};
@@ -46,6 +47,7 @@ void epoch_free(struct epoch *epoch)
     mem_free(epoch->goals);
     changes_fini(&epoch->changes);
     groups_fini(&epoch->groups);
+    indexes_fini(&epoch->indexes);
     mem_free(epoch);
 }
 
@@ -252,6 +254,35 @@ static void change_table(struct epoch *next, const struct epoch *epoch)
         next->goals[i].full = false;
 }
 
+/* Declarations that race may not all fit. Every member skips the same ones, because the changes are
+ * sorted. */
+static void change_indexes(struct epoch *next, const struct epoch *epoch)
+{
+    next->indexes = indexes_copy(&epoch->indexes);
+    for (unsigned i = 0; i < next->changes.count; i++) {
+        const struct change *change = &next->changes.at[i];
+
+        if (change->kind == CHANGE_DROP_INDEX)
+            indexes_remove(&next->indexes, &change->index);
+        else if (change->kind == CHANGE_INDEX)
+            (void)indexes_add(&next->indexes, &change->index);
+    }
+}
+
+/* Whether the next epoch gets new layouts, which makes repairs and handovers start over. */
+static bool needs_new_table(const struct epoch *epoch, const struct changes *changes)
+{
+    /* Declaring a bucket's groups also makes new layouts, so that clients refetch them and learn
+     * the groups. */
+    if (epoch->stage == EPOCH_SWITCHING || epoch_has_queued_changes(epoch) ||
+        epoch->declaration.stage != DECLARATION_NONE)
+        return true;
+    /* A change ends an epoch even if the copy is unfinished, so reads must not switch yet. */
+    if (epoch->stage == EPOCH_COPYING)
+        return changes->count > 0;
+    return changes->count > changes_of_indexes(changes);
+}
+
 struct epoch *epoch_next(const struct epoch *epoch, const struct changes *changes)
 {
     struct epoch *next = epoch_alloc();
@@ -260,10 +291,8 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
     next->cluster = epoch->cluster;
     next->digest = epoch_next_digest(epoch, changes->digest);
     changes_join(&next->changes, changes);
-    /* Declaring a bucket's groups also makes new layouts, so that clients refetch them and learn
-     * the groups. */
-    if (changes->count > 0 || epoch->stage == EPOCH_SWITCHING || epoch_has_queued_changes(epoch) ||
-        epoch->declaration.stage != DECLARATION_NONE) {
+    change_indexes(next, epoch);
+    if (needs_new_table(epoch, changes)) {
         change_table(next, epoch);
         declaration_advance(next, epoch);
         assert(epoch_read_layout(next)->version > epoch_read_layout(epoch)->version);
@@ -273,6 +302,8 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
         next->stage = EPOCH_SWITCHING;
     else
         next->changed = epoch->changed;
+    if (changes->count > 0) /* only an epoch without changes has waited for the hold to end */
+        next->held_until_ms = epoch->held_until_ms;
     next->given_up = epoch->given_up;
     next->groups = groups_copy(&epoch->groups);
     next->from = layout_ref(epoch->from);
@@ -295,6 +326,8 @@ static void append_layout(struct buffer *buffer, const struct layout *layout)
 
 static uint8_t format_of(const struct epoch *epoch)
 {
+    if (epoch->indexes.count > 0)
+        return EPOCH_FORMAT_INDEXES;
     if (epoch_uses_groups(epoch))
         return EPOCH_FORMAT_GROUPS;
     if (epoch_uses_regions(epoch))
@@ -326,10 +359,12 @@ void epoch_encode(const struct epoch *epoch, struct buffer *buffer)
     }
     if (format_of(epoch) >= EPOCH_FORMAT_REGIONS)
         buffer_append(buffer, epoch->goal_copies, epoch->to->region_count);
-    if (epoch_uses_groups(epoch)) {
+    if (format_of(epoch) >= EPOCH_FORMAT_GROUPS) {
         groups_encode(&epoch->groups, buffer);
         declaration_encode(&epoch->declaration, buffer);
     }
+    if (format_of(epoch) >= EPOCH_FORMAT_INDEXES)
+        indexes_encode(&epoch->indexes, buffer);
     changes_encode(&epoch->changes, buffer);
     given_up_encode(&epoch->given_up, buffer);
 }
@@ -338,7 +373,7 @@ static uint64_t read_number(struct reader *reader)
 {
     const unsigned format = reader_u8(reader);
 
-    return format >= EPOCH_FORMAT && format <= EPOCH_FORMAT_GROUPS ? reader_u64(reader) : 0;
+    return format >= EPOCH_FORMAT && format <= EPOCH_FORMAT_INDEXES ? reader_u64(reader) : 0;
 }
 
 uint64_t epoch_encoded_number(struct bytes bytes)
@@ -408,10 +443,12 @@ int epoch_decode(struct bytes bytes, const struct epoch *known, struct epoch **r
         epoch->goal_copies[i] = reader_u8(&reader);
         reader.failed |= epoch->goal_copies[i] < 1 || epoch->goal_copies[i] > LAYOUT_OWNERS_MAX;
     }
-    if (bytes.data[0] == EPOCH_FORMAT_GROUPS) {
+    if (bytes.data[0] >= EPOCH_FORMAT_GROUPS) {
         groups_read(&reader, &epoch->groups);
         epoch->declaration = declaration_read(&reader);
     }
+    if (bytes.data[0] >= EPOCH_FORMAT_INDEXES)
+        indexes_read(&reader, &epoch->indexes);
     changes_read(&reader, &epoch->changes);
     given_up_read(&reader, &epoch->given_up);
     if (reader.failed || reader.rest.size > 0)

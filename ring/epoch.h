@@ -55,7 +55,7 @@ struct epoch {
     struct given_up given_up;
     struct groups groups; /* A bucket keeps its groups for ever. */
     struct declaration declaration;
-    struct indexes indexes;
+    struct indexes indexes; /* the secondary indexes; a node before 0.14 cannot read any */
 };
 
 /* Epochs are reference-counted within one thread. Release each result with epoch_free. */

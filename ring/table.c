@@ -227,6 +227,8 @@ static void apply(struct table *table, const struct change *change)
     case CHANGE_KEEP:
     case CHANGE_GROUP:
     case CHANGE_NOT_EMPTY:
+    case CHANGE_DROP_INDEX:
+    case CHANGE_INDEX:
         break;
     }
 }

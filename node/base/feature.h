@@ -19,6 +19,7 @@ enum feature {
     FEATURE_GIVE_UP,
     FEATURE_GROUPS,
     FEATURE_FOLLOW,
+    FEATURE_INDEXES, /* Member records have no bit left for another feature. */
     FEATURE_COUNT
 };
 
@@ -32,7 +33,7 @@ static inline const char *feature_name(enum feature feature)
         [FEATURE_REGIONS] = "regions",     [FEATURE_CANCEL_REMOVAL] = "cancel_removal",
         [FEATURE_KEY_TTL] = "key_ttl",     [FEATURE_RECEIPTS] = "receipts",
         [FEATURE_GIVE_UP] = "give_up",     [FEATURE_GROUPS] = "groups",
-        [FEATURE_FOLLOW] = "follow"};
+        [FEATURE_FOLLOW] = "follow",       [FEATURE_INDEXES] = "indexes"};
 
     return names[feature];
 }

@@ -7,6 +7,7 @@
 #include "node/control/epochs.h"
 #include "node/control/facts.h"
 #include "node/control/grouping.h"
+#include "node/control/indexing.h"
 #include "node/control/machine.h"
 #include "node/control/members.h"
 #include "node/control/pace.h"
@@ -100,12 +101,14 @@ static int run_command(struct control *control, const struct note *note,
                               : "this node does not serve: ask a member that does");
     }
     if (control->config.read_only && request->method != RPC_PACE &&
-        (request->method == RPC_GROUP || !request->options.plan)) {
+        (!rpc_method_is(request->method, RPC_PLANNED) || !request->options.plan)) {
         return rpc_refuse(ret_refusal, RPC_REFUSED, "%s cannot save a change, because %s",
                           control->config.name, control->config.read_only);
     }
     if (request->method == RPC_GROUP)
         return control_group(control, request, answer, ret_refusal);
+    if (request->method == RPC_DECLARE_INDEX || request->method == RPC_DROP_INDEX)
+        return control_index(control, request, answer, ret_refusal);
     if (request->method == RPC_PACE)
         return run_pace(control, request, answer, ret_refusal);
     control_make_plan(control, command, &plan);

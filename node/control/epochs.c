@@ -11,6 +11,7 @@
 #include "node/control/facts.h"
 #include "node/control/give_up.h"
 #include "node/control/grouping.h"
+#include "node/control/indexing.h"
 #include "node/control/machine.h"
 #include "node/control/members.h"
 #include "node/control/outdated.h"
@@ -168,6 +169,7 @@ void control_commit(struct control *control)
     if (entered) {
         give_up_log_epoch(control, control->epoch);
         control_note_declaration(control, control->epoch);
+        control_log_indexes(control, control->epoch);
     }
     control_take_agreed(control);
     control_persist(control); /* before loops and members hear of it */
@@ -225,7 +227,9 @@ static bool epoch_may_end(struct control *control)
         return all_loops(control, NOTE_COPIED);
     if (epoch->stage == EPOCH_SWITCHING || epoch_has_queued_changes(epoch))
         return true;
-    if (count_loops(control, NOTE_PURGE_MANY) > 0 || agreement_some_ready(&control->agreement))
+    /* One more epoch shows for good, also after restarts, that all know of a change of indexes. */
+    if (changes_of_indexes(&epoch->changes) > 0 || count_loops(control, NOTE_PURGE_MANY) > 0 ||
+        agreement_some_ready(&control->agreement))
         return epoch->number == control->epochs.first_epoch ||
                has_lasted(control, MIN(length_ms, (uint32_t)EPOCH_MS_MIN));
     return !all_loops(control, NOTE_PURGE_NONE) && has_lasted(control, length_ms);

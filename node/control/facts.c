@@ -3,6 +3,7 @@
 
 #include "node/control/machine.h"
 #include "proto/base/memory.h"
+#include "proto/wire/rpc_options.h"
 
 bool control_some_loop_reports(const struct control *control, uint32_t flag)
 {
@@ -116,6 +117,19 @@ const char *control_member_without(const struct control *control, enum feature f
             return member->name;
     }
     return NULL;
+}
+
+int control_check_calm(const struct control *control, struct rpc_refusal *ret_refusal)
+{
+    const struct epoch *epoch = control->epoch;
+
+    if (epoch->stage != EPOCH_STABLE || epoch_has_queued_changes(epoch))
+        return rpc_refuse(ret_refusal, RPC_REFUSED,
+                          "the members are changing; try again when that is complete");
+    if (epoch->held_until_ms > control->wall_ms)
+        return rpc_refuse(ret_refusal, RPC_REFUSED,
+                          "the cluster is on hold; try again when the hold has ended");
+    return 0;
 }
 
 bool control_may_cancel_removal(const struct control *control)

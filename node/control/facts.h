@@ -7,6 +7,7 @@
 #include "node/base/feature.h"
 #include "node/cluster/member_record.h"
 #include "node/control/control.h"
+#include "proto/wire/rpc.h"
 #include "ring/plan/plan.h"
 
 /* Whether at least one loop reports this flag of enum note_flag. */
@@ -32,6 +33,8 @@ struct capacity control_capacity(const struct control *control, uint64_t id);
 bool control_may_join(const struct control *control, const struct member_meta *meta);
 /* Returns the name of a member whose version lacks the feature, or NULL. */
 const char *control_member_without(const struct control *control, enum feature feature);
+/* Refuses a declaration while data moves or the cluster is on hold. Either may last for hours. */
+MUST_CHECK int control_check_calm(const struct control *control, struct rpc_refusal *ret_refusal);
 
 /* Whether a cancel would still take back a wanted removal. */
 bool control_may_cancel_removal(const struct control *control);

@@ -85,13 +85,7 @@ static int check_cluster(const struct control *control, struct rpc_refusal *ret_
                               member->name);
         }
     }
-    if (epoch->stage != EPOCH_STABLE || epoch_has_queued_changes(epoch))
-        return rpc_refuse(ret_refusal, RPC_REFUSED,
-                          "the members are changing; try again when that is complete");
-    if (epoch->held_until_ms > control->wall_ms)
-        return rpc_refuse(ret_refusal, RPC_REFUSED,
-                          "the cluster is on hold; try again when the hold has ended");
-    return 0;
+    return control_check_calm(control, ret_refusal);
 }
 
 /* Proposes the bucket's groups, unless another change is under way. Only one bucket is declared at

@@ -85,6 +85,12 @@ static void list_goals(const struct control *control, struct epoch_progress *pro
             describe_goal(control, &table->rows[i], &progress->goals[progress->goal_count]);
 }
 
+/* Changes of indexes are left out, because the status would take them for a change of members. */
+static unsigned count_wanted(const struct control *control)
+{
+    return control->wanted.count - changes_of_indexes(&control->wanted);
+}
+
 static void describe_epoch(const struct control *control, struct epoch_progress *progress)
 {
     const struct epoch *epoch = control->epoch;
@@ -95,7 +101,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
     progress->stage = epoch->stage;
     progress->held_until_ms = epoch->held_until_ms;
     progress->entered_ms = control->epochs.entered_ms;
-    progress->wanted = control->wanted.count;
+    progress->wanted = count_wanted(control);
     progress->needs_force = control->agreement.needs_force;
     progress->may_keep = control_may_cancel_removal(control);
     progress->changing =
@@ -179,7 +185,7 @@ uint64_t progress_step(struct progress_report *state, const struct control *cont
                        const struct announcement *own)
 {
     struct epoch_progress *progress = &state->content;
-    bool news = progress->number != own->number || progress->wanted != control->wanted.count ||
+    bool news = progress->number != own->number || progress->wanted != count_wanted(control) ||
                 progress->may_keep != control_may_cancel_removal(control) ||
                 control->give_up.outlook_is_news || control->rehearsal.is_news;
 

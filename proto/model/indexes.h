@@ -29,3 +29,35 @@ static inline struct bytes declared_fields(const struct declared_index *index)
 {
     return bytes_of(index->fields, index->fields_size);
 }
+
+/* `fields` must be a valid encoded list. */
+struct declared_index declared_index_of(struct bytes bucket, struct bytes fields);
+void declared_index_encode(const struct declared_index *index, struct buffer *buffer);
+struct declared_index declared_index_read(struct reader *reader);
+/* Appends the fields as a user writes them, with ", " between them. */
+void declared_index_describe(const struct declared_index *index, struct buffer *text);
+
+/* Why a list cannot take another index. */
+enum index_obstacle {
+    INDEX_FITS,
+    INDEX_OTHER_MARK, /* another index of the bucket disagrees on whether a field is an array */
+    INDEX_BUCKET_FULL,
+    INDEX_CLUSTER_FULL,
+};
+
+bool indexes_have(const struct indexes *indexes, const struct declared_index *index);
+/* Returns the first index of the same bucket that marks a field differently, or NULL. */
+const struct declared_index *indexes_other_mark(const struct indexes *indexes,
+                                                const struct declared_index *index);
+enum index_obstacle indexes_obstacle(const struct indexes *indexes,
+                                     const struct declared_index *index);
+/* Does nothing, and returns false, if the list has that index already or cannot take it. */
+bool indexes_add(struct indexes *indexes, const struct declared_index *index);
+void indexes_remove(struct indexes *indexes,
+                    const struct declared_index *index); /* if it is there */
+struct indexes indexes_copy(const struct indexes *indexes);
+void indexes_fini(struct indexes *indexes);
+
+void indexes_encode(const struct indexes *indexes, struct buffer *buffer);
+/* Reads into an empty list, which the caller frees even if the reader fails. */
+void indexes_read(struct reader *reader, struct indexes *indexes);

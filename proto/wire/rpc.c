@@ -29,6 +29,7 @@ static const struct {
     [RPC_TAKES_AMOUNT] = {3, "bucket, key, amount"},
     [RPC_TAKES_CHANGE] = {4, "bucket, key, type, change"},
     [RPC_TAKES_KEYS] = {2, "bucket, keys"},
+    [RPC_TAKES_FIELDS] = {2, "bucket, fields"},
 };
 
 /* These names are reserved for future methods and options. They must not be used for anything else,
@@ -156,6 +157,11 @@ static int decode_amount(struct reader *reader, int64_t *ret_amount,
     return rpc_decode_integer("the amount", &amount, ret_amount, ret_refusal);
 }
 
+static int decode_packed(struct reader *reader, struct bytes *ret_packed)
+{
+    return packed_take(reader, &scan_request, ret_packed) ? 0 : RPC_E_GARBAGE;
+}
+
 static bool skip_nil(struct reader *reader)
 {
     struct reader behind = *reader;
@@ -174,13 +180,15 @@ static int decode_parameters(struct reader *reader, enum rpc_parameters paramete
     int r = 0;
 
     if (parameters == RPC_TAKES_PACKED)
-        return packed_take(reader, &scan_request, &ret_request->value) ? 0 : RPC_E_GARBAGE;
+        return decode_packed(reader, &ret_request->value);
     if (parameters == RPC_TAKES_BUCKET_OR_NIL && skip_nil(reader))
         return 0;
     if (count > 0)
         r = decode_name(reader, "bucket", BUCKET_SIZE_MAX, &ret_request->bucket, ret_refusal);
     if (r == 0 && parameters == RPC_TAKES_KEYS)
         return rpc_batch_decode(reader, ret_request, ret_refusal);
+    if (r == 0 && parameters == RPC_TAKES_FIELDS)
+        return decode_packed(reader, &ret_request->value);
     if (r == 0 && count > 1)
         r = decode_name(reader, "key", KEY_SIZE_MAX, &ret_request->key, ret_refusal);
     if (r == 0 && parameters == RPC_TAKES_AMOUNT)
@@ -295,7 +303,7 @@ void rpc_request_encode(const struct rpc_request *request, struct buffer *buffer
         pack_nil(buffer);
     else if (count > 0)
         pack_bin(buffer, request->bucket);
-    if (method->parameters == RPC_TAKES_KEYS)
+    if (method->parameters == RPC_TAKES_KEYS || method->parameters == RPC_TAKES_FIELDS)
         pack_raw(buffer, request->value);
     else if (count > 1)
         pack_bin(buffer, request->key);

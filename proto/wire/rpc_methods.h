@@ -19,6 +19,7 @@ enum rpc_parameters {
     RPC_TAKES_AMOUNT,        /* bucket, key, integer */
     RPC_TAKES_CHANGE,        /* bucket, key, type, change */
     RPC_TAKES_KEYS,          /* bucket, array; that stays packed, in the request's `value` */
+    RPC_TAKES_FIELDS,        /* bucket, array of an index's fields; that stays packed likewise */
 };
 
 /* A method's traits also decide which options it accepts: see rpc_option_table.h. */
@@ -84,7 +85,9 @@ enum rpc_trait {
     X(COMPACT, "compact", OPERATE, PACKED,      RPC_OPERATES | RPC_NEEDS_LAYOUT, answer_compact)   \
     X(GROUP,   "group",   OPERATE, KEY,         RPC_OPERATES,                    declare_groups)   \
     X(FOLLOW,  "follow",  READ,  BUCKET,        RPC_PAGED,                       begin_follow)     \
-    X(ANNOUNCE, "announce", WRITE, KEY,         0,                               answer_announce)
+    X(ANNOUNCE, "announce", WRITE, KEY,         0,                               answer_announce)  \
+    X(DECLARE_INDEX, "declare_index", OPERATE, FIELDS, RPC_OPERATES | RPC_NEEDS_LAYOUT, set_index) \
+    X(DROP_INDEX,    "drop_index",    OPERATE, FIELDS, RPC_OPERATES | RPC_NEEDS_LAYOUT, set_index)
 /* clang-format on */
 
 enum rpc_method {

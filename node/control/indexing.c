@@ -1,0 +1,185 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The control's part in the methods `declare_index` and `drop_index`. It refuses the change or
+ * proposes it, and always answers "not yet". The client repeats its request until a loop finds the
+ * change complete (node/receive_client.c). So nothing is remembered about clients: a declaration
+ * that has lost a race is refused when it is repeated. */
+#include "node/control/indexing.h"
+
+#include "node/control/epochs.h"
+#include "node/control/facts.h"
+#include "node/control/machine.h"
+#include "proto/wire/rpc_index.h"
+#include "proto/wire/rpc_options.h"
+
+#include <stdio.h>
+
+enum {
+    /* So many changes may wait for one epoch. Others get their turn when they are repeated. */
+    WANTED_INDEXES_MAX = 16,
+    /* For this long after a start, a member that gossip has not shown may well be running. */
+    MEETING_MS = 5000,
+    NAMES_SIZE = 160, /* the part of a refusal that is left for names */
+};
+
+static int refuse_mark(const struct declared_index *other, struct rpc_refusal *ret_refusal)
+{
+    CLEANUP(buffer_fini) struct buffer fields = {0};
+    size_t size;
+
+    declared_index_describe(other, &fields);
+    size = MIN(fields.size, (size_t)NAMES_SIZE - 20);
+    while (size < fields.size && (fields.data[size] & 0xc0) == 0x80) /* cut no character in two */
+        size--;
+    return rpc_refuse(ret_refusal, RPC_REFUSED,
+                      "a bucket's indexes must agree on whether a field has the mark []; first "
+                      "drop the index on (%.*s%s)",
+                      (int)size, (const char *)fields.data, size < fields.size ? "..." : "");
+}
+
+static int check_room(const struct indexes *indexes, const struct declared_index *index,
+                      struct rpc_refusal *ret_refusal)
+{
+    switch (indexes_obstacle(indexes, index)) {
+    case INDEX_OTHER_MARK:
+        return refuse_mark(indexes_other_mark(indexes, index), ret_refusal);
+    case INDEX_BUCKET_FULL:
+        return rpc_refuse(ret_refusal, RPC_REFUSED,
+                          "a bucket may have at most %d indexes; drop one first",
+                          INDEXES_OF_BUCKET_MAX);
+    case INDEX_CLUSTER_FULL:
+        return rpc_refuse(ret_refusal, RPC_REFUSED,
+                          "a cluster may have at most %d indexes; drop one first", INDEXES_MAX);
+    case INDEX_FITS:
+        break;
+    }
+    return 0;
+}
+
+/* Lists the members that are down, and returns their number. Names that do not fit are counted. */
+static unsigned list_down(const struct control *control, char ret_names[static NAMES_SIZE])
+{
+    unsigned count = 0, unnamed = 0;
+    size_t size = 0;
+
+    for (unsigned i = 0; i < control->layout->member_count; i++) {
+        const struct layout_member *member = &control->layout->members[i];
+
+        if (member->removed || control_running(control, member->id))
+            continue;
+        if (size + strlen(member->name) + sizeof(",  and 9999 more") > NAMES_SIZE)
+            unnamed++;
+        else
+            size += (size_t)snprintf(ret_names + size, NAMES_SIZE - size, "%s%s", size ? ", " : "",
+                                     member->name);
+        count++;
+    }
+    if (unnamed > 0)
+        (void)snprintf(ret_names + size, NAMES_SIZE - size, " and %u more", unnamed);
+    return count;
+}
+
+static bool is_meeting_members(const struct control *control)
+{
+    for (unsigned i = 0; i < control->layout->member_count; i++)
+        if (control_unseen(control, i))
+            return control->now_ms < control->started_ms + MEETING_MS;
+    return false;
+}
+
+static int check_cluster(const struct control *control, struct rpc_refusal *ret_refusal)
+{
+    const char *too_old = control_member_without(control, FEATURE_INDEXES);
+    char names[NAMES_SIZE];
+    const unsigned down = list_down(control, names);
+
+    if (too_old) {
+        (void)rpc_refuse(ret_refusal, RPC_REFUSED, FEATURE_LACKING_TEXT, "secondary indexes",
+                         too_old);
+        ret_refusal->reason = REASON_LACKS_FEATURE;
+        return RPC_E_REFUSED;
+    }
+    if (down > 0) {
+        return rpc_refuse(ret_refusal, RPC_REFUSED,
+                          "a change of indexes needs every member, but %s %s down; try again when "
+                          "%s back",
+                          names, down == 1 ? "is" : "are", down == 1 ? "it is" : "they are");
+    }
+    return control_check_calm(control, ret_refusal);
+}
+
+/* Whether another kind of change is being agreed. It goes first, so that no index delays it. */
+static bool must_wait(const struct control *control)
+{
+    const struct changes *wanted = &control->agreement.wanted;
+
+    return control->epoch->declaration.stage != DECLARATION_NONE ||
+           wanted->count > changes_of_indexes(wanted) || wanted->count >= WANTED_INDEXES_MAX;
+}
+
+static int propose(struct control *control, const struct change *change,
+                   struct rpc_refusal *ret_refusal)
+{
+    const struct indexes *indexes = &control->epoch->indexes;
+    const bool declares = change->kind == CHANGE_INDEX;
+    CLEANUP(changes_fini) struct changes changes = {0};
+
+    if (indexes_have(indexes, &change->index) == declares) /* the loop is an epoch behind */
+        return 0;
+    if (declares && check_room(indexes, &change->index, ret_refusal) != 0)
+        return RPC_E_REFUSED;
+    if (is_meeting_members(control))
+        return 0;
+    if (check_cluster(control, ret_refusal) != 0)
+        return RPC_E_REFUSED;
+    if (must_wait(control))
+        return 0;
+    changes_add(&changes, change);
+    agreement_want(&control->agreement, &changes);
+    control_commit(control);
+    return 0;
+}
+
+int control_index(struct control *control, const struct rpc_request *request, struct buffer *answer,
+                  struct rpc_refusal *ret_refusal)
+{
+    /* With a fixed `rev`, the same request at several members is one change. */
+    struct change change = {
+        .rev = 1, .kind = request->method == RPC_DROP_INDEX ? CHANGE_DROP_INDEX : CHANGE_INDEX};
+
+    if (rpc_index_decode(request, &change.index, ret_refusal) != 0 ||
+        propose(control, &change, ret_refusal) != 0)
+        return RPC_E_REFUSED;
+    rpc_index_answer(request, false, answer);
+    return 0;
+}
+
+/* Logs each of `some` that is not among `others`. */
+static void log_difference(struct control *control, const char *event, const struct indexes *some,
+                           const struct indexes *others)
+{
+    for (unsigned i = 0; i < some->count; i++) {
+        CLEANUP(buffer_fini) struct buffer bucket = {0};
+        CLEANUP(buffer_fini) struct buffer written = {0};
+        CLEANUP(buffer_fini) struct buffer fields = {0};
+
+        if (indexes_have(others, &some->at[i]))
+            continue;
+        effects_escape(&bucket, declared_bucket(&some->at[i]));
+        declared_index_describe(&some->at[i], &written);
+        effects_escape(&fields, buffer_bytes(&written));
+        effects_log(control->effects, LOG_INFO, "%s bucket=\"%.*s\" fields=\"%.*s\"", event,
+                    (int)bucket.size, (const char *)bucket.data, (int)fields.size,
+                    (const char *)fields.data);
+    }
+}
+
+void control_log_indexes(struct control *control, const struct epoch *before)
+{
+    const struct epoch *epoch = control->agreement.epoch;
+
+    if (changes_of_indexes(&epoch->changes) == 0)
+        return;
+    log_difference(control, "index-dropped", &before->indexes, &epoch->indexes);
+    log_difference(control, "index-declared", &epoch->indexes, &before->indexes);
+}
