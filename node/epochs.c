@@ -15,6 +15,7 @@ void epochs_enter(struct node *node, struct epoch *epoch)
 
     cluster_enter(&node->cluster, epoch);
     replica_enter_epoch(&node->replica);
+    listing_note_tenants(&node->listing);
     node->epochs.ended = node->epochs.copied = node->epochs.searched = (struct sync_wait){0};
     if (changed) {
         node->requests.leaving = false;

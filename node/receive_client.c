@@ -272,6 +272,11 @@ static void answer_locate(struct node *node, struct client_call *call)
                        call->request->options.registers, result_of(call));
 }
 
+static void answer_indexes(struct node *node, struct client_call *call)
+{
+    status_pack_indexes(node, call->client, call->request->bucket, result_of(call));
+}
+
 static void dispatch(struct node *node, struct client_call *call)
 {
     static void (*const handlers[RPC_METHOD_END])(struct node *, struct client_call *) = {

@@ -95,3 +95,6 @@ void listing_reply(struct listing *listing, const struct call_for *call,
                    const struct message *reply);
 uint64_t listing_wake_ms(const struct listing *listing);
 void listing_wake(struct listing *listing);
+
+/* Tells each secondary index its tenant. Call it when the epoch or the tokens have changed. */
+void listing_note_tenants(struct listing *listing);

@@ -150,6 +150,21 @@ static void find_dropped_index(const struct node *node, const struct dropped_ind
                                   : "");
 }
 
+static void find_dropped_secondary(const struct node *node, const struct dropped_index *dropped,
+                                   struct buffer *list)
+{
+    struct advice_topic topic = own(node, VERDICT_ALARM, "secondary_index");
+
+    if (dropped->count == 0)
+        return;
+    topic.bucket = bytes_of(dropped->bucket, dropped->bucket_size);
+    advice_add(list, topic,
+               "%s lacks the memory for a secondary index of about %" PRIu64
+               " MiB, so it serves no queries that need it. `shoal index` names all such indexes. "
+               "Raise its memory_max and reload, add a node, or drop an index",
+               topic.name, (dropped->needed_bytes * node->env.config.loops >> 20) + 1);
+}
+
 /* The name of an owner with which this node cannot compare its partitions, or NULL. */
 static const char *missing_owner(const struct node *node, const struct repair_report *report)
 {
@@ -357,6 +372,7 @@ void findings_add(const struct node *node, const struct loop_status *sum, struct
     find_in_store(node, sum, list);
     find_ending_counts(node, sum, list);
     find_dropped_index(node, &sum->dropped_index, list);
+    find_dropped_secondary(node, &sum->dropped_secondary, list);
     if (node->env.phase != NODE_SERVING)
         return;
     if (repair_status_of_node(&node->background, &report))

@@ -81,6 +81,7 @@ int store_erase_items(struct store *store, const struct merkle_item *items, unsi
             continue;
         buffer_append_u64(&list, entry->position);
         buffer_append_u32(&list, entry->fingerprint);
+        store_sorted_note_erasure(store, entry);
         store_state_drop(store, entry);
     }
     if (list.size > 0) {

@@ -87,7 +87,8 @@ enum rpc_trait {
     X(FOLLOW,  "follow",  READ,  BUCKET,        RPC_PAGED,                       begin_follow)     \
     X(ANNOUNCE, "announce", WRITE, KEY,         0,                               answer_announce)  \
     X(DECLARE_INDEX, "declare_index", OPERATE, FIELDS, RPC_OPERATES | RPC_NEEDS_LAYOUT, set_index) \
-    X(DROP_INDEX,    "drop_index",    OPERATE, FIELDS, RPC_OPERATES | RPC_NEEDS_LAYOUT, set_index)
+    X(DROP_INDEX,    "drop_index",    OPERATE, FIELDS, RPC_OPERATES | RPC_NEEDS_LAYOUT, set_index) \
+    X(INDEXES, "indexes", ANY,   BUCKET_OR_NIL, RPC_NEEDS_LAYOUT,                answer_indexes)
 /* clang-format on */
 
 enum rpc_method {

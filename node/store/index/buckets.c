@@ -19,6 +19,15 @@ void store_tags_add(const struct store *store, struct store_tags *tags, struct b
     }
 }
 
+uint64_t store_bucket_records(const struct store *store, struct bytes bucket, bool registers)
+{
+    const uint64_t *counts = store->tags.counts;
+    const uint64_t id = store_bucket_id(bucket, registers);
+    const unsigned own = tags_find_own(&store->tags, id);
+
+    return counts[0] + counts[bucket_id_shared_tag(id)] + (own ? counts[own] : 0);
+}
+
 struct search {
     const struct store_tag_table *table;
     const struct store_tags *tags;

@@ -28,6 +28,10 @@ static inline bool store_tags_have(const struct store_tags *tags, unsigned tag)
     return tags->bits[tag / 8] >> tag % 8 & 1;
 }
 
+/* Returns how many records and hints the bucket has at most. The count is exact unless the bucket
+ * shares its tag, or some entries have the tag 0. */
+uint64_t store_bucket_records(const struct store *store, struct bytes bucket, bool registers);
+
 struct store_selection {
     /* If this is set, it selects the records instead of `bucket` and `registers`. */
     const struct store_tags *tags;

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The secondary indexes of a loop. Each declaration in the epoch has two sorted indexes (sorted.h),
+ * one for the bucket's plain keys and one for its registers. They are built, swept and counted like
+ * the indexes of keys, but differ from those in three ways:
+ *
+ * - Only the epoch creates and removes them (secondary.c). Neither a query nor a peer does.
+ * - They give way only to writes, and come back by themselves (secondary_memory.c).
+ * - The node's readiness never waits for them. All nodes may have to build one at the same time,
+ *   and gets and puts must go on meanwhile. */
+#pragma once
+
+#include "node/replica/sorted/sorted.h"
+
+struct declared_index;
+struct loop_status;
+
+/* What a loop has of one declaration, for plain keys and registers together. */
+struct secondary_report {
+    enum sorted_state state;
+    unsigned percent;
+    uint64_t bytes; /* with SORTED_TOO_LARGE: the estimated need */
+    struct term_counts counts;
+};
+
+/* Returns NULL if this loop's epoch does not declare the index. */
+struct sorted_index *secondary_find(const struct replica *replica, struct sorted_name name);
+/* `declared` must be in the loop's epoch. */
+struct secondary_report secondary_report(const struct replica *replica,
+                                         const struct declared_index *declared);
+/* Fills in the fields of `status` that concern secondary indexes. */
+void secondary_observe(const struct replica *replica, struct loop_status *status);
