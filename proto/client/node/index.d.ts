@@ -54,6 +54,19 @@ export interface Entry<Value = Buffer> {
   type?: DataType;
   /** With the option `values`: the counter, set or map, as `read` gives it. */
   value?: number | bigint | Set<Name> | Map<Name, Value | number | bigint>;
+  /** Only in a query: pass it as `cursor` to go on after this entry. */
+  cursor?: string;
+}
+
+/** As a value in a query's `where`, it finds the documents whose field is null, missing or an empty array. */
+export const MISSING: unique symbol;
+
+/** A secondary index, as {@link Client.indexes} lists it. */
+export interface Index {
+  /** The bucket whose plain keys and registers it covers. */
+  bucket: Buffer;
+  /** Its fields, in their order. An array has `[]` at its end. */
+  fields: string[];
 }
 
 /**
@@ -226,6 +239,8 @@ export interface RegisterEntry<Value = Buffer> extends Omit<Register<Value>, 'va
   key: Buffer;
   /** Only if its owners differ, and could not decide. This state may then be wrong. */
   unsettled?: true;
+  /** Only in a query: pass it as `cursor` to go on after this entry. */
+  cursor?: string;
 }
 
 /**
@@ -330,7 +345,8 @@ export interface Registers {
   list(bucket: Data | null, options?: RegisterListOptions): AsyncGenerator<RegisterEntry, void>;
   /**
    * Yields a range of registers in byte order, with the entries, warnings and errors of `list`. It reads a majority of
-   * the owners, unless this call names `consistency` or `r`. {@link Client.scan} shows pagination.
+   * the owners, unless this call names `consistency` or `r`. {@link Client.scan} shows pagination, and queries, which
+   * work for registers too.
    */
   scan(bucket: Data, options?: ScanOptions): AsyncGenerator<RegisterEntry, void>;
   /**
@@ -390,8 +406,8 @@ export interface BucketRegisters<Value = Buffer, Input = Value> {
    */
   list(options?: RegisterListOptions): AsyncGenerator<RegisterEntry<Value>, void>;
   /**
-   * Yields up to `limit` registers between `after` and `before`, in byte order. Their `value` is missing unless you
-   * pass `values: true`. See {@link Registers.scan}.
+   * Yields up to `limit` registers between `after` and `before`, in byte order, or those that match `where`. Their
+   * `value` is missing unless you pass `values: true`. See {@link Registers.scan}.
    */
   scan(options?: ScanOptions): AsyncGenerator<RegisterEntry<Value>, void>;
   /** Deletes the bucket's registers, and returns their number. See {@link Registers.drop}. */
@@ -517,8 +533,8 @@ export interface Bucket<Value = Buffer, Input = Value> {
    */
   declareGroups(separator: Data, options?: { timeoutMs?: number }): Promise<void>;
   /**
-   * Yields up to `limit` entries between `after` and `before`, in byte order. Their `values` are empty unless you pass
-   * `values: true`. See {@link Client.scan}.
+   * Yields up to `limit` entries between `after` and `before`, in byte order, or those that match `where`. Their
+   * `values` are empty unless you pass `values: true`. See {@link Client.scan}.
    */
   scan(options?: ScanOptions): AsyncGenerator<Entry<Value>, void>;
 }
@@ -751,10 +767,62 @@ export class Client {
    */
   declareGroups(bucket: Data, separator: Data, options?: { timeoutMs?: number }): Promise<void>;
   /**
+   * Declares a secondary index, with which `scan` finds JSON values by their fields. If the bucket has this index
+   * already, it does nothing, so every worker may call it at each start.
+   *
+   * The index covers plain keys and registers, also those that exist already. The nodes build it in the background, and
+   * queries wait for that. It fits a query whose `where` names its first fields, in any order, and whose `orderBy` names
+   * the next.
+   * @param fields - One to three fields, such as 'status' or 'address.city'. One of them may be marked as an array, as in
+   * 'tags[]'. A single string is one field.
+   * @param options - `timeoutMs` says how long to wait until all nodes know the index. Default: a minute.
+   * @throws {@link BadRequest} if a field is malformed.
+   * @throws {@link Unavailable} with the code 'refused', whose message names the cause. For example, a new index needs all
+   * members to be up.
+   * @throws {@link Unauthorized} if a new index has no token for `operate` or `admin`.
+   * @example
+   * ```ts
+   * await db.declareIndex('tickets', ['status', 'created']);
+   * const tickets = db.bucket('tickets', { codec: JSON, consistency: 'quorum' });
+   * for (const created of [1, 2, 3]) await tickets.put(`t${created}`, { status: 'open', created });
+   * const newest = { where: { status: 'open' }, orderBy: 'created', reverse: true, limit: 2 };
+   * const page = [];
+   * for await (const entry of tickets.scan(newest)) page.push(entry);
+   * console.log(page.map(({ key }) => String(key)));  // [ 't3', 't2' ]
+   * for await (const { key } of tickets.scan({ ...newest, cursor: page.at(-1)?.cursor })) {
+   *   console.log(String(key));  // t1
+   * }
+   * ```
+   */
+  declareIndex(bucket: Data, fields: string | readonly string[], options?: { timeoutMs?: number }): Promise<void>;
+  /**
+   * Removes the secondary index with exactly these fields, and keeps the data. It has the errors and the `timeoutMs` of a
+   * new index in `declareIndex`.
+   * @returns Whether the index existed. If a node failed meanwhile, it may be false although it did.
+   */
+  dropIndex(bucket: Data, fields: string | readonly string[], options?: { timeoutMs?: number }): Promise<boolean>;
+  /**
+   * Returns the secondary indexes of a bucket, or without one of all buckets that the token may see, the oldest first. For
+   * their progress and size, run `shoal index`.
+   * @example
+   * ```ts
+   * await db.declareIndex('articles', 'tags[]');
+   * console.log((await db.indexes('articles')).map(({ fields }) => fields));  // [ [ 'tags[]' ] ]
+   * console.log(await db.dropIndex('articles', 'tags[]'));  // true
+   * ```
+   */
+  indexes(bucket?: Data | null, options?: TimeoutOptions): Promise<Index[]>;
+  /**
    * Yields a range of keys in byte order. It is not a snapshot, and leaves out registers. For pagination, give a
    * `limit`, and pass the last key of one scan to the next as `after`, or with `reverse` as `before`.
+   *
+   * With `where` or `orderBy`, it yields the keys whose JSON values match that query, and you paginate with an entry's
+   * `cursor`. A query needs a secondary index; {@link Client.declareIndex} has an example.
    * @returns An entry for each key. **Its `values` are empty unless you pass `values: true`.**
-   * @throws {@link Full} if the nodes have no memory for the sorted index, which a bucket's first scan builds.
+   * @throws {@link BadRequest} with 'no_index' as `details.reason` if no index fits the query; the message names the one to
+   * declare. With 'bad_cursor', the cursor is damaged or belongs to another query.
+   * @throws {@link Full} if the nodes have no memory for the sorted index, which a bucket's first scan builds, or for the
+   * secondary index.
    * @throws {@link ShoalError} as for `get`, while you iterate.
    * @example
    * ```ts

@@ -7,7 +7,10 @@ export interface Throwaway {
   readonly address: string;
   /** A client of this cluster, which `stop` closes. */
   readonly client: Client;
-  /** Deletes the keys and the registers of all buckets. */
+  /**
+   * Deletes the keys and the registers of all buckets. Secondary indexes stay, because an application declares them
+   * only at its start. But a cluster may have only 256, so this keeps just the 64 oldest and the 64 newest.
+   */
   clear(): Promise<void>;
   /** Ends the nodes, and deletes their data. */
   stop(): Promise<void>;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The arguments and options of the calls in index.d.ts, which exports them.
-import type { Report, ShoalError } from '../index.js';
+import type { MISSING, Report, ShoalError } from '../index.js';
 
 /** A bucket, key or value. A string is stored as UTF-8. */
 export type Data = string | Uint8Array;
@@ -194,7 +194,11 @@ export interface ListOptions {
   timeoutMs?: number;
 }
 
-/** The range and direction of a scan. */
+/**
+ * The range and direction of a scan. With `where` or `orderBy`, it is a query of a secondary index, and takes no `prefix`,
+ * `after` or `before`. Apart from `cursor`, a query's options must not be undefined or null if they are there, so that a
+ * missing variable cannot widen it.
+ */
 export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
   /** Only keys above this, also with `reverse`. It is a whole key, including the prefix. */
   after?: Data;
@@ -204,6 +208,25 @@ export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
   reverse?: boolean;
   /** The most keys to yield in all. Default: no limit. */
   limit?: number;
+  /**
+   * The value that each of these fields must have. Types never convert, so 3 is not '3'. An array matches by one of its
+   * elements. {@link MISSING} asks for a null or missing field. From 2^53 on, an integer must be a BigInt.
+   */
+  where?: Readonly<Record<string, string | number | bigint | boolean | typeof MISSING>>;
+  /** Sort by this field, and then by key. */
+  orderBy?: string;
+  /** The lowest value of the field of `orderBy`. */
+  atLeast?: string | number | bigint;
+  /** The field of `orderBy` must be higher than this. */
+  above?: string | number | bigint;
+  /** The highest value of the field of `orderBy`. */
+  atMost?: string | number | bigint;
+  /** The field of `orderBy` must be lower than this. */
+  below?: string | number | bigint;
+  /** The field of `orderBy` must be a string with this beginning. */
+  startsWith?: string;
+  /** Go on after the entry that had this cursor, in the same query. Undefined, null or '' gives the first page. */
+  cursor?: string | null | undefined;
 }
 
 /** Which keys a follower reports, where it begins, and when it ends. */

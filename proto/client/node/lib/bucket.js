@@ -7,6 +7,7 @@ import { DECODE } from './following/follower.js';
 import { entryOf, several } from './batches/many.js';
 import { yieldDefaults } from './levels.js';
 import { KNOWN, exact, given, literal, protocolOptions, toBytes } from './options.js';
+import { checkCodec } from './query.js';
 import { registerEntryOf } from './batches/register_many.js';
 import { converted } from './watch.js';
 
@@ -151,6 +152,7 @@ class BucketRegisters {
   /** @param {keyof KNOWN} method @param {Options} [options] */
   #options(method, options) {
     const [own, defaults] = [literal(KNOWN[method], options), defaultsFor(method, this.#defaults)];
+    if (method === 'register_scan') checkCodec(this.#codec, own);
     if (own.keepTtl) delete defaults.ttlMs;
     // A handle's level and quorums are meant for its plain keys, and must not weaken a scan of registers.
     delete defaults.consistency;
@@ -308,6 +310,7 @@ export class Bucket {
       warnOnce(`option 'context' of put is ${own.context}, so the handle's 'overwrite' replaces all values; ` +
         'if you mean that, leave the option out');
     }
+    if (method === 'scan') checkCodec(this.#codec, own);
     if (method === 'list') delete defaults.returnBody;
     // The `r` of a listing counts only its own region.
     if (KNOWN[method].includes('limit') && /^(global|each)_quorum$/i.test(defaults.r)) defaults.r = 'quorum';

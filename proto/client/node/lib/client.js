@@ -6,10 +6,10 @@ import { Bucket } from './bucket.js';
 import { Cluster } from './cluster.js';
 import { counted } from './counts.js';
 import { Change, mapOf, typedOf, valueOfItems } from './data_types.js';
+import { declare, fieldList } from './declarations.js';
 import { drop } from './drop.js';
 import { ShoalError } from './errors.js';
 import { DECODE, Follower } from './following/follower.js';
-import { declareGroups } from './groups.js';
 import { Lock, Locks } from './lock.js';
 import { many } from './batches/many.js';
 import { KNOWN, checkTimeout, exact, given, literal, protocolOptions, splitOptions, toBytes } from './options.js';
@@ -27,6 +27,7 @@ export {
   BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout, TooLarge,
   TooManySiblings, Unauthorized, Unavailable, WrongType,
 } from './errors.js';
+export { MISSING } from './query.js';
 export { sessionStore } from './session_store.js';
 
 /** @import { Client as Api, ClientOptions, Data } from '../index.js' */
@@ -224,7 +225,24 @@ export class Client {
 
   /** @type {Api['declareGroups']} */
   async declareGroups(bucket, separator, options) {
-    return declareGroups((names, sent) => this.#request(names, sent), bucket, separator, protocolOptions('ping', options));
+    await declare((sent) => this.#request(null, sent), 'group', bucket, toBytes('separator', separator, 1, 1), options);
+  }
+
+  /** @type {Api['declareIndex']} */
+  async declareIndex(bucket, fields, options) {
+    await declare((sent) => this.#request(null, sent), 'declare_index', bucket, fieldList(fields), options);
+  }
+
+  /** @type {Api['dropIndex']} */
+  async dropIndex(bucket, fields, options) {
+    return declare((sent) => this.#request(null, sent), 'drop_index', bucket, fieldList(fields), options);
+  }
+
+  /** @type {Api['indexes']} */
+  async indexes(bucket, options) {
+    const name = bucket === undefined || bucket === null ? null : toBytes('bucket', bucket, 1, 255);
+    return this.#request(null, protocolOptions('ping', options)).declaration('indexes', name, [],
+      ({ indexes }) => indexes.map((/** @type {any} */ each) => ({ bucket: each.bucket, fields: each.fields })));
   }
 
   /** @type {Api['watch']} */

@@ -2,6 +2,7 @@
 // Takes a scan from page to page, for plain keys and for registers.
 import { errorOf, incompleteWarner } from './errors.js';
 import { toBytes } from './options.js';
+import { withQuery } from './query.js';
 
 /** @import { Data } from '../index.js' */
 /** @import { Options } from './options.js' */
@@ -12,7 +13,8 @@ import { toBytes } from './options.js';
  * @param {Options} options by their names in the protocol @param {(entry: any) => any} entryOf
  * @returns {AsyncGenerator<any, void>}
  */
-export async function* scan(newRequest, bucket, { values = false, limit = Infinity, ...sent }, entryOf) {
+export async function* scan(newRequest, bucket, options, entryOf) {
+  const { values = false, limit = Infinity, cursor: first = Buffer.alloc(0), ...sent } = withQuery(options);
   const name = toBytes('bucket', bucket, 1, 255);
   if (typeof limit !== 'number') throw errorOf('bad_request', `limit must be a number, not of type ${typeof limit}`);
   if (limit !== Infinity && !(Number.isInteger(limit) && limit >= 0)) {
@@ -21,9 +23,10 @@ export async function* scan(newRequest, bucket, { values = false, limit = Infini
   // Without a limit, the caller may stop after a few keys.
   let pageMax = limit === Infinity ? 100 : 1000;
   const warnIfIncomplete = incompleteWarner();
-  for (let cursor = Buffer.alloc(0), left = limit; cursor !== null && left > 0; pageMax = 1000) {
+  const withCursor = (/** @type {any} */ entry) => Object.assign(entryOf(entry), { cursor: entry.cursor.toString() });
+  for (let cursor = first, left = limit; cursor !== null && left > 0; pageMax = 1000) {
     const page = await newRequest({ ...sent, return_body: values, limit: Math.min(left, pageMax), cursor })
-      .page('scan', name, ({ entries }) => entries.map(entryOf));
+      .page('scan', name, ({ entries }) => entries.map(sent.query ? withCursor : entryOf));
     warnIfIncomplete(page);
     cursor = page.cursor;
     left -= page.result.length;

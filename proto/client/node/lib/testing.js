@@ -8,6 +8,8 @@ import { Client } from './client.js';
 
 /** @import { AddressInfo } from 'node:net' */
 
+const INDEXES_KEPT = 64; // of the oldest, and of the newest
+
 async function freePort() {
   const probe = createServer().listen(0, '127.0.0.1');
   await once(probe, 'listening');
@@ -42,6 +44,11 @@ async function clear(address) {
   try {
     for (const bucket of await bucketsOf(db.list(null, { r: 'all' }))) await db.drop(bucket, { r: 'all', w: 'all' });
     for (const bucket of await bucketsOf(db.registers.list(null))) await db.registers.drop(bucket);
+    const indexes = await db.indexes().catch((error) => {
+      if (error.code !== 'unknown_method') throw error; // from a node before 0.14
+      return [];
+    });
+    for (const { bucket, fields } of indexes.slice(INDEXES_KEPT, -INDEXES_KEPT)) await db.dropIndex(bucket, fields);
   } finally {
     db.close();
   }

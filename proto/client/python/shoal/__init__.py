@@ -9,8 +9,9 @@ from ._registers.bucket import AsyncBucketRegisters, BucketRegisters, DecodedReg
 from ._registers.calls import AsyncRegisters, Registers
 from ._registers.lock import AsyncLock, Lock
 from ._sync import Client
-from ._types import (DELETE, ChangedMap, Consistency, Delete, Entry, LocalQuorum, Quorum, Read, RegionQuorum,
-                     Register, RegisterEntry, Report, Sum, Typed, TypedRead, Versioned, Written)
+from ._types import (DELETE, MISSING, ChangedMap, Consistency, Delete, Entry, Index, LocalQuorum, Missing,
+                     Quorum, Read, RegionQuorum, Register, RegisterEntry, Report, Sum, Typed, TypedRead,
+                     Versioned, Written)
 
 __version__ = '0.14.0'
 __all__ = ['AsyncBucket', 'AsyncBucketRegisters', 'AsyncClient', 'AsyncLock', 'AsyncRegisters', 'BadRequest',
@@ -20,4 +21,4 @@ __all__ = ['AsyncBucket', 'AsyncBucketRegisters', 'AsyncClient', 'AsyncLock', 'A
            'Entry', 'Full', 'LocalQuorum', 'Lock', 'LockLost', 'Overloaded', 'Quorum', 'Read', 'RegionQuorum',
            'Register', 'RegisterEntry', 'Registers', 'Report', 'ShoalError', 'Sum', 'Timeout', 'TooLarge',
            'TooManySiblings', 'Typed', 'TypedRead', 'Unauthorized', 'Unavailable', 'Versioned', 'Written',
-           'WrongType']
+           'WrongType', 'Index', 'MISSING', 'Missing']

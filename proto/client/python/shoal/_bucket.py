@@ -13,11 +13,12 @@ from ._following.changes import ChangeBatch
 from ._following.follower import Follower, Known
 from ._levels import join_defaults
 from ._options import KNOWN, Options, check_options, to_bytes
+from ._query import check_codec
 from ._registers.bucket import AsyncBucketRegisters, BucketRegisters
 from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DecodedTypedRead, DeleteOptions, Deletes,
-                     DropOptions, Entry, Fields, FollowOptions, GetManyOptions, GetOptions, ListOptions,
-                     Names, PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed, TypedReadOptions,
-                     TypedValue, UpdateOptions, WatchOptions, WriteOptions, Written)
+                     DropOptions, Entry, Fields, FollowOptions, GetManyOptions, GetOptions, Index,
+                     ListOptions, Names, PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed,
+                     TypedReadOptions, TypedValue, UpdateOptions, WatchOptions, WriteOptions, Written)
 from ._typing import Unpack
 from ._watch import map_async
 
@@ -76,6 +77,8 @@ class _Handle:
             defaults.pop('overwrite', None)
         if 'expires_ms' in checked:
             defaults.pop('ttl_ms', None)
+        if method == 'scan':
+            check_codec(self._codec, checked)
         if method == 'list':
             defaults.pop('return_body', None)
         if method in ('list', 'scan', 'drop') and defaults.get('r') in ('global_quorum', 'each_quorum'):
@@ -128,7 +131,7 @@ class _Handle:
 
     def _entry(self, entry: Entry) -> DecodedEntry:
         return DecodedEntry(entry.bucket, entry.key, self._decode(entry.values), entry.type,
-                            self._decode_value(entry.value))
+                            self._decode_value(entry.value), cursor=entry.cursor)
 
     @property
     def _loads(self) -> Callable[[bytes], Any] | None:
@@ -249,11 +252,24 @@ class Bucket(_Handle):
         cannot be undone. See `Client.declare_groups`."""
         self._client.declare_groups(self.name, separator, timeout_ms=timeout_ms)
 
+    def declare_index(self, *fields: str, timeout_ms: int | None = None) -> None:
+        """Declares a secondary index on one to three fields of JSON values, for queries with `scan`. It does
+        nothing if the index exists. See `Client.declare_index`."""
+        self._client.declare_index(self.name, *fields, timeout_ms=timeout_ms)
+
+    def drop_index(self, *fields: str, timeout_ms: int | None = None) -> bool:
+        """Removes a secondary index, and returns whether it existed. See `Client.drop_index`."""
+        return self._client.drop_index(self.name, *fields, timeout_ms=timeout_ms)
+
+    def indexes(self, *, timeout_ms: int | None = None) -> list[Index]:
+        """Returns the bucket's secondary indexes. See `Client.indexes`."""
+        return self._client.indexes(self.name, timeout_ms=timeout_ms)
+
     def scan(self, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
              reverse: bool = False, limit: int | None = None, values: bool = False,
              **options: Unpack[ScanOptions]) -> Iterator[DecodedEntry]:
-        """Yields up to `limit` entries between `after` and `before`, in byte order. Their `values` are empty
-        unless you pass `values=True`. See `Client.scan`."""
+        """Yields up to `limit` entries between `after` and `before`, in byte order, or those that match
+        `where`. Their `values` are empty unless you pass `values=True`. See `Client.scan`."""
         return map(self._entry, self._client.scan(
             self.name, prefix=prefix, after=after, before=before, reverse=reverse, limit=limit, values=values,
             **self._options('scan', options)))
@@ -375,11 +391,24 @@ class AsyncBucket(_Handle):
         cannot be undone. See `Client.declare_groups`."""
         await self._client.declare_groups(self.name, separator, timeout_ms=timeout_ms)
 
+    async def declare_index(self, *fields: str, timeout_ms: int | None = None) -> None:
+        """Declares a secondary index on one to three fields of JSON values, for queries with `scan`. It does
+        nothing if the index exists. See `Client.declare_index`."""
+        await self._client.declare_index(self.name, *fields, timeout_ms=timeout_ms)
+
+    async def drop_index(self, *fields: str, timeout_ms: int | None = None) -> bool:
+        """Removes a secondary index, and returns whether it existed. See `Client.drop_index`."""
+        return await self._client.drop_index(self.name, *fields, timeout_ms=timeout_ms)
+
+    async def indexes(self, *, timeout_ms: int | None = None) -> list[Index]:
+        """Returns the bucket's secondary indexes. See `Client.indexes`."""
+        return await self._client.indexes(self.name, timeout_ms=timeout_ms)
+
     async def scan(self, *, prefix: Data = b'', after: Data | None = None, before: Data | None = None,
                    reverse: bool = False, limit: int | None = None, values: bool = False,
                    **options: Unpack[ScanOptions]) -> AsyncIterator[DecodedEntry]:
-        """Yields up to `limit` entries between `after` and `before`, in byte order. Their `values` are empty
-        unless you pass `values=True`. See `Client.scan`."""
+        """Yields up to `limit` entries between `after` and `before`, in byte order, or those that match
+        `where`. Their `values` are empty unless you pass `values=True`. See `Client.scan`."""
         async for entry in self._client.scan(
                 self.name, prefix=prefix, after=after, before=before, reverse=reverse, limit=limit,
                 values=values, **self._options('scan', options)):

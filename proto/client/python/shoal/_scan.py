@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Takes a scan from page to page, for the blocking and the asyncio client."""
+from collections.abc import Mapping
 from typing import Generic, TypeVar
 
 from ._errors import error_of, warn
 from ._options import Options, to_bytes
+from ._query import take_query
 from ._request import Request
 from ._types import Data, Entry, RegisterEntry
 
@@ -15,7 +17,7 @@ _FIRST_PAGE_MAX = 100  # without a limit, the caller may stop after a few keys
 
 class Scan(Generic[E]):
     def __init__(self, bucket: Data, prefix: Data, after: Data | None, before: Data | None, reverse: bool,
-                 limit: int | None, values: bool) -> None:
+                 limit: int | None, values: bool, given: Mapping[str, object]) -> None:
         if limit is not None and not isinstance(limit, int):
             raise TypeError(f'limit must be int, not {type(limit).__name__}')
         if limit is not None and limit < 0:
@@ -26,11 +28,16 @@ class Scan(Generic[E]):
         self._bucket = to_bytes('bucket', bucket, 1, 255)
         self._left = limit
         self._page_max = _FIRST_PAGE_MAX if limit is None else _PAGE_MAX
-        self._options: Options = {'reverse': bool(reverse), 'return_body': bool(values)}
+        self.given = dict(given)  # what is left are the options of each request
+        self._options: Options = {'reverse': bool(reverse), 'return_body': bool(values),
+                                  **take_query(self.given)}
         for name, key in ('prefix', prefix), ('after', after), ('before', before):
             if key is not None:
                 self._options[name] = to_bytes(name, key, 0, 1024)
-        if self._options.get('before') == b'' and not reverse:  # in reverse, it asks for the first page
+        if 'query' in self._options:
+            if isinstance(prefix, bytes) and not prefix:  # the default; nodes refuse a query with a prefix
+                del self._options['prefix']
+        elif self._options.get('before') == b'' and not reverse:  # in reverse, it asks for the first page
             warn('an empty `before` sets no bound, so the scan goes on to the last key; give a key, or None')
         self.done = limit == 0
 

@@ -5,8 +5,11 @@ import shutil
 import socket
 import subprocess
 
+from ._errors import ShoalError
 from ._sync import Client
 from ._typing import Self
+
+_INDEXES_KEPT = 64  # of the oldest, and of the newest
 
 
 def _free_port() -> int:
@@ -55,12 +58,24 @@ class Throwaway:
         return Client(self.address, region='', failover=())
 
     def clear(self) -> None:
-        """Deletes the keys and the registers of all buckets."""
+        """Deletes the keys and the registers of all buckets.
+
+        Secondary indexes stay, because an application declares them only at its start. But a cluster may
+        have only 256, so this keeps just the 64 oldest and the 64 newest.
+        """
         with self.client() as db:
             for bucket in {entry.bucket for entry in db.list(r='all')}:
                 db.drop(bucket, r='all', w='all')
             for bucket in {register.bucket for register in db.registers.list()}:
                 db.registers.drop(bucket)
+            try:
+                indexes = db.indexes()
+            except ShoalError as error:
+                if error.code != 'unknown_method':  # from a node before 0.14
+                    raise
+                return
+            for index in indexes[_INDEXES_KEPT:-_INDEXES_KEPT]:
+                db.drop_index(index.bucket, *index.fields)
 
     def stop(self) -> None:
         """Ends the nodes, and deletes their data."""

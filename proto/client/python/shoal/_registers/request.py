@@ -4,7 +4,7 @@ from .._cluster import Node
 from .._errors import ShoalError, error_of
 from .._link import Link
 from .._options import Options
-from .._request import Call, Plan, Request
+from .._request import Call, Plan, Request, cursor_of
 from .._types import Answer, Data, Page, Register, RegisterEntry, Sum, Versioned
 from .._typing import Self
 from .callers import Caller
@@ -120,7 +120,7 @@ class RegisterRequest(Request):
         held = entry['values'][0]
         value = held.get('value') if self._options['return_body'] else None
         return RegisterEntry(entry['bucket'], entry['key'], value, held['version'], held.get('expires_ms'),
-                             bool(held.get('unsettled')))
+                             bool(held.get('unsettled')), cursor=cursor_of(entry))
 
     def _page(self, bucket: bytes | None) -> Plan[Page]:
         self._options['registers'] = True

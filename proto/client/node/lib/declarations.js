@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+// Declares the groups and the secondary indexes of a bucket.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { now } from './clock.js';
+import { errorOf } from './errors.js';
+import { protocolOptions, toBytes } from './options.js';
+
+/** @import { Data } from '../index.js' */
+/** @import { Options } from './options.js' */
+/** @import { Request } from './request.js' */
+
+const POLL_MS = 50;
+const TIMEOUT_MS = 60_000;
+/** For each method: the field of its answer that tells its end, and what the members must confirm. */
+const GOALS = {
+  group: ['grouped', 'the bucket is empty'],
+  declare_index: ['declared', 'they have the index'],
+  drop_index: ['dropped', 'the index is dropped'],
+};
+
+/** @param {unknown} fields @returns {string[]} */
+export function fieldList(fields) {
+  const list = Array.isArray(fields) ? [...fields] : [fields];
+  if (list.every((field) => typeof field === 'string')) return list;
+  throw new TypeError('the fields of an index must be a string or an array of strings');
+}
+
+/**
+ * Repeats the request until it has taken effect. Returns false if it had nothing to change.
+ * @param {(options: Options) => Request} newRequest @param {keyof GOALS} method
+ * @param {Data} bucket @param {Buffer | string[]} subject the separator, or the fields @param {Options} [given]
+ */
+export async function declare(newRequest, method, bucket, subject, given) {
+  const [name, options, [end, goal]] = [toBytes('bucket', bucket, 1, 255), protocolOptions('ping', given), GOALS[method]];
+  const timeoutMs = options.timeout_ms ?? TIMEOUT_MS;
+  const until = now() + timeoutMs;
+  for (let hasChanged = false; ; await sleep(POLL_MS)) {
+    try {
+      if (await newRequest({ ...options }).declaration(method, name, [subject], (answer) => answer[end])) return hasChanged;
+      hasChanged = true;
+    } catch (error) { // A node before 0.8 takes one declaration at a time.
+      if (/** @type {any} */ (error).code !== 'overloaded' || now() >= until) throw error;
+    }
+    if (now() >= until) {
+      throw errorOf('timeout', `the members have not confirmed within ${timeoutMs} ms that ${goal}; ` +
+        'look at `shoal status`, and then repeat this call');
+    }
+  }
+}
