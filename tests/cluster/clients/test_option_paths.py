@@ -35,12 +35,13 @@ CASES = {
     'typed': ('read', None), 'key_ttl_ms': ('add', 60000), 'expires_ms': ('add', 2 ** 42),
     'wait_ms': ('watch', None), 'version': ('watch', None),
     'prefix': ('scan', 'k'), 'after': ('scan', 'a'), 'before': ('scan', 'z'), 'reverse': ('scan', True),
-    'limit': ('scan', 7), 'registers': ('register_list', None),
+    'limit': ('scan', 7), 'registers': ('register_list', None), 'query': ('scan', None),
     'if_absent': ('register_put', True), 'if_exists': ('register_put', True), 'if_match': ('register_put', 7),
     'keep_ttl': ('register_put', True), 'after_version': ('register_put', 7),
     'min': ('register_add', -7), 'max': ('register_add', 7),
 }
-BESIDE = {'overwrite': {'lww': True}, 'retry': {'request_id': ID}}  # without lww, the client reads by itself
+BESIDE = {'overwrite': {'lww': True},  # without lww, the client reads by itself
+          'retry': {'request_id': ID}, 'query': {'order_by': 'k'}}
 # No call of a program has these. The tests of the feature that needs each one cover it.
 WITHOUT_A_CASE = {
     'token', 'string_errors', 'clock', 'regions', 'cursor',  # They serve connections and pages.
@@ -49,9 +50,9 @@ WITHOUT_A_CASE = {
 LEFT_OUT = {
     'Python': {'force'},
     'Node.js': {'force'},
-    'Go': {'force', 'explain', 'after_version'},
-    'tool': {'force', 'after_version', 'expires_ms'},  # Only imports and restores set the first two.
-    'HTTP': {'after_version', 'keep_ttl', 'if_absent'},  # `If-None-Match: *` becomes `if_match: 0`.
+    'Go': {'force', 'explain', 'after_version', 'query'},
+    'tool': {'force', 'after_version', 'expires_ms', 'query'},  # Only imports and restores set the first two.
+    'HTTP': {'after_version', 'keep_ttl', 'if_absent', 'query'},  # `If-None-Match: *` becomes `if_match: 0`.
 }
 
 
@@ -152,7 +153,7 @@ def test_each_option_reaches_the_node(cluster, way):
     proxy, = behind_proxies(cluster, 'a')
     values = {name: value for name, (_, value) in CASES.items()}
     values['context'] = proxy.node.call('put', 'context', 'k', 'v')['context']
-    cases = [(call, name, {} if values[name] is None else {name: values[name], **BESIDE.get(name, {})})
+    cases = [(call, name, ({} if values[name] is None else {name: values[name]}) | BESIDE.get(name, {}))
              for name, (call, _) in CASES.items()]
     {'Python': through_python, 'Node.js': through_node_js, 'Go': through_go, 'tool': through_tool,
      'HTTP': through_http}[way](cluster, proxy, cases)
