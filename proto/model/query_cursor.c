@@ -1,11 +1,8 @@
-/* SPDX-License-Identifier: Apache-2.0
- *
- * The cursors of queries. Programs put them into the links of their pages, so they are text, and a
- * checksum shows if one was cut off or belongs to another bucket. They are neither secret nor
- * signed: a cursor can only narrow the range of the query with which it is sent.
- *
- *     'q' | in base64url: checksum u64 | the scope's `query` u32 | entry */
-#include "node/listing/query.h"
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/model/query_cursor.h"
+
+#include "proto/model/terms.h"
+#include "proto/wire/rpc.h"
 
 #include <sodium.h>
 
