@@ -20,6 +20,15 @@
  *     }
  *
  * shoal_page_next_typed also gives the items of a counter, set or map, each with its expiry.
+ *
+ * REGISTERS are followed apart from plain keys. So a bucket that has only registers gives nothing,
+ * unless you add SHOAL_OPTION_REGISTERS to `options.set`. That needs Shoal 0.14, and excludes
+ * `consistency`. shoal_entry_version then gives the version of each change, or 0 for a delete. An
+ * expiry comes as a delete too. A cursor works only for the kind of key that it was made for.
+ *
+ * A reset may leave you in doubt about a register that was not sent again. Settle that with
+ * shoal_register_get, because shoal_get does not see registers, and would report it as absent.
+ *
  * manual/use/following.md says what is guaranteed, and when resets happen. */
 #pragma once
 
@@ -49,7 +58,7 @@ struct shoal_follow_request {
     uint32_t limit;            /* the most keys in the page, up to 1,000; 0 means 1,000 */
     /* How long to wait for a change, up to 60,000. The timeout begins after this wait. */
     uint32_t wait_ms;
-    struct shoal_options options; /* consistency, return_body, timeout_ms */
+    struct shoal_options options; /* consistency or registers, return_body, timeout_ms */
     uint64_t tag;                 /* comes back in the reply */
 };
 

@@ -273,7 +273,7 @@ static int modify_once(struct shoal *shoal, struct shoal_register_request write,
     return shoal_register_call(shoal, &write, ret_reply);
 }
 
-static int step_until(struct shoal *shoal, uint64_t end_us)
+int handle_step_until(struct shoal *shoal, uint64_t end_us)
 {
     int r = 0;
 
@@ -308,7 +308,7 @@ int shoal_register_modify(struct shoal *shoal, struct shoal_bytes bucket, struct
         if (again_us >= end_us)
             return 0;
         shoal_reply_fini(ret_reply);
-        r = step_until(shoal, again_us);
+        r = handle_step_until(shoal, again_us);
         if (r)
             return r;
     }

@@ -23,6 +23,8 @@ const char *shoal_outcome_text(int outcome)
         [SHOAL_E_TLS] = "a certificate, a key or a CA file cannot be used",
         [SHOAL_E_REGION] = "a client has one region and at most 5 for failover, each with a name "
                            "of 1 to 31 bytes; failover needs routing",
+        [SHOAL_E_QUERY] = "a query, or the fields of an index, may have at most 16,384 bytes; a "
+                          "query must not be empty, and needs one string in UTF-8 for each `?`",
     };
 
     if (outcome < 0)

@@ -313,20 +313,28 @@ bool reply_has_reason(const struct shoal_reply *reply, enum rpc_reason reason)
     return strcmp(shoal_reason_of(reply), rpc_reason_text(reason)) == 0;
 }
 
-/* Returns the error's message. If a node before 0.7 has refused a consistency level, or one before
- * 0.10 a scan of registers, the message is replaced by advice to upgrade. These failures
- * deliberately get no reason, because `lacks_feature` would make callers go on without the option.
- */
+/* Returns the error's message. If an older node has refused one of these options, the message is
+ * replaced by advice to upgrade. These failures deliberately get no reason, because `lacks_feature`
+ * would make callers go on without the option. */
 static struct bytes message_of(const struct rpc_response *response)
 {
-    if (bytes_equal(response->message,
-                    bytes_of_string("option 'registers' has no meaning for scan")))
-        return bytes_of_string(
-            "the node is too old for scans of registers: upgrade all nodes to Shoal 0.10 or later");
-    if (!bytes_equal(response->message, bytes_of_string("option 'consistency' is unknown")))
-        return response->message;
-    return bytes_of_string(
-        "the node is too old for consistency levels: upgrade all nodes to Shoal 0.7 or later");
+    static const struct {
+        const char *refusal, *advice;
+    } rows[] = {
+        {"option 'consistency' is unknown",
+         "the node is too old for consistency levels: upgrade all nodes to Shoal 0.7 or later"},
+        {"option 'registers' has no meaning for scan",
+         "the node is too old for scans of registers: upgrade all nodes to Shoal 0.10 or later"},
+        {"option 'registers' has no meaning for follow",
+         "the node is too old to follow registers: upgrade all nodes to Shoal 0.14 or later"},
+        {"option 'query' is unknown",
+         "the node is too old for queries: upgrade all nodes to Shoal 0.14 or later"},
+    };
+
+    for (unsigned i = 0; i < ARRAY_SIZE(rows); i++)
+        if (bytes_equal(response->message, bytes_of_string(rows[i].refusal)))
+            return bytes_of_string(rows[i].advice);
+    return response->message;
 }
 
 static void fill_failure(struct shoal_reply *reply, const struct rpc_response *response,

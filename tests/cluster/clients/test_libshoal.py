@@ -120,7 +120,7 @@ def test_the_header_is_c99_and_cxx():
     source.write_text('#include <shoal.h>\n#include <shoal_register.h>\n#include <shoal_types.h>\n'
                       '#include <shoal_batch.h>\n'
                       '#include <shoal_scan.h>\n#include <shoal_follow.h>\n'
-                      '#include <shoal_watch.h>\n'
+                      '#include <shoal_watch.h>\n#include <shoal_index.h>\n'
                       'int main(void) { return shoal_version()[0] == 0 || shoal_text(0).size; }\n')
     installed().run(installed().compile(source, '-std=c99', *STRICT, '-Wstrict-prototypes'))
     cxx = shutil.which('clang++') or shutil.which('g++')

@@ -4,6 +4,7 @@
 #include "proto/client/lib/answers/items.h"
 #include "proto/client/lib/answers/wanted.h"
 #include "proto/client/shoal_follow.h"
+#include "proto/client/shoal_index.h"
 #include "proto/client/shoal_scan.h"
 
 /* Takes one map of `values`. Its bytes are NULL if the value is missing or nil. */
@@ -168,6 +169,29 @@ bool shoal_scan_open(const struct shoal_reply *reply, struct shoal_scan_page *re
     if (cursor.size > 0)
         memcpy(ret_page->cursor, cursor.data, cursor.size);
     return true;
+}
+
+bool shoal_query_open(const struct shoal_reply *reply, struct shoal_query_page *ret_page)
+{
+    struct shoal_page keys;
+    struct bytes cursor;
+
+    if (!ret_page || !open_page(reply, &keys, &cursor) || cursor.size >= sizeof(ret_page->cursor) ||
+        (cursor.size > 0 && memchr(cursor.data, 0, cursor.size)))
+        return false;
+    ret_page->keys = keys;
+    if (cursor.size > 0)
+        memcpy(ret_page->cursor, cursor.data, cursor.size);
+    ret_page->cursor[cursor.size] = '\0';
+    return true;
+}
+
+struct shoal_bytes shoal_page_entry_cursor(const struct shoal_page *page)
+{
+    struct wanted cursor = {.name = "cursor", .type = PACKED_BIN};
+    struct shoal_bytes entries = page ? page->rest : shoal_view(NULL, 0);
+
+    return wanted_read(&entries, &cursor, 1) ? wanted_view(&cursor) : shoal_view(NULL, 0);
 }
 
 struct shoal_bytes shoal_follow_reset_cause(const struct shoal_reply *reply)

@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/client/lib/indexes/requests.h"
+
+#include "proto/client/lib/reply.h"
+#include "proto/msgpack/write.h"
+
+static_assert((int)SHOAL_QUERY_SIZE_MAX == (int)RPC_QUERY_SIZE_MAX &&
+                  (int)SHOAL_QUERY_CURSOR_SIZE_MAX == (int)RPC_QUERY_CURSOR_SIZE_MAX,
+              "the limits are the protocol's");
+
+/* A size outside these limits was not set with sizeof. */
+enum { SIZED_MIN = 2 * sizeof(size_t), SIZED_MAX = 4096 };
+
+int indexes_copy_sized(const void *given, void *ret_own, size_t own_size)
+{
+    const size_t size = given ? *(const size_t *)given : 0;
+
+    if (size < SIZED_MIN || size > SIZED_MAX)
+        return SHOAL_E_ARGUMENT;
+    for (size_t i = own_size; i < size; i++)
+        if (((const uint8_t *)given)[i] != 0)
+            return SHOAL_E_OPTIONS;
+    memset(ret_own, 0, own_size);
+    memcpy(ret_own, given, MIN(size, own_size));
+    return 0;
+}
+
+static bool views_are_valid(const struct shoal_bytes *views, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (!views || (!views[i].data && views[i].size > 0))
+            return false;
+    return true;
+}
+
+/* Returns the size of the first character, or 0 if it is not UTF-8. */
+static size_t character_size(const uint8_t *text, size_t size)
+{
+    if (text[0] < 0x80)
+        return 1;
+    if (text[0] == 0xc2 && size > 1 && (text[1] & 0xc0) == 0x80)
+        return 2; /* text_character_size refuses some of these as control characters */
+    return text_character_size(text, size);
+}
+
+/* Appends the text as a JSON string. Returns false if it is not UTF-8, or too long for a query. */
+static bool append_string(struct buffer *json, struct shoal_bytes string)
+{
+    static const char digits[] = "0123456789abcdef";
+    const uint8_t *text = string.data;
+
+    if (json->size > SHOAL_QUERY_SIZE_MAX || string.size > SHOAL_QUERY_SIZE_MAX)
+        return false;
+    buffer_append_u8(json, '"');
+    for (size_t at = 0, size; at < string.size; at += size) {
+        const uint8_t byte = text[at];
+        const char escape[] = {'\\', 'u', '0', '0', digits[byte >> 4], digits[byte & 15]};
+
+        size = character_size(text + at, string.size - at);
+        if (size == 0)
+            return false;
+        if (byte < ' ' || byte == '"' || byte == '\\')
+            buffer_append(json, escape, sizeof(escape));
+        else
+            buffer_append(json, text + at, size);
+    }
+    buffer_append_u8(json, '"');
+    return true;
+}
+
+/* Copies the query, with one of its strings in place of each question mark outside quotes. */
+static bool fill_in_strings(const struct shoal_query_request *request, struct buffer *json)
+{
+    const uint8_t *text = request->query.data;
+    bool is_quoted = false, is_escaped = false;
+    size_t used = 0;
+
+    if (request->query.size == 0 || request->query.size > SHOAL_QUERY_SIZE_MAX)
+        return false;
+    for (size_t i = 0; i < request->query.size; i++) {
+        if (is_quoted || text[i] != '?')
+            buffer_append_u8(json, text[i]);
+        else if (used == request->string_count || !append_string(json, request->strings[used++]))
+            return false;
+        is_quoted ^= text[i] == '"' && !is_escaped;
+        is_escaped = text[i] == '\\' && !is_escaped;
+    }
+    return used == request->string_count && json->size <= SHOAL_QUERY_SIZE_MAX;
+}
+
+static int check_query(const struct shoal_query_request *request)
+{
+    const struct shoal_bytes views[] = {request->query, request->cursor};
+
+    if (!views_are_valid(views, ARRAY_SIZE(views)) ||
+        !views_are_valid(request->strings, request->string_count))
+        return SHOAL_E_ARGUMENT;
+    if (request->bucket.size == 0 || request->cursor.size > SHOAL_QUERY_CURSOR_SIZE_MAX)
+        return SHOAL_E_SIZE;
+    return request->limit > RPC_PAGE_KEYS_MAX ? SHOAL_E_OPTIONS : 0;
+}
+
+/* A query is checked and copied as a listing, whose cursor holds the query and its cursor. */
+int indexes_add_query(struct pending_table *table, const struct shoal_query_request *given,
+                      uint64_t now_us, struct pending **ret_pending)
+{
+    CLEANUP(buffer_fini) struct buffer joined = {0};
+    struct shoal_query_request request;
+    struct shoal_request plain;
+    struct rpc_options *options;
+    struct reader copy;
+    int r = indexes_copy_sized(given, &request, sizeof(request));
+
+    if (r == 0)
+        r = check_query(&request);
+    if (r)
+        return r;
+    if (!fill_in_strings(&request, &joined))
+        return SHOAL_E_QUERY;
+    buffer_append(&joined, request.cursor.data, request.cursor.size);
+    plain = (struct shoal_request){.method = SHOAL_LIST,
+                                   .bucket = request.bucket,
+                                   .value = shoal_view(joined.data, joined.size),
+                                   .options = request.options,
+                                   .tag = request.tag,
+                                   .once = request.once};
+    r = pending_check(&plain);
+    plain.method = SHOAL_SCAN;
+    if (r == 0)
+        r = pending_add(table, &plain, now_us, ret_pending);
+    if (r)
+        return r;
+    options = &(*ret_pending)->request.options;
+    copy = (struct reader){.rest = options->cursor};
+    options->query = reader_bytes(&copy, joined.size - request.cursor.size);
+    options->cursor = copy.rest;
+    options->reverse = request.reverse;
+    options->limit = request.limit ? request.limit : RPC_PAGE_KEYS_MAX;
+    options->set |= RPC_OPTION_QUERY | RPC_OPTION_REVERSE | RPC_OPTION_LIMIT;
+    options->set &= ~RPC_OPTION_PREFIX;
+    return 0;
+}
+
+/* The node checks the fields, and says what is wrong with them. This only bounds their size. */
+static int pack_fields(const struct shoal_index_request *request, struct buffer *packed)
+{
+    if (request->field_count > SHOAL_QUERY_SIZE_MAX)
+        return SHOAL_E_QUERY;
+    if (!views_are_valid(request->fields, request->field_count))
+        return SHOAL_E_ARGUMENT;
+    pack_array(packed, (uint32_t)request->field_count);
+    for (size_t i = 0; i < request->field_count; i++) {
+        const struct shoal_bytes field = request->fields[i];
+
+        if (field.size > SHOAL_QUERY_SIZE_MAX || packed->size + field.size > SHOAL_QUERY_SIZE_MAX)
+            return SHOAL_E_QUERY;
+        pack_bin(packed, bytes_of(field.data, field.size));
+    }
+    return 0;
+}
+
+int indexes_add_change(struct pending_table *table, const struct shoal_index_request *given,
+                       uint64_t now_us, struct pending **ret_pending)
+{
+    CLEANUP(buffer_fini) struct buffer fields = {0};
+    struct shoal_index_request request;
+    struct shoal_request plain;
+    int r = indexes_copy_sized(given, &request, sizeof(request));
+
+    if (r)
+        return r;
+    if (request.method != SHOAL_DECLARE_INDEX && request.method != SHOAL_DROP_INDEX)
+        return SHOAL_E_ARGUMENT;
+    if (request.wait_ms)
+        return SHOAL_E_OPTIONS;
+    r = request.bucket.size == 0 ? SHOAL_E_SIZE : pack_fields(&request, &fields);
+    if (r)
+        return r;
+    plain =
+        (struct shoal_request){.method = SHOAL_LIST,
+                               .bucket = request.bucket,
+                               .value = shoal_view(fields.data, fields.size),
+                               .options = {.set = request.timeout_ms ? SHOAL_OPTION_TIMEOUT_MS : 0,
+                                           .timeout_ms = request.timeout_ms},
+                               .tag = request.tag};
+    r = pending_check(&plain);
+    plain.method = request.method;
+    return r ? r : pending_add(table, &plain, now_us, ret_pending);
+}
+
+void indexes_give_up(struct shoal_reply *reply, bool has_begun)
+{
+    if (!reply->failed) {
+        struct shoal_reply failure;
+
+        reply_init(&failure, reply->method);
+        reply_fail(&failure, "timeout", REASON_NONE, reply->node,
+                   "the members have not yet agreed on this change of an index; look at `shoal "
+                   "status`, and then repeat the request");
+        failure.id = reply->id;
+        failure.tag = reply->tag;
+        shoal_reply_fini(reply);
+        *reply = failure;
+    }
+    /* A request that was sent, and that no node has refused, may have arrived. */
+    reply->may_apply = has_begun || strcmp(reply->code, "timeout") == 0 ||
+                       (reply->attempts > 0 && strcmp(reply->code, "unreachable") == 0);
+}
