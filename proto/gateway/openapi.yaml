@@ -301,19 +301,81 @@ paths:
     parameters: *inBucket
     get:
       operationId: scanKeys
-      summary: Returns a page of keys in byte order, with `after` < key < `before`.
+      summary: Returns a page of keys in byte order, with `after` < key < `before`, or a page of a query.
+      description: >-
+        With `where`, `missing` or `order_by`, the scan is a query of a secondary index, and takes no `prefix`, `after`
+        or `before`. An index fits if `where` and `missing` name its first fields, and `order_by` the next. Without
+        one, the answer is 400 with the reason `no_index`. A cursor of another query, or a query's cursor without its
+        query, gives the reason `bad_cursor`. An empty parameter of a query is refused.
       parameters: [*base64, *timeout, *level, *r, *returnBody, *registers, *prefix, *cursor,
                    {name: after, in: query, schema: {type: string}}, {name: before, in: query, schema: {type: string}},
+                   {name: where, in: query, schema: {type: string},
+                    description: 'A JSON object of the strings, numbers or booleans that fields must equal, such as `{"status":"open"}`.'},
+                   {name: missing, in: query, description: A field that must be null or missing. It may be repeated.,
+                    schema: &indexFields {type: array, minItems: 1, maxItems: 3, items: {type: string}}},
+                   {name: order_by, in: query, description: The field that gives the order., schema: {type: string}},
+                   {name: at_least, in: query, schema: {type: string},
+                    description: &bound 'Limits the field of `order_by`. It is a JSON number or string, so `5` is not `"5"`.'},
+                   {name: above, in: query, description: *bound, schema: {type: string}},
+                   {name: at_most, in: query, description: *bound, schema: {type: string}},
+                   {name: below, in: query, description: *bound, schema: {type: string}},
+                   {name: starts_with, in: query, schema: {type: string},
+                    description: "The field of `order_by` begins with this text, which is written without quotes."},
                    {name: reverse, in: query, schema: {type: boolean}},
                    {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}]
       responses: *pages
+
+  /v1/indexes:
+    get:
+      operationId: listAllIndexes
+      summary: Lists the secondary indexes of all buckets that the token may see.
+      parameters: [*base64, *timeout]
+      responses: &indexes
+        "200":
+          description: The indexes, in the order of their declaration.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Indexes"}}}
+        default: *failure
+
+  /v1/indexes/{bucket}:
+    parameters: *inBucket
+    get:
+      operationId: listIndexes
+      summary: Lists the bucket's secondary indexes.
+      parameters: [*base64, *timeout]
+      responses: *indexes
+    put:
+      operationId: declareIndex
+      summary: Declares a secondary index of the bucket's keys and registers. It does not wait for the build; queries do.
+      description: >-
+        A new declaration needs all members, and a token with `operate` or `admin`. Repeating one needs neither.
+      parameters: &ofIndex
+        - *base64
+        - {name: timeout_ms, in: query, description: How long to wait until the members have agreed.,
+           schema: {type: integer, minimum: 1, maximum: 60000, default: 60000}}
+        - {name: field, in: query, required: true, schema: *indexFields,
+           description: "Given once for each field, in their order. A field is a path with dots, and `tags[]` is an array."}
+      responses:
+        "204": {description: The index is declared.}
+        default: *failure
+    delete:
+      operationId: dropIndex
+      summary: Drops a secondary index. It needs all members, and a token with `operate` or `admin`.
+      parameters: *ofIndex
+      responses:
+        "204": {description: The index is dropped.}
+        "404": {description: The bucket has no such index., content: *error}
+        default: *failure
 
   /v1/follow/{bucket}:
     parameters: *inBucket
     post:
       operationId: followChanges
       summary: Returns the keys that have changed since the cursor, or without one, begins with all keys. It writes nothing.
-      parameters: [*base64, *timeout, *level, *returnBody, *prefix,
+      description: >-
+        A bucket that has only registers gives nothing without `registers`, which excludes `consistency`. With it, a
+        live entry has its `version`, and an expiry comes as a delete. If a reset leaves you in doubt about a register,
+        get it under /v1/registers, because /v1/keys does not see it.
+      parameters: [*base64, *timeout, *level, *returnBody, *prefix, *registers,
                    {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}},
                    {name: wait_ms, in: query, schema: {type: integer, minimum: 0, maximum: 60000, default: 0}}]
       requestBody:
@@ -504,6 +566,7 @@ components:
         changed: {type: boolean}
         deleted: {type: boolean}
         unsettled: {type: boolean, description: "The owners of this listed register differ and could not decide, so its state may be wrong."}
+        cursor: {type: string, description: Only in a query. The same query with this cursor continues behind this entry.}
         partition: {type: integer, description: The number by which a reset names this key.}
         items:
           description: For a follower, if a part of the key expires, all its parts.
@@ -521,6 +584,18 @@ components:
         entries: &states {type: array, items: {$ref: "#/components/schemas/State"}}
         cursor: {type: string, description: The last page has none.}
         incomplete: {type: string, description: Why this page may lack registers. It is there only while too few of their owners vote.}
+    Indexes:
+      type: object
+      required: [indexes]
+      additionalProperties: false
+      properties:
+        indexes:
+          type: array
+          items:
+            type: object
+            required: [bucket, fields]
+            additionalProperties: false
+            properties: {bucket: *text, fields: *indexFields}
     Changes:
       type: object
       required: [reset, reset_all, entries, caught_up, cursor]

@@ -11,6 +11,8 @@
 #include "proto/client/shoal_register.h"
 #include "proto/client/shoal_types.h"
 #include "proto/gateway/gateway.h"
+#include "proto/model/index_fields.h"
+#include "proto/model/query_parts.h"
 
 #include <llhttp.h>
 
@@ -50,6 +52,12 @@ enum http_field {
 };
 extern const char *const http_field_names[FIELD_COUNT];
 
+/* The values of a parameter that is repeated for each field of a secondary index. */
+struct http_index_fields {
+    struct bytes at[INDEX_FIELDS_MAX];
+    unsigned count;
+};
+
 /* The query's parameters, and the headers that act like them. */
 struct http_options {
     struct shoal_options plain;
@@ -57,6 +65,8 @@ struct http_options {
     bool base64, registers, reverse, force;
     uint64_t wait_ms, version, limit, key_ttl_ms, expires_ms;
     struct shoal_bytes prefix, after, before, cursor, holder, lease;
+    struct query_parts parts; /* all but `missing` */
+    struct http_index_fields missing, field;
 };
 
 struct http_request {
@@ -245,6 +255,8 @@ void http_wait(struct http_request *request);
 void http_list(struct http_request *request);
 void http_scan(struct http_request *request);
 void http_follow(struct http_request *request);
+void http_index_list(struct http_request *request);
+void http_index_change(struct http_request *request);
 void http_typed_get(struct http_request *request);
 void http_typed_change(struct http_request *request);
 void http_register_get(struct http_request *request);

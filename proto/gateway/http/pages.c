@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Listings, scans and following, a page at a time. */
+ * Listings, scans, queries and following, a page at a time. */
 #include "proto/base/memory.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_follow.h"
+#include "proto/client/shoal_index.h"
 #include "proto/client/shoal_scan.h"
 #include "proto/gateway/http/http.h"
+#include "proto/model/query_cursor.h"
+#include "proto/wire/rpc.h"
 
 static json_t *json_of_entry(const struct http_request *request, struct shoal_entry *entry,
                              struct shoal_typed typed)
@@ -41,34 +44,96 @@ static json_t *json_of_cursor(struct shoal_bytes cursor)
                                          sodium_base64_VARIANT_URLSAFE_NO_PADDING));
 }
 
+/* Takes over the reference to `cursor`, which is NULL for the last page. */
+static void answer_page(struct http_request *request, const struct shoal_reply *reply,
+                        struct shoal_page keys, json_t *cursor)
+{
+    const struct shoal_bytes incomplete = shoal_page_incomplete(reply);
+    json_t *entries = json_array(), *json;
+    struct shoal_entry entry;
+    struct shoal_typed typed;
+
+    for (struct shoal_page at = keys; shoal_page_next_typed(&keys, &entry, &typed); at = keys) {
+        const struct shoal_bytes behind = shoal_page_entry_cursor(&at);
+
+        json = json_of_entry(request, &entry, typed);
+        if (behind.size > 0)
+            json_object_set_new(json, "cursor", json_stringn(behind.data, behind.size));
+        json_array_append_new(entries, json);
+    }
+    json = json_pack("{s:o, s:o*}", "entries", entries, "cursor", cursor);
+    if (incomplete.size > 0)
+        json_object_set_new(json, "incomplete", json_stringn(incomplete.data, incomplete.size));
+    http_answer_json(request, 200, json);
+}
+
+static void fail_page(struct http_request *request, const struct shoal_reply *reply)
+{
+    if (reply->failed)
+        http_fail(request, reply);
+    else
+        http_refuse(request, 502, "malformed", "the node %s has sent no page", reply->node);
+}
+
 /* Handles a page of a listing or a scan. shoal_scan_open reads both. */
 static void on_page(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct http_request *request = http_request_of(call);
-    const struct shoal_bytes incomplete = shoal_page_incomplete(reply);
     struct shoal_scan_page page;
-    struct shoal_entry entry;
-    struct shoal_typed typed;
-    json_t *entries, *json;
 
-    if (reply->failed) {
-        http_fail(request, reply);
-        return;
-    }
     if (!shoal_scan_open(reply, &page)) {
-        http_refuse(request, 502, "malformed", "the node %s has sent no page", reply->node);
+        fail_page(request, reply);
         return;
     }
-    entries = json_array();
-    while (shoal_page_next_typed(&page.keys, &entry, &typed))
-        json_array_append_new(entries, json_of_entry(request, &entry, typed));
-    json = json_pack("{s:o}", "entries", entries);
-    if (page.cursor_size > 0)
-        json_object_set_new(json, "cursor",
-                            json_of_cursor(shoal_view(page.cursor, page.cursor_size)));
-    if (incomplete.size > 0)
-        json_object_set_new(json, "incomplete", json_stringn(incomplete.data, incomplete.size));
-    http_answer_json(request, 200, json);
+    answer_page(request, reply, page.keys,
+                page.cursor_size > 0 ? json_of_cursor(shoal_view(page.cursor, page.cursor_size))
+                                     : NULL);
+}
+
+/* A query's cursors fit into a URL already, so they are the same as in the libraries. */
+static void on_query_page(struct gateway_call *call, struct shoal_reply *reply)
+{
+    struct http_request *request = http_request_of(call);
+    struct shoal_query_page page;
+
+    if (shoal_query_open(reply, &page))
+        answer_page(request, reply, page.keys, page.cursor[0] ? json_string(page.cursor) : NULL);
+    else
+        fail_page(request, reply);
+}
+
+static bool refuse_cursor(struct http_request *request, const char *message)
+{
+    json_t *failure = http_json_error("bad_request", message);
+
+    json_object_set_new(failure, "reason", json_string(rpc_reason_text(REASON_BAD_CURSOR)));
+    http_answer_json(request, 400, failure);
+    return false;
+}
+
+/* Decodes the cursor of a listing or a scan into `context`. A query's cursor may be valid base64
+ * too, and the node would take its decoded bytes for a key. */
+static bool decode_cursor(struct http_request *request)
+{
+    const struct bytes text = http_bytes(request->options.cursor);
+
+    buffer_clear(&request->context);
+    if (query_cursor_is_of(http_bytes(request->bucket), text)) {
+        return refuse_cursor(request, "cursor is from a query, so it needs that query's where, "
+                                      "missing and order_by again");
+    }
+    if (!http_decode_base64(text, &request->context))
+        return refuse_cursor(request, "cursor is not base64url");
+    return request->context.size <= SHOAL_KEY_SIZE_MAX ||
+           refuse_cursor(request, "cursor has at most 1024 bytes");
+}
+
+static struct shoal_options options_of(const struct http_request *request)
+{
+    struct shoal_options options = request->options.plain;
+
+    options.set |= request->options.registers ? SHOAL_OPTION_REGISTERS : 0;
+    return options;
 }
 
 void http_list(struct http_request *request)
@@ -76,29 +141,75 @@ void http_list(struct http_request *request)
     struct shoal_request list = {.method = SHOAL_LIST,
                                  .bucket = request->bucket,
                                  .key = request->options.prefix,
-                                 .value = request->options.cursor,
-                                 .options = request->options.plain};
+                                 .options = options_of(request)};
 
-    list.options.set |= request->options.registers ? SHOAL_OPTION_REGISTERS : 0;
+    if (!decode_cursor(request))
+        return;
+    list.value = http_view(&request->context);
     request->call.done = on_page;
     GATEWAY_SUBMIT(&request->call, shoal_submit, &list);
 }
 
-void http_scan(struct http_request *request)
+static void scan_keys(struct http_request *request)
 {
     const struct http_options *options = &request->options;
     struct shoal_scan_request scan = {.bucket = request->bucket,
                                       .prefix = options->prefix,
                                       .after = options->after,
                                       .before = options->before,
-                                      .cursor = options->cursor,
+                                      .cursor = http_view(&request->context),
                                       .reverse = options->reverse,
                                       .limit = (uint32_t)options->limit,
-                                      .options = options->plain};
+                                      .options = options_of(request)};
 
-    scan.options.set |= options->registers ? SHOAL_OPTION_REGISTERS : 0;
     request->call.done = on_page;
     GATEWAY_SUBMIT(&request->call, shoal_scan_submit, &scan);
+}
+
+static bool join_query(struct http_request *request, const struct query_parts *parts,
+                       struct buffer *ret_json)
+{
+    struct query_fault fault;
+
+    if (http_has_option(request, "prefix") || http_has_option(request, "after") ||
+        http_has_option(request, "before")) {
+        return HTTP_BAD(request, "a query takes no prefix, after or before, because those mean "
+                                 "keys; limit the field of order_by with starts_with, at_least, "
+                                 "above, at_most or below, and continue with cursor");
+    }
+    if (request->options.cursor.size > SHOAL_QUERY_CURSOR_SIZE_MAX)
+        return refuse_cursor(request, "a query's cursor has at most 2048 bytes");
+    return query_parts_join(parts, ret_json, &fault) ||
+           HTTP_BAD(request, "%s %s", fault.part, fault.problem);
+}
+
+static void query_index(struct http_request *request, const struct query_parts *parts)
+{
+    CLEANUP(buffer_fini) struct buffer json = {0};
+    struct shoal_query_request query = {.size = sizeof(query),
+                                        .bucket = request->bucket,
+                                        .cursor = request->options.cursor,
+                                        .limit = (uint32_t)request->options.limit,
+                                        .reverse = request->options.reverse,
+                                        .options = options_of(request)};
+
+    if (!join_query(request, parts, &json))
+        return;
+    query.query = http_view(&json);
+    request->call.done = on_query_page;
+    GATEWAY_SUBMIT(&request->call, shoal_query_submit, &query);
+}
+
+void http_scan(struct http_request *request)
+{
+    struct query_parts parts = request->options.parts;
+
+    parts.missing = request->options.missing.at;
+    parts.missing_count = request->options.missing.count;
+    if (query_parts_are_given(&parts))
+        query_index(request, &parts);
+    else if (decode_cursor(request))
+        scan_keys(request);
 }
 
 /* Appends an item with its expiry, and returns whether it has one. */
@@ -157,7 +268,8 @@ static json_t *json_of_changes(const struct http_request *request, const struct 
         const struct shoal_entry whole = entry;
         json_t *json = json_of_entry(request, &entry, typed);
 
-        set_expiring_items(json, whole, typed);
+        if (!request->options.registers) /* a register expires whole */
+            set_expiring_items(json, whole, typed);
         http_set_number(json, "partition", change.partition);
         if (change.deleted)
             json_object_set_new(json, "deleted", json_true());
@@ -177,12 +289,10 @@ static void on_changes(struct gateway_call *call, struct shoal_reply *reply)
     struct shoal_follow_page page;
 
     request->waits = false;
-    if (reply->failed)
-        http_fail(request, reply);
-    else if (!shoal_follow_open(reply, &page))
-        http_refuse(request, 502, "malformed", "the node %s has sent no page", reply->node);
-    else
+    if (shoal_follow_open(reply, &page))
         http_answer_json(request, 200, json_of_changes(request, reply, page));
+    else
+        fail_page(request, reply);
 }
 
 static bool read_cursor(struct http_request *request)
@@ -212,7 +322,7 @@ static void ask_for_changes(struct http_request *request)
                                           .cursor = http_view(&request->context),
                                           .limit = (uint32_t)options->limit,
                                           .wait_ms = (uint32_t)options->wait_ms,
-                                          .options = options->plain};
+                                          .options = options_of(request)};
 
     request->waits = follow.wait_ms > 0;
     request->call.done = on_changes;

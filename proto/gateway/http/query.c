@@ -12,10 +12,12 @@
 
 #include <inttypes.h>
 
-enum kind { LEVEL, QUORUM, BOOLEAN, NUMBER32, NUMBER, NAME, TEXT, CURSOR };
+/* The handlers check the kinds PART, FIELDS and CURSOR. Only FIELDS may be repeated. */
+enum kind { LEVEL, QUORUM, BOOLEAN, NUMBER32, NUMBER, PART, FIELDS, CURSOR, NAME, TEXT };
 
 #define PLAIN(name, bit) #name, SHOAL_OPTION_##bit, offsetof(struct http_options, plain.name)
 #define OWN(name)        #name, 0, offsetof(struct http_options, name)
+#define OF_QUERY(name)   #name, 0, offsetof(struct http_options, parts.name)
 
 static const struct parameter {
     const char *name;
@@ -50,11 +52,20 @@ static const struct parameter {
     {OWN(prefix), NAME, 0, SHOAL_KEY_SIZE_MAX},
     {OWN(after), NAME, 0, SHOAL_KEY_SIZE_MAX},
     {OWN(before), NAME, 0, SHOAL_KEY_SIZE_MAX},
-    {OWN(cursor), CURSOR, 0, SHOAL_KEY_SIZE_MAX},
+    {OWN(cursor), CURSOR, 0, 0},
     {OWN(reverse), BOOLEAN, 0, 0},
     {OWN(limit), NUMBER, 1, SHOAL_SCAN_LIMIT_MAX},
     {OWN(holder), TEXT, 0, 255},
     {OWN(lease), TEXT, 0, 32},
+    {OF_QUERY(where), PART, 0, 0},
+    {OF_QUERY(order_by), PART, 0, 0},
+    {OF_QUERY(at_least), PART, 0, 0},
+    {OF_QUERY(above), PART, 0, 0},
+    {OF_QUERY(at_most), PART, 0, 0},
+    {OF_QUERY(below), PART, 0, 0},
+    {OF_QUERY(starts_with), PART, 0, 0},
+    {OWN(missing), FIELDS, 0, 0},
+    {OWN(field), FIELDS, 0, 0},
 };
 enum { COMMON_PARAMETERS = 2 };
 
@@ -148,15 +159,30 @@ static const char *quorum_words_hint(const struct parameter *row)
     return row->kind == QUORUM ? ", or one, quorum or all" : "";
 }
 
+static bool set_text(struct http_request *request, const struct parameter *row, struct bytes text)
+{
+    void *field = (char *)&request->options + row->offset;
+    struct http_index_fields *fields = field;
+
+    if (row->kind == PART) /* it counts as given even without its `=`, and is then refused */
+        *(struct bytes *)field = text.data ? text : bytes_of_string("");
+    else if (row->kind != FIELDS)
+        *(struct shoal_bytes *)field = shoal_view(text.data, text.size);
+    else if (fields->count < ARRAY_SIZE(fields->at))
+        fields->at[fields->count++] = text;
+    else
+        return HTTP_BAD(request, "%s may be given %d times, since an index has no more fields",
+                        row->name, INDEX_FIELDS_MAX);
+    return true;
+}
+
 static bool set_value(struct http_request *request, const struct parameter *row, struct bytes text)
 {
     void *field = (char *)&request->options + row->offset;
     int64_t number;
 
-    if (row->kind >= NAME) {
-        *(struct shoal_bytes *)field = shoal_view(text.data, text.size);
-        return true;
-    }
+    if (row->kind >= PART)
+        return set_text(request, row, text);
     if (row->kind == BOOLEAN) {
         *(bool *)field = text_is(text, "true") || text_is(text, "1");
         return *(bool *)field || text_is(text, "false") || text_is(text, "0") ||
@@ -190,7 +216,7 @@ static bool read_parameter(struct http_request *request, struct bytes value, con
                         "this request has no parameter '%.*s'; it takes%stimeout_ms base64",
                         (int)MIN(name.size, 64U), (const char *)name.data, accepted);
     }
-    if (request->options.given >> row & 1)
+    if (request->options.given >> row & 1 && parameters[row].kind != FIELDS)
         return HTTP_BAD(request, "%s is given twice", parameters[row].name);
     request->options.given |= UINT64_C(1) << row;
     request->options.plain.set |= parameters[row].option;
@@ -204,7 +230,7 @@ static bool finish_texts(struct http_request *request)
         const struct parameter *row = &parameters[__builtin_ctzll(rest)];
         void *field = (char *)&request->options + row->offset;
 
-        if ((row->kind == CURSOR || (row->kind == NAME && request->options.base64)) &&
+        if (row->kind == NAME && request->options.base64 &&
             !decode_base64_in_place(request, row->name, field))
             return false;
         if (row->kind >= NAME && ((struct shoal_bytes *)field)->size > row->max)

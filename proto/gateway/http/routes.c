@@ -11,6 +11,7 @@
 #define CHANGES    WRITES "ttl_ms key_ttl_ms expires_ms force "
 #define CONDITIONS " If-Match If-None-Match "
 #define PAGES      " consistency r return_body prefix cursor "
+#define QUERIES    "where missing order_by at_least above at_most below starts_with "
 
 /* HEAD is served like GET. Every route accepts timeout_ms and base64. */
 static const struct route {
@@ -40,8 +41,12 @@ static const struct route {
     {"wait", HTTP_GET, http_wait,
      " consistency n r pr sloppy lww notfound_ok wait_ms version registers ", 0},
     {"list", HTTP_GET, http_list, PAGES "registers ", 0},
-    {"scan", HTTP_GET, http_scan, PAGES "after before reverse limit registers ", 0},
-    {"follow", HTTP_POST, http_follow, " consistency prefix return_body limit wait_ms ", 0},
+    {"scan", HTTP_GET, http_scan, PAGES "after before reverse limit registers " QUERIES, 0},
+    {"follow", HTTP_POST, http_follow, " consistency prefix return_body limit wait_ms registers ",
+     0},
+    {"indexes", HTTP_GET, http_index_list, " ", 0},
+    {"indexes", HTTP_PUT, http_index_change, " field ", 0},
+    {"indexes", HTTP_DELETE, http_index_change, " field ", 0},
     {"batch", HTTP_POST, http_batch,
      " consistency n r pr w pw dw sloppy lww notfound_ok overwrite ttl_ms registers "
      "Idempotency-Key ",
@@ -50,7 +55,7 @@ static const struct route {
 /* A body up to this size is received before the token is checked, because it has usually arrived
  * with its head anyway. */
 enum { UNCHECKED_BODY_SIZE_MAX = 4 << 10 };
-static const char without_key[] = " list scan follow batch ";
+static const char without_key[] = " list scan follow batch indexes ";
 
 struct bytes http_split(struct bytes *rest, char separator)
 {
@@ -213,7 +218,9 @@ static bool serve_monitoring(struct http_request *request, struct bytes path)
     return request->answered;
 }
 
-static const struct route *find_route(struct http_request *request, struct bytes collection)
+/* `names` is the path behind the collection. Its `data` is NULL if the path ends there. */
+static const struct route *find_route(struct http_request *request, struct bytes collection,
+                                      struct bytes names)
 {
     CLEANUP(buffer_fini) struct buffer allowed = {0};
     const unsigned method = request->parser.method == HTTP_HEAD ? HTTP_GET : request->parser.method;
@@ -222,7 +229,8 @@ static const struct route *find_route(struct http_request *request, struct bytes
         const char *name =
             route->method == HTTP_GET ? "GET, HEAD" : llhttp_method_name(route->method);
 
-        if (!is(collection, route->collection))
+        if (!is(collection, route->collection) ||
+            (route->handler == http_index_change && !names.data))
             continue;
         if (route->method == method)
             return route;
@@ -232,7 +240,7 @@ static const struct route *find_route(struct http_request *request, struct bytes
     if (allowed.size == 0) {
         http_refuse(request, 404, "unknown_path",
                     "paths are /v1/keys|registers|counters|sets|maps|locks|wait/BUCKET/KEY and "
-                    "/v1/list|scan|follow|batch/BUCKET");
+                    "/v1/list|scan|follow|batch|indexes/BUCKET");
         return NULL;
     }
     http_header(request, "Allow", buffer_bytes(&allowed));
@@ -248,6 +256,8 @@ static bool read_names(struct http_request *request, const struct route *route, 
 {
     const bool has_key = !http_words_contain(without_key, bytes_of_string(route->collection));
 
+    if (route->handler == http_index_list && !path.data)
+        return true; /* It lists the indexes of all buckets. */
     if (!http_read_name(request, http_split(&path, '/'), &request->bucket) ||
         !http_read_name(request, path, &request->key))
         return false;
@@ -267,14 +277,15 @@ static bool read_body(struct http_request *request, const struct route *route)
         return http_refuse(request, 415, "bad_request", "send the body whole and not encoded");
     if (route->method == HTTP_POST && route->handler != http_lock)
         return http_read_json(request);
-    return route->method == HTTP_PUT || request->body.size == 0 ||
+    return (route->method == HTTP_PUT && route->handler != http_index_change) ||
+           request->body.size == 0 ||
            HTTP_BAD(request, "this request takes no body; its options are query parameters");
 }
 
 void http_route(struct http_request *request)
 {
     struct bytes query = request->target, path = http_split(&query, '?');
-    struct bytes host = request->fields[FIELD_HOST];
+    struct bytes host = request->fields[FIELD_HOST], collection;
     const unsigned method = request->parser.method;
     const struct route *route;
 
@@ -290,8 +301,8 @@ void http_route(struct http_request *request)
     if (((method == HTTP_GET || method == HTTP_HEAD) && serve_monitoring(request, path)) ||
         !admit_unless_spare(request) || !keep_out_web_pages(request, host))
         return;
-    route = find_route(request, is(http_split(&path, '/'), "v1") ? http_split(&path, '/')
-                                                                 : bytes_of(NULL, 0));
+    collection = is(http_split(&path, '/'), "v1") ? http_split(&path, '/') : bytes_of(NULL, 0);
+    route = find_route(request, collection, path);
     if (!route || !http_read_options(request, query, route->accepted) ||
         !read_names(request, route, path) || !log_in(request) || !read_body(request, route))
         return;
