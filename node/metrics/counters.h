@@ -63,7 +63,7 @@ struct counters {
     uint64_t relays_served, wan_repair_bytes;  /* received from other regions */
     uint64_t slow;
     uint64_t waits, waits_ended, wait_reads; /* requests with `wait_ms`, and their reads */
-    uint64_t follow_resets[RESET_CAUSES];
+    uint64_t follow_resets[RESET_CAUSES], follow_gets;
     uint64_t garbage; /* clients cut off because they spoke another protocol */
     /* Clients' requests, by method and by the code of their answer. */
     uint64_t requests[METRICS_METHODS][RPC_ERROR_COUNT];
