@@ -41,6 +41,8 @@ static const char sim_usage_of_features[] =
     "  --erasing *          a `shoal compact` after the faults, and a search of all disks for\n"
     "                       what it and removed nodes must erase (checkers/erasing.c)\n"
     "  --followers *        clients that keep copies with `follow` (following/followers.h)\n"
+    "  --register-followers *\n"
+    "                       the same, but most of them follow registers (following/registers.c)\n"
     "  --backups            incremental backups with `changes`, and puts with `whole`\n"
     "                       (world/backups.h)\n"
     "  --scans              sorted ranges (checkers/scans.h)\n"

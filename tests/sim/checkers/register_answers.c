@@ -9,7 +9,20 @@
 
 enum { PROMISE = 18, ROUNDING_MS = 2 };
 
-const unsigned register_names[REGISTER_KEYS] = {0, 7, 11};
+unsigned register_names[REGISTER_KEYS];
+
+void register_names_choose(bool share_a_bucket)
+{
+    static const unsigned apart[REGISTER_KEYS] = {0, 7, 11}, together[REGISTER_KEYS] = {0, 1, 7};
+
+    memcpy(register_names, share_a_bucket ? together : apart, sizeof(register_names));
+}
+
+/* Whether register_checker_begin has counted it. */
+static bool is_counted(const struct history_op *op)
+{
+    return history_is_request(op) || op->caller == HISTORY_LISTER;
+}
 
 static void report(struct sim_cluster *cluster, unsigned key, uint64_t at_us, const char *text)
 {
@@ -215,8 +228,7 @@ void register_checker_resume(struct sim_cluster *cluster, unsigned key, struct h
     for (unsigned i = 0; i < held->history.count; i++) {
         const struct history_op *op = &held->history.ops[i];
 
-        checker->excused_before +=
-            op->begin_us >= held->excused_us && op->caller != HISTORY_OBSERVER;
+        checker->excused_before += op->begin_us >= held->excused_us && is_counted(op);
     }
     held->history.count = 0;
     map_fini(&held->writes);
@@ -249,7 +261,7 @@ bool register_checker_histories(struct sim_cluster *cluster)
         for (unsigned i = 0; i < history->count; i++) {
             op = &history->ops[i];
             checker->unknown += op->outcome == HISTORY_UNKNOWN && op->method != RPC_REGISTER_GET;
-            checker->excused += op->begin_us >= limits.until_us && op->caller != HISTORY_OBSERVER;
+            checker->excused += op->begin_us >= limits.until_us && is_counted(op);
         }
         wrong = history_check(history, &limits, &op);
         if (!wrong)

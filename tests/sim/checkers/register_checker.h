@@ -31,7 +31,9 @@ enum { REGISTER_KEYS = 3 };
 struct sim_cluster;
 
 /* Each register has the name of this plain key. */
-extern const unsigned register_names[REGISTER_KEYS];
+extern unsigned register_names[REGISTER_KEYS];
+/* Call it before a run. With `share_a_bucket`, the first two are in one bucket. */
+void register_names_choose(bool share_a_bucket);
 
 /* What one machine has of one register. A *rank* orders states: twice the version, and one more
  * if the value is gone. */
@@ -97,6 +99,8 @@ void register_broken(struct sim_cluster *cluster, unsigned key, const char *form
 /* In the latest epoch: the nth owner that reads ask, and all of them by bit. */
 unsigned register_owner(const struct sim_cluster *cluster, unsigned key, unsigned nth);
 unsigned register_owners(const struct sim_cluster *cluster, unsigned key);
+/* Whether a majority of the owners among these machines has the latest state that was chosen. */
+bool register_has_reached(const struct sim_cluster *cluster, unsigned key, unsigned machines);
 
 /* From the clients (register_answers.c). The first returns the request's index. */
 unsigned register_checker_begin(struct sim_cluster *cluster, unsigned key,

@@ -273,6 +273,23 @@ static void try_proposers(struct sim_cluster *cluster, unsigned key)
     }
 }
 
+bool register_has_reached(const struct sim_cluster *cluster, unsigned key, unsigned machines)
+{
+    const struct register_key *held = &cluster->register_checker.keys[key];
+    const unsigned owners = register_owners(cluster, key) & machines;
+    unsigned holders = 0;
+
+    for (unsigned i = 0; i < DRIVER_NODES; i++) {
+        const struct register_copy *copy = &held->copies[i];
+
+        holders += owners >> i & 1 && copy->votes && copy->synced &&
+                   copy->asked == register_owners(cluster, key) &&
+                   stamp_of(&copy->record) == held->chosen &&
+                   rank_of(held, &copy->view) == held->shown_rank;
+    }
+    return 2 * holders > count_of(owners);
+}
+
 void register_checker_shown(struct sim_cluster *cluster, unsigned key, uint64_t rank)
 {
     struct register_key *held = &cluster->register_checker.keys[key];

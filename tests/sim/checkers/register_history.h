@@ -9,6 +9,10 @@
 #define HISTORY_NEVER UINT64_MAX
 
 enum {
+    /* The caller of the gets that stand for a follower's entry, and for its copy after `caught_up`.
+     * They rule out no failed write, and a copy may still have a value whose time has passed. */
+    HISTORY_FOLLOWER = 96,
+    HISTORY_COPY = 97,
     /* The caller of the gets that stand for a listing or a scan. Unlike real gets, they neither
      * rule out a failed write nor make an expiry final. */
     HISTORY_LISTER = 98,
@@ -52,6 +56,12 @@ struct history_op {
      * receipt that a majority has stored. */
     uint64_t version;
 };
+
+/* Whether a client has sent it as a request for this register. */
+static inline bool history_is_request(const struct history_op *op)
+{
+    return op->caller < HISTORY_FOLLOWER;
+}
 
 struct history {
     struct history_op *ops; /* in the order of `begin_us` */

@@ -367,7 +367,8 @@ static bool fits_place(const struct check *check, const struct history_op *op, u
         return place % PLACES == PLACE_AFTER && may_seem_absent(op, state) &&
                explains_read(op, &zero, 0);
     return contents->may_exist && explains_read(op, contents, state->version) &&
-           (op->begin_us <= contents->gone_us || op->caller == HISTORY_OBSERVER);
+           (op->begin_us <= contents->gone_us || op->caller == HISTORY_OBSERVER ||
+            op->caller == HISTORY_COPY);
 }
 
 /* `place` begins as the latest place of the requests that had ended before this one began. */
@@ -405,9 +406,8 @@ static bool check_settled(struct check *check, const unsigned *places)
             const struct history_op *op = &check->ops[j];
             unsigned place = places[i];
 
-            if (op->begin_us <= write->applied_us || op->caller == HISTORY_OBSERVER ||
-                op->caller == HISTORY_LISTER || op->outcome == HISTORY_REFUSED ||
-                op->outcome == HISTORY_UNKNOWN)
+            if (op->begin_us <= write->applied_us || !history_is_request(op) ||
+                op->outcome == HISTORY_REFUSED || op->outcome == HISTORY_UNKNOWN)
                 continue;
             if (places[j] < place && !find_place(check, op, &place))
                 return fail(check, op, "a request misses a proposed write that takes effect later");

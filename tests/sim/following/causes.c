@@ -31,8 +31,8 @@ static bool has_happened(const struct sim_cluster *cluster, const struct sim_fol
                          enum reset_cause cause)
 {
     const bool has_regions = cluster->checker.sites.count > 0;
-    const bool has_faults =
-        cluster->faults.enabled != 0 || cluster->absences.enabled || has_regions;
+    const bool has_faults = cluster->faults.enabled != 0 || cluster->absences.enabled ||
+                            has_regions || cluster->options.scripted;
 
     switch (cause) {
     case RESET_START:
@@ -85,4 +85,7 @@ void followers_print(const struct followers *followers)
     for (unsigned i = RESET_PURGE; i < RESET_CAUSES; i++)
         printf(" %s %u", reset_cause_name(i), followers->causes[i]);
     printf(")\n");
+    if (followers->registers_judged > 0)
+        printf("  register followers: %u entries and copies checked\n",
+               followers->registers_judged);
 }

@@ -265,9 +265,31 @@ static void take_reset(struct sim_cluster *cluster, struct sim_follower *followe
     }
 }
 
+static void end_doubts_and_compare(struct sim_cluster *cluster, struct sim_follower *follower)
+{
+    for (struct followed_key *key = follower->keys; key < follower->keys + follower->key_count;
+         key++) {
+        if (key->awaits_reset)
+            follower_broken(cluster, follower, key, "a reset was not repeated");
+        if (key->doubtful)
+            buffer_clear(&key->values);
+        key->doubtful = false;
+    }
+    compare_copy(cluster, follower);
+}
+
+static const struct key_kind {
+    void (*take_reset)(struct sim_cluster *, struct sim_follower *, uint64_t, bool);
+    void (*take_entry)(struct sim_cluster *, struct sim_follower *, const msgpack_object *);
+    void (*compare)(struct sim_cluster *, struct sim_follower *);
+} plain_kind = {take_reset, take_entry, end_doubts_and_compare},
+  register_kind = {register_follower_take_reset, register_follower_take_entry,
+                   register_follower_compare};
+
 void follower_take_page(struct sim_cluster *cluster, struct sim_follower *follower,
                         const msgpack_object *page, bool saves_cursor)
 {
+    const struct key_kind *kind = follower->register_count > 0 ? &register_kind : &plain_kind;
     const msgpack_object_array resets = unpack_find(page, "reset")->via.array;
     const msgpack_object_array entries = unpack_find(page, "entries")->via.array;
     const msgpack_object_bin cursor = unpack_find(page, "cursor")->via.bin;
@@ -280,9 +302,9 @@ void follower_take_page(struct sim_cluster *cluster, struct sim_follower *follow
     if (entries.size > follower->limit)
         follower_broken(cluster, follower, NULL, "a page is too long");
     for (unsigned i = 0; i < resets.size; i++)
-        take_reset(cluster, follower, resets.ptr[i].via.u64, saves_cursor);
+        kind->take_reset(cluster, follower, resets.ptr[i].via.u64, saves_cursor);
     for (unsigned i = 0; i < entries.size; i++)
-        take_entry(cluster, follower, &entries.ptr[i]);
+        kind->take_entry(cluster, follower, &entries.ptr[i]);
     if (saves_cursor) {
         buffer_clear(&follower->cursor);
         buffer_append(&follower->cursor, cursor.ptr, cursor.size);
@@ -290,13 +312,5 @@ void follower_take_page(struct sim_cluster *cluster, struct sim_follower *follow
     if (!unpack_find(page, "caught_up")->via.boolean)
         return;
     follower->knows_a_cause &= !saves_cursor;
-    for (struct followed_key *key = follower->keys; key < follower->keys + follower->key_count;
-         key++) {
-        if (key->awaits_reset)
-            follower_broken(cluster, follower, key, "a reset was not repeated");
-        if (key->doubtful)
-            buffer_clear(&key->values);
-        key->doubtful = false;
-    }
-    compare_copy(cluster, follower);
+    kind->compare(cluster, follower);
 }

@@ -10,6 +10,7 @@ enum {
     EXPIRY_REPORTED_US = 13000000, /* An expiry may wait 10 s for that of a sibling. */
     LAST_PAUSE_US = 500000,
     LAST_TTL_MS = 1500,
+    REGISTER_FOLLOWERS = 3, /* The others follow plain keys, which may have the same names. */
 };
 
 static uint64_t draw(struct sim_cluster *cluster, uint64_t limit)
@@ -42,11 +43,26 @@ static void reconnect(struct sim_cluster *cluster, struct sim_follower *follower
         cluster->followers.ending ? cluster->driver.members : cluster->workload.targets;
 
     disconnect(cluster, follower);
-    do
+    while (!cluster->options.scripted) {
         follower->node = driver_pick(&cluster->followers.prng, nodes);
-    while (machines[follower->node].site != site && draw(cluster, 20) != 0);
+        if (machines[follower->node].site == site || draw(cluster, 20) == 0)
+            break;
+    }
     follower->stream = driver_connect(&cluster->driver, FOLLOWERS_ENDPOINT, follower->node,
                                       (unsigned)draw(cluster, machines[follower->node].loops));
+}
+
+/* A register's get has half of the page's time, and may need other regions. */
+static void ask_for_registers(struct sim_cluster *cluster, const struct sim_follower *follower,
+                              struct rpc_options *options)
+{
+    options->set |= RPC_OPTION_REGISTERS;
+    options->registers = true;
+    options->timeout_ms = 2 * MAX(options->timeout_ms, cluster->workload.regions.timeout_ms_min);
+    if (cluster->options.scripted)
+        options->wait_ms = 0;
+    if (follower->from_now && follower->cursor.size == 0)
+        options->cursor = bytes_of_string("now");
 }
 
 static void send_follow(struct sim_cluster *cluster, struct sim_follower *follower)
@@ -64,15 +80,37 @@ static void send_follow(struct sim_cluster *cluster, struct sim_follower *follow
                     .limit = follower->limit,
                     .return_body = true}};
 
+    if (follower->register_count > 0)
+        ask_for_registers(cluster, follower, &request.options);
     if (follower->stream == 0 || follower->waits || draw(cluster, 10) == 0)
         reconnect(cluster, follower);
     follower->waits = true;
     follower->sent_us = cluster->heap.now_us;
     follower_note_owners(cluster, follower);
-    ask_after(cluster, follower, (request.options.wait_ms + FOLLOW_TIMEOUT_MS) * UINT64_C(1100));
+    register_follower_ask(cluster, follower);
+    ask_after(cluster, follower,
+              (request.options.wait_ms + request.options.timeout_ms) * UINT64_C(1100));
     request.id = follower->serial;
     rpc_request_encode(&request, &message);
     network_write(&cluster->network, follower->stream, FOLLOWERS_ENDPOINT, buffer_bytes(&message));
+}
+
+bool followers_ask(struct sim_cluster *cluster, unsigned node)
+{
+    struct sim_follower *follower = &cluster->followers.at[0];
+    const uint64_t until_us = cluster->heap.now_us + CATCH_UP_US;
+    uint32_t serial;
+
+    if (follower->register_count == 0)
+        register_follower_choose(cluster, follower);
+    follower->limit = RPC_PAGE_KEYS_MAX;
+    follower->node = node;
+    disconnect(cluster, follower);
+    send_follow(cluster, follower);
+    for (serial = follower->serial; follower->serial == serial;)
+        if (cluster->heap.now_us > until_us || !cluster_run(cluster, heap_next_us(&cluster->heap)))
+            return false;
+    return true;
 }
 
 void followers_event(struct sim_cluster *cluster, const struct heap_event *event)
@@ -147,6 +185,13 @@ static void choose_keys(struct sim_cluster *cluster, struct sim_follower *follow
     }
 }
 
+static unsigned draw_sample(struct sim_cluster *cluster, unsigned follower)
+{
+    return (unsigned)(follower == 0 && cluster->types_checker.enabled
+                          ? FIRST_TYPED + draw(cluster, TYPES_KEYS)
+                          : draw(cluster, LEDGER_KEYS));
+}
+
 void followers_start(struct sim_cluster *cluster)
 {
     struct followers *followers = &cluster->followers;
@@ -155,11 +200,11 @@ void followers_start(struct sim_cluster *cluster)
     followers->drawing = cluster->options.followers;
     for (unsigned i = 0; followers->drawing && i < FOLLOWERS; i++) {
         struct sim_follower *follower = &followers->at[i];
-        const bool typed = i == 0 && cluster->types_checker.enabled;
 
-        choose_keys(cluster, follower,
-                    (unsigned)(typed ? FIRST_TYPED + draw(cluster, TYPES_KEYS)
-                                     : draw(cluster, LEDGER_KEYS)));
+        if (cluster->options.register_followers && i < REGISTER_FOLLOWERS)
+            register_follower_choose(cluster, follower);
+        else
+            choose_keys(cluster, follower, draw_sample(cluster, i));
         follower->node = driver_pick(&followers->prng, cluster->workload.targets);
         follower->roams = draw(cluster, 2) == 0;
         follower->limit = follower->roams ? 1 + (unsigned)draw(cluster, 4) : RPC_PAGE_KEYS_MAX;
@@ -242,13 +287,15 @@ bool followers_end(struct sim_cluster *cluster)
     if (!cluster->options.followers)
         return true;
     if (!followers_catch_up(cluster, true) || !put_expiring_values(cluster) ||
+        (cluster->options.register_followers &&
+         !register_followers_put_leases(cluster, LAST_TTL_MS)) ||
         !follow_for(cluster, LAST_TTL_MS * UINT64_C(1000) + LAST_PAUSE_US))
         return false;
     wall_ms = earliest_wall_ms(cluster);
     if (!follow_for(cluster, EXPIRY_REPORTED_US))
         return false;
     cluster->followers.reported_ms = wall_ms;
-    return followers_catch_up(cluster, true);
+    return followers_catch_up(cluster, true) && register_checker_histories(cluster);
 }
 
 void followers_fini(struct followers *followers)

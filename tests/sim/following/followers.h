@@ -13,11 +13,15 @@
  *    not happened in this run
  *  - a follower that is never away gets a reset in a run without faults
  *  - a follower cannot catch up with a healed cluster
- *  - at the end, a follower that ignores `expires_ms` has anything that expired 13 s before */
+ *  - at the end, a follower that ignores `expires_ms` has anything that expired 13 s before
+ *
+ * With --register-followers, most of them follow registers instead, and registers.c judges their
+ * entries and copies. */
 #pragma once
 
 #include "node/metrics/counters.h"
 #include "proto/msgpack/tree.h"
+#include "tests/sim/checkers/register_checker.h"
 #include "tests/sim/world/backups.h"
 
 enum { FOLLOWERS = 5, FOLLOWED_KEYS_MAX = 5, FOLLOWERS_ENDPOINT = BACKUPS_ENDPOINT + 1 };
@@ -37,10 +41,22 @@ struct followed_key {
     struct witness asked[DRIVER_NODES];
 };
 
+struct followed_register {
+    unsigned number; /* in the register checker */
+    struct register_answer state;
+    bool doubtful, awaits_reset;
+    uint64_t reset_us; /* when the last reset came */
+    unsigned op;       /* the latest request's get in the history */
+    bool is_due;       /* If that request catches up, the copy must have the latest state. */
+};
+
 struct sim_follower {
     struct bytes bucket, prefix;
     struct followed_key keys[FOLLOWED_KEYS_MAX];
-    unsigned key_count, node, limit;
+    struct followed_register registers[REGISTER_KEYS];
+    unsigned key_count, register_count; /* One of the two is 0. */
+    unsigned node, limit;
+    bool from_now;
     bool roams;         /* It is sometimes away. */
     bool knows_a_cause; /* of a reset that its saved cursor may still bring */
     struct buffer cursor, input;
@@ -61,7 +77,7 @@ struct followers {
     uint64_t first_layout;   /* the first digest that any node has had */
     bool owners_changed, has_erased;
     unsigned causes[RESET_CAUSES];
-    unsigned pages, entries, resets, compared, failures;
+    unsigned pages, entries, resets, compared, failures, registers_judged;
 };
 
 void followers_start(struct sim_cluster *cluster);
@@ -70,6 +86,8 @@ void followers_start(struct sim_cluster *cluster);
 bool followers_catch_up(struct sim_cluster *cluster, bool must);
 /* Lets some values expire, and compares the copies once they must have heard of that. */
 bool followers_end(struct sim_cluster *cluster);
+/* For scenarios: the first follower asks this node for one page, and waits for the answer. */
+bool followers_ask(struct sim_cluster *cluster, unsigned node);
 void followers_event(struct sim_cluster *cluster, const struct heap_event *event);
 void followers_network(struct sim_cluster *cluster, const struct network_event *event);
 void followers_fini(struct followers *followers);
@@ -86,3 +104,14 @@ void follower_broken(struct sim_cluster *cluster, const struct sim_follower *fol
 void follower_note_owners(struct sim_cluster *cluster, struct sim_follower *follower);
 void follower_take_page(struct sim_cluster *cluster, struct sim_follower *follower,
                         const msgpack_object *page, bool saves_cursor);
+
+/* registers.c */
+void register_follower_choose(struct sim_cluster *cluster, struct sim_follower *follower);
+void register_follower_ask(struct sim_cluster *cluster, struct sim_follower *follower);
+void register_follower_take_entry(struct sim_cluster *cluster, struct sim_follower *follower,
+                                  const msgpack_object *entry);
+void register_follower_take_reset(struct sim_cluster *cluster, struct sim_follower *follower,
+                                  uint64_t partition, bool saves_cursor);
+void register_follower_compare(struct sim_cluster *cluster, struct sim_follower *follower);
+/* Gives each register a value that expires. Returns false if a promise was broken meanwhile. */
+bool register_followers_put_leases(struct sim_cluster *cluster, uint32_t ttl_ms);

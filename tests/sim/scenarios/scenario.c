@@ -113,6 +113,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 
     options.scripted = true;
     options.registers = fnmatch("?(regions_|sick_)registers*", scenario->name, FNM_EXTMATCH) == 0;
+    options.register_followers = fnmatch("*registers_followed_*", scenario->name, 0) == 0;
     options.zones = scenario->zones;
     options.regions = scenario->regions;
     options.types = fnmatch("types_*", scenario->name, 0) == 0;
@@ -139,11 +140,23 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
 
 bool cluster_scenarios(const struct cluster_options *options, const char *only, bool keep_going)
 {
-    static const struct scenario *const lists[] = {
-        scenarios_basic,    scenarios_clocks,     scenarios_expiry,  scenarios_library,
-        scenarios_members,  scenarios_operations, scenarios_purge,   scenarios_registers,
-        scenarios_repair,   scenarios_types,      scenarios_waiting, scenarios_regions,
-        scenarios_sickness, scenarios_absences,   scenarios_fitness, scenarios_trimming};
+    static const struct scenario *const lists[] = {scenarios_basic,
+                                                   scenarios_clocks,
+                                                   scenarios_expiry,
+                                                   scenarios_library,
+                                                   scenarios_members,
+                                                   scenarios_operations,
+                                                   scenarios_purge,
+                                                   scenarios_registers,
+                                                   scenarios_repair,
+                                                   scenarios_types,
+                                                   scenarios_waiting,
+                                                   scenarios_regions,
+                                                   scenarios_sickness,
+                                                   scenarios_absences,
+                                                   scenarios_fitness,
+                                                   scenarios_trimming,
+                                                   scenarios_register_followers};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

@@ -524,6 +524,8 @@ static bool run_step(struct sim_cluster *cluster, const unsigned *cast, const ch
     while (!bytes_equal(name, bytes_of_string(verb->name))) {
         verb = verb + 1 == verbs + ARRAY_SIZE(verbs) ? register_verbs : verb + 1;
         if (verb == register_verbs + REGISTER_VERBS)
+            verb = register_follower_verbs;
+        else if (verb == register_follower_verbs + REGISTER_FOLLOWER_VERBS)
             verb = sickness_verbs;
         else if (verb == sickness_verbs + SICKNESS_VERBS)
             verb = fitness_verbs;

@@ -52,15 +52,16 @@ struct cluster_options {
     bool scans;       /* most gets are scans; otherwise some are, in a quarter of the runs */
     bool listings;    /* many gets are listings or drops */
     bool groups;      /* most buckets have groups, and more are declared during the run */
-    bool register_listings; /* the run has registers, and a client lists and scans them */
-    bool deltas;            /* even small records of registers are sent as deltas */
-    bool comparisons;       /* registers are often read as if the disks were full */
-    bool levels;            /* many requests name a consistency level */
-    bool trimming;          /* even short version vectors are trimmed; faults leave time for it */
-    bool wrong_clock;       /* one machine's clock is wrong by hours, and so is that of libshoal */
-    bool sick_disks;        /* disks are slow, hang and fail, and the power fails */
-    bool read_only;         /* small files find no space, so nodes become read-only */
-    bool compression;       /* nodes compress and reorder their logs; otherwise the seed decides */
+    bool register_listings;  /* the run has registers, and a client lists and scans them */
+    bool register_followers; /* the run has registers and followers, and most follow registers */
+    bool deltas;             /* even small records of registers are sent as deltas */
+    bool comparisons;        /* registers are often read as if the disks were full */
+    bool levels;             /* many requests name a consistency level */
+    bool trimming;           /* even short version vectors are trimmed; faults leave time for it */
+    bool wrong_clock;        /* one machine's clock is wrong by hours, and so is that of libshoal */
+    bool sick_disks;         /* disks are slow, hang and fail, and the power fails */
+    bool read_only;          /* small files find no space, so nodes become read-only */
+    bool compression;        /* nodes compress and reorder their logs; otherwise the seed decides */
     bool overload;     /* the run has regions, and overloads their lines in place of other faults */
     bool absences;     /* members stay away, are given up, and return; otherwise the seed decides */
     bool cancels;      /* the same, and the first absence meets a change that is cancelled */

@@ -32,6 +32,7 @@ void registers_init(struct sim_cluster *cluster)
     struct driver_config *config = &cluster->driver.config;
     struct prng *prng = &registers->prng;
 
+    register_names_choose(cluster->options.register_followers);
     registers_watch_routing(NULL);
     register_listings_init(cluster);
     prng->state = ~cluster->options.seed;
@@ -43,8 +44,9 @@ void registers_init(struct sim_cluster *cluster)
     registers_watch_routing(cluster);
     for (unsigned i = 0; i < REGISTER_CLIENTS; i++)
         bytes_store64(registers->clients[i].last_id.bytes + 8, prng_next(prng));
-    registers->style = (struct registers_style){
-        .keys = 1, .stray_per_million = 500000, .rival_per_million = 1000000};
+    registers->style = (struct registers_style){.keys = 1 + cluster->options.register_followers,
+                                                .stray_per_million = 500000,
+                                                .rival_per_million = 1000000};
     if (cluster->options.scripted)
         return;
     draw_style(cluster, &registers->style);
