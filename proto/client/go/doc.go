@@ -21,6 +21,11 @@
 // A register has exactly one value, and can be written on a condition. Use it where two clients
 // must not both succeed, as for a unique name, a stock or a lock: see [Registers].
 //
+// # Secondary indexes
+//
+// To find JSON values by their fields, declare an index with [Client.DeclareIndex], whose example shows
+// a query. Then give [Where] or [OrderBy] to [Bucket.Scan] or [Registers.Scan].
+//
 // # Levels and quorums
 //
 // Each call says how many replicas it waits for, with a [Level] or with quorums such as [W]. The
@@ -44,7 +49,7 @@
 // # What is left out
 //
 // This package does not follow the changes of a whole bucket, and has none of the operators'
-// methods. The tool shoal has both, and the HTTP gateway can follow.
+// methods, except those for indexes. The tool shoal has both, and the HTTP gateway can follow.
 //
 // Package [shoal.invalid/shoal/shoaltest/v2] starts a cluster for your tests.
 package shoal

@@ -128,6 +128,37 @@ func ExampleBucket_Scan() {
 	// ann/1 ["signed up"]
 }
 
+// Ann's tickets, newest first, two on a page.
+func ExampleClient_DeclareIndex() {
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
+	defer db.Close()
+	check(db.DeclareIndex(ctx, "tickets", "owner", "created"))
+	tickets := db.Bucket("tickets", Consistency(Quorum))
+
+	_, err = tickets.PutMany(ctx, []Item{
+		{Key: "printer", Value: []byte(`{"owner": "ann", "created": 1}`)},
+		{Key: "login", Value: []byte(`{"owner": "bob", "created": 2}`)},
+		{Key: "screen", Value: []byte(`{"owner": "ann", "created": 3}`)},
+		{Key: "mouse", Value: []byte(`{"owner": "ann", "created": 4}`)},
+	})
+	check(err)
+	cursor := "" // A web service would put it into the link to the next page.
+	for number := 1; number <= 2; number++ {
+		page := tickets.Scan(ctx, Where("owner", "ann"), OrderBy("created"), Reverse(), Limit(2), Cursor(cursor))
+		for page.Next() {
+			fmt.Println("page", number, page.Value().Key)
+		}
+		check(page.Err())
+		cursor = page.Cursor()
+	}
+	// Output:
+	// page 1 mouse
+	// page 1 screen
+	// page 2 printer
+}
+
 func ExampleBucket_Watch() {
 	ctx := context.Background()
 	db, err := Open("") // In your program, write shoal.Open, and so on.

@@ -23,6 +23,7 @@ type Option struct {
 	text      string
 	bytes     []byte
 	report    func(error)
+	fault     string // why the value of a query's option is refused
 }
 
 // Consistency chooses the quorums with one word, so it excludes [N], [R], [W], [PR] and [PW] in the
@@ -147,7 +148,7 @@ func After(key string) Option { return Option{id: optAfter, text: key} }
 // Before limits a scan to the keys below key, whatever its direction.
 func Before(key string) Option { return Option{id: optBefore, text: key} }
 
-// Reverse makes a scan begin with the highest key.
+// Reverse makes a scan begin with the highest key, and a query with its last result.
 func Reverse() Option { return flag(optReverse, true) }
 
 // Limit ends a scan or a listing after n keys. n must be at least 1.
@@ -219,7 +220,15 @@ const (
 	optAfter
 	optBefore
 	optToken
+	optQuery
 	optOnOutage
+	optWhere // These become members of optQuery.
+	optOrderBy
+	optAtLeast
+	optAbove
+	optAtMost
+	optBelow
+	optStartsWith
 	optionCount
 )
 
@@ -240,7 +249,10 @@ var optionNames = [optionCount]struct{ wire, function string }{
 	optRegisters: {wire: "registers"}, optTyped: {wire: "typed"}, optClock: {wire: "clock"},
 	optRegions: {wire: "regions"}, optDeadline: {wire: "deadline_ms"}, optSent: {wire: "sent_ms"},
 	optAfterUS: {wire: "after_us"}, optWait: {wire: "wait_ms"}, optVersion: {wire: "version"},
-	optCursor: {wire: "cursor"}, optToken: {wire: "token"}, optExpiredCalls: {wire: "expired_calls"},
+	optCursor: {"cursor", "Cursor"}, optToken: {wire: "token"}, optExpiredCalls: {wire: "expired_calls"},
+	optQuery: {wire: "query"}, optWhere: {"where", "Where"}, optOrderBy: {"order_by", "OrderBy"},
+	optAtLeast: {"at_least", "AtLeast"}, optAbove: {"above", "Above"}, optAtMost: {"at_most", "AtMost"},
+	optBelow: {"below", "Below"}, optStartsWith: {"starts_with", "StartsWith"},
 }
 
 // An optionSet has one bit for each option.
@@ -259,7 +271,7 @@ const (
 	forChange            = forRead | ofWrite | 1<<optTTL | 1<<optKeyTTL | 1<<optExpires
 	forPage              = forAll | 1<<optConsistency | 1<<optR | 1<<optPrefix
 	ofListing  optionSet = 1<<optLimit | 1<<optReturnBody
-	forScan              = forPage | ofListing | 1<<optAfter | 1<<optBefore | 1<<optReverse
+	forScan              = forPage | ofListing | 1<<optAfter | 1<<optBefore | 1<<optReverse | 1<<optCursor | ofQuery
 	forHandles           = (forGet | forPut | 1<<optKeyTTL) &^ (1 << optReturnBody)
 )
 
@@ -270,6 +282,7 @@ type options struct {
 	id                           [16]byte
 	context, cursor              []byte
 	prefix, after, before, token string
+	query                        string
 	onOutage                     func(error)
 }
 
@@ -344,6 +357,8 @@ func (o *options) apply(call string, given []Option, allowed optionSet) (own opt
 func (o *options) store(given *Option) (err *Error) {
 	name, number := optionNames[given.id].function, given.number
 	switch id := given.id; {
+	case given.fault != "":
+		return badRequest("%s %s", name, given.fault)
 	case id == optN && (number < 1 || number > 255):
 		return badRequest("N takes a number from 1 to the number of replicas, not %d", number)
 	case id > optN && id <= optDW:
@@ -357,7 +372,7 @@ func (o *options) store(given *Option) (err *Error) {
 		return badRequest("a timeout must be above 0 and at most a minute")
 	case id >= optTimeout && id < optMin && number < 0:
 		return badRequest("the option %s is out of range", name)
-	case id >= optPrefix && len(given.text) > keyBytesMax:
+	case id >= optPrefix && id <= optBefore && len(given.text) > keyBytesMax:
 		return badRequest("%s has %d bytes; it may have %d", name, len(given.text), keyBytesMax)
 	case id == optContext && len(given.bytes) > contextBytesMax:
 		return badRequest("Seen has %d bytes, which is more than any causal context", len(given.bytes))
@@ -369,6 +384,8 @@ func (o *options) store(given *Option) (err *Error) {
 		o.context = given.bytes
 	case id == optRequestID:
 		copy(o.id[:], given.bytes)
+	case id == optCursor:
+		o.cursor = []byte(given.text)
 	case id == optPrefix:
 		o.prefix = given.text
 	case id == optAfter:
@@ -418,7 +435,7 @@ func (o *options) appendTo(b []byte) []byte {
 		case id == optCursor:
 			b = appendBytes(b, o.cursor)
 		default:
-			b = appendBytes(b, [...]string{o.prefix, o.after, o.before, o.token}[id-optPrefix])
+			b = appendBytes(b, [...]string{o.prefix, o.after, o.before, o.token, o.query}[id-optPrefix])
 		}
 	}
 	return b

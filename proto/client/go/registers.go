@@ -184,10 +184,13 @@ func (g *Registers) List(ctx context.Context, opts ...Option) *Iterator[Register
 	return pages(r, err, methodList, (*parser).listedRegister)
 }
 
-// Scan is [Bucket.Scan] for registers, and takes the same options. It is not a snapshot. The version
-// of each register serves for [IfVersion].
+// Scan is [Bucket.Scan] for registers, and takes the same options, also those of a query. It is not a
+// snapshot. The version of each register serves for [IfVersion].
 func (g *Registers) Scan(ctx context.Context, opts ...Option) *Iterator[Register] {
 	r, err := g.request(ctx, "Registers.Scan", opts, forScan)
+	if err == nil {
+		err = r.putQuery(opts)
+	}
 	r.options.put(optRegisters, 1)
 	return pages(r, err, methodScan, (*parser).listedRegister)
 }
