@@ -133,7 +133,7 @@ COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
     "With --registers and --json, each object also has the register's version.\n"
     "Exit code 3: registers may be missing, because too few owners vote.\n")
 COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,
-    "consistency prefix values cursor-file print-cursor from-now wait-ms retry-seconds",
+    "consistency prefix values registers cursor-file print-cursor from-now wait-ms retry-seconds",
     "prints all keys of a bucket, and then their changes",
     "follow fruit --values --wait-ms 0",
     "A line is 'changed' or 'deleted', a tab, and the key as scan --values prints it.\n"
@@ -143,7 +143,9 @@ COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,
     "line is an object with that word as its event. --wait-ms 0 ends at 'caught-up'.\n"
     "The cursor is saved once the reader has taken the lines out of the pipe. A reader\n"
     "that must not lose a line saves it itself: with --print-cursor, a line 'cursor'\n"
-    "has the text to write into the --cursor-file once the lines before it are done.\n")
+    "has the text to write into the --cursor-file once the lines before it are done.\n"
+    "With --registers, a changed register has its version between key and value, or with\n"
+    "--json in `version`. One that expires comes as 'deleted'.\n")
 COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "consistency n r w pr pw dw no-sloppy lww overwrite sibling ttl-ms after-us delimiter format key header "
     "retry-seconds connections depth", "stores each row of a file",

@@ -47,6 +47,11 @@ void entry_print_line(struct shoal_entry entry, bool escapes_key)
         tool_print_escaped(entry.key, "\t\n\\");
     else
         terminal_print_cell(entry.key.data, entry.key.size);
+    entry_print_values(entry);
+}
+
+void entry_print_values(struct shoal_entry entry)
+{
     for (struct shoal_value value; shoal_entry_next(&entry, &value);) {
         (void)fputc('\t', stdout);
         tool_print_escaped(value.bytes, "\t\n\\");

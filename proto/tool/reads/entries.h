@@ -16,3 +16,5 @@ bool entry_warn_if_unsettled(const struct shoal_entry *entry);
 json_t *json_view(struct shoal_bytes view);
 json_t *entry_json(struct shoal_entry entry, enum shoal_type type, bool with_values);
 void entry_print_line(struct shoal_entry entry, bool escapes_key);
+/* Prints each value behind a tab, and ends the line. */
+void entry_print_values(struct shoal_entry entry);

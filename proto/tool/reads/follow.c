@@ -12,6 +12,7 @@
 #include "proto/tool/reads/hints.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 
 enum {
@@ -145,6 +146,18 @@ static json_t *items_json(struct shoal_page page)
     return json_array_size(items) > 0 ? json_incref(items) : NULL;
 }
 
+/* A register's version stands between its key and its value. A deleted register has neither. */
+static void print_line(const char *event, struct shoal_entry entry)
+{
+    const uint64_t version = shoal_entry_version(&entry);
+
+    printf("%s\t", event);
+    tool_print_escaped(entry.key, "\t\n\\");
+    if (version)
+        printf("\t%" PRIu64, version);
+    entry_print_values(entry);
+}
+
 static void print_changes(const struct arguments *arguments, struct shoal_follow_page page)
 {
     struct shoal_follow_change change;
@@ -158,8 +171,7 @@ static void print_changes(const struct arguments *arguments, struct shoal_follow
         json_t *json;
 
         if (!arguments->json) {
-            printf("%s\t", event);
-            entry_print_line(entry, true);
+            print_line(event, entry);
             continue;
         }
         json = json_pack("{s:s, s:o*, s:o*}", "event", event, "expires_ms",
@@ -194,6 +206,13 @@ static void explain_reset(const struct shoal_reply *reply)
                             : "");
 }
 
+/* A follower with --from-now has not been told of the keys that exist, so it must look for them. */
+static void hint_if_only_registers(const struct tool *tool)
+{
+    if (!tool->arguments.from_now || hint_lacks_plain_keys(tool))
+        hint_at_registers(tool, tool->arguments.prefix, "--registers follows them");
+}
+
 static enum exit_code take_page(struct follower *follower, struct shoal_follow_page page)
 {
     const struct arguments *arguments = &follower->tool->arguments;
@@ -226,11 +245,8 @@ static enum exit_code take_page(struct follower *follower, struct shoal_follow_p
     if (page.keys.count > 0 || !page.caught_up)
         follower->changed_us = shoal_now_us();
     follower->found_nothing &= page.keys.count == 0;
-    if (page.caught_up && follower->found_nothing) {
-        hint_at_registers(
-            follower->tool, arguments->prefix,
-            "follow does not cover them, but `shoal watch --registers` waits for one");
-    }
+    if (page.caught_up && follower->found_nothing)
+        hint_if_only_registers(follower->tool);
     follower->found_nothing &= !page.caught_up;
     if (saves)
         r = save_cursor(arguments->cursor_file, page.cursor);
@@ -346,9 +362,9 @@ enum exit_code tool_follow(struct tool *tool)
     if (!tool->arguments.positional[0][0] || (path && !path[0]))
         return tool_complain("the name of the %s is empty", path && !path[0] ? "file" : "bucket");
     code = path ? load_cursor(path, &follower.cursor) : TOOL_OK;
+    follower.found_nothing = follower.cursor.size == 0;
     if (tool->arguments.from_now && follower.cursor.size == 0)
         buffer_append(&follower.cursor, SHOAL_FOLLOW_NOW, strlen(SHOAL_FOLLOW_NOW));
-    follower.found_nothing = follower.cursor.size == 0;
     /* Without a time limit, it also waits for a cluster that is down at its start. */
     follower.patience.reached = !tool->arguments.wait_ms.given;
     while (code == TOOL_OK && !(follower.caught_up && wait_left_ms(&follower) == 0))

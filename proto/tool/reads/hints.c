@@ -49,7 +49,8 @@ void hint_at_plain_key(const struct tool *tool, struct shoal_bytes bucket, struc
         print_hint("plain key", key, remedy);
 }
 
-enum registers_found find_registers(const struct tool *tool, const char *prefix)
+/* `kind` is SHOAL_OPTION_REGISTERS, or 0 for plain keys. */
+static enum keys_found find_keys(const struct tool *tool, const char *prefix, uint32_t kind)
 {
     const struct arguments *arguments = &tool->arguments;
     struct shoal_request list = {.method = SHOAL_LIST,
@@ -58,26 +59,40 @@ enum registers_found find_registers(const struct tool *tool, const char *prefix)
                                  .options = arguments->options,
                                  .once = true};
     struct shoal_page page = {0};
-    enum registers_found if_empty = REGISTERS_NONE;
+    enum keys_found if_empty = KEYS_NONE;
 
     list.options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
-    list.options.set |= SHOAL_OPTION_REGISTERS;
+    list.options.set |= kind;
     do {
         CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 
         list.value = shoal_view(page.cursor, page.cursor_size);
         if (interrupted() || shoal_call(tool->shoal, &list, &reply) != 0 ||
             !shoal_page_open(&reply, &page))
-            return REGISTERS_UNKNOWN;
+            return KEYS_UNKNOWN;
         if (shoal_page_incomplete(&reply).size > 0)
-            if_empty = REGISTERS_UNKNOWN;
+            if_empty = KEYS_UNKNOWN;
     } while (page.count == 0 && page.cursor_size > 0);
-    return page.count > 0 ? REGISTERS_SOME : if_empty;
+    return page.count > 0 ? KEYS_SOME : if_empty;
+}
+
+enum keys_found find_registers(const struct tool *tool, const char *prefix)
+{
+    return find_keys(tool, prefix, SHOAL_OPTION_REGISTERS);
+}
+
+static bool may_hint_at_registers(const struct tool *tool)
+{
+    return !tool->arguments.json && !(tool->arguments.options.set & SHOAL_OPTION_REGISTERS);
+}
+
+bool hint_lacks_plain_keys(const struct tool *tool)
+{
+    return may_hint_at_registers(tool) && find_keys(tool, NULL, 0) == KEYS_NONE;
 }
 
 void hint_at_registers(const struct tool *tool, const char *prefix, const char *remedy)
 {
-    if (!tool->arguments.json && !(tool->arguments.options.set & SHOAL_OPTION_REGISTERS) &&
-        find_registers(tool, prefix) == REGISTERS_SOME)
+    if (may_hint_at_registers(tool) && find_registers(tool, prefix) == KEYS_SOME)
         tool_complain("found no plain keys, but there are registers; %s", remedy);
 }

@@ -14,8 +14,11 @@ void hint_at_plain_key(const struct tool *tool, struct shoal_bytes bucket, struc
 /* Prints a hint if the command's bucket has registers. Call it when a command has found no plain
  * keys. `prefix` may be NULL. */
 void hint_at_registers(const struct tool *tool, const char *prefix, const char *remedy);
+/* Whether the command's bucket has no plain keys at all. It is false if no hint would be printed.
+ */
+bool hint_lacks_plain_keys(const struct tool *tool);
 
-enum registers_found { REGISTERS_NONE, REGISTERS_SOME, REGISTERS_UNKNOWN };
+enum keys_found { KEYS_NONE, KEYS_SOME, KEYS_UNKNOWN };
 /* Finds out whether the command's bucket has registers. It prints nothing, and also works with
  * --json. `prefix` may be NULL. */
-enum registers_found find_registers(const struct tool *tool, const char *prefix);
+enum keys_found find_registers(const struct tool *tool, const char *prefix);

@@ -148,9 +148,28 @@ def test_a_reader_saves_the_printed_cursor(cluster, node):
 
 def test_the_tool_names_the_registers_that_it_does_not_follow(node):
     node.call('register_put', 'b', 'k', 'v')
-    assert 'there are registers' in command(node, 'follow b --wait-ms 0')
+    commands = 'follow b --wait-ms 0', 'follow b --wait-ms 0 --from-now'
+    for words in commands:
+        assert 'there are registers; --registers follows them' in command(node, words)
     node.call('put', 'b', 'k', 'v')
-    assert 'registers' not in command(node, 'follow b --wait-ms 0')
+    for words in commands:
+        assert 'registers' not in command(node, words)
+
+
+def test_the_tool_follows_registers_with_their_versions(cluster, node):
+    words = f'follow b --wait-ms 0 --cursor-file {cluster.directory / "cursor"} --registers'
+    node.call('put', 'b', 'plain', 'v')
+    first = node.call('register_put', 'b', 'k', 'v')['version']
+    assert command(node, f'{words} --values') == f'reset\nchanged\tk\t{first}\tv\ncaught-up\n'
+    assert f'changed\tk\t{first}\n' in command(node, 'follow b --wait-ms 0 --registers')
+    second = node.call('register_put', 'b', 'k', 'w', {'ttl_ms': 3600000})['version']
+    with started(node.address, *words.split(), '--json', '--values') as tool:
+        change, _ = map(json.loads, tool.stdout)
+    assert (change['version'], change['values']) == (second, ['dw==']) and change['expires_ms'] > 0
+    node.call('register_delete', 'b', 'k')
+    assert command(node, words) == 'deleted\tk\ncaught-up\n'
+    assert 'consistency' in command(node, f'{words} --consistency quorum', code=2)
+    assert 'delete that file' in command(node, words.removesuffix(' --registers'), code=2)
 
 
 def simplest_followers(address):
