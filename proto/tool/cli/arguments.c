@@ -154,6 +154,23 @@ static bool parse_request_id(struct arguments *arguments, const char *text)
     return true;
 }
 
+/* An unset variable in quotes must not lift a condition, or lead back to the first page. */
+static bool parse_query_part(const struct flag *flag, const char *text, struct bytes *ret_part)
+{
+    *ret_part = bytes_of_string(text);
+    return *text || complain("--%s is empty. Is a variable unset? If you do not mean the flag, "
+                             "leave the option out",
+                             flag->name);
+}
+
+static bool add_missing(struct arguments *arguments, const struct flag *flag, const char *text)
+{
+    if (arguments->query.missing_count == ARRAY_SIZE(arguments->missing))
+        return complain("--missing is given more often than an index has fields");
+    arguments->query.missing = arguments->missing;
+    return parse_query_part(flag, text, &arguments->missing[arguments->query.missing_count++]);
+}
+
 static bool set_value(struct arguments *arguments, const struct flag *flag, const char *text)
 {
     void *field = (char *)arguments + flag->offset;
@@ -186,6 +203,10 @@ static bool set_value(struct arguments *arguments, const struct flag *flag, cons
         return true;
     case FLAG_INTEGER:
         return parse_integer(flag, text, field);
+    case FLAG_QUERY:
+        return parse_query_part(flag, text, field);
+    case FLAG_MISSING:
+        return add_missing(arguments, flag, text);
     case FLAG_NODE:
         return add_node(arguments, text);
     case FLAG_ACCEPT:
@@ -370,7 +391,8 @@ bool arguments_have_one_value(const struct arguments *arguments, unsigned at)
 
 /* Refuses certain flags if they are given twice. Usually the last value counts, but for these flags
  * that would remove backups, leave keys unrestored, or let the rows of a file replace each
- * other. It warns of the other flags that choose data or set a condition. */
+ * other, or drop a condition of a query. It warns of the other flags that choose data or set a
+ * condition. */
 static bool check_repeated(enum command command, const struct flag *flag)
 {
     static const char *const choosing[] = {"prefix",  "after",    "before", "at",
@@ -379,7 +401,10 @@ static bool check_repeated(enum command command, const struct flag *flag)
 
     if (strcmp(flag->name, "keep") == 0)
         return complain("give --keep once, with commas between its rules");
-    if (strcmp(flag->name, "delete") == 0 || strcmp(flag->name, "copy") == 0)
+    if (strcmp(flag->name, "where") == 0)
+        return complain("give --where once, with all fields in one JSON object");
+    if (flag->type == FLAG_QUERY || strcmp(flag->name, "delete") == 0 ||
+        strcmp(flag->name, "copy") == 0)
         return complain("give --%s once", flag->name);
     if (command == COMMAND_LOAD && strcmp(flag->name, "key") == 0)
         return complain("load takes one --key; for a key of several parts, convert the file as "

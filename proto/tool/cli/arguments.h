@@ -7,11 +7,14 @@
 #include "proto/base/bytes.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_batch.h"
+#include "proto/client/shoal_index.h"
 #include "proto/client/shoal_register.h"
 #include "proto/client/shoal_scan.h"
 #include "proto/client/shoal_types.h"
 #include "proto/client/shoal_watch.h"
 #include "proto/gateway/settings.h"
+#include "proto/model/index_fields.h"
+#include "proto/model/query_parts.h"
 
 enum command {
     COMMAND_NONE,
@@ -91,6 +94,11 @@ struct arguments {
     const char *cursor_file;    /* for `follow` */
     bool reverse, from_now, print_cursor;
     uint64_t limit; /* 0 means no limit */
+
+    struct query_parts query; /* For `scan`. `query.missing` points to `missing`. */
+    struct bytes missing[INDEX_FIELDS_MAX];
+    struct bytes query_cursor; /* `data` is NULL if it is not given */
+    bool drop;                 /* for `index` */
 
     /* `bench` stops after so many seconds or requests. Other commands wait for at most
      * `seconds`. */

@@ -121,8 +121,9 @@ COMMAND(LIST, tool_list, ROUTES, "list", "BUCKET", 1, 1,
     "records of the bucket for this, also with --prefix; scan does not.\n"
     "Exit code 3: registers may be missing, because too few owners vote.\n")
 COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
-    "consistency r prefix after before reverse limit values registers retry-seconds",
-    "prints keys of a bucket in byte order",
+    "consistency r prefix after before reverse limit values registers retry-seconds where missing "
+    "order-by at-least above at-most below starts-with cursor print-cursor",
+    "prints keys of a bucket in byte order, or queries an index",
     "scan fruit --after apple --limit 20 --values",
     "One key on each line, unchanged. With --values a tab precedes each value, and\n"
     "control characters, backslashes and invalid UTF-8 in keys and values are \\xNN.\n"
@@ -131,7 +132,26 @@ COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
     "have built its sorted index, which they keep in memory.\n"
     "A set or map is printed as MessagePack; shoal get shows it readably.\n"
     "With --registers and --json, each object also has the register's version.\n"
+    "--where, --missing and --order-by find JSON values by their fields, in place of\n"
+    "--prefix, --after and --before. Such a query needs an index; see shoal help index.\n"
+    "  shoal scan tickets --where '{\"status\": \"open\"}' --order-by created --limit 20\n"
+    "Each result has a cursor, which --json or --print-cursor shows. For the next page,\n"
+    "repeat the query, and give the cursor of the last line to --cursor.\n"
     "Exit code 3: registers may be missing, because too few owners vote.\n")
+COMMAND(INDEX, tool_index, 0, "index", "[BUCKET [FIELD...]]", 0, MANY, "drop seconds",
+    "lists, declares or drops secondary indexes",
+    "index tickets status created",
+    "With one to three fields of the bucket's JSON values, it declares an index, which\n"
+    "shoal scan can query. A field is a path, such as address.city. One may be marked as\n"
+    "an array, as in 'tags[]'. The nodes build the index in the background. Repeating a\n"
+    "declaration is harmless. A new one or a drop needs all members, and a token for\n"
+    "admin or operate.\n"
+    "Without fields, it lists the indexes with their progress and memory in the region\n"
+    "of the node that you name. It counts the values that queries may miss: those\n"
+    "without a term, which are no JSON object or have an object or an unmarked array in\n"
+    "a field, and those with too many terms, whose array has more than 1,000 elements.\n"
+    "The state is ready, building or memory_full, or unknown if a member is silent.\n"
+    "Exit code 0: done; 1: --drop has found no such index; 2: error.\n")
 COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,
     "consistency prefix values registers cursor-file print-cursor from-now wait-ms retry-seconds",
     "prints all keys of a bucket, and then their changes",
@@ -211,6 +231,7 @@ COMMAND(RESTORE, tool_restore, ROUTES, "restore", "DIR", 1, 1,
     "without a zone, local time), an age (90m, 2h, 3d), or the number of a backup.\n"
     "It needs a write token, also for --plan and --diff. To look into a backup, use\n"
     "shoal list, get or export with --backup DIR.\n"
+    "Backups hold no secondary indexes. In a new cluster, declare them with shoal index.\n"
     "Exit code 0: done; 2: error, keys were refused, or files are damaged; 3: done, but\n"
     "the backup lacks the damaged keys that were named or may lack registers, a\n"
     "newer one was unusable, or --exact may have left new registers.\n")
@@ -230,7 +251,8 @@ COMMAND(IMPORT, tool_import, ROUTES, "import", "FILE", 1, 1,
     "write. Standard input ('-') and pipes are checked while they are stored.\n"
     "A key that does not fit the cluster's limits is left out whole: exit code 2.\n"
     "A register gets a higher version than in the file. One that has a value stays\n"
-    "as it is, unless --overwrite is given. So do counters and the fields of maps.\n")
+    "as it is, unless --overwrite is given. So do counters and the fields of maps.\n"
+    "Exports hold no secondary indexes. In a new cluster, declare them with shoal index.\n")
 COMMAND(STATUS, tool_status, VERBOSE, "status", "", 0, 0, "seconds wait watch",
     "shows the state of the cluster, as one node sees it",
     "status --watch",

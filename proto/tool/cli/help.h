@@ -43,6 +43,8 @@ enum flag_type {
     FLAG_NUMBER,   /* uint64_t */
     FLAG_NUMBER32, /* uint32_t, or int32_t with a maximum that fits */
     FLAG_INTEGER,  /* struct integer_flag; the value may be negative if the flag's `max` is 0 */
+    FLAG_QUERY,    /* struct bytes; a part of a query, which may be neither empty nor repeated */
+    FLAG_MISSING,
     FLAG_NODE,
     FLAG_ACCEPT,
     FLAG_CONTEXT,

@@ -52,6 +52,9 @@ void tool_outlast_stalls(const struct tool *tool, struct shoal *shoal);
 enum exit_code tool_declare_groups(struct tool *tool, struct shoal_bytes bucket,
                                    struct shoal_bytes separator, bool *ret_is_new);
 
+/* Lists the secondary indexes of the command's bucket, or of all buckets if it names none. */
+enum exit_code tool_list_indexes(struct tool *tool);
+
 /* Prints a line "waiting for NAME, which REASON" for each entry of a map from names to reasons. */
 void tool_print_waiting(FILE *file, json_t *waiting);
 /* Appends to the current line how long the member's repair will still take, if that is known. */

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * index: declares or drops a secondary index. index_list.c lists them. */
+#include "proto/base/memory.h"
+#include "proto/tool/cli/tool.h"
+
+static void print_outcome(const struct arguments *arguments, bool changed)
+{
+    if (arguments->json) {
+        json_print(json_pack("{sbsb}", arguments->drop ? "dropped" : "declared", true, "changed",
+                             changed));
+    } else if (arguments->drop) {
+        puts("the index is dropped; the bucket's values stay");
+    } else if (!changed) {
+        puts("the bucket has this index already");
+    } else {
+        printf("the index is declared, and the nodes build it in the background; queries wait for "
+               "that\nto see how far they are: ");
+        tool_print_command(arguments, "index");
+        (void)fputc('\n', stdout);
+    }
+}
+
+static enum exit_code change_index(const struct tool *tool)
+{
+    const struct arguments *arguments = &tool->arguments;
+    const unsigned count = arguments->positional_count - 1;
+    CLEANUP(mem_freep) struct shoal_bytes *fields = mem_alloc(count * sizeof(*fields));
+    const struct shoal_index_request request = {.size = sizeof(request),
+                                                .method = arguments->drop ? SHOAL_DROP_INDEX
+                                                                          : SHOAL_DECLARE_INDEX,
+                                                .bucket = shoal_text(arguments->positional[0]),
+                                                .fields = fields,
+                                                .field_count = count,
+                                                .timeout_ms = arguments->options.timeout_ms,
+                                                .wait_ms = (uint32_t)arguments->seconds * 1000};
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    bool changed;
+    int r;
+
+    for (unsigned i = 0; i < count; i++)
+        fields[i] = shoal_text(arguments->positional[1 + i]);
+    r = shoal_index_call(tool->shoal, &request, &changed, &reply);
+    if (r)
+        return tool_refused(r);
+    if (reply.failed)
+        return tool_failed(tool, &reply);
+    if (changed || !arguments->drop) {
+        print_outcome(arguments, changed);
+        return TOOL_OK;
+    }
+    if (arguments->json)
+        json_print(json_pack("{sbsb}", "dropped", false, "changed", false));
+    tool_complain("the bucket has no index with exactly these fields, in this order, so nothing "
+                  "was dropped; shoal index lists those that it has");
+    return TOOL_NOT_FOUND;
+}
+
+enum exit_code tool_index(struct tool *tool)
+{
+    const struct arguments *arguments = &tool->arguments;
+
+    /* An unset shell variable must not stand for all buckets. */
+    if (arguments->positional_count > 0 && !arguments->positional[0][0])
+        return tool_complain("the name of the bucket is empty");
+    if (arguments->positional_count > 1)
+        return change_index(tool);
+    if (arguments->drop || arguments->seconds) {
+        return tool_complain("--%s needs a bucket and the fields of an index, as in `shoal index "
+                             "tickets status created`",
+                             arguments->drop ? "drop" : "seconds");
+    }
+    return tool_list_indexes(tool);
+}
