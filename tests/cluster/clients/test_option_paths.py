@@ -50,8 +50,8 @@ WITHOUT_A_CASE = {
 LEFT_OUT = {
     'Python': {'force'},
     'Node.js': {'force'},
-    'Go': {'force', 'explain', 'after_version', 'query'},
-    'tool': {'force', 'after_version', 'expires_ms', 'query'},  # Only imports and restores set the first two.
+    'Go': {'force', 'explain', 'after_version'},
+    'tool': {'force', 'after_version', 'expires_ms'},  # Only imports and restores set the first two.
     'HTTP': {'after_version', 'keep_ttl', 'if_absent', 'query'},  # `If-None-Match: *` becomes `if_match: 0`.
 }
 

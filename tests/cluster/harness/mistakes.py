@@ -93,6 +93,7 @@ import (
     "encoding/json"
     "errors"
     "log"
+    "math"
     "os"
     "strings"
     "time"
@@ -108,11 +109,18 @@ var (
     B            string
     STALE, FRESH CausalContext
     NOW          time.Duration
+    NaN          = math.NaN()
 )
 
 func open(query string) (*Client, error) { return Open("shoal://" + os.Args[1] + query) }
 
 func failure[T any](_ T, err error) error { return err }
+
+func drain[T any](it *Iterator[T]) error {
+    for it.Next() {
+    }
+    return it.Err()
+}
 
 func main() {
     var cases []struct {

@@ -178,7 +178,7 @@ func optionsOf(named map[string]any) (opts []shoal.Option) {
 			"if_exists": shoal.IfExists(), "if_match": shoal.IfVersion(uint64(number)),
 			"min": shoal.Min(int64(number)), "max": shoal.Max(int64(number)), "prefix": shoal.Prefix(text),
 			"after": shoal.After(text), "before": shoal.Before(text), "reverse": shoal.Reverse(),
-			"limit": shoal.Limit(int(number)),
+			"limit": shoal.Limit(int(number)), "order_by": shoal.OrderBy(text),
 		}[name]
 		if !known {
 			log.Fatal("the driver lacks the option ", name)
