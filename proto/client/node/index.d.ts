@@ -84,10 +84,12 @@ export interface Item<Value = Buffer> {
   expiresMs?: number;
 }
 
-/** The latest state of a key. */
+/** The latest state of a key. A register has its one value in `values`. */
 export interface KeyChange<Value = Buffer> extends Entry<Value> {
   /** The key is gone, so remove it from your copy. */
   deleted: boolean;
+  /** A register's version, for `ifMatch`. A plain key has none, and nor has a register that is `deleted`. */
+  version?: number;
   /** The Unix time at which all of the key expires, if it does. */
   expiresMs?: number;
   /** The key's parts, each with its own expiry. */
@@ -525,7 +527,10 @@ export interface Bucket<Value = Buffer, Input = Value> {
   list(options?: ListOptions): AsyncGenerator<Entry<Value>, void>;
   /** Deletes the bucket's keys, but not its registers, and returns their number. See {@link Client.drop}. */
   drop(options?: DropOptions): Promise<number>;
-  /** Yields all keys and then their changes, in batches with a `cursor`. See {@link Client.follow}. */
+  /**
+   * Yields all keys and then their changes, in batches with a `cursor`. Registers give nothing unless you pass
+   * `registers: true`. See {@link Client.follow}.
+   */
   follow(options?: FollowOptions): AsyncGenerator<ChangeBatch<Value>, void>;
   /**
    * Keeps the keys that are equal up to the separator on the same nodes. It needs an empty bucket, and cannot be
@@ -740,6 +745,7 @@ export class Client {
   drop(bucket: Data, options?: DropOptions): Promise<number>;
   /**
    * Yields all keys of a bucket, and then their changes: a change feed of each key's latest state. It outlasts outages.
+   * **It leaves out registers, so a bucket that has only those gives nothing.** For them, pass `registers: true`.
    * @returns Batches. Apply the `changes` of each, and then save its `cursor`.
    * @throws {@link ShoalError} that waiting cannot cure, such as {@link Unauthorized}.
    * @example
@@ -753,6 +759,15 @@ export class Client {
    *   }
    * }
    * console.log(copy.get('tea'));  // [ '3' ]
+   * ```
+   * @example
+   * ```ts
+   * const done = await db.registers.put('services', 'web-1', '10.0.0.1:80', { ttlMs: 60_000 });
+   * for await (const { changes } of db.follow('services', { registers: true, waitMs: 0 })) {
+   *   for (const { values, version } of changes) {
+   *     console.log(String(values[0]), version === done.version);  // 10.0.0.1:80 true
+   *   }
+   * }
    * ```
    */
   follow(bucket: Data, options?: FollowOptions): AsyncGenerator<ChangeBatch, void>;

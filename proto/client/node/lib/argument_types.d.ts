@@ -231,6 +231,12 @@ export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
 
 /** Which keys a follower reports, where it begins, and when it ends. */
 export interface FollowOptions extends RegisterWatchOptions {
+  /**
+   * Follow the bucket's registers instead of its plain keys. Each change is then as current as a get, so it never shows
+   * a write that has failed to take effect, or a `version` that goes back. An expiry comes as a delete. It excludes
+   * `consistency`.
+   */
+  registers?: boolean;
   /** A follower always reads from a majority of the owners, so a level that needs more is refused. */
   consistency?: Consistency;
   /** Only the keys that begin with this. */

@@ -172,6 +172,7 @@ export class Bucket {
   #client;
   #name;
   #codec;
+  #registerCodec;
   #defaults;
 
   /** @param {Client} client @param {Data} name @param {BucketOptions & {codec?: any}} [options] */
@@ -181,9 +182,10 @@ export class Bucket {
     this.#client = client;
     this.#name = toBytes('bucket', name, 1, 255);
     this.#codec = asCodec(codec);
+    this.#registerCodec = codec === JSON ? EXACT_JSON : this.#codec;
     this.#defaults = defaults;
     /** @type {RegistersApi<any>} */
-    this.registers = new BucketRegisters(client, this.#name, codec === JSON ? EXACT_JSON : this.#codec, defaults);
+    this.registers = new BucketRegisters(client, this.#name, this.#registerCodec, defaults);
   }
 
   /** @type {Api<any>['get']} */
@@ -277,10 +279,13 @@ export class Bucket {
 
   /** @type {Api<any>['follow']} */
   follow(options) {
-    /** @type {Options} */
-    const decoding = { [DECODE]: (/** @type {Buffer} */ bytes) => this.#codec.decode(bytes) };
-    return converted(() => this.#client.follow(this.#name, { ...this.#options('follow', options), ...decoding }),
-      (batch) => batch);
+    return converted(() => {
+      /** @type {Options} */
+      const all = this.#options('follow', options);
+      const codec = all.registers ? this.#registerCodec : this.#codec;
+      all[DECODE] = (/** @type {Buffer} */ bytes) => codec.decode(bytes);
+      return this.#client.follow(this.#name, all);
+    }, (batch) => batch);
   }
 
   /** @type {Api<any>['declareGroups']} */
@@ -311,6 +316,7 @@ export class Bucket {
         'if you mean that, leave the option out');
     }
     if (method === 'scan') checkCodec(this.#codec, own);
+    if (own.registers) delete defaults.consistency; // It is meant for the handle's plain keys.
     if (method === 'list') delete defaults.returnBody;
     // The `r` of a listing counts only its own region.
     if (KNOWN[method].includes('limit') && /^(global|each)_quorum$/i.test(defaults.r)) defaults.r = 'quorum';

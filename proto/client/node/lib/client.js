@@ -216,6 +216,7 @@ export class Client {
   follow(bucket, options) {
     return waiting((sent, onOutage) => new Follower({
       request: (names, more) => this.#request(names, more),
+      registers: this.#registers,
       log: (level, message) => this.#cluster.log(level, message),
       hasLogger: Boolean(this.#cluster.logger),
       onOutage,

@@ -48,6 +48,8 @@ export function errorOf(code, message, details) {
     message = 'the node is too old for scans of registers: upgrade all nodes to Shoal 0.10 or later';
   } else if (code === 'bad_request' && message === "option 'query' is unknown") {
     message = 'the node is too old for queries: upgrade all nodes to Shoal 0.14 or later';
+  } else if (code === 'bad_request' && message === "option 'registers' has no meaning for follow") {
+    message = 'the node is too old to follow registers: upgrade all nodes to Shoal 0.14 or later';
   }
   return new (CLASSES.get(code) ?? ShoalError)(code, message, details);
 }

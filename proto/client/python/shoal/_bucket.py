@@ -243,7 +243,8 @@ class Bucket(_Handle):
 
     def follow(self, *, prefix: Data = b'', cursor: bytes | None = None, known: Known | None = None,
                values: bool = True, **options: Unpack[FollowOptions]) -> Iterator[ChangeBatch]:
-        """Yields all keys and then their changes, in batches with a `cursor`. See `Client.follow`."""
+        """Yields all keys and then their changes, in batches with a `cursor`. Registers give nothing here,
+        and need `registers.follow`. See `Client.follow`."""
         return Follower(self._client, self.name, prefix, cursor, known, values,
                         self._options('follow', options), self._loads).batches(self._client._run)
 
@@ -382,7 +383,8 @@ class AsyncBucket(_Handle):
 
     def follow(self, *, prefix: Data = b'', cursor: bytes | None = None, known: Known | None = None,
                values: bool = True, **options: Unpack[FollowOptions]) -> AsyncIterator[ChangeBatch]:
-        """Yields all keys and then their changes, in batches with a `cursor`. See `Client.follow`."""
+        """Yields all keys and then their changes, in batches with a `cursor`. Registers give nothing here,
+        and need `registers.follow`. See `Client.follow`."""
         return Follower(self._client, self.name, prefix, cursor, known, values,
                         self._options('follow', options), self._loads).batches_async(self._client._run)
 

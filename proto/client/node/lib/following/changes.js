@@ -4,7 +4,7 @@ import { nameOf, valueOfItems } from '../data_types.js';
 import { errorOf } from '../errors.js';
 import { exact } from '../options.js';
 
-/** @import { Item, KeyChange } from '../../index.js' */
+/** @import { Item, KeyChange, Register } from '../../index.js' */
 /** @import { Answer } from '../connection.js' */
 
 const TYPES = ['counter', 'set', 'map', 'plain']; // A key with several has the first as its type.
@@ -60,10 +60,21 @@ function undecoded(change, cause) {
   return change;
 }
 
+/**
+ * Gives the result of a get the form of an entry.
+ * @param {Buffer} bucket @param {Buffer} key @param {Register} seen @param {boolean} withValue @returns {Answer}
+ */
+export function entryOfRegister(bucket, key, { value, version, expiresMs }, withValue) {
+  if (value === null) return { bucket, key, deleted: true };
+  return { bucket, key, expires_ms: expiresMs, values: [{ version, expires_ms: expiresMs, ...withValue && { value } }] };
+}
+
 /** @param {Answer} entry @param {(bytes: Buffer) => any} [decode] @returns {KeyChange<any>} */
 export function changeOf(entry, decode) {
   const { bucket, key, type } = entry;
-  const items = [...entry.values ?? [], ...entry.items ?? []].filter((part) => !part.type).map(itemOf);
+  const version = entry.values?.[0]?.version; // A register has it even without its value.
+  const parts = version === undefined || entry.values[0].value ? [...entry.values ?? [], ...entry.items ?? []] : [];
+  const items = parts.filter((part) => !part.type).map(itemOf);
   const types = new Set(items.map(typeOf));
   /** @type {any} */
   const change = {
@@ -73,6 +84,7 @@ export function changeOf(entry, decode) {
     expiry: expiryOf(items, !type),
     others: TYPES.filter((each) => types.has(each) && each !== (type ?? 'plain')),
     ...type && { type },
+    ...version !== undefined && { version: Number(version) },
     ...entry.expires_ms && { expiresMs: Number(entry.expires_ms) },
     ...entry.key_expires_ms && { keyExpiresMs: Number(entry.key_expires_ms) },
   };

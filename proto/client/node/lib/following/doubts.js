@@ -13,6 +13,7 @@ const FIRST_KEY = '\0';
 const IN_RESET = 0x80; // No cursor of a node begins with this byte.
 const CHECK_SIZE = 4;
 const REMEMBERED_MAX = 1_000_000;
+const ANY_PARTITION = -1; // A get does not tell the partition, so every reset makes such a key doubtful again.
 
 /** @param {Buffer} head */
 function checkOf(head) {
@@ -49,7 +50,7 @@ export class Doubts {
 
   /** `known` is needed only for a reset of all partitions. @param {Answer} page @param {string[]} known */
   reset(page, known) {
-    const partitions = new Set(page.reset);
+    const partitions = new Set([...page.reset, ANY_PARTITION]);
     for (const keys of page.reset_all ? [this.#keys.keys(), known] : []) {
       for (const key of keys) this.#keys.set(key, true);
     }
@@ -68,16 +69,16 @@ export class Doubts {
 
   /** @param {Answer} entry */
   note(entry) {
-    const key = entry.key.toString('latin1');
+    const [key, partition] = [entry.key.toString('latin1'), entry.partition ?? ANY_PARTITION];
     this.#keys.delete(key);
     if (!this.#hasKnown) {
-      const log = this.#copy.get(entry.partition) ?? new KeyLog();
-      this.#copy.set(entry.partition, log);
+      const log = this.#copy.get(partition) ?? new KeyLog();
+      this.#copy.set(partition, log);
       log.note(key, Boolean(entry.deleted));
     } else if (entry.deleted) {
       this.#partitions.delete(key);
     } else if (this.inReset && this.#partitions.size < REMEMBERED_MAX) {
-      this.#partitions.set(key, entry.partition);
+      this.#partitions.set(key, partition);
     }
   }
 

@@ -7,10 +7,10 @@ import { asShoalError, errorOf, isTemporary, warn } from '../errors.js';
 import { toBytes } from '../options.js';
 import { backoffMs } from '../schedule.js';
 import { pause } from '../watch.js';
-import { changeOf } from './changes.js';
+import { changeOf, entryOfRegister } from './changes.js';
 import { Doubts } from './doubts.js';
 
-/** @import { ChangeBatch, Data, KeyChange } from '../../index.js' */
+/** @import { ChangeBatch, Data, KeyChange, Registers } from '../../index.js' */
 /** @import { Answer } from '../connection.js' */
 /** @import { ShoalError } from '../errors.js' */
 /** @import { Options } from '../options.js' */
@@ -18,6 +18,7 @@ import { Doubts } from './doubts.js';
 /**
  * @typedef {object} Host what a follower needs of its client
  * @property {(names: [Data, Data]?, options: Options) => Request} request
+ * @property {Registers} registers
  * @property {(level: 'warn' | 'info', message: string) => void} log
  * @property {boolean} hasLogger
  * @property {((error: ShoalError?) => unknown)} [onOutage]
@@ -85,7 +86,7 @@ export class Follower {
   #owesBatch = false;
 
   /** @param {Host} host @param {Buffer} bucket @param {Options} options */
-  constructor(host, bucket, { cursor, known, values = true, from_now: fromNow, limit = 1000, ...sent }) {
+  constructor(host, bucket, { cursor, known, values = true, from_now: fromNow, limit = 1000, registers, ...sent }) {
     if (cursor && !known && !fromNow) {
       throw new TypeError("a saved cursor needs 'known', a function that returns the keys which you have; " +
         'without it, a key that was deleted long ago could stay in your copy. ' +
@@ -94,7 +95,7 @@ export class Follower {
     if (known && fromNow) throw new TypeError("'fromNow' and 'known' exclude each other, because a reset then brings no keys");
     this.#host = host;
     this.#bucket = bucket;
-    this.#options = /** @type {Options} */ ({ ...sent, return_body: values });
+    this.#options = /** @type {Options} */ ({ ...sent, return_body: values, ...registers && { registers: true } });
     this.#known = known;
     this.#fromNow = Boolean(fromNow);
     this.#pace = new Pace(limit);
@@ -190,7 +191,7 @@ export class Follower {
   }
 
   /**
-   * Returns the deletes of some doubtful keys, to be added to the page's changes. Each batch thus moves both the
+   * Returns the news of some doubtful keys, to be added to the page's changes. Each batch thus moves both the
    * nodes' cursor and the doubts on, even if the program takes only one batch in each run.
    * @param {Answer} page @param {number} waitMs @param {AbortSignal} signal
    */
@@ -198,15 +199,34 @@ export class Follower {
     const doubts = this.#doubts;
     if (doubts.unlistedFrom) doubts.addUnlisted(await this.#knownKeys());
     const keys = doubts.lowest(this.#pace.limit);
-    const unsure = [...keys.keys()].filter((key) => !keys.get(key));
-    const read = () => many(this.#host.request, 'get', this.#bucket, unsure.map((key) => Buffer.from(key, 'latin1')),
-      { ...STRICT_READ, timeoutMs: this.#options.timeout_ms });
-    const reads = await this.#outlast(read, waitMs, signal);
-    const noNews = new Set(unsure.filter((_, index) => reads[index].sizes.length > 0));
-    for (const { key } of page.entries) noNews.add(key.toString('latin1'));
+    const inPage = new Set(page.entries.map((/** @type {Answer} */ { key }) => key.toString('latin1')));
+    const open = [...keys].filter(([key]) => !inPage.has(key))
+      .map(([key, isGone]) => ({ key: Buffer.from(key, 'latin1'), isGone }));
+    const read = () => this.#options.registers ? this.#readRegisters(open.map(({ key }) => key)) : this.#findDeletes(open);
+    const entries = await this.#outlast(read, waitMs, signal);
     doubts.settle(keys.keys());
-    return [...keys.keys()].filter((key) => !noNews.has(key)).map((key) =>
-      changeOf({ bucket: this.#bucket, key: Buffer.from(key, 'latin1'), deleted: true }));
+    for (const entry of entries) if (!entry.deleted) doubts.note(entry);
+    return entries.map((entry) => changeOf(entry, this.#host.decode));
+  }
+
+  /** @param {{key: Buffer, isGone?: boolean}[]} open @returns {Promise<Answer[]>} */
+  async #findDeletes(open) {
+    const unsure = open.filter(({ isGone }) => !isGone);
+    const reads = await many(this.#host.request, 'get', this.#bucket, unsure.map(({ key }) => key),
+      { ...STRICT_READ, timeoutMs: this.#options.timeout_ms });
+    const present = new Set(unsure.filter((_, index) => reads[index].sizes.length > 0));
+    return open.filter((each) => !present.has(each)).map(({ key }) => ({ bucket: this.#bucket, key, deleted: true }));
+  }
+
+  /**
+   * Even a register that has not come again may exist, because one of three regions may lack it. The program gets the
+   * state that is found, because its own may be older. No version goes back, since these gets begin after the last page
+   * has come, and end before the next is asked for.
+   * @param {Buffer[]} keys
+   */
+  async #readRegisters(keys) {
+    const found = await this.#host.registers.getMany(this.#bucket, keys, { timeoutMs: this.#options.timeout_ms });
+    return keys.map((key, index) => entryOfRegister(this.#bucket, key, found[index], this.#options.return_body));
   }
 
   /**

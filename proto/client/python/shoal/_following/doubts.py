@@ -13,6 +13,7 @@ _FIRST_KEY = b'\0'
 _IN_RESET = b'\x80'  # No cursor of a node begins with this byte.
 _CHECK_SIZE = 4
 _REMEMBERED_MAX = 1_000_000
+_ANY_PARTITION = -1  # A get does not tell the partition, so every reset makes such a key doubtful again.
 
 
 class Doubts:
@@ -32,7 +33,7 @@ class Doubts:
 
     def reset(self, page: Answer, known: Iterable[bytes]) -> None:
         """`known` is needed only for a reset of all partitions."""
-        everything, partitions = page['reset_all'], set(page['reset'])
+        everything, partitions = page['reset_all'], {*page['reset'], _ANY_PARTITION}
         affected = [key for key, at in self._partitions.items() if everything or at in partitions]
         self._keys.update(dict.fromkeys([*known, *affected, *(self._keys if everything else ())], True))
         for key in affected:
@@ -45,7 +46,7 @@ class Doubts:
         if entry.get('deleted'):
             self._partitions.pop(entry['key'], None)
         elif not self._has_known or (self.in_reset and len(self._partitions) < _REMEMBERED_MAX):
-            self._partitions[entry['key']] = entry['partition']
+            self._partitions[entry['key']] = entry.get('partition', _ANY_PARTITION)
 
     def add_unlisted(self, known: Iterable[bytes]) -> None:
         for key in known:

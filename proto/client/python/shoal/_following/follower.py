@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 from .._base import BaseClient
 from .._batches.many import get_many
+from .._batches.registers import get_many as get_registers
 from .._cluster import log
 from .._errors import ShoalError, error_of, is_temporary
 from .._options import check_options, to_bytes, to_flag
@@ -19,7 +20,7 @@ from .._steps import Returned, Steps, follow, follow_async, pauses
 from .._system import now
 from .._types import Answer, Data
 from .._watch import AsyncCalls, outage_reporter
-from .changes import ChangeBatch, Decode, KeyChange, change_of
+from .changes import ChangeBatch, Decode, KeyChange, change_of, entry_of_register
 from .doubts import Doubts
 
 Known = Callable[[], Iterable[Data] | Awaitable[Iterable[Data]]]
@@ -69,8 +70,9 @@ class _Pace:
 class Follower:
     def __init__(self, client: BaseClient, bucket: Data, prefix: Data, cursor: bytes | None,
                  known: Known | None, values: bool, given: Mapping[str, object],
-                 decode: Decode | None = None) -> None:
-        self._options = options = check_options('follow', given)
+                 decode: Decode | None = None, *, registers: bool = False) -> None:
+        self._options = options = check_options('register_follow' if registers else 'follow', given)
+        self._registers = registers
         self._from_now = bool(options.pop('from_now', False))
         if known is None and cursor is not None and not self._from_now:
             raise TypeError('a saved cursor needs known=, a function that returns the keys which you have; '
@@ -152,7 +154,8 @@ class Follower:
 
     def _ask(self, cursor: bytes) -> Steps[Answer]:
         waits = self._caught_up and not self._cut_off  # The end of an outage should show at once.
-        request = self._client._request('follow', self._options).follow(self._bucket, {
+        new_request = self._client._register_request if self._registers else self._client._request
+        request = new_request('follow', self._options).follow(self._bucket, {
             'prefix': self._prefix, 'cursor': cursor, 'return_body': self._values, 'limit': self._pace.limit})
         try:
             page: Answer = yield request.waiting(min(max(self._until - now(), 0), _WAIT_S) if waits else 0,
@@ -184,23 +187,40 @@ class Follower:
         return [key for key in keys if key.startswith(self._prefix)]
 
     def _settle(self, changes: list[KeyChange], before: bytes) -> Steps[None]:
-        """Adds the deletes of some doubtful keys to a page's changes. Each batch thus moves both the nodes'
+        """Adds the news of some doubtful keys to a page's changes. Each batch thus moves both the nodes'
         cursor and the doubts on, even if the program takes only one batch in each run."""
         doubts = self._doubts
         if doubts.unlisted_from:
             doubts.add_unlisted((yield from self._known_keys()))
         keys = doubts.lowest(self._pace.limit)
-        unsure = [key for key, is_gone in keys.items() if not is_gone]
-        options = {**_STRICT_READ, 'timeout_ms': self._options.get('timeout_ms')}
-        reads = yield from self._outlast(lambda: get_many(self._client, self._bucket, unsure, options))
-        no_news = {key for key, read in zip(unsure, reads) if read.siblings} | {each.key for each in changes}
-        deletes = [KeyChange(self._bucket, key, [], deleted=True) for key in keys if key not in no_news]
+        in_page = {each.key for each in changes}
+        read = self._read_registers if self._registers else self._find_deletes
+        entries = yield from self._outlast(
+            lambda: read({key: is_gone for key, is_gone in keys.items() if key not in in_page}))
+        news = [change_of(entry, self._decode) for entry in entries]
 
         doubts.settle(keys)
+        for entry in entries:
+            doubts.note(entry)
         self._held, self._caught_up = None, not doubts
         if self._caught_up:
             doubts.end_reset()
-        self._hand_out(changes + deletes, before, in_reset=True)
+        self._hand_out(changes + news, before, in_reset=True)
+
+    def _find_deletes(self, keys: dict[bytes, bool]) -> Steps[list[Answer]]:
+        unsure = [key for key, is_gone in keys.items() if not is_gone]
+        options = {**_STRICT_READ, 'timeout_ms': self._options.get('timeout_ms')}
+        reads = yield from get_many(self._client, self._bucket, unsure, options)
+        present = {key for key, read in zip(unsure, reads) if read.siblings}
+        return [{'bucket': self._bucket, 'key': key, 'deleted': True} for key in keys if key not in present]
+
+    def _read_registers(self, keys: dict[bytes, bool]) -> Steps[list[Answer]]:
+        """Even a register that has not come again may exist, because one of three regions may lack it. The
+        program gets the state that is found, because its own may be older. No version goes back, since these
+        gets begin after the last page has come, and end before the next is asked for."""
+        options = {'timeout_ms': self._options.get('timeout_ms')}
+        found = yield from get_registers(self._client, self._bucket, list(keys), options)
+        return [entry_of_register(self._bucket, key, seen, self._values) for key, seen in zip(keys, found)]
 
     def _hand_out(self, changes: list[KeyChange], before: bytes, in_reset: bool) -> None:
         """A change that cannot be decoded gets a batch of its own, after the others, so that its error

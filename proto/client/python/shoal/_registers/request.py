@@ -39,6 +39,12 @@ class RegisterRequest(Request):
         self.plan = self._entries('scan', bucket)
         return self
 
+    def follow(self, bucket: bytes, options: Options) -> Self:
+        self._bucket = bucket
+        self._options.update(options, registers=True)
+        self.plan = self._follow(bucket)
+        return self
+
     def owners(self) -> list[str]:
         if self._owners is None and self._key and (layout := self._cluster.layout):
             bucket, key = self._key
