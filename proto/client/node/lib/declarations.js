@@ -2,7 +2,7 @@
 // Declares the groups and the secondary indexes of a bucket.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.js';
-import { errorOf } from './errors.js';
+import { asShoalError, errorOf, isTemporary } from './errors.js';
 import { protocolOptions, toBytes } from './options.js';
 
 /** @import { Data } from '../index.js' */
@@ -35,15 +35,20 @@ export async function declare(newRequest, method, bucket, subject, given) {
   const timeoutMs = options.timeout_ms ?? TIMEOUT_MS;
   const until = now() + timeoutMs;
   for (let hasChanged = false; ; await sleep(POLL_MS)) {
+    const request = newRequest({ ...options });
     try {
-      if (await newRequest({ ...options }).declaration(method, name, [subject], (answer) => answer[end])) return hasChanged;
+      if (await request.declaration(method, name, [subject], (answer) => answer[end])) return hasChanged;
       hasChanged = true;
-    } catch (error) { // A node before 0.8 takes one declaration at a time.
-      if (/** @type {any} */ (error).code !== 'overloaded' || now() >= until) throw error;
-    }
-    if (now() >= until) {
-      throw errorOf('timeout', `the members have not confirmed within ${timeoutMs} ms that ${goal}; ` +
-        'look at `shoal status`, and then repeat this call');
+      if (now() >= until) {
+        throw errorOf('timeout', `the members have not confirmed within ${timeoutMs} ms that ${goal}; ` +
+          'look at `shoal status`, and then repeat this call');
+      }
+    } catch (cause) {
+      const error = asShoalError(cause);
+      if (error.code === 'overloaded' && now() < until) continue; // A node before 0.8 takes one declaration at a time.
+      // A change of indexes that has begun may end later, such as when a member is back.
+      error.mayApply = method !== 'group' && (hasChanged || isTemporary(error));
+      throw error;
     }
   }
 }

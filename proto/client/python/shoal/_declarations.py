@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from ._base import BaseClient
 from ._cluster import Node
-from ._errors import ShoalError, error_of
+from ._errors import ShoalError, error_of, is_temporary
 from ._link import Link
 from ._options import check_options, to_bytes
 from ._request import Call, Plan, Request
@@ -62,12 +62,14 @@ def _repeat(client: BaseClient, method: str, bucket: Data, subject: object,
             if (yield request) == [True]:
                 return has_changed
             has_changed = True
+            if now() >= until:
+                raise error_of('timeout', f'the members have not confirmed within {limit_ms} ms that {goal}; '
+                                          'look at `shoal status`, and then repeat this call')
         except ShoalError as error:  # A node before 0.8 takes one declaration at a time.
             if error.code != 'overloaded' or now() >= until:
+                # A change of indexes that has begun may end later, such as when a member is back.
+                error.may_apply = method != 'group' and (has_changed or is_temporary(error))
                 raise
-        if now() >= until:
-            raise error_of('timeout', f'the members have not confirmed within {limit_ms} ms that {goal}; '
-                                      'look at `shoal status`, and then repeat this call')
         yield _POLL_S
         request = _request(client, method, timeout_ms)
 
