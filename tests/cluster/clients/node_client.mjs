@@ -52,9 +52,9 @@ createInterface(process.stdin).on('line', async (line) => {
     });
   }
   try {
-    if (method === 'list') listing = db.list(...args);
+    if (['list', 'scan'].includes(method)) listing = db[method](...args);
     const [target, name] = method.startsWith('registers.') ? [db.registers, method.split('.')[1]] : [db, method];
-    const result = ['list', 'next'].includes(method) ? listing.next() : target[name](...args);
+    const result = ['list', 'scan', 'next'].includes(method) ? listing.next() : target[name](...args);
     say(id, 'done', method === 'ping' ? { answered: await result } : await result ?? {});
   } catch ({ name, message, code, mayApply, results, region }) {
     say(id, 'failed', { name, message, code, may_apply: mayApply, results, region });

@@ -16,17 +16,20 @@ function knownKeys() {
 function describe(change) {
   const key = String(change.key);
   try {
-    return { key, values: change.deleted ? null : change.values, ends: change.items.map(({ expiresMs }) => expiresMs ?? null) };
+    const ends = change.items.map(({ expiresMs }) => expiresMs ?? null);
+    return { key, values: change.deleted ? null : change.values, ends, version: change.version };
   } catch (error) {
     return { key, error: error.message };
   }
 }
 
 const commands = {
-  async open({ bucket, cursor, has_known: hasKnown, prefix, from_now: fromNow, wait_ms: waitMs, limit }) {
+  async open({ bucket, cursor, has_known: hasKnown, prefix, from_now: fromNow, wait_ms: waitMs, limit, registers, values }) {
     await batches?.return();
-    batches = db.bucket(bucket, { codec: JSON }).follow(
-      { prefix, fromNow, waitMs, limit, cursor: cursor === null ? null : Buffer.from(cursor, 'hex'), known: hasKnown ? knownKeys : null });
+    batches = db.bucket(bucket, { codec: JSON }).follow({
+      prefix, fromNow, waitMs, limit, registers, values,
+      cursor: cursor === null ? null : Buffer.from(cursor, 'hex'), known: hasKnown ? knownKeys : null,
+    });
     return null;
   },
   async next(keys) {

@@ -47,8 +47,9 @@ class InPython(logging.Handler):
     def emit(self, record):
         self.lines.append(record.getMessage())
 
-    def open(self, bucket, cursor, has_known, **options):
-        self.batches = self.db.bucket(bucket, codec=json).follow(
+    def open(self, bucket, cursor, has_known, registers=False, **options):
+        handle = self.db.bucket(bucket, codec=json)
+        self.batches = (handle.registers if registers else handle).follow(
             cursor=None if cursor is None else bytes.fromhex(cursor),
             known=self._known if has_known else None, **options)
 
@@ -62,7 +63,8 @@ class InPython(logging.Handler):
         key = change.key.decode()
         try:
             return {'key': key, 'values': None if change.deleted else change.values,
-                    'ends': [item.expires_ms for item in change.items]}
+                    'ends': [item.expires_ms for item in change.items],
+                    **({} if change.version is None else {'version': change.version})}
         except shoal.ShoalError as error:
             return {'key': key, 'error': error.message}
 

@@ -69,7 +69,13 @@ class NodeClient:
         return lambda *arguments, **options: self._call(camel(method), *arguments, camel_case(options))
 
     def list(self, bucket, **options):
-        step = self._call('list', bucket, camel_case(options))
+        return self._entries('list', bucket, options)
+
+    def scan(self, bucket, **options):
+        return self._entries('scan', bucket, options)
+
+    def _entries(self, method, bucket, options):
+        step = self._call(method, bucket, camel_case(options))
         while not step.done:
             yield types.SimpleNamespace(**step.value)
             step = self._call('next')
