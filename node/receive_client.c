@@ -7,6 +7,8 @@
 #include "proto/wire/rpc_batch.h"
 #include "proto/wire/rpc_index.h"
 
+enum { STUCK_MS = 5000 }; /* A member that takes longer to enter an epoch counts as stuck. */
+
 /* A handler either packs `answer`, which is then counted and sent, or leaves it empty and sees to
  * it that the client is answered later. */
 struct client_call {
@@ -88,8 +90,9 @@ static void declare_groups(struct node *node, struct client_call *call)
     pack_entry_bool(&call->answer, "grouped", is_grouped);
 }
 
-/* Whether the epoch has declared or dropped this index, and a running member may not know yet. One
- * that is down does not count, because a declaration must be repeatable without it. */
+/* Whether the epoch has declared or dropped this index, and a running member is about to learn of
+ * it. One that is down or stuck does not count, because a declaration must be repeatable without
+ * it. Such a member sends queries elsewhere (node/listing/scan_page.c). */
 static bool index_is_spreading(const struct node *node, const struct declared_index *index)
 {
     const struct epoch *epoch = node->cluster.epoch;
@@ -99,7 +102,8 @@ static bool index_is_spreading(const struct node *node, const struct declared_in
     for (unsigned i = 0; i < epoch->changes.count; i++)
         is_changed |= memcmp(&epoch->changes.at[i].index, index, sizeof(*index)) == 0;
     for (unsigned i = 0; i < progress->count; i++)
-        is_awaited |= progress->waiting[i].what == WAIT_ANNOUNCE;
+        is_awaited |= progress->waiting[i].what == WAIT_ANNOUNCE &&
+                      node->env.now_ms < progress->waiting[i].since_ms + STUCK_MS;
     return is_changed && is_awaited && !node->cluster.all_announced;
 }
 

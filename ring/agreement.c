@@ -173,6 +173,8 @@ struct announcement agreement_announcement(const struct agreement *agreement)
                 (agreement->ready == epoch->number ? ANNOUNCES_READY : 0);
     if (agreement->awaits_links)
         return own;
+    if (agreement->rescues && changes_only_indexes(&agreement->wanted))
+        return own;
     if (agreement->backed != own.wanted && changes_remove_any(&agreement->wanted))
         return own;
     /* This node may have started from an old copy of its data directory. So it agrees to nothing

@@ -171,6 +171,11 @@ unsigned changes_of_indexes(const struct changes *changes)
     return count;
 }
 
+bool changes_only_indexes(const struct changes *changes)
+{
+    return changes->count > 0 && changes_of_indexes(changes) == changes->count;
+}
+
 void changes_encode(const struct changes *changes, struct buffer *buffer)
 {
     buffer_append_u32(buffer, changes->count);

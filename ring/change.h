@@ -28,6 +28,9 @@ enum change_kind {
     CHANGE_INDEX,      /* declares `index`, unless indexes_add finds an obstacle */
 };
 
+/* A member proposes a change of an index only while it wants fewer changes than this. */
+enum { WANTED_INDEXES_MAX = 16 };
+
 struct change {
     uint64_t rev; /* the sort key; higher than in earlier changes from the same node */
     enum change_kind kind;
@@ -62,6 +65,7 @@ bool changes_remove_at(const struct changes *changes, unsigned index);
 bool changes_remove(const struct changes *changes, uint64_t id);
 bool changes_remove_any(const struct changes *changes);
 unsigned changes_of_indexes(const struct changes *changes); /* how many declare or drop one */
+bool changes_only_indexes(const struct changes *changes);   /* false for the empty set */
 
 void changes_encode(const struct changes *changes, struct buffer *buffer);
 /* Reads into an empty set, which needs changes_fini even on failure. */

@@ -302,8 +302,6 @@ struct epoch *epoch_next(const struct epoch *epoch, const struct changes *change
         next->stage = EPOCH_SWITCHING;
     else
         next->changed = epoch->changed;
-    if (changes->count > 0) /* only an epoch without changes has waited for the hold to end */
-        next->held_until_ms = epoch->held_until_ms;
     next->given_up = epoch->given_up;
     next->groups = groups_copy(&epoch->groups);
     next->from = layout_ref(epoch->from);

@@ -29,6 +29,7 @@ struct cluster {
     struct epoch *epoch, *previous; /* each is NULL until this run has had one */
     struct layout *layout;          /* the layout of `epoch` that reads use */
     bool all_announced;             /* every member has announced `epoch` */
+    uint64_t declaring;             /* as in struct epoch_progress */
     struct buffer ignored;          /* ids of the members that this node wants removed */
     int self_member;                /* this node's index in the layout, or -1 */
     unsigned region;                /* this node's region; 0 while it is no member */

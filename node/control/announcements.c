@@ -10,8 +10,9 @@ enum {
     RETRY_MS = 50, /* doubles with each try */
     DOUBLINGS_MAX = 4,
     PART_SIZE = GOSSIP_MESSAGE_SIZE_MAX - (1 + 8 + 4 + 4),
-    /* The owners of an epoch's two layouts, and room for its members and changes. */
-    FETCHED_SIZE_MAX = 2 * LAYOUT_PARTITIONS_MAX * LAYOUT_ALL_OWNERS_MAX + (1 << 20),
+    /* The owners of an epoch's two layouts, and room for its members, indexes and changes. */
+    FETCHED_SIZE_MAX = 2 * LAYOUT_PARTITIONS_MAX * LAYOUT_ALL_OWNERS_MAX + (1 << 20) +
+                       sizeof(struct change) * LAYOUT_MEMBERS_MAX * WANTED_INDEXES_MAX,
 };
 
 /* The state of the exchange with one peer. A node that has lost its data directory cannot number

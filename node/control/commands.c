@@ -13,6 +13,7 @@
 #include "node/control/pace.h"
 #include "node/control/returning.h"
 #include "proto/base/memory.h"
+#include "proto/wire/rpc_index.h"
 #include "proto/wire/rpc_options.h"
 
 #include <stdio.h>
@@ -83,6 +84,19 @@ static int run_pace(struct control *control, const struct rpc_request *request,
     return 0;
 }
 
+static int run_index(struct control *control, const struct rpc_request *request,
+                     struct buffer *answer, struct rpc_refusal *ret_refusal)
+{
+    CLEANUP(changes_fini) struct changes changes = {0};
+
+    if (indexing_plan(control, request, &changes, ret_refusal) != 0)
+        return RPC_E_REFUSED;
+    agreement_want(&control->agreement, &changes);
+    control_commit(control);
+    rpc_index_answer(request, false, answer);
+    return 0;
+}
+
 static int run_command(struct control *control, const struct note *note,
                        const struct rpc_request *request, struct buffer *answer,
                        struct rpc_refusal *ret_refusal)
@@ -108,7 +122,7 @@ static int run_command(struct control *control, const struct note *note,
     if (request->method == RPC_GROUP)
         return control_group(control, request, answer, ret_refusal);
     if (request->method == RPC_DECLARE_INDEX || request->method == RPC_DROP_INDEX)
-        return control_index(control, request, answer, ret_refusal);
+        return run_index(control, request, answer, ret_refusal);
     if (request->method == RPC_PACE)
         return run_pace(control, request, answer, ret_refusal);
     control_make_plan(control, command, &plan);

@@ -169,7 +169,7 @@ void control_commit(struct control *control)
     if (entered) {
         give_up_log_epoch(control, control->epoch);
         control_note_declaration(control, control->epoch);
-        control_log_indexes(control, control->epoch);
+        indexing_log_epoch(control, control->epoch);
     }
     control_take_agreed(control);
     control_persist(control); /* before loops and members hear of it */
@@ -296,6 +296,7 @@ static void feed_agreement(struct control *control)
         agreement->ignored = control->epochs.ignore_serial;
     if (all_loops(control, 0))
         agreement->ended = control->epoch->number;
+    agreement->rescues = count_loops(control, NOTE_RESCUING) > 0;
     if (control->wall_ms < control->epoch->held_until_ms) {
         control_schedule_epochs(control, control->now_ms + HOLD_CHECK_MS);
         return;

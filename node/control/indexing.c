@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The control's part in the methods `declare_index` and `drop_index`. It refuses the change or
- * proposes it, and always answers "not yet". The client repeats its request until a loop finds the
- * change complete (node/receive_client.c). So nothing is remembered about clients: a declaration
- * that has lost a race is refused when it is repeated. */
+ * proposes it, and the answer is always "not yet". The client repeats its request until a loop
+ * finds the change complete (node/receive_client.c). So nothing is remembered about clients: a
+ * declaration that has lost a race is refused when it is repeated. */
 #include "node/control/indexing.h"
 
-#include "node/control/epochs.h"
 #include "node/control/facts.h"
 #include "node/control/machine.h"
 #include "proto/wire/rpc_index.h"
@@ -15,26 +14,38 @@
 #include <stdio.h>
 
 enum {
-    /* So many changes may wait for one epoch. Others get their turn when they are repeated. */
-    WANTED_INDEXES_MAX = 16,
     /* For this long after a start, a member that gossip has not shown may well be running. */
     MEETING_MS = 5000,
     NAMES_SIZE = 160, /* the part of a refusal that is left for names */
 };
 
+/* Appends the index's fields, each escaped for the log or as it is, with commas between them. */
+static void append_fields(struct buffer *text, const struct declared_index *index, bool escapes)
+{
+    struct index_field fields[INDEX_FIELDS_MAX];
+    const unsigned count = index_fields_decode(declared_fields(index), fields);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (i > 0)
+            buffer_append(text, ", ", strlen(", "));
+        if (escapes)
+            effects_escape(text, fields[i].text);
+        else
+            buffer_append(text, fields[i].text.data, fields[i].text.size);
+    }
+}
+
 static int refuse_mark(const struct declared_index *other, struct rpc_refusal *ret_refusal)
 {
     CLEANUP(buffer_fini) struct buffer fields = {0};
-    size_t size;
 
-    declared_index_describe(other, &fields);
-    size = MIN(fields.size, (size_t)NAMES_SIZE - 20);
-    while (size < fields.size && (fields.data[size] & 0xc0) == 0x80) /* cut no character in two */
-        size--;
-    return rpc_refuse(ret_refusal, RPC_REFUSED,
-                      "a bucket's indexes must agree on whether a field has the mark []; first "
-                      "drop the index on (%.*s%s)",
-                      (int)size, (const char *)fields.data, size < fields.size ? "..." : "");
+    append_fields(&fields, other, false);
+    (void)rpc_refuse(ret_refusal, RPC_REFUSED,
+                     "a bucket's indexes must agree on whether a field has the mark []; first "
+                     "drop the index on (%.*s)",
+                     (int)fields.size, (const char *)fields.data);
+    text_make_readable(ret_refusal->message, strlen(ret_refusal->message)); /* it may be cut off */
+    return RPC_E_REFUSED;
 }
 
 static int check_room(const struct indexes *indexes, const struct declared_index *index,
@@ -87,9 +98,23 @@ static bool is_meeting_members(const struct control *control)
     return false;
 }
 
+/* Returns a running member that cannot save an epoch, and so would never agree, or NULL. */
+static const char *member_without_disk(const struct control *control)
+{
+    for (unsigned i = 0; i < control->layout->member_count; i++) {
+        const struct layout_member *member = &control->layout->members[i];
+        const struct member_meta *meta = control_running(control, member->id);
+
+        if (!member->removed && meta && (meta->disk == DISK_FAILED || meta->disk == DISK_READ_ONLY))
+            return member->name;
+    }
+    return NULL;
+}
+
 static int check_cluster(const struct control *control, struct rpc_refusal *ret_refusal)
 {
     const char *too_old = control_member_without(control, FEATURE_INDEXES);
+    const char *diskless = member_without_disk(control);
     char names[NAMES_SIZE];
     const unsigned down = list_down(control, names);
 
@@ -105,10 +130,18 @@ static int check_cluster(const struct control *control, struct rpc_refusal *ret_
                           "%s back",
                           names, down == 1 ? "is" : "are", down == 1 ? "it is" : "they are");
     }
+    if (diskless) {
+        return rpc_refuse(ret_refusal, RPC_REFUSED,
+                          "a change of indexes needs every member, but %s cannot write to its "
+                          "disk; see `shoal status`",
+                          diskless);
+    }
     return control_check_calm(control, ret_refusal);
 }
 
-/* Whether another kind of change is being agreed. It goes first, so that no index delays it. */
+/* Whether another kind of change is being agreed. An index that is proposed now might miss that
+ * epoch, and would then need one more, in the middle of a hold, a move or a declaration of groups.
+ */
 static bool must_wait(const struct control *control)
 {
     const struct changes *wanted = &control->agreement.wanted;
@@ -117,64 +150,48 @@ static bool must_wait(const struct control *control)
            wanted->count > changes_of_indexes(wanted) || wanted->count >= WANTED_INDEXES_MAX;
 }
 
-static int propose(struct control *control, const struct change *change,
-                   struct rpc_refusal *ret_refusal)
+int indexing_plan(const struct control *control, const struct rpc_request *request,
+                  struct changes *changes, struct rpc_refusal *ret_refusal)
 {
     const struct indexes *indexes = &control->epoch->indexes;
-    const bool declares = change->kind == CHANGE_INDEX;
-    CLEANUP(changes_fini) struct changes changes = {0};
+    const bool declares = request->method == RPC_DECLARE_INDEX;
+    /* With a fixed `rev`, the same request at several members is one change. */
+    struct change change = {.rev = 1, .kind = declares ? CHANGE_INDEX : CHANGE_DROP_INDEX};
 
-    if (indexes_have(indexes, &change->index) == declares) /* the loop is an epoch behind */
+    if (rpc_index_decode(request, &change.index, ret_refusal) != 0)
+        return RPC_E_REFUSED;
+    if (indexes_have(indexes, &change.index) == declares) /* the loop is an epoch behind */
         return 0;
-    if (declares && check_room(indexes, &change->index, ret_refusal) != 0)
+    if (declares && check_room(indexes, &change.index, ret_refusal) != 0)
         return RPC_E_REFUSED;
     if (is_meeting_members(control))
         return 0;
     if (check_cluster(control, ret_refusal) != 0)
         return RPC_E_REFUSED;
-    if (must_wait(control))
-        return 0;
-    changes_add(&changes, change);
-    agreement_want(&control->agreement, &changes);
-    control_commit(control);
-    return 0;
-}
-
-int control_index(struct control *control, const struct rpc_request *request, struct buffer *answer,
-                  struct rpc_refusal *ret_refusal)
-{
-    /* With a fixed `rev`, the same request at several members is one change. */
-    struct change change = {
-        .rev = 1, .kind = request->method == RPC_DROP_INDEX ? CHANGE_DROP_INDEX : CHANGE_INDEX};
-
-    if (rpc_index_decode(request, &change.index, ret_refusal) != 0 ||
-        propose(control, &change, ret_refusal) != 0)
-        return RPC_E_REFUSED;
-    rpc_index_answer(request, false, answer);
+    if (!must_wait(control))
+        changes_add(changes, &change);
     return 0;
 }
 
 /* Logs each of `some` that is not among `others`. */
-static void log_difference(struct control *control, const char *event, const struct indexes *some,
-                           const struct indexes *others)
+static void log_difference(const struct control *control, const char *event,
+                           const struct indexes *some, const struct indexes *others)
 {
     for (unsigned i = 0; i < some->count; i++) {
         CLEANUP(buffer_fini) struct buffer bucket = {0};
-        CLEANUP(buffer_fini) struct buffer written = {0};
         CLEANUP(buffer_fini) struct buffer fields = {0};
 
         if (indexes_have(others, &some->at[i]))
             continue;
         effects_escape(&bucket, declared_bucket(&some->at[i]));
-        declared_index_describe(&some->at[i], &written);
-        effects_escape(&fields, buffer_bytes(&written));
+        append_fields(&fields, &some->at[i], true);
         effects_log(control->effects, LOG_INFO, "%s bucket=\"%.*s\" fields=\"%.*s\"", event,
                     (int)bucket.size, (const char *)bucket.data, (int)fields.size,
                     (const char *)fields.data);
     }
 }
 
-void control_log_indexes(struct control *control, const struct epoch *before)
+void indexing_log_epoch(const struct control *control, const struct epoch *before)
 {
     const struct epoch *epoch = control->agreement.epoch;
 

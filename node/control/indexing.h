@@ -7,8 +7,9 @@
 #include "proto/wire/rpc.h"
 #include "ring/epoch.h"
 
-/* Handles `declare_index` and `drop_index`. */
-MUST_CHECK int control_index(struct control *control, const struct rpc_request *request,
-                             struct buffer *answer, struct rpc_refusal *ret_refusal);
+/* Judges a request to declare or drop an index. Adds the change to `changes`, unless it must wait.
+ */
+MUST_CHECK int indexing_plan(const struct control *control, const struct rpc_request *request,
+                             struct changes *changes, struct rpc_refusal *ret_refusal);
 /* Logs the indexes that the newly agreed epoch adds or drops. */
-void control_log_indexes(struct control *control, const struct epoch *before);
+void indexing_log_epoch(const struct control *control, const struct epoch *before);

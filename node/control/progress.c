@@ -91,6 +91,16 @@ static unsigned count_wanted(const struct control *control)
     return control->wanted.count - changes_of_indexes(&control->wanted);
 }
 
+static uint64_t declaring_buckets(const struct changes *wanted)
+{
+    uint64_t bits = 0;
+
+    for (unsigned i = 0; i < wanted->count; i++)
+        if (wanted->at[i].kind == CHANGE_INDEX)
+            bits |= progress_bucket_bit(declared_bucket(&wanted->at[i].index));
+    return bits;
+}
+
 static void describe_epoch(const struct control *control, struct epoch_progress *progress)
 {
     const struct epoch *epoch = control->epoch;
@@ -102,6 +112,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
     progress->held_until_ms = epoch->held_until_ms;
     progress->entered_ms = control->epochs.entered_ms;
     progress->wanted = count_wanted(control);
+    progress->declaring = declaring_buckets(&control->wanted);
     progress->needs_force = control->agreement.needs_force;
     progress->may_keep = control_may_cancel_removal(control);
     progress->changing =
@@ -186,6 +197,7 @@ uint64_t progress_step(struct progress_report *state, const struct control *cont
 {
     struct epoch_progress *progress = &state->content;
     bool news = progress->number != own->number || progress->wanted != count_wanted(control) ||
+                progress->declaring != declaring_buckets(&control->wanted) ||
                 progress->may_keep != control_may_cancel_removal(control) ||
                 control->give_up.outlook_is_news || control->rehearsal.is_news;
 

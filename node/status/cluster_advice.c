@@ -122,6 +122,14 @@ static void advise_on_differences(const struct node *node, const struct cluster_
                    (double)MAX(wall.offset_ms, -wall.offset_ms) / 1000,
                    wall.offset_ms > 0 ? "ahead of" : "behind");
     }
+    /* Such a member cannot read the epoch, and itself only says that it is no member yet. */
+    if (node->cluster.epoch->indexes.count > 0 &&
+        !(member_features(&member->meta) & feature_bit(FEATURE_INDEXES))) {
+        advice_add(list, topic_of(VERDICT_DEGRADED, "differs", name),
+                   "%s runs a release before 0.14, and cannot serve in a cluster with secondary "
+                   "indexes: upgrade it",
+                   name);
+    }
     for (unsigned i = 0; i < MEMBER_SETTINGS; i++) {
         if (differs & 1U << i) {
             advice_add(list, topic_of(texts[i].level, "differs", name), "%s%s%s",

@@ -32,18 +32,6 @@ struct declared_index declared_index_read(struct reader *reader)
     return reader->failed ? (struct declared_index){0} : declared_index_of(bucket, fields);
 }
 
-void declared_index_describe(const struct declared_index *index, struct buffer *text)
-{
-    struct index_field fields[INDEX_FIELDS_MAX];
-    const unsigned count = index_fields_decode(declared_fields(index), fields);
-
-    for (unsigned i = 0; i < count; i++) {
-        if (i > 0)
-            buffer_append(text, ", ", strlen(", "));
-        buffer_append(text, fields[i].text.data, fields[i].text.size);
-    }
-}
-
 static bool share_bucket(const struct declared_index *a, const struct declared_index *b)
 {
     return bytes_equal(declared_bucket(a), declared_bucket(b));

@@ -34,8 +34,6 @@ static inline struct bytes declared_fields(const struct declared_index *index)
 struct declared_index declared_index_of(struct bytes bucket, struct bytes fields);
 void declared_index_encode(const struct declared_index *index, struct buffer *buffer);
 struct declared_index declared_index_read(struct reader *reader);
-/* Appends the fields as a user writes them, with ", " between them. */
-void declared_index_describe(const struct declared_index *index, struct buffer *text);
 
 /* Why a list cannot take another index. */
 enum index_obstacle {

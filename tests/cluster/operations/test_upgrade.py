@@ -495,6 +495,33 @@ def test_a_backup_needs_a_quorum_of_new_nodes_in_its_region(cluster):
         Backups(cluster, node, '--no-route').refuses(words, 'backup', '--retry-seconds', 0)
 
 
+def test_indexes_wait_for_all_members_and_then_keep_0_13_out(cluster):
+    def declared():
+        return new.call('declare_index', 'b', ['status'])['declared']
+
+    nodes = new, last = cluster.add_group('ab', partitions=16, loops=1)
+    last.program = old_shoald = old_tree(V0_13) / 'build' / last_release.SHOALD
+    wait_whole([node.start() for node in nodes])
+    assert refused('refused', 'upgrade the member b', declared).details['reason'] == 'lacks_feature'
+    assert new.epoch()['number'] == 1
+    last.stop()
+    last.program = SHOALD
+    last.start()
+    wait_until('the index is declared', declared)
+
+    late = cluster.add('c', **{name: new.settings[name] for name in ('seed', 'partitions', 'loops')})
+    late.program = old_shoald
+    late.start()
+    wait_until('it is refused', lambda: 'too old to join' in tool('add', 'c', '--node', new.address).stderr)
+    last.stop()
+    last.program = old_shoald
+    assert last.start().wait_ended() != 0 and 'written by another version of Shoal' in last.log()
+    last.wipe()
+    (last.data / 'cluster').unlink()
+    last.start()
+    wait_advice(new, 'b runs a release before 0.14')
+
+
 @pytest.mark.old_releases
 def test_groups_wait_for_all_members_and_keep_old_clients_working(cluster):
     nodes, = start_regions(cluster, 'eu', count=2, new=['eu1'], old=V0_5)
