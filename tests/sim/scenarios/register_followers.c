@@ -91,9 +91,9 @@ const struct verb register_follower_verbs[REGISTER_FOLLOWER_VERBS] = {
 /* B accepts the proposal, and goes away. So no owner that the follower reaches has news of it. */
 #define B_ACCEPTS_UNSEEN "C let_go B; wait 100; B kill; A follow; let_go; B start; wait 3000;"
 /* The value expires while its renewal is on the way from A, which is too slow to be asked. */
-#define A_RENEWS_LATE                                                                              \
-    "B follow; A write 300; wait 30; A hold_accepts B C; A hold_repair B C; A begin_touch;"        \
-    "wait 300; A freeze_ms 300;"
+#define A_RENEWS_LATE(until)                                                                       \
+    "B follow; A write 300; wait 30; A hold_accepts B C; A hold_repair B C; A begin_touch;" until  \
+    "A freeze_ms 300; B follow_once; let_go; wait 5000; B read; B follow;"
 
 const struct scenario scenarios_register_followers[] = {
     {"registers_followed_beside_failed_write",
@@ -105,11 +105,14 @@ const struct scenario scenarios_register_followers[] = {
     {"registers_followed_past_failed_get", .nodes = 3,
      .script = "A follow; A write_second;" C_PROPOSES
                "A hold_joins B C; A follow_once; copy_has 1; A let_go C;" B_ACCEPTS_UNSEEN},
+    {"registers_followed_before_the_sync",
+     .script = "A write; B follow; A B C sync_ms 1000; A begin_write; wait 15; B follow_once;"
+               "A B C sync_ms 2; wait 1000; B follow;"},
     {"registers_followed_until_expiry",
      .script = "A follow; A write 500; A follow; copy_has 1; wait 3000; A follow; copy_has 0;"
                "no_reset;"},
-    {"registers_followed_beside_renewal",
-     .script = A_RENEWS_LATE "B follow_once; let_go; wait 500; B follow;"},
+    {"registers_followed_beside_renewal", .script = A_RENEWS_LATE("wait 300;")},
+    {"registers_followed_beside_emptied_copies", .script = A_RENEWS_LATE("B C emptied; wait 100;")},
     /* The value has expired by B's clock, but A decides, and then renews it. */
     {"registers_followed_with_fast_clock",
      .script = "no_rivals; B clock_ms 900; wait 3000; B follow; A write 500; B follow; copy_has 1;"
@@ -120,6 +123,9 @@ const struct scenario scenarios_register_followers[] = {
     /* The follower has left before the expiry, and its notice must not hold up the purge. */
     {"registers_followed_and_left",
      .script = "A follow; A write 500; A follow; A B C gone; A follow; copy_has 0;"},
+    {"regions_registers_followed_beside_failed_write", .regions = 3, .nodes = 3, .copies = 1,
+     .script = "A write; A follow; A hold_accepts B C; A hold_repair B C; A try_write;"
+               "A follow_once; let_go; A follow;"},
     {"regions_registers_followed_in_cut_off_region", .regions = 3, .nodes = 3, .copies = 1,
      .script = "A write; wait 1000; C follow; C split AB; wait 3000; A erase; C cannot_follow;"
                "heal; wait 5000; C follow; copy_has 0;"},
