@@ -99,6 +99,37 @@ def test_entries_have_their_expiry_and_pages_their_size(cluster):
     assert len(bodies.changes(node)) == 8
 
 
+def test_a_follower_of_registers_gets_versions_deletes_and_expiries(cluster):
+    """The levels that the cluster and the bucket have by default are not for registers."""
+    nodes = a, b, c = add_with_loops(cluster, (1, 2, 3))
+    for node in nodes:
+        node.settings.update({'default_consistency': 'all', '[bucket b]\nconsistency': 'all'})
+    wait_whole([node.start() for node in nodes])
+    a.call('put', 'b', 'plain', 'v')
+    version = a.call('register_put', 'b', 'lock', 'ann')['version']
+    a.call('register_put', 'b', 'lease', 'bob', {'ttl_ms': 3600000})
+    follower, plain = Follower(c, registers=True, return_body=True), Follower(c)
+    found = follower.changes(b)
+    assert set(found) == {'lock', 'lease'} and set(plain.changes(b)) == {'plain'}
+    assert found['lock']['values'] == [{'value': b'ann', 'version': version}]
+    assert found['lease']['expires_ms'] == a.call('register_get', 'b', 'lease')['expires_ms']
+    refused('bad_request', "'consistency' has no meaning", a.call, 'follow', 'b',
+            {'registers': True, 'consistency': 'local_quorum'})
+    for options in {**plain.options, 'registers': True}, {**follower.options, 'registers': False}:
+        error = refused('bad_request', 'other kind of key', a.call, 'follow', 'b', options)
+        assert error.details['reason'] == 'bad_cursor'
+
+    def deleted():
+        found.update(follower.changes(a))
+        return {key for key, entry in found.items() if entry.get('deleted')}
+
+    b.call('register_delete', 'b', 'lock')
+    assert deleted() == {'lock'} and 'values' not in found['lock']
+    b.call('register_touch', 'b', 'lease', {'ttl_ms': 500})
+    c.kill()
+    wait_until('the lease has ended', lambda: deleted() == {'lock', 'lease'})
+
+
 def test_a_wrong_cursor_or_token_is_refused_with_its_cause(cluster):
     node, = cluster.start('x')
     cursor = Follower(node).options['cursor']

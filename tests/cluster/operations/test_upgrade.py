@@ -769,6 +769,28 @@ def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(c
         assert {key: values for key, values in copy.items() if values} == stored
 
 
+def test_following_registers_goes_around_an_owner_of_0_13_or_names_it(cluster):
+    def keys():
+        options, found = {'registers': True}, set()
+        while True:
+            page = a.call('follow', 'b', options)
+            found |= {entry['key'] for entry in page['entries']}
+            options['cursor'] = page['cursor']
+            if page['caught_up']:
+                return found
+
+    nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'], old=V0_13)
+    a, b, old = nodes
+    wait_voting(nodes)
+    wait_until('followers work', lambda: 'follow' in a.call('hello')['features'])
+    old.call('put', 'b', 'plain', 'v', {'w': 'all'})
+    old.call('register_put', 'b', 'lock', 'v')
+    assert keys() == {b'lock'}
+    refused('bad_request', "'registers' has no meaning", old.call, 'follow', 'b', {'registers': True})
+    b.stop()
+    refused('unavailable', 'eu3 runs a version that cannot follow registers', keys)
+
+
 @pytest.mark.old_releases
 def test_compact_says_that_an_old_member_keeps_the_losers(cluster):
     new, old = nodes = cluster.add_group('ab', partitions=16, segment_bytes='1 MiB', loops=1)

@@ -154,6 +154,8 @@ uint32_t node_rig_delete(struct node_rig *rig, unsigned machine, const char *key
                          const struct rpc_options *options);
 uint32_t node_rig_put_register(struct node_rig *rig, unsigned machine, const char *key,
                                struct bytes value);
+uint32_t node_rig_put_lease(struct node_rig *rig, unsigned machine, const char *key,
+                            uint64_t ttl_ms);
 
 /* A change of members, with its packed parameter. */
 uint32_t node_rig_command(struct node_rig *rig, unsigned machine, enum rpc_method method,

@@ -78,6 +78,16 @@ uint32_t node_rig_put_register(struct node_rig *rig, unsigned machine, const cha
     return ask(rig, machine, &request, NULL);
 }
 
+uint32_t node_rig_put_lease(struct node_rig *rig, unsigned machine, const char *key,
+                            uint64_t ttl_ms)
+{
+    struct rpc_request request = {
+        .method = RPC_REGISTER_PUT, .key = bytes_of_string(key), .value = bytes_of_string("1")};
+
+    return ask(rig, machine, &request,
+               &(struct rpc_options){.set = RPC_OPTION_TTL_MS, .ttl_ms = ttl_ms});
+}
+
 uint32_t node_rig_command(struct node_rig *rig, unsigned machine, enum rpc_method method,
                           struct bytes parameter, const struct rpc_options *options)
 {
