@@ -16,6 +16,8 @@ enum {
     TRY_ANYWAY_MS = 3600 * 1000,
     /* A build needs this part of its size to spare, so that the next writes do not undo it. */
     MARGIN_PART = 8,
+    /* Memory comes in whole leaves, so fewer records would make an index seem too large. */
+    SAMPLE_RECORDS = 32,
 };
 
 /* The loop's own part of the memory. What it may borrow beyond that would be lost again when a scan
@@ -67,14 +69,16 @@ static uint64_t scaled(uint64_t bytes, uint64_t records, uint64_t former_records
     return (uint64_t)((double)bytes * (double)records / (double)former_records);
 }
 
-/* A bucket may lie anywhere in the log, so a pass over that is judged by the records it has met. */
+/* A build's progress says little, because the bucket may lie anywhere in the log, and writes fill
+ * the index too. So this goes by the records that the index has taken. */
 static uint64_t full_size(const struct replica *replica, const struct sorted_index *index)
 {
     const uint64_t bytes = names_memory(&index->set.names);
+    const uint64_t taken = MAX(index->set.taken, (uint64_t)SAMPLE_RECORDS);
 
-    if (index->set.pass != SORTED_PASS_RUNS)
-        return sorted_full_size(replica, index);
-    return MAX(bytes, scaled(bytes, secondary_records(replica, index), index->set.taken));
+    if (index->state != SORTED_BUILDING || !replica->open)
+        return bytes;
+    return MAX(bytes, scaled(bytes, secondary_records(replica, index), taken));
 }
 
 /* Orders the indexes by which gives way first: a build, then one of the tenant whose indexes take

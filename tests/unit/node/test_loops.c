@@ -4,6 +4,7 @@
  * their order; the test may keep some from a loop. */
 #include "node/control/control.h"
 #include "node/machine.h"
+#include "node/replica/private.h"
 #include "node/status/status.h"
 #include "node/store/private.h"
 #include "node/store/state_file.h"
@@ -580,6 +581,26 @@ static void test_a_loop_with_few_keys_may_sort_in_its_equal_share_while_that_is_
     assert_in_range(shared_limit_for_sorting(&node->replica), 39 * MIB, 40 * MIB);
 }
 
+/* A scan at another loop could take borrowed memory back. */
+static void test_a_secondary_index_borrows_no_memory_from_other_loops(void **state)
+{
+    const struct loop_status other = {.shared = {.keys = 1500000, .key_memory = 90 * MIB}};
+    struct replica *replica = &serve_beside(*state, &other)->replica;
+    CLEANUP(buffer_fini) struct buffer fields = {0};
+    struct sorted_index *index;
+    uint8_t entry[KEY_SIZE_MAX] = {0};
+
+    assert_null(index_fields_add(&fields, bytes_of_string("n")));
+    index = sorted_find_or_add(
+        replica, (struct sorted_name){bytes_of_string("b"), false, buffer_bytes(&fields)});
+    for (uint64_t i = 0; sorted_memory(&replica->sorted) < 20 * MIB; i++) {
+        bytes_store_big64(entry, i);
+        sorted_set_put(&replica->sorted.sets, &index->set, bytes_of(entry, sizeof(entry)), false);
+    }
+    run(*state, 100);
+    assert_int_equal(index->state, SORTED_TOO_LARGE);
+}
+
 static void test_a_move_may_overdraw_for_the_tombstones_of_another_loop(void **state)
 {
     const struct loop_status other = {
@@ -644,6 +665,7 @@ int main(void)
         TEST(test_the_buffers_of_an_empty_loop_yield_to_the_keys_of_others),
         TEST(test_tls_at_another_loop_takes_memory_from_the_keys),
         TEST(test_a_build_in_another_loop_displaces_no_sorted_index),
+        TEST(test_a_secondary_index_borrows_no_memory_from_other_loops),
         TEST(test_a_loop_with_few_keys_may_sort_in_its_equal_share_while_that_is_unused),
         TEST(test_a_move_may_overdraw_for_the_tombstones_of_another_loop),
         TEST(test_the_forecast_counts_the_room_and_the_new_keys_of_all_loops),

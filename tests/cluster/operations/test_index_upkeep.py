@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Real nodes keep their secondary indexes through restarts, changes of loops and changes of members."""
+import json
+
+from harness.admin import give_admin_port, metrics
+from harness.cluster import SLOW_S, Client, Cluster, Node, shoal, wait_until, wait_voting
+from harness.loops import add_with_loops
+from harness.tokens import needs, start_with_tokens
+
+DOCUMENTS, TAGS = 600, 5
+
+
+def declare(node: Node, bucket: str, field: str) -> None:
+    wait_until('the index is declared', lambda: node.call('declare_index', bucket, [field])['declared'])
+
+
+def fill(node: Node) -> None:
+    value = json.dumps({'tags': [f'secret-{tag}' for tag in range(TAGS)]})
+    with node.connect() as client:
+        for at in range(0, DOCUMENTS, 100):
+            client.pipeline([('put', 'b', f'k{i}', value, {'w': 'all'}) for i in range(at, at + 100)])
+
+
+def entries(node: Node) -> int | None:
+    """The entries that all loops of the node have in the first index, or None until that is ready."""
+    parts = []
+    for loop in range(node.settings['loops']):
+        with Client(node.client_port + loop) as client:
+            parts.append(client.call('indexes', 'b')['indexes'][0])
+    ready = all(part['state'] == 'ready' for part in parts)
+    return sum(part['entries'] for part in parts) if ready else None
+
+
+def test_an_index_survives_a_change_of_loops_and_its_terms_stay_private(cluster: Cluster) -> None:
+    node = give_admin_port(add_with_loops(cluster, [2])[0])
+    node.settings['n_max'] = 1
+    node.start()
+    wait_voting([node])
+    fill(node)
+    declare(node, 'b', 'tags[]')
+    for loops in 2, 3:
+        node.stop()
+        node.settings['loops'] = loops
+        node.start()
+        wait_voting([node])
+        wait_until('the index is whole', lambda: entries(node) == DOCUMENTS * TAGS)
+    page = node.call('scan', 'b', {'query': '{"where": {"tags": "secret-1"}}', 'limit': 10})
+    assert len(page['entries']) == 10
+    figures = metrics(node)
+    assert 0 < figures['shoal_secondary_index_bytes'] < figures['shoal_sorted_index_bytes']
+    assert figures['shoal_secondary_indexes_building'] == figures['shoal_secondary_indexes_memory_full'] == 0
+    assert figures['shoal_sorted_indexes'] == 0
+    shown = f'{node.log()} {figures} {node.call("top")} {node.status()}'
+    cursor = page['cursor'].decode() if isinstance(page['cursor'], bytes) else page['cursor']
+    assert 'secret-' not in shown and cursor not in shown
+
+
+def test_a_new_member_takes_over_part_of_an_index_of_tags(cluster: Cluster) -> None:
+    old, = cluster.start('a', n_max=1, loops=1)
+    declare(old, 'b', 'tags[]')
+    fill(old)
+    before = old.call('indexes', 'b')['indexes'][0]['bytes']
+    new = cluster.add('b', n_max=1, loops=1, seed=[f'127.0.0.1:{old.node_port}'])
+    new.start()
+    wait_until('the new node is seen', lambda: len(old.status()['members']) == 2)
+    added = shoal('add', 'b', '--wait', '--node', old.address, timeout=SLOW_S)
+    assert added.returncode == 0, added.stderr
+    wait_until('each entry is at one node', lambda: (entries(old) or 0) + (entries(new) or 0)
+               == DOCUMENTS * TAGS and entries(new))
+    assert old.call('indexes', 'b')['indexes'][0]['bytes'] < .8 * before
+
+
+def test_a_token_sees_only_the_indexes_of_its_buckets(cluster: Cluster) -> None:
+    (node,), tokens = start_with_tokens(cluster, 'a', n_max=1)
+    for bucket in 'wages', 'carts.eu', 'carts.us':
+        declare(node, bucket, 'owner')
+
+    def buckets(client: Client, bucket: str | None) -> list[bytes]:
+        return [index['bucket'] for index in client.call('indexes', bucket)['indexes']]
+
+    with tokens.connect(node, 'reader') as reader, tokens.connect(node, 'app') as app:
+        assert buckets(reader, None) == [b'wages', b'carts.eu', b'carts.us']
+        assert buckets(app, None) == [b'carts.eu', b'carts.us']
+        assert buckets(app, 'carts.us') == [b'carts.us']
+        needs('bucket', app.call, 'indexes', 'wages')
