@@ -19,6 +19,8 @@ struct query {
     struct buffer low, high; /* the entries that are left for this page: low <= entry < high */
     struct buffer start;     /* the entry that the request's cursor names; empty without one */
     struct cursor_scope scope;
+    /* For each entry of the page, in order: u16 size, its place | u32 size in the answer. */
+    struct buffer places;
     struct map shown; /* the digests of the keys that the page has */
 };
 

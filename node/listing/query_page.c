@@ -138,22 +138,55 @@ static unsigned cut_at_doubt(struct page *page, struct scan_part *part)
 
 /* A key with siblings comes once for each of their terms. Any other comes once on a page. */
 static bool is_repeat(const struct query *query, const struct match *match,
-                      const struct page_entry *entry, struct bytes passed)
+                      const struct page_entry *entry, struct bytes previous)
 {
-    return bytes_equal(match->place, passed) ||
+    return bytes_equal(match->place, previous) ||
            (map_get_number(&query->shown, hash64(query->scope.bucket_key, entry->record.key)) &&
             (entry->shown_count == 1 || match->moved.size > 0));
 }
 
-static void show(struct listing *listing, struct page *page, struct page_entry *entry)
+/* Moves the bytes from `from` on to the offset `to`, which lies before them. */
+static void move_tail(struct buffer *buffer, size_t from, size_t to)
+{
+    CLEANUP(buffer_fini) struct buffer tail = {0};
+
+    if (from == to)
+        return;
+    buffer_append(&tail, buffer->data + from, buffer->size - from);
+    memmove(buffer->data + to + tail.size, buffer->data + to, from - to);
+    memcpy(buffer->data + to, tail.data, tail.size);
+}
+
+/* Adds the entry to the page. One that has moved into an earlier round is sorted in. */
+static void show(struct listing *listing, struct page *page, struct page_entry *entry,
+                 struct bytes place)
 {
     struct query *query = page->index_query;
+    const struct bytes passed = scan_page_passed(page);
+    const size_t entries_end = page->entries.size, places_end = query->places.size;
     CLEANUP(buffer_fini) struct buffer cursor = {0};
+    struct reader places = {.rest = buffer_bytes(&query->places)};
+    size_t entry_at = 0, place_at = 0;
 
-    query_cursor_encode(&query->scope, scan_page_passed(page), &cursor);
+    query_cursor_encode(&query->scope, place, &cursor);
     entry->cursor = buffer_bytes(&cursor);
     page_add_entry(listing, page, entry);
     map_set_number(&query->shown, hash64(query->scope.bucket_key, entry->record.key), 1);
+    if (passed.size == 0 || comes_before(page, passed, place)) {
+        scan_page_pass(page, place);
+        entry_at = entries_end;
+        place_at = places_end;
+    }
+    while (place_at < places_end &&
+           comes_before(page, reader_bytes(&places, reader_u16(&places)), place)) {
+        entry_at += reader_u32(&places);
+        place_at = places_end - places.rest.size;
+    }
+    buffer_append_u16(&query->places, (uint16_t)place.size);
+    buffer_append(&query->places, place.data, place.size);
+    buffer_append_u32(&query->places, (uint32_t)(page->entries.size - entries_end));
+    move_tail(&page->entries, entries_end, entry_at);
+    move_tail(&query->places, places_end, place_at);
 }
 
 void query_take_entries(struct listing *listing, struct page *page, struct scan_part part)
@@ -167,7 +200,6 @@ void query_take_entries(struct listing *listing, struct page *page, struct scan_
     for (unsigned i = 0; i < matches.count; i++) {
         const struct match *match =
             &matches.at[page->request.options.reverse ? matches.count - 1 - i : i];
-        const struct bytes passed = scan_page_passed(page);
 
         entry.record = match->record;
         if (!entry_open(&entry, listing->env) || is_repeat(page->index_query, match, &entry, shown))
@@ -176,10 +208,7 @@ void query_take_entries(struct listing *listing, struct page *page, struct scan_
             page->full = true;
             return;
         }
-        /* A key that has moved into an earlier round comes late, but the cursor never goes back. */
-        if (passed.size == 0 || comes_before(page, passed, match->place))
-            scan_page_pass(page, match->place);
-        show(listing, page, &entry);
+        show(listing, page, &entry, match->place);
         shown = match->place;
     }
     page->ended = part.last.size == 0;

@@ -229,6 +229,7 @@ void query_free(struct query *query)
     buffer_fini(&query->low);
     buffer_fini(&query->high);
     buffer_fini(&query->start);
+    buffer_fini(&query->places);
     map_fini(&query->shown);
     mem_free(query);
 }
