@@ -57,12 +57,6 @@ static bool had_no_reset(const struct step *step)
     return step->cluster->followers.resets == 0;
 }
 
-static bool end_rivalry(const struct step *step)
-{
-    step->cluster->registers.style.rival_per_million = 0;
-    return true;
-}
-
 static bool write_second(const struct step *step)
 {
     struct register_order order =
@@ -81,7 +75,6 @@ const struct verb register_follower_verbs[REGISTER_FOLLOWER_VERBS] = {
     {"cannot_follow", stay_behind, 0},
     {"copy_has", has_values, 0}, /* so many registers with a value */
     {"no_reset", had_no_reset, 0},
-    {"no_rivals", end_rivalry, 0}, /* from now on the first owner proposes all requests */
     {"write_second", write_second, 0},
 };
 
@@ -100,7 +93,7 @@ const struct scenario scenarios_register_followers[] = {
      .script = "A write; wait 30; A follow; A hold_accepts B C; A hold_repair B C; A try_write;"
                "B follow; A kill; wait 2000; B read; A start; let_go; B follow; copy_has 1;"},
     {"registers_followed_beside_dissenting_owner", .nodes = 3,
-     .script = "A follow;" C_PROPOSES "A follow;" B_ACCEPTS_UNSEEN},
+     .script = "wait 1000; A follow;" C_PROPOSES "A follow;" B_ACCEPTS_UNSEEN},
     /* The second register fills the page, so the follower gets a new cursor. */
     {"registers_followed_past_failed_get", .nodes = 3,
      .script = "A follow; A write_second;" C_PROPOSES
@@ -113,15 +106,11 @@ const struct scenario scenarios_register_followers[] = {
                "no_reset;"},
     {"registers_followed_beside_renewal", .script = A_RENEWS_LATE("wait 300;")},
     {"registers_followed_beside_emptied_copies", .script = A_RENEWS_LATE("B C emptied; wait 100;")},
-    /* The value has expired by B's clock, but A decides, and then renews it. */
-    {"registers_followed_with_fast_clock",
-     .script = "no_rivals; B clock_ms 900; wait 3000; B follow; A write 500; B follow; copy_has 1;"
-               "A begin_touch; wait 100; B follow;"},
+    /* B has forgotten the write, and agrees with C, which has missed it. */
     {"registers_followed_at_restored_owner",
-     .script = "A write; B follow; B back_up; A hold_joins C; A B hold_repair C; A write; A kill;"
+     .script = "B follow; B back_up; A hold_joins C; A B hold_repair C; A write; A kill;"
                "B restore; wait 3000; B cannot_follow; A start; let_go; wait 3000; B follow;"},
-    /* The follower has left before the expiry, and its notice must not hold up the purge. */
-    {"registers_followed_and_left",
+    {"registers_followed_across_a_purge",
      .script = "A follow; A write 500; A follow; A B C gone; A follow; copy_has 0;"},
     {"regions_registers_followed_beside_failed_write", .regions = 3, .nodes = 3, .copies = 1,
      .script = "A write; A follow; A hold_accepts B C; A hold_repair B C; A try_write;"

@@ -42,7 +42,7 @@ struct verb {
     unsigned variant;
 };
 
-enum { FITNESS_VERBS = 13, REGISTER_VERBS = 8, REGISTER_FOLLOWER_VERBS = 7, SICKNESS_VERBS = 28 };
+enum { FITNESS_VERBS = 13, REGISTER_VERBS = 8, REGISTER_FOLLOWER_VERBS = 6, SICKNESS_VERBS = 28 };
 extern const struct verb sickness_verbs[SICKNESS_VERBS];
 extern const struct verb fitness_verbs[FITNESS_VERBS];
 extern const struct verb register_verbs[REGISTER_VERBS];

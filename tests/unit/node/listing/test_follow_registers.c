@@ -3,6 +3,7 @@
  * What following registers costs, and how it fails, among three whole nodes. Each key is a letter,
  * and each value a digit. The simulator checks the guarantee (--register-followers). */
 #include "node/store/private.h"
+#include "proto/model/register.h"
 #include "proto/msgpack/tree.h"
 #include "tests/unit/node/machine_fixture.h"
 
@@ -189,6 +190,19 @@ static void test_a_patient_follower_does_not_stop_the_others_for_long(void **sta
     assert_int_equal(follower.values['k'], 0);
 }
 
+/* The lease may have been renewed while the page waited for the other register. */
+static void test_a_lease_does_not_end_because_its_page_is_slow(void **state)
+{
+    struct fixture *f = followed(state, true, NULL);
+
+    put_doubtful(f, "k");
+    block(f, "k");
+    assert_string_equal(await(f, node_rig_put_lease(&f->rig, 0, "a", 1000)), "");
+    node_rig_run(&f->rig, 20);
+    assert_false(take(f, ask(f)));
+    assert_int_equal(follower.values['a'], '1');
+}
+
 static void test_a_follower_goes_around_an_old_owner_or_names_it(void **state)
 {
     struct fixture *f = followed(state, true, NULL);
@@ -245,14 +259,43 @@ static size_t notices_after_an_expiry(struct fixture *f)
     return node_of(f, 0)->replica.store->notices.by_key.count;
 }
 
-static void test_a_followed_register_gets_a_notice_of_its_expiry(void **state)
+static void purge_late(struct node_config *config)
 {
-    assert_int_equal(notices_after_an_expiry(followed(state, true, NULL)), 1);
+    config->purge_delay_ms = 60000;
+}
+
+static uint64_t sequence_of_k(struct fixture *f)
+{
+    const struct node *node = node_of(f, 0);
+    struct key_preflist preflist;
+    struct store_key key;
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
+
+    cluster_register_preflist(&node->cluster, node->cluster.epoch, text("b"), text("k"), &preflist);
+    key = (struct store_key){.space = STORE_OWN,
+                             .bucket = text(""),
+                             .key = register_name(text("b"), text("k"), room),
+                             .position = preflist.position,
+                             .partition = preflist.partition};
+    store_set_fingerprint(node->replica.store, &key);
+    return notices_sequence(node->replica.store, store_state_find(node->replica.store, &key));
+}
+
+/* Each notice takes a sequence number, and would hold up the purge anew. */
+static void test_a_followed_register_gets_one_notice_of_its_expiry(void **state)
+{
+    struct fixture *f = followed(state, true, purge_late);
+    uint64_t sequence;
+
+    assert_int_equal(notices_after_an_expiry(f), 1);
+    sequence = sequence_of_k(f);
+    node_rig_run(&f->rig, 25000);
+    assert_int_equal(sequence_of_k(f), sequence);
 }
 
 static void test_a_follower_of_plain_keys_makes_registers_no_dearer(void **state)
 {
-    assert_int_equal(notices_after_an_expiry(followed(state, false, NULL)), 0);
+    assert_int_equal(notices_after_an_expiry(followed(state, false, purge_late)), 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -264,10 +307,11 @@ int main(void)
         TEST(test_a_stuck_register_delays_one_page_and_stops_no_other),
         TEST(test_owners_that_answer_no_get_delay_only_one_page),
         TEST(test_a_patient_follower_does_not_stop_the_others_for_long),
+        TEST(test_a_lease_does_not_end_because_its_page_is_slow),
         TEST(test_a_follower_goes_around_an_old_owner_or_names_it),
         TEST(test_a_purged_delete_causes_a_reset),
         TEST(test_keep_deletes_keeps_the_deletes_of_registers),
-        TEST(test_a_followed_register_gets_a_notice_of_its_expiry),
+        TEST(test_a_followed_register_gets_one_notice_of_its_expiry),
         TEST(test_a_follower_of_plain_keys_makes_registers_no_dearer),
     };
 
