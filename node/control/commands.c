@@ -121,7 +121,7 @@ static int run_command(struct control *control, const struct note *note,
     }
     if (request->method == RPC_GROUP)
         return control_group(control, request, answer, ret_refusal);
-    if (request->method == RPC_DECLARE_INDEX || request->method == RPC_DROP_INDEX)
+    if (rpc_methods[request->method].parameters == RPC_TAKES_FIELDS)
         return run_index(control, request, answer, ret_refusal);
     if (request->method == RPC_PACE)
         return run_pace(control, request, answer, ret_refusal);

@@ -40,10 +40,11 @@ static bool share_bucket(const struct declared_index *a, const struct declared_i
 /* Returns the index's place in the list, or the list's length if it is not there. */
 static unsigned find(const struct indexes *indexes, const struct declared_index *index)
 {
-    for (unsigned i = 0; i < indexes->count; i++)
+    for (unsigned i = 0; i < indexes->count; i++) {
         if (share_bucket(&indexes->at[i], index) &&
             bytes_equal(declared_fields(&indexes->at[i]), declared_fields(index)))
             return i;
+    }
     return indexes->count;
 }
 

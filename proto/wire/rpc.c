@@ -185,11 +185,13 @@ static int decode_parameters(struct reader *reader, enum rpc_parameters paramete
         return 0;
     if (count > 0)
         r = decode_name(reader, "bucket", BUCKET_SIZE_MAX, &ret_request->bucket, ret_refusal);
-    if (r == 0 && parameters == RPC_TAKES_KEYS)
+    if (r != 0)
+        return r;
+    if (parameters == RPC_TAKES_KEYS)
         return rpc_batch_decode(reader, ret_request, ret_refusal);
-    if (r == 0 && parameters == RPC_TAKES_FIELDS)
+    if (parameters == RPC_TAKES_FIELDS)
         return decode_packed(reader, &ret_request->value);
-    if (r == 0 && count > 1)
+    if (count > 1)
         r = decode_name(reader, "key", KEY_SIZE_MAX, &ret_request->key, ret_refusal);
     if (r == 0 && parameters == RPC_TAKES_AMOUNT)
         return decode_amount(reader, &ret_request->amount, ret_refusal);

@@ -202,6 +202,40 @@ static void test_an_index_that_races_with_a_hold_waits_for_its_end(void **state)
     declare(f, "a");
 }
 
+static void test_during_a_move_only_a_repetition_succeeds(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    struct fixture *f = *state;
+    uint64_t number;
+
+    form(f, 4, 3);
+    declare(f, "a");
+    node_rig_run(&f->rig, 3000);
+    f->rig.no_exchange = true; /* so the copy never ends */
+    pack_array(&names, 1);
+    pack_str(&names, epoch_at(f, 0)->from->members[3].name);
+    assert_string_equal(
+        code(f, node_rig_command(&f->rig, 0, RPC_REMOVE, buffer_bytes(&names), NULL)), "");
+    node_rig_run(&f->rig, 200);
+    number = epoch_at(f, 0)->number;
+    assert_true(is_declared(f, 1, "a"));
+    assert_string_equal(code(f, ask(f, 1, RPC_DECLARE_INDEX, "new")), "refused");
+    assert_string_equal(code(f, ask(f, 1, RPC_DROP_INDEX, "a")), "refused");
+    node_rig_run(&f->rig, 200);
+    assert_true(epoch_at(f, 0)->stage == EPOCH_COPYING && epoch_at(f, 0)->number == number);
+}
+
+static void test_a_member_with_a_failed_disk_makes_no_client_wait(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    f->rig.machines[2].writes_fail = 1000;
+    (void)node_rig_put(&f->rig, 0, "k", text("v"), NULL);
+    node_rig_run(&f->rig, 3000);
+    assert_string_equal(code(f, ask(f, 0, RPC_DECLARE_INDEX, "a")), "refused");
+}
+
 /* Machine 2 agrees to the index, and is cut off before it learns that machine 1 agrees too. */
 static void leave_one_behind(struct fixture *f)
 {
@@ -300,6 +334,8 @@ int main(void)
         TEST(test_an_index_neither_aborts_nor_completes_a_declaration_of_groups),
         TEST(test_no_index_ends_an_epoch_during_a_rescue),
         TEST(test_an_index_that_races_with_a_hold_waits_for_its_end),
+        TEST(test_during_a_move_only_a_repetition_succeeds),
+        TEST(test_a_member_with_a_failed_disk_makes_no_client_wait),
         TEST(test_a_declaration_is_done_when_all_running_members_know_it),
         TEST(test_a_member_that_restarts_behind_does_not_deny_the_index),
         TEST(test_a_repetition_is_done_at_once_after_a_restart),
