@@ -162,8 +162,10 @@ int indexing_plan(const struct control *control, const struct rpc_request *reque
         return RPC_E_REFUSED;
     if (indexes_have(indexes, &change.index) == declares) /* the loop is an epoch behind */
         return 0;
-    if (declares && check_room(indexes, &change.index, ret_refusal) != 0)
+    if (declares && check_room(indexes, &change.index, ret_refusal) != 0) {
+        ret_refusal->reason = REASON_INDEX_CONFLICT;
         return RPC_E_REFUSED;
+    }
     if (is_meeting_members(control))
         return 0;
     if (check_cluster(control, ret_refusal) != 0)

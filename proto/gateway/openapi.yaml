@@ -356,6 +356,7 @@ paths:
            description: "Given once for each field, in their order. A field is a path with dots, and `tags[]` is an array."}
       responses:
         "204": {description: The index is declared.}
+        "409": {description: "Another index must be dropped first. The reason is `index_conflict`.", content: *error}
         default: *failure
     delete:
       operationId: dropIndex

@@ -3,6 +3,7 @@
  * Writes answers, and turns failures into statuses. */
 #include "proto/base/base64.h"
 #include "proto/client/lib/answers/wanted.h"
+#include "proto/client/lib/reply.h"
 #include "proto/gateway/http/http.h"
 
 #include <stdarg.h>
@@ -265,6 +266,8 @@ static unsigned status_of(const struct http_request *request, const struct shoal
 
     if (http_explain_key_refusal(request, reply, message))
         return 422; /* no 504, because another repeat would not help */
+    if (reply_has_reason(reply, REASON_INDEX_CONFLICT))
+        return 409; /* no 503, because only a drop helps */
     if (strcmp(reply->code, "unauthorized") == 0) {
         const bool known = wanted_read(&details, &needs, 1) && needs.found &&
                            !bytes_equal(needs.value.bytes, bytes_of_string("token"));
