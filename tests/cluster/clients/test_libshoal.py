@@ -21,7 +21,8 @@ import pytest
 
 from harness.c_programs import CC, FLAGS, SANITIZE, WRITES_REACH_ALL, run_program
 from harness.certificates import Authority, use_tls
-from harness.cluster import SLOW_S, environment, free_port, wait_until
+from harness.cluster import SLOW_S, environment, free_port, wait_until, wait_voting
+from harness.proxy import Proxy
 
 HERE = pathlib.Path(__file__).parent
 ROOT = HERE.parents[2]
@@ -159,6 +160,18 @@ def test_counters_sets_and_maps_are_changed_and_read(cluster):
     wait_until('types work', lambda: 'types' in node.call('hello')['features'])
     user('types', node.address)
     user('batches', node.address)
+
+
+def test_indexes_are_queried_and_registers_followed(cluster):
+    node, = cluster.start('a')
+    wait_voting([node])
+    proxy = Proxy(node)
+    program = installed().compile(HERE / 'libshoal_indexes.c', '-std=c99', *STRICT)
+    for part in 'arguments', 'queries', 'follow':
+        installed().run(program, part, node.address)
+    proxy.faults['declare_index'] = {'declared': False}
+    installed().run(program, 'late', proxy.address)
+    assert 1 <= len(proxy.heard('declare_index')) <= 4
 
 
 def test_the_library_is_a_good_neighbour(cluster):

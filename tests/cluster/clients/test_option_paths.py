@@ -52,7 +52,7 @@ LEFT_OUT = {
     'Node.js': {'force'},
     'Go': {'force', 'explain', 'after_version'},
     'tool': {'force', 'after_version', 'expires_ms'},  # Only imports and restores set the first two.
-    'HTTP': {'after_version', 'keep_ttl', 'if_absent', 'query'},  # `If-None-Match: *` becomes `if_match: 0`.
+    'HTTP': {'after_version', 'keep_ttl', 'if_absent'},  # `If-None-Match: *` becomes `if_match: 0`.
 }
 
 

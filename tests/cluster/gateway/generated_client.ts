@@ -48,6 +48,15 @@ const page = await done<api.Page>(api.scanKeys({ bucket: 'feed', limit: 2 }))
 same((await done<api.Page>(api.scanKeys({ bucket: 'feed', cursor: page.cursor }))).entries, [{ key: '3' }])
 same((await done<api.Page>(api.listKeys({ bucket: 'feed', prefix: '2' }))).entries, [{ key: '2' }])
 
+const index = { bucket: 'tickets', field: ['status', 'tags[]'] }
+same((await api.declareIndex(index)).status, 204)
+await done(api.batch({ bucket: 'tickets', body: { put: [{ key: 't', value: '{"status": "open"}' }] } }))
+const found = await done<api.Page>(api.scanKeys({ bucket: 'tickets', where: '{"status": "open"}', missing: ['tags'] }))
+same(found.entries.map(entry => entry.key), ['t'])
+for (const listed of [api.listAllIndexes({}), api.listIndexes(index)])
+  same((await done<api.Indexes>(listed)).indexes, [{ bucket: 'tickets', fields: index.field }])
+same((await api.dropIndex(index)).status, 204)
+
 const { lease } = await done<api.Lock>(api.acquireLock({ ...at, ttlMs: 600000 }))
 same((await api.acquireLock(at)).status, 409)
 await done(api.renewLock({ ...at, lease, ttlMs: 600000 }))

@@ -93,6 +93,9 @@ def test_a_crowd_of_large_requests_stays_within_the_budget(cluster):
     connect()('mset', *(word for name in names for word in (name, PAGE)))
     for name in names[:4]:
         gateway.http(None, context)(204, 'PUT', f'/v1/keys/b/{name}', text)
+    document = '{"n": 1, "text": "' + '\\\\' * 400_000 + '"}'  # it is twice as long inside an answer
+    gateway.http(None, context)(204, 'PUT', '/v1/keys/documents/k', document)
+    gateway.http(None, context)(204, 'PUT', '/v1/indexes/documents?field=n')
 
     def get_many():
         values = connect()('mget', *names)
@@ -106,12 +109,16 @@ def test_a_crowd_of_large_requests_stays_within_the_budget(cluster):
         results = gateway.http(None, context)(200, 'POST', '/v1/batch/b', batch).json['results']
         assert [each['values'] for each in results] == [[text]] * 4
 
+    def query():
+        page = gateway.http(None, context)(200, 'GET', '/v1/scan/documents?where={"n":1}&return_body=true')
+        assert [each['values'] for each in page.json['entries']] == [[document]]
+
     def put_batch():
         batch = {'put': [{'key': name, 'value': 'v' * 900_000} for name in names[:4]]}
         gateway.http(None, context)(200, 'POST', '/v1/batch/other?lww=true&timeout_ms=60000', batch)
 
     # A sanitizer makes the gateway too slow for the whole crowd, which the suite `memory` sends.
-    work = [get_many, get_many, set_many, get_batch, put_batch] * (1 if SANITIZED else 5)
+    work = [get_many, get_many, set_many, get_batch, query, put_batch] * (1 if SANITIZED else 5)
     with concurrent.futures.ThreadPoolExecutor(len(work)) as pool:
         for each in [pool.submit(job) for job in work]:
             each.result()

@@ -164,6 +164,7 @@ def run_go(cluster, node, cases):
 
 
 C = '''#include <shoal.h>
+#include <shoal_index.h>
 #include <shoal_register.h>
 #include <stdio.h>
 
@@ -209,6 +210,14 @@ static int put_with_ttl(uint64_t ttl_ms)
 static int put_register(struct shoal_register_options options)
 {
     return shoal_register_put(shoal, B, shoal_text("a/1"), shoal_text("v"), &options, &reply);
+}
+
+static int query(const char *text, const char *string)
+{
+    const struct shoal_bytes view = shoal_text(string);
+    const struct shoal_query_request request = {sizeof(request), B, shoal_text(text), &view, string != NULL};
+
+    return shoal_query_call(shoal, &request, &reply);
 }
 
 static void report(int outcome)
