@@ -21,7 +21,7 @@ struct query {
     struct cursor_scope scope;
     /* For each entry of the page, in order: u16 size, its place | u32 size in the answer. */
     struct buffer places;
-    struct map shown; /* the digests of the keys that the page has */
+    struct map shown; /* by the digest of a key: how the page has shown it */
 };
 
 /* Chooses the index, and finds the range. Returns NULL if it refuses the request. */

@@ -136,13 +136,27 @@ static unsigned cut_at_doubt(struct page *page, struct scan_part *part)
     return count;
 }
 
-/* A key with siblings comes once for each of their terms. Any other comes once on a page. */
+/* How a page has shown a key so far, by bit. */
+enum { SHOWN_ALONE = 1, SHOWN_WITH_SIBLINGS = 2 };
+
+static void note_shown(struct query *query, const struct page_entry *entry)
+{
+    const uint64_t digest = hash64(query->scope.bucket_key, entry->record.key);
+    const uint32_t how = entry->shown_count == 1 ? SHOWN_ALONE : SHOWN_WITH_SIBLINGS;
+
+    map_set_number(&query->shown, digest, map_get_number(&query->shown, digest) | how);
+}
+
+/* A key with siblings comes once for each of their terms, even if all but one have been deleted
+ * since it came first. Any other comes once on a page. */
 static bool is_repeat(const struct query *query, const struct match *match,
                       const struct page_entry *entry, struct bytes previous)
 {
-    return bytes_equal(match->place, previous) ||
-           (map_get_number(&query->shown, hash64(query->scope.bucket_key, entry->record.key)) &&
-            (entry->shown_count == 1 || match->moved.size > 0));
+    const uint32_t shown =
+        map_get_number(&query->shown, hash64(query->scope.bucket_key, entry->record.key));
+
+    return bytes_equal(match->place, previous) || (shown && match->moved.size > 0) ||
+           (shown & SHOWN_ALONE && entry->shown_count == 1);
 }
 
 /* Moves the bytes from `from` on to the offset `to`, which lies before them. */
@@ -171,7 +185,7 @@ static void show(struct listing *listing, struct page *page, struct page_entry *
     query_cursor_encode(&query->scope, place, &cursor);
     entry->cursor = buffer_bytes(&cursor);
     page_add_entry(listing, page, entry);
-    map_set_number(&query->shown, hash64(query->scope.bucket_key, entry->record.key), 1);
+    note_shown(query, entry);
     if (passed.size == 0 || comes_before(page, passed, place)) {
         scan_page_pass(page, place);
         entry_at = entries_end;
