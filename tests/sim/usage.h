@@ -43,6 +43,8 @@ static const char sim_usage_of_features[] =
     "  --followers *        clients that keep copies with `follow` (following/followers.h)\n"
     "  --register-followers *\n"
     "                       the same, but most of them follow registers (following/registers.c)\n"
+    "  --queries *          JSON values, secondary indexes, and clients that query them\n"
+    "                       (queries/queries.h)\n"
     "  --backups            incremental backups with `changes`, and puts with `whole`\n"
     "                       (world/backups.h)\n"
     "  --scans              sorted ranges (checkers/scans.h)\n"

@@ -2,12 +2,17 @@
 #include "tests/sim/checkers/ledger.h"
 
 #include "proto/base/memory.h"
+#include "tests/sim/queries/documents.h"
 
 #include <stdio.h>
 
 enum { INDEX_AT = 6 }; /* in a request id, behind the time */
 
-static const uint8_t mark[8] = {0x9e, 'S', 'h', 'o', 'a', 'l', 0x01, 0xe3};
+/* A value is a mark, its number and some padding. In a document, these form a first member, and
+ * each byte of the number is a character that stands for five bits. */
+enum { MARK_SIZE = 8, NUMBER_SIZE = 4, DIGIT_BITS = 5 };
+static const uint8_t binary_mark[MARK_SIZE] = {0x9e, 'S', 'h', 'o', 'a', 'l', 0x01, 0xe3};
+static const uint8_t document_mark[MARK_SIZE] = {'{', '"', '~', 'i', 'd', '"', ':', '"'};
 
 static const struct {
     enum key_class class;
@@ -68,7 +73,15 @@ void ledger_init(struct ledger *ledger)
     *ledger = (struct ledger){.value_count = 1, .value_capacity = 256};
     ledger->values = mem_alloc(ledger->value_capacity * sizeof(*ledger->values));
     for (size_t i = 0; i < sizeof(ledger->padding); i++)
-        ledger->padding[i] = (uint8_t)i == mark[0] ? 0 : (uint8_t)i;
+        ledger->padding[i] = (uint8_t)i == binary_mark[0] ? 0 : (uint8_t)i;
+}
+
+void ledger_use_documents(struct ledger *ledger, uint64_t seed)
+{
+    ledger->has_documents = true;
+    ledger->document_draws.state = seed;
+    for (size_t i = 0; i < sizeof(ledger->padding); i++) /* none of these needs an escape */
+        ledger->padding[i] = (uint8_t)('#' + ledger->padding[i] % ('\\' - '#'));
 }
 
 static void forget_due(struct due *due)
@@ -114,6 +127,12 @@ static unsigned add_value(struct ledger *ledger, unsigned op, size_t size)
     assert(size <= LEDGER_VALUE_SIZE_MAX);
     ledger->values[number] =
         (struct value){.op = op, .size = MAX(size, (size_t)LEDGER_VALUE_SIZE_MIN)};
+    if (ledger->has_documents) {
+        ledger->values[number].document =
+            ledger->next_document
+                ? ledger->next_document
+                : document_draw(&ledger->document_draws, ledger->ops[op].key % 3 == 1);
+    }
     return number;
 }
 
@@ -254,17 +273,36 @@ void ledger_renew_due(struct ledger *ledger, unsigned n_max)
     }
 }
 
+static const uint8_t *mark_of(const struct ledger *ledger)
+{
+    return ledger->has_documents ? document_mark : binary_mark;
+}
+
 /* What follows the mark and the number. */
 static struct bytes padding(const struct ledger *ledger, unsigned value)
 {
     return bytes_of(ledger->padding + value * 31 % 256,
-                    ledger->values[value].size - sizeof(mark) - 4);
+                    ledger->values[value].size - MARK_SIZE - NUMBER_SIZE);
+}
+
+static void append_document(const struct ledger *ledger, unsigned value, struct buffer *buffer)
+{
+    assert(value >> NUMBER_SIZE * DIGIT_BITS == 0);
+    for (unsigned i = 0; i < NUMBER_SIZE; i++)
+        buffer_append_u8(buffer, (uint8_t)('0' + (value >> i * DIGIT_BITS) % (1 << DIGIT_BITS)));
+    buffer_append(buffer, padding(ledger, value).data, padding(ledger, value).size);
+    buffer_append_u8(buffer, '"');
+    document_finish(ledger->values[value].document, buffer);
 }
 
 void ledger_value_bytes(const struct ledger *ledger, unsigned value, struct buffer *buffer)
 {
     assert(value > 0 && value < ledger->value_count);
-    buffer_append(buffer, mark, sizeof(mark));
+    buffer_append(buffer, mark_of(ledger), MARK_SIZE);
+    if (ledger->has_documents) {
+        append_document(ledger, value, buffer);
+        return;
+    }
     buffer_append_u32(buffer, value);
     buffer_append(buffer, padding(ledger, value).data, padding(ledger, value).size);
 }
@@ -272,19 +310,26 @@ void ledger_value_bytes(const struct ledger *ledger, unsigned value, struct buff
 /* The number of the value that the reader is at; 0: none. */
 static unsigned read_number(const struct ledger *ledger, struct reader *reader)
 {
-    uint32_t value;
+    uint32_t value = 0;
 
-    if (reader->rest.size < sizeof(mark) + 4 || memcmp(reader->rest.data, mark, sizeof(mark)) != 0)
+    if (reader->rest.size < MARK_SIZE + NUMBER_SIZE ||
+        memcmp(reader->rest.data, mark_of(ledger), MARK_SIZE) != 0)
         return 0;
     (void)reader_u64(reader);
-    value = reader_u32(reader);
+    if (!ledger->has_documents)
+        value = reader_u32(reader);
+    for (unsigned i = 0; ledger->has_documents && i < NUMBER_SIZE; i++) {
+        const uint32_t digit = (uint32_t)(reader_u8(reader) - '0');
+
+        value |= digit >> DIGIT_BITS ? UINT32_MAX : digit << i * DIGIT_BITS;
+    }
     return value < ledger->value_count ? value : 0;
 }
 
 unsigned ledger_value_next(const struct ledger *ledger, struct bytes bytes, size_t *at)
 {
-    while (*at + sizeof(mark) + 4 <= bytes.size) {
-        const uint8_t *found = memchr(bytes.data + *at, mark[0], bytes.size - *at);
+    while (*at + MARK_SIZE + NUMBER_SIZE <= bytes.size) {
+        const uint8_t *found = memchr(bytes.data + *at, mark_of(ledger)[0], bytes.size - *at);
         struct reader reader;
         unsigned value;
 
@@ -301,10 +346,14 @@ unsigned ledger_value_next(const struct ledger *ledger, struct bytes bytes, size
 
 unsigned ledger_value_find(const struct ledger *ledger, struct bytes bytes)
 {
+    CLEANUP(buffer_fini) struct buffer document = {0};
     struct reader reader = {.rest = bytes};
     unsigned value = read_number(ledger, &reader);
 
-    return value > 0 && bytes_equal(reader.rest, padding(ledger, value)) ? value : 0;
+    if (value == 0 || !ledger->has_documents)
+        return value > 0 && bytes_equal(reader.rest, padding(ledger, value)) ? value : 0;
+    ledger_value_bytes(ledger, value, &document);
+    return bytes_equal(bytes, buffer_bytes(&document)) ? value : 0;
 }
 
 static unsigned dot_slot(const struct ledger *ledger, unsigned key, struct dot dot)

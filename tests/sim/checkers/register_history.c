@@ -10,6 +10,9 @@
 
 enum { TEXT_SIZE = 24, PRINTED_BEFORE = 40, PRINTED_AFTER = 15 };
 
+static const char document_start[] = "{\"v\":";
+static bool uses_documents;
+
 unsigned history_add(struct history *history, const struct history_op *op)
 {
     if (history->count == history->capacity) {
@@ -26,19 +29,42 @@ void history_fini(struct history *history)
     *history = (struct history){0};
 }
 
+void history_use_documents(bool documents)
+{
+    uses_documents = documents;
+}
+
 void history_value_encode(struct history_value value, struct buffer *buffer)
 {
-    char text[TEXT_SIZE];
+    const char *const start = uses_documents ? document_start : "v";
+    char text[sizeof(document_start) + TEXT_SIZE];
     const int size =
-        snprintf(text, sizeof(text), "%s%" PRId64, value.is_text ? "v" : "", value.number);
+        snprintf(text, sizeof(text), "%s%" PRId64, value.is_text ? start : "", value.number);
 
     buffer_append(buffer, text, (size_t)size);
+    if (value.is_text && uses_documents)
+        document_finish(history_document(value), buffer);
+}
+
+static bool decode_document(struct bytes bytes, struct history_value *ret_value)
+{
+    CLEANUP(buffer_fini) struct buffer text = {0};
+
+    buffer_append(&text, bytes.data, bytes.size);
+    buffer_append_u8(&text, 0);
+    ret_value->is_text = true;
+    ret_value->number = strtoll((const char *)text.data + strlen(document_start), NULL, 10);
+    buffer_clear(&text);
+    history_value_encode(*ret_value, &text);
+    return bytes_equal(bytes, buffer_bytes(&text));
 }
 
 bool history_value_decode(struct bytes bytes, struct history_value *ret_value)
 {
     char text[TEXT_SIZE] = "", *end;
 
+    if (uses_documents && bytes.size >= sizeof(document_start) && bytes.data[0] == '{')
+        return decode_document(bytes, ret_value);
     if (bytes.size == 0 || bytes.size >= sizeof(text))
         return false;
     memcpy(text, bytes.data, bytes.size);

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "proto/wire/rpc.h"
+#include "tests/sim/queries/documents.h"
 
 #define HISTORY_NEVER UINT64_MAX
 
@@ -29,7 +30,7 @@ enum history_outcome {
     HISTORY_REFUSED, /* nothing happened, and nothing was shown */
 };
 
-/* Decimal digits, or the same after a letter. */
+/* Decimal digits, or a text that has them: after a letter, or in a JSON document. */
 struct history_value {
     int64_t number;
     bool is_text;
@@ -78,12 +79,24 @@ unsigned history_add(struct history *history, const struct history_op *op); /* r
 void history_fini(struct history *history);
 void history_print(const struct history *history, uint64_t around_us);
 
+void history_use_documents(bool documents); /* Chooses the form of texts, before a run. */
 void history_value_encode(struct history_value value, struct buffer *buffer);
 MUST_CHECK bool history_value_decode(struct bytes bytes, struct history_value *ret_value);
 
 static inline bool history_value_equal(struct history_value a, struct history_value b)
 {
     return a.number == b.number && a.is_text == b.is_text;
+}
+
+/* The last digits of a text choose the fields of its document. */
+static inline unsigned history_document(struct history_value value)
+{
+    return (unsigned)((uint64_t)value.number % DOCUMENTS_MAX);
+}
+
+static inline bool history_value_matches(struct history_value value, const struct inquiry *inquiry)
+{
+    return value.is_text && inquiry_matches(inquiry, history_document(value));
 }
 
 /* NULL: the history is linearizable. Otherwise the reason why `ret_op` does not fit. */

@@ -95,8 +95,7 @@ static bool take_values(const struct checker *checker, struct shoal_entry *entry
     return true;
 }
 
-/* The answers of scans and listings have no counts, so they stand for the quorum that was asked. */
-static void assume_quorum(const struct checker *checker, struct op *read)
+void checker_assume_quorum(const struct checker *checker, struct op *read)
 {
     read->owners = (int)read->needed;
     if (checker->sites.count > 0)
@@ -141,7 +140,7 @@ void checker_scanned(struct checker *checker, const struct op *scan,
                        scan->client);
         return;
     }
-    assume_quorum(checker, &read);
+    checker_assume_quorum(checker, &read);
     read.head = !request->options.return_body;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         const struct bytes name = ledger_key_bytes(key);
@@ -173,7 +172,7 @@ bool checker_take_listed(const struct checker *checker, const struct rpc_request
 void checker_listed(struct checker *checker, struct op read, const struct rpc_request *request,
                     struct seen_key seen[static LEDGER_KEYS])
 {
-    assume_quorum(checker, &read);
+    checker_assume_quorum(checker, &read);
     read.head = !request->options.return_body;
     checker->listings_checked++;
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
@@ -188,7 +187,7 @@ void checker_confirm_drop(struct checker *checker, struct op read, struct op *re
 {
     struct ledger *ledger = &checker->ledger;
 
-    assume_quorum(checker, &read);
+    checker_assume_quorum(checker, &read);
     read.key = removal->key;
     if (!checker_discount_outsiders(checker, &read))
         return;
@@ -247,6 +246,7 @@ void checker_sorted_indexes(struct checker *checker, const struct node *node)
     const struct sorted_indexes *sorted = &node->replica.sorted;
 
     for (unsigned i = 0; i < sorted->sets.count && node->cluster.layout; i++)
-        if (sorted_at(sorted, i)->state == SORTED_READY)
+        if (sorted_at(sorted, i)->state == SORTED_READY &&
+            !sorted_is_secondary(sorted_at(sorted, i)))
             check_index(checker, node, sorted_at(sorted, i));
 }

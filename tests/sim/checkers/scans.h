@@ -20,6 +20,9 @@ struct seen_key {
 /* Whether the key is in the bucket and the range of this scan, listing or drop. */
 bool request_names_key(const struct rpc_request *request, unsigned key);
 
+/* The answers of scans and listings have no counts, so they stand for the quorum that was asked. */
+void checker_assume_quorum(const struct checker *checker, struct op *read);
+
 /* `scan` is a get in the ledger, of some key of the bucket. */
 void checker_scanned(struct checker *checker, const struct op *scan,
                      const struct rpc_request *request, const struct shoal_reply *reply);

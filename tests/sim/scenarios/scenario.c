@@ -117,6 +117,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     options.zones = scenario->zones;
     options.regions = scenario->regions;
     options.types = fnmatch("types_*", scenario->name, 0) == 0;
+    options.queries = fnmatch("queries_*", scenario->name, 0) == 0;
     options.trimming = fnmatch("trimming_*", scenario->name, 0) == 0;
     options.absences |= fnmatch("absences_*", scenario->name, 0) == 0;
     options.n_max = scenario->copies > 0 ? scenario->copies : 3;
@@ -156,7 +157,8 @@ bool cluster_scenarios(const struct cluster_options *options, const char *only, 
                                                    scenarios_absences,
                                                    scenarios_fitness,
                                                    scenarios_trimming,
-                                                   scenarios_register_followers};
+                                                   scenarios_register_followers,
+                                                   scenarios_queries};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

@@ -25,7 +25,7 @@ extern const struct scenario scenarios_absences[], scenarios_basic[], scenarios_
     scenarios_expiry[], scenarios_fitness[], scenarios_library[], scenarios_members[],
     scenarios_operations[], scenarios_purge[], scenarios_registers[], scenarios_regions[],
     scenarios_repair[], scenarios_sickness[], scenarios_trimming[], scenarios_types[],
-    scenarios_waiting[], scenarios_register_followers[];
+    scenarios_waiting[], scenarios_register_followers[], scenarios_queries[];
 
 /* One step of a script, for one of its subjects. */
 struct step {
@@ -42,9 +42,16 @@ struct verb {
     unsigned variant;
 };
 
-enum { FITNESS_VERBS = 13, REGISTER_VERBS = 8, REGISTER_FOLLOWER_VERBS = 6, SICKNESS_VERBS = 28 };
+enum {
+    FITNESS_VERBS = 13,
+    QUERY_VERBS = 23,
+    REGISTER_VERBS = 8,
+    REGISTER_FOLLOWER_VERBS = 6,
+    SICKNESS_VERBS = 28
+};
 extern const struct verb sickness_verbs[SICKNESS_VERBS];
 extern const struct verb fitness_verbs[FITNESS_VERBS];
+extern const struct verb query_verbs[QUERY_VERBS];
 extern const struct verb register_verbs[REGISTER_VERBS];
 extern const struct verb register_follower_verbs[REGISTER_FOLLOWER_VERBS];
 extern const struct verb region_verbs[]; /* a NULL name ends them */

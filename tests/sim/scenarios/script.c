@@ -487,6 +487,8 @@ static const struct verb verbs[] = {
     {"hold_replies", hold, HOLD_REPLIES},
     {"hold_repair", hold, HOLD_REPAIR},
     {"hold_commits", hold, HOLD_COMMITS},
+    {"hold_writes", hold, HOLD_APPLIES | HOLD_QUESTIONS | HOLD_ACCEPTS | HOLD_REPAIR},
+    {"hold_reads", hold, HOLD_READS},
     {"let_go", hold, 0},
     {"damage", damage_register, 0},
     {"gone", await_gone, 0},
@@ -530,6 +532,8 @@ static bool run_step(struct sim_cluster *cluster, const unsigned *cast, const ch
         else if (verb == sickness_verbs + SICKNESS_VERBS)
             verb = fitness_verbs;
         else if (verb == fitness_verbs + FITNESS_VERBS)
+            verb = query_verbs;
+        else if (verb == query_verbs + QUERY_VERBS)
             verb = region_verbs;
         if (!verb->name)
             return false;

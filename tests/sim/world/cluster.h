@@ -11,6 +11,7 @@
 #include "tests/sim/checkers/solo_puts.h"
 #include "tests/sim/checkers/trimming.h"
 #include "tests/sim/following/followers.h"
+#include "tests/sim/queries/queries.h"
 #include "tests/sim/regions/regions.h"
 #include "tests/sim/types/clients.h"
 #include "tests/sim/waiting/waiters.h"
@@ -27,6 +28,7 @@ enum {
     CLUSTER_BACKUPS_KIND,
     CLUSTER_GROUPS_KIND,
     CLUSTER_FOLLOWERS_KIND,
+    CLUSTER_QUERIES_KIND,
     CLUSTER_REGIONS_KIND,
     CLUSTER_WAITERS_KIND = CLUSTER_REGIONS_KIND + REGIONS_EVENTS,
     CLUSTER_TYPES_KIND = CLUSTER_WAITERS_KIND + WAITERS_EVENTS,
@@ -47,6 +49,7 @@ struct cluster_options {
     bool types;       /* the same for counters, sets and maps */
     bool waiters;     /* the same for requests that wait for a change */
     bool followers;   /* clients keep copies with `follow` */
+    bool queries;     /* values are JSON, and clients query them; the run also has registers */
     bool erasing;     /* `shoal compact` runs at the end; removed nodes' disks are searched */
     bool backups;     /* a client takes backups and restores keys */
     bool scans;       /* most gets are scans; otherwise some are, in a quarter of the runs */
@@ -91,6 +94,7 @@ struct sim_cluster {
     struct types_checker types_checker;
     struct waiters waiters;
     struct followers followers;
+    struct queries queries;
     struct sim_backups backups;
     struct sim_groups groups;
     struct sim_regions regions;
@@ -171,6 +175,7 @@ struct cluster_result {
     unsigned compressed; /* nodes that have had compressed records */
     unsigned reordered;  /* nodes that have reordered their logs */
     unsigned register_requests, registers_excused, registers_compared;
+    struct query_counts queries;
 };
 
 /* 0: every promise was kept. */

@@ -9,7 +9,7 @@
 #include "repair/purge_private.h"
 #include "tests/sim/world/cluster.h"
 
-enum { POLL_US = 500, LATE_US_MAX = 8000, HOLD_US_MAX = 200000 };
+enum { POLL_US = 500, LATE_US_MAX = 8000, LAG_US_MAX = 40000, HOLD_US_MAX = 200000 };
 
 struct late_frame {
     network_stream stream;
@@ -121,6 +121,8 @@ static unsigned kinds_of(struct bytes content)
                                                                            : HOLD_QUESTIONS;
     if (message.kind == MESSAGE_JOINED)
         return HOLD_REPLIES;
+    if (running->options.queries && (message.kind == MESSAGE_READ || message.kind == MESSAGE_APPLY))
+        return message.kind == MESSAGE_READ ? HOLD_READS : HOLD_APPLIES;
     if (message.kind == MESSAGE_PURGE && message.payload.data[0] == PURGE_COMMIT)
         return HOLD_COMMITS;
     return message.kind == MESSAGE_EXCHANGED ? HOLD_REPAIR : 0;
@@ -153,6 +155,18 @@ static void strand(struct sim_cluster *cluster, unsigned from)
     registers_notice_stranded(cluster, from);
 }
 
+/* For a while this owner gets no writes of plain keys. */
+static void let_lag(struct sim_cluster *cluster, unsigned to)
+{
+    struct registers *registers = &cluster->registers;
+    const uint64_t until_us = cluster->heap.now_us + prng_below(&registers->prng, LAG_US_MAX);
+
+    for (unsigned from = 0; from < DRIVER_NODES; from++) {
+        registers->holds[from][to].kinds = HOLD_APPLIES;
+        registers->holds[from][to].until_us = until_us;
+    }
+}
+
 bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, network_stream stream,
                      struct bytes content)
 {
@@ -171,6 +185,8 @@ bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, ne
     }
     if (kinds == HOLD_ACCEPTS && prng_chance(&registers->prng, late_per_million / 4))
         strand(cluster, from);
+    if (kinds == HOLD_APPLIES && queries_want_lag(cluster, to, content))
+        let_lag(cluster, to);
     if (!is_held(cluster, from, to, kinds) && !prng_chance(&registers->prng, late_per_million))
         return false;
     frame = mem_alloc(sizeof(*frame) + content.size);

@@ -37,7 +37,7 @@ void registers_init(struct sim_cluster *cluster)
     register_listings_init(cluster);
     prng->state = ~cluster->options.seed;
     if (!(prng_chance(prng, 333333) && !cluster->options.scripted) && !cluster->options.registers &&
-        !cluster->options.register_listings)
+        !cluster->options.register_listings && !cluster->options.queries)
         return;
     cluster->register_checker.enabled = true;
     config->register_deltas_always = cluster->options.deltas;
@@ -188,6 +188,10 @@ static void draw_write(struct sim_cluster *cluster, struct register_order *order
     if (op->method == RPC_REGISTER_ADD)
         draw_amount(prng, client->seen[order->key].number, op);
     op->value.is_text = op->method == RPC_REGISTER_PUT && prng_chance(prng, 150000);
+    if (cluster->options.queries && op->method == RPC_REGISTER_PUT && prng_chance(prng, 800000)) {
+        op->value.is_text = true;
+        op->value.number += document_draw(prng, order->key == 0);
+    }
     if (!style->imports || (op->method != RPC_REGISTER_PUT && op->method != RPC_REGISTER_DELETE))
         return;
     if (prng_chance(prng, 50000))

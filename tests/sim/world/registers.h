@@ -27,6 +27,9 @@ enum register_hold {
     HOLD_REPLIES = 1 << 2,
     HOLD_REPAIR = 1 << 3,  /* the answers of anti-entropy */
     HOLD_COMMITS = 1 << 4, /* of purges */
+    /* Those of plain keys are held only in runs with queries, so that owners often disagree. */
+    HOLD_READS = 1 << 5,
+    HOLD_APPLIES = 1 << 6,
 };
 
 struct registers_style {
