@@ -2,8 +2,8 @@
 """Real nodes keep their secondary indexes through restarts, changes of loops and changes of members."""
 import json
 
-from harness.admin import give_admin_port, metrics
-from harness.cluster import SLOW_S, Client, Cluster, Node, shoal, wait_until, wait_voting
+from harness.admin import give_admin_port, metrics, start_with_admin, wait_advice
+from harness.cluster import SLOW_S, Client, Cluster, Node, refused, shoal, wait_until, wait_voting
 from harness.loops import add_with_loops
 from harness.tokens import needs, start_with_tokens
 
@@ -68,6 +68,24 @@ def test_a_new_member_takes_over_part_of_an_index_of_tags(cluster: Cluster) -> N
     wait_until('each entry is at one node', lambda: (entries(old) or 0) + (entries(new) or 0)
                == DOCUMENTS * TAGS and entries(new))
     assert old.call('indexes', 'b')['indexes'][0]['bytes'] < .8 * before
+
+
+def test_an_index_that_outgrows_the_memory_refuses_no_write_and_comes_back(cluster: Cluster) -> None:
+    node, = start_with_admin(cluster, 'a', n_max=1, loops=1, memory_max='24 MiB')
+    declare(node, 'b', 'tags[]')
+    for i in range(300):  # each takes more than 50 kB in the index
+        node.call('put', 'b', f'{i:0500}', json.dumps({'tags': list(range(100))}))
+    query = 'scan', 'b', {'query': '{"where": {"tags": 5}}', 'limit': 1000}
+    wait_advice(node, 'lacks the memory for a secondary index')
+    refused('memory_full', 'no room in memory_max for a secondary index', node.call, *query)
+    assert metrics(node)['shoal_secondary_indexes_memory_full'] == 1
+    wait_until('the need counts all keys',
+               lambda: node.call('indexes', 'b')['indexes'][0]['bytes'] > 300 * 50_000)
+    node.settings['memory_max'] = '200 MiB'
+    node.write_config()
+    node.call('reload')
+    wait_until('the index is whole', lambda: entries(node) == 300 * 100)
+    assert len(node.call(*query)['entries']) == 300
 
 
 def test_a_token_sees_only_the_indexes_of_its_buckets(cluster: Cluster) -> None:

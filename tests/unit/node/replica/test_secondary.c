@@ -86,7 +86,7 @@ static struct rpc_options query_options(const char *query)
                                 .r = RPC_QUORUM_ALL};
 }
 
-static const char BY_N[] = "{\"where\":{\"n\":1}}", BY_TAG[] = "{\"where\":{\"tags\":7}}";
+static const char by_n[] = "{\"where\":{\"n\":1}}", by_tag[] = "{\"where\":{\"tags\":7}}";
 
 static uint32_t begin_query(struct fixture *f, const char *query)
 {
@@ -293,7 +293,7 @@ static void test_a_wiped_node_fills_its_index(void **state)
     node_rig_start(&f->rig, 1);
     node_rig_run(&f->rig, 3000);
     assert_int_equal(index_at(f, 1, "n")->set.counts.entries, DOCUMENTS);
-    assert_int_equal(found(f, BY_N), DOCUMENTS);
+    assert_int_equal(found(f, by_n), DOCUMENTS);
 }
 
 static void test_an_index_of_an_empty_bucket_needs_no_build(void **state)
@@ -328,10 +328,10 @@ static void test_an_owner_that_lacks_the_declaration_makes_the_query_wait(void *
 
     while (behind->sorted.sets.count > 0)
         sorted_drop(behind, 0);
-    assert_fails(f, begin_query(f, BY_N), "not_ready",
+    assert_fails(f, begin_query(f, by_n), "not_ready",
                  "beta is building the bucket's secondary index (0 % done)");
     assert_int_equal(behind->sorted.sets.count, 0);
-    request = begin_query(f, BY_N);
+    request = begin_query(f, by_n);
     secondary_enter_epoch(behind);
     assert_int_equal(count_in(f, request, "entries"), DOCUMENTS);
 }
@@ -339,7 +339,7 @@ static void test_an_owner_that_lacks_the_declaration_makes_the_query_wait(void *
 static void test_a_drop_ends_a_build_and_the_query_that_waits_for_it(void **state)
 {
     struct fixture *f = indexed(state, 3, "tags[]");
-    struct rpc_options patient = query_options(BY_N);
+    struct rpc_options patient = query_options(by_n);
     uint32_t request;
 
     patient.set |= RPC_OPTION_TIMEOUT_MS;
@@ -353,7 +353,7 @@ static void test_a_drop_ends_a_build_and_the_query_that_waits_for_it(void **stat
     assert_fails(f, request, "bad_request", "no_index");
     declare(f, "n");
     stall_reads(f, false);
-    assert_int_equal(found(f, BY_N), DOCUMENTS);
+    assert_int_equal(found(f, by_n), DOCUMENTS);
 }
 
 static void test_a_query_survives_a_drop_while_its_owners_read(void **state)
@@ -363,7 +363,7 @@ static void test_a_query_survives_a_drop_while_its_owners_read(void **state)
     uint32_t request;
 
     stall_reads(f, true);
-    request = begin_query(f, BY_N);
+    request = begin_query(f, by_n);
     node_rig_run(&f->rig, 10);
     assert_true(owner->reads.count > 0);
     while (owner->sorted.sets.count > 0)
@@ -398,7 +398,7 @@ static void test_neither_idleness_nor_scans_nor_compaction_drop_an_index(void **
     sorted_begin_erasing(replica); /* with an empty store */
     assert_true(end_erasing(f));
     assert_int_equal(replica->sorted.secondary_count, 2);
-    assert_int_equal(found(f, BY_N), 0);
+    assert_int_equal(found(f, by_n), 0);
     put_documents(f, 0, 1);
     sorted_begin_erasing(replica);
     node_rig_run(&f->rig, 1000);
@@ -413,7 +413,7 @@ static void test_neither_idleness_nor_scans_nor_compaction_drop_an_index(void **
     node_rig_run(&f->rig, 1000);
     assert_int_equal(index_at(f, 0, "n")->used_wall_ms, 0); /* so it has been idle for decades */
     assert_int_equal(replica->sorted.secondary_count, 2);
-    assert_int_equal(found(f, BY_N), 1);
+    assert_int_equal(found(f, by_n), 1);
 }
 
 static void test_readiness_does_not_wait_for_a_build(void **state)
@@ -444,6 +444,41 @@ static void test_a_build_pauses_for_an_index_that_readiness_waits_for(void **sta
     assert_int_equal(secondary->set.counts.entries, DOCUMENTS);
 }
 
+/* Returns the time that a build has booked. */
+static uint64_t booked_for_build(struct fixture *f, const char *field)
+{
+    CLEANUP(buffer_fini) struct buffer fields = {0};
+    struct replica *replica = replica_of(f, 0);
+    struct budget *budget = &replica->env->budget;
+    const struct sorted_index *index;
+    uint64_t booked_us = 0;
+
+    assert_null(index_fields_add(&fields, text(field)));
+    index =
+        sorted_find_or_add(replica, (struct sorted_name){text("b"), false, buffer_bytes(&fields)});
+    while (index->state != SORTED_READY) {
+        budget->spent_us = 0;
+        node_rig_run(&f->rig, 1);
+        booked_us += budget->spent_us;
+    }
+    return booked_us;
+}
+
+/* A few records are read one by one, and many by a pass over the log. */
+static void test_a_build_books_the_time_for_its_terms(void **state)
+{
+    static const unsigned counts[] = {3, 100};
+    struct fixture *f = *state;
+
+    form(f, 1, 1);
+    for (unsigned i = 0; i < ARRAY_SIZE(counts); i++) {
+        put_documents(f, i * DOCUMENTS, counts[i]);
+        node_rig_run(&f->rig, 1010);
+        assert_in_range(booked_for_build(f, "tags[]"), counts[i] * TAGS, counts[i] * TAGS * 10);
+        secondary_enter_epoch(replica_of(f, 0)); /* which does not declare it */
+    }
+}
+
 /* --- memory --- */
 
 static void test_an_index_yields_to_writes_after_the_indexes_of_keys_and_comes_back(void **state)
@@ -455,11 +490,11 @@ static void test_an_index_yields_to_writes_after_the_indexes_of_keys_and_comes_b
     node_rig_run(&f->rig, 1000);
     leave_spare(f, -KIB);
     assert_int_equal(keys->state, SORTED_TOO_LARGE);
-    assert_int_equal(found(f, BY_TAG), count);
+    assert_int_equal(found(f, by_tag), count);
     for (; index->state == SORTED_READY; node_rig_run(&f->rig, 500))
         put_documents(f, count++, 1);
     put_documents(f, count++, 1);
-    assert_fails(f, begin_query(f, BY_TAG), "memory_full", "for a secondary index of");
+    assert_fails(f, begin_query(f, by_tag), "memory_full", "for a secondary index of");
     assert_true(says(f, RPC_INDEXES, "memory_full"));
     assert_in_range(reported(f, "bytes"), 50 * KIB, 200 * KIB);
     assert_int_equal(failures_in(f, index, 20), 0);
@@ -467,7 +502,19 @@ static void test_an_index_yields_to_writes_after_the_indexes_of_keys_and_comes_b
     leave_spare(f, 300 * KIB);
     assert_int_equal(failures_in(f, index, 5), 0);
     assert_false(says(f, RPC_STATUS, "secondary index"));
-    assert_int_equal(found(f, BY_TAG), count);
+    assert_int_equal(found(f, by_tag), count);
+}
+
+static void test_a_burst_of_writes_cannot_take_an_index_far_beyond_the_limit(void **state)
+{
+    struct fixture *f = indexed(state, 1, "tags[]");
+    uint64_t begun_ms;
+
+    leave_spare(f, 10 * KIB);
+    begun_ms = f->rig.now_ms;
+    put_documents(f, DOCUMENTS, 200);
+    assert_int_equal(f->rig.now_ms, begun_ms); /* so there was no tick */
+    assert_int_equal(index_at(f, 0, "tags[]")->state, SORTED_TOO_LARGE);
 }
 
 static void test_neither_a_scan_nor_a_new_declaration_displaces_an_index(void **state)
@@ -478,11 +525,11 @@ static void test_neither_a_scan_nor_a_new_declaration_displaces_an_index(void **
     leave_spare(f, 3 * KIB);
     assert_fails(f, scan_keys(f), "memory_full", "for a sorted index");
     declare(f, "n");
-    assert_fails(f, begin_query(f, BY_N), "memory_full", "for a secondary index");
+    assert_fails(f, begin_query(f, by_n), "memory_full", "for a secondary index");
     for (unsigned i = 0; i < 100; i++) /* even an empty index takes some memory */
         (void)sorted_use(replica, (struct sorted_name){.bucket = bytes_of(&i, sizeof(i))});
     node_rig_run(&f->rig, 1000);
-    assert_int_equal(found(f, BY_TAG), DOCUMENTS);
+    assert_int_equal(found(f, by_tag), DOCUMENTS);
 }
 
 /* Makes an index of keys of about this size, which is in use. */
@@ -557,7 +604,7 @@ static void test_an_index_is_built_again_although_its_estimate_is_too_high(void 
     assert_int_equal(index->state, SORTED_TOO_LARGE);
     index->shortage.since_ms -= 60 * MINUTE_MS;
     node_rig_run(&f->rig, 2000);
-    assert_int_equal(found(f, BY_TAG), DOCUMENTS);
+    assert_int_equal(found(f, by_tag), DOCUMENTS);
 }
 
 static void erase_records(struct replica *replica, unsigned count)
@@ -578,7 +625,7 @@ static void test_an_index_is_built_again_when_its_bucket_has_shrunk(void **state
     assert_int_equal(index_at(f, 0, "tags[]")->state, SORTED_TOO_LARGE);
     erase_records(replica_of(f, 0), DOCUMENTS - 2);
     node_rig_run(&f->rig, 2000);
-    assert_int_equal(found(f, BY_TAG), 2);
+    assert_int_equal(found(f, by_tag), 2);
 }
 
 static void test_the_tenant_whose_indexes_take_the_most_loses_one(void **state)
@@ -670,7 +717,7 @@ static void assert_whole_after_repair(struct fixture *f, unsigned count)
         node_rig_run(&f->rig, 1000);
     }
     assert_int_equal(index_at(f, 1, "n")->set.counts.entries, count);
-    assert_int_equal(found(f, BY_N), count);
+    assert_int_equal(found(f, by_n), count);
 }
 
 static void test_a_damaged_record_leaves_its_partition_incomplete_until_repair(void **state)
@@ -683,7 +730,7 @@ static void test_a_damaged_record_leaves_its_partition_incomplete_until_repair(v
     damage(f, 1, "FINDME");
     declare(f, "n");
     node_rig_run(&f->rig, 1000);
-    assert_fails(f, begin_query(f, BY_N), "unavailable", "beta cannot read a record");
+    assert_fails(f, begin_query(f, by_n), "unavailable", "beta cannot read a record");
     assert_whole_after_repair(f, DOCUMENTS + 1);
 }
 
@@ -698,7 +745,7 @@ static void test_damage_before_a_start_leaves_its_partition_incomplete_until_rep
     damage(f, 1, "FINDME");
     restart(f, 1);
     assert_false(index_at(f, 1, "n")->set.whole);
-    assert_string_equal(await(f, begin_query(f, BY_N)), "unavailable");
+    assert_string_equal(await(f, begin_query(f, by_n)), "unavailable");
     assert_whole_after_repair(f, DOCUMENTS + 2);
 }
 
@@ -711,7 +758,7 @@ static void test_a_marker_with_a_name_leaves_its_partition_incomplete(void **sta
     f->rig.no_exchange = true;
     store_set_fingerprint(replica_of(f, 1)->store, &lost);
     assert_int_equal(replica_put_damage_marker(replica_of(f, 1), &lost), 0);
-    assert_fails(f, begin_query(f, BY_N), "unavailable", "beta cannot read a record");
+    assert_fails(f, begin_query(f, by_n), "unavailable", "beta cannot read a record");
     put(f, "lost", text("{\"n\":1}"));
     assert_whole_after_repair(f, DOCUMENTS + 1);
 }
@@ -734,6 +781,8 @@ int main(void)
         TEST(test_readiness_does_not_wait_for_a_build),
         TEST(test_a_build_pauses_for_an_index_that_readiness_waits_for),
         TEST(test_an_index_yields_to_writes_after_the_indexes_of_keys_and_comes_back),
+        TEST(test_a_burst_of_writes_cannot_take_an_index_far_beyond_the_limit),
+        TEST(test_a_build_books_the_time_for_its_terms),
         TEST(test_neither_a_scan_nor_a_new_declaration_displaces_an_index),
         TEST(test_a_build_displaces_an_index_of_keys_only_if_it_will_fit_then),
         TEST(test_builds_that_fail_become_rare),
