@@ -14,7 +14,7 @@ NAMES = set(re.findall(r'^ +X\(\w+, (\w+),', (CLIENTS / '../wire/rpc_option_tabl
 # The packages set these themselves, or leave them to the tool.
 NOT_OFFERED = {'deadline_ms', 'sent_ms', 'after_us', 'cursor', 'clock', 'typed', 'wait_ms', 'version',
                'registers', 'deleted', 'force', 'whole', 'plan', 'backup_done', 'backup_failed',
-               'expired_calls'}
+               'expired_calls', 'query'}
 KEY = 'b', 'k'
 # A method, its parameters, and the calls of the two packages that send it.
 METHODS = [
