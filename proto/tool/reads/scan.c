@@ -129,6 +129,8 @@ static enum exit_code prepare_query(struct scan *scan)
                              "keys; limit the field of --order-by with --starts-with, --at-least, "
                              "--above, --at-most or --below, and continue with --cursor");
     }
+    if (cursor.size > SHOAL_QUERY_CURSOR_SIZE_MAX)
+        return tool_complain("--cursor has %zu bytes, which is more than any cursor", cursor.size);
     buffer_append(&scan->cursor, cursor.data, cursor.size);
     return query_parts_join(&arguments->query, &scan->query, &fault) ? TOOL_OK
                                                                      : complain_of_part(fault);

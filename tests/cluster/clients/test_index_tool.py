@@ -77,7 +77,7 @@ def test_queries_and_their_cursors(cluster):
         return ''.join(tool(node, f'scan b {flags}').stdout.split())
 
     node, = cluster.start('a')
-    assert 'status' in tool(node, 'scan b --order-by status', code=2).stderr
+    assert 'shoal index BUCKET' in tool(node, 'scan b --order-by status', code=2).stderr
     tool(node, 'index b status n')
     store(node, 'b', **{key: {'status': 'open', 'n': n} for key, n in zip('abcde', [3, -1, 2, 'xy', 'z'])},
           f={'n': 1}, g={'status': 2 ** 64 - 1}, h={'status': 2 ** 64 - 2})
@@ -134,6 +134,6 @@ def test_mistakes_are_refused(cluster):
             ('scan b --order-by n --before z', 'mean keys'), ('drop b --where {}', 'no meaning'),
             ("index ''", 'empty'), ("index '' n", 'empty'), ("index b ''", 'field'),
             ('index b --drop', 'the fields'), ('index --seconds 1', 'the fields'),
-            ('index b w x y z', 'fields')]:
+            ('index b w x y z', 'fields'), ('scan b --order-by n --cursor ' + 'A' * 3000, 'any cursor')]:
         assert words in tool(node, line, code=2).stderr, line
     assert [index['fields'] for index in listed(node)['indexes']] == [['n']]
