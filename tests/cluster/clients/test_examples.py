@@ -241,7 +241,7 @@ def test_the_recipes_hold_in_conflicts_and_on_a_lone_node(cluster):
 def test_the_recipes_sync_the_plain_writes_that_registers_rely_on(cluster):
     node, = cluster.start('a', partitions=16)
     reader = LocalReader(cluster.directory, node.address)
-    for name, heading in {'index': '## A secondary index', 'checkout': '### Checking out',
+    for name, heading in {'index': '## An index kept by hand', 'checkout': '### Checking out',
                           'table': '## A table that is replaced every night'}.items():
         reader.program(f'{name}.py', snippet(RECIPES, 'python', heading))
     reader.program('synced.py', SYNCED_STEPS)
@@ -257,7 +257,7 @@ def test_a_transfer_counts_once_if_its_client_dies_or_is_overtaken_at_any_step(c
 def test_the_index_and_the_nightly_table_stay_right_if_a_writer_dies_or_is_overtaken(cluster):
     node, = cluster.start('a', partitions=16)
     reader = LocalReader(cluster.directory, node.address)
-    reader.program('index.py', snippet(RECIPES, 'python', '## A secondary index'))
+    reader.program('index.py', snippet(RECIPES, 'python', '## An index kept by hand'))
     reader.program('table.py', snippet(RECIPES, 'python', '## A table that is replaced every night'))
     reader.program('interrupted_index.py', INTERRUPTED_INDEX)
     reader.program('interrupted_table.py', INTERRUPTED_TABLE)

@@ -25,7 +25,7 @@ SEARCHES = {
     'high availability': 'concepts', 'durability': 'reference/guarantees', 'TTL': 'use/plain-keys',
     'rolling upgrade': 'operate/upgrade', 'vector clock': 'concepts', 'upgrading': 'operate/upgrade',
     'remove a node': 'operate/members', 'TypeScript': '../../proto/client/node/index',
-    'secondary index': 'use/recipes', 'auto increment': 'use/recipes', 'count keys': 'reference/tool',
+    'secondary index': 'use/indexes', 'auto increment': 'use/recipes', 'count keys': 'reference/tool',
     'list buckets': 'reference/tool', 'queue': 'use/ranges', 'audit log': 'reference/status-and-log',
     'OpenTelemetry': 'use/tracing', 'optimistic locking': 'use/registers', 'conflict resolution': 'concepts',
     'capacity planning': 'operate/sizing', 'sharding': 'concepts'}
