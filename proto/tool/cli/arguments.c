@@ -605,14 +605,13 @@ static uint64_t default_retry_seconds(const struct arguments *arguments)
 
 bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, const char *nodes)
 {
-    bool flags_over = false;
     struct seen seen = {0};
 
     set_defaults(arguments);
     complaints_about = COMMAND_NONE;
     arguments->positional = mem_alloc(((size_t)argc + OPTIONAL_MAX) * sizeof(const char *));
     for (int i = 1; i < argc; i++) {
-        const bool flag = !flags_over && looks_like_flag(arguments, argv[i]);
+        const bool flag = !arguments->has_dashes && looks_like_flag(arguments, argv[i]);
         const bool dashes = strcmp(argv[i], "--") == 0;
 
         if (arguments->command == COMMAND_LOCK && arguments->positional_count == 2 &&
@@ -622,7 +621,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
         }
         if (flag && dashes) {
             warn_of_missing_key(arguments, argv[i + 1]);
-            flags_over = true;
+            arguments->has_dashes = true;
             continue;
         }
         if (flag ? !parse_flag(arguments, argc, argv, &i, &seen) : !parse_word(arguments, argv[i]))

@@ -47,6 +47,7 @@ struct arguments {
     enum command command;
     const char **positional; /* optional arguments that were not given are NULL */
     unsigned positional_count;
+    bool has_dashes; /* "--" has ended the flags */
 
     const char *nodes[SHOAL_NODES_MAX];
     unsigned node_count;

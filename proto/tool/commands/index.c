@@ -56,6 +56,19 @@ static enum exit_code change_index(const struct tool *tool)
     return TOOL_NOT_FOUND;
 }
 
+/* Other commands have verbs, as in `shoal region add`, so people guess them here too. Taken for the
+ * bucket, the verb of `shoal index drop tickets status` would declare an index, and succeed. */
+static bool begins_with_verb(const struct arguments *arguments)
+{
+    static const char *const verbs[] = {"add",  "create", "declare", "del", "delete", "drop",
+                                        "list", "ls",     "remove",  "rm",  "show"};
+
+    for (unsigned i = 0; arguments->positional_count > 0 && i < ARRAY_SIZE(verbs); i++)
+        if (strcmp(arguments->positional[0], verbs[i]) == 0)
+            return !arguments->has_dashes;
+    return false;
+}
+
 enum exit_code tool_index(struct tool *tool)
 {
     const struct arguments *arguments = &tool->arguments;
@@ -63,6 +76,12 @@ enum exit_code tool_index(struct tool *tool)
     /* An unset shell variable must not stand for all buckets. */
     if (arguments->positional_count > 0 && !arguments->positional[0][0])
         return tool_complain("the name of the bucket is empty");
+    if (begins_with_verb(arguments)) {
+        return tool_complain("index takes no verb: `shoal index` lists, `shoal index BUCKET "
+                             "FIELD...` declares, and with --drop it drops; if '%s' is your "
+                             "bucket, put -- before it",
+                             arguments->positional[0]);
+    }
     if (arguments->positional_count > 1)
         return change_index(tool);
     if (arguments->drop || arguments->seconds) {

@@ -133,7 +133,10 @@ def test_mistakes_are_refused(cluster):
             ("scan b --order-by n --prefix ''", 'mean keys'), ('scan b --order-by n --after a', 'mean keys'),
             ('scan b --order-by n --before z', 'mean keys'), ('drop b --where {}', 'no meaning'),
             ("index ''", 'empty'), ("index '' n", 'empty'), ("index b ''", 'field'),
+            ('index drop b n', 'no verb'), ('index create b n', 'no verb'), ('index list', 'no verb'),
             ('index b --drop', 'the fields'), ('index --seconds 1', 'the fields'),
             ('index b w x y z', 'fields'), ('scan b --order-by n --cursor ' + 'A' * 3000, 'any cursor')]:
         assert words in tool(node, line, code=2).stderr, line
     assert [index['fields'] for index in listed(node)['indexes']] == [['n']]
+    tool(node, 'index -- list n')
+    assert tool(node, 'index -- list').stdout.endswith(' list n\n')
