@@ -72,6 +72,14 @@ def test_the_list_shows_a_build_and_a_lack_of_memory(cluster):
         assert words in text and r'a\x0ab x\x20y' in text
 
 
+def test_a_change_that_times_out_gets_no_advice_about_keys(cluster):
+    proxy = Proxy(*cluster.start('a', loops=1))
+    proxy.faults = {'declare_index': {'declared': False}, 'drop_index': {'dropped': False}}
+    for flag in '', '--drop':
+        said = tool(proxy, f'index b n --seconds 1 --no-route {flag}', code=2).stderr
+        assert 'may still take effect' in said and 'key' not in said
+
+
 def test_queries_and_their_cursors(cluster):
     def keys(flags):
         return ''.join(tool(node, f'scan b {flags}').stdout.split())
