@@ -85,7 +85,7 @@ struct shoal_query_request {
 
 /* As shoal_submit and shoal_call; the reply's method is SHOAL_SCAN. They return SHOAL_E_QUERY if
  * the query is empty or too long, if `string_count` is not the number of its question marks, or if
- * a string is not UTF-8. The node checks all else. */
+ * a string is NULL or not UTF-8. The empty string is shoal_text(""). The node checks all else. */
 SHOAL_MUST_CHECK int shoal_query_submit(struct shoal *shoal,
                                         const struct shoal_query_request *request,
                                         uint64_t *ret_id);

@@ -122,7 +122,7 @@ static void check_pages(void)
 static void check_strings(void)
 {
     static const char odd[] = "\"\\?\n\0\x7f\xc2\x85\xf0\x9f\x90\x9f";
-    const struct shoal_bytes whole = {odd, sizeof(odd) - 1}, empty = {NULL, 0};
+    const struct shoal_bytes whole = {odd, sizeof(odd) - 1}, empty = shoal_text("");
     const struct shoal_bytes quote = shoal_text("x\", \"n\": \"y"), escaped = {"\\u0061nn", 8};
 
     put("o", "{\"owner\": \"\\\"\\\\?\\n\\u0000\\u007f\\u0085\\ud83d\\udc1f\"}");
@@ -213,7 +213,8 @@ static void check_sizes_of_structs(void)
 static void part_arguments(void)
 {
     static const char zeroes[SHOAL_QUERY_SIZE_MAX];
-    const struct shoal_bytes wrong[] = {{"\xff", 1}, {"\xc2", 1}, {zeroes, sizeof(zeroes) / 5}};
+    const struct shoal_bytes wrong[] = {
+        {"\xff", 1}, {"\xc2", 1}, {zeroes, sizeof(zeroes) / 5}, shoal_text(NULL)};
     struct shoal_index_request index = index_request(SHOAL_INDEXES);
     struct shoal_query_request request = query_of(BY_OWNER, &ann);
 

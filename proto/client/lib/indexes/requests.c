@@ -43,13 +43,14 @@ static size_t character_size(const uint8_t *text, size_t size)
     return text_character_size(text, size);
 }
 
-/* Appends the text as a JSON string. Returns false if it is not UTF-8, or too long for a query. */
+/* Appends the text as a JSON string. Returns false if it is not UTF-8, or too long for a query. It
+ * also refuses NULL, which an unset variable gives: as a prefix, that would match all strings. */
 static bool append_string(struct buffer *json, struct shoal_bytes string)
 {
     static const char digits[] = "0123456789abcdef";
     const uint8_t *text = string.data;
 
-    if (json->size > SHOAL_QUERY_SIZE_MAX || string.size > SHOAL_QUERY_SIZE_MAX)
+    if (!text || json->size > SHOAL_QUERY_SIZE_MAX || string.size > SHOAL_QUERY_SIZE_MAX)
         return false;
     buffer_append_u8(json, '"');
     for (size_t at = 0, size; at < string.size; at += size) {
