@@ -4,7 +4,7 @@
  * the order of their ranks. The checkers of queries/queries.h judge each walk. */
 #include "tests/sim/scenarios/scenario.h"
 
-enum { INDEX = 1, TRIES_MAX = 100000 };
+enum { INDEX = 1, TRIES_MAX = 100000, BRIEF_MS = 300 };
 
 /* --- indexes --- */
 
@@ -22,9 +22,15 @@ static bool slow_reads(const struct step *step)
     return true;
 }
 
+static bool damage(const struct step *step)
+{
+    damage_values(step->cluster, step->node);
+    return true;
+}
+
 /* --- writes --- */
 
-enum { OPEN = 1, BESIDE = 2, DELETES = 4 };
+enum { OPEN = 1, BESIDE = 2, DELETES = 4, BRIEFLY = 8 };
 
 static bool choose_key(const struct step *step)
 {
@@ -47,6 +53,10 @@ static bool write_document(const struct step *step)
     order.context = order.client == 0 && context->size > 0 ? context : NULL;
     order.request.options.w = order.request.options.pw = (int32_t)cluster->n_max - 1;
     order.request.options.set |= RPC_OPTION_W | RPC_OPTION_PW;
+    if (step->variant & BRIEFLY) {
+        order.request.options.ttl_ms = BRIEF_MS;
+        order.request.options.set |= RPC_OPTION_TTL_MS;
+    }
     cluster->checker.ledger.next_document = document_of(step->variant & OPEN, step->command.number);
     return succeed(cluster, &order, "a write") && rest(cluster, 5000);
 }
@@ -114,6 +124,11 @@ static bool has_found(const struct step *step)
     return step->cluster->queries.at[0].walk.entry_count == step->command.number;
 }
 
+static bool has_failed(const struct step *step)
+{
+    return !step->cluster->queries.at[0].walk.complete;
+}
+
 static bool was_disputed(const struct step *step)
 {
     return step->cluster->queries.at[0].walk.pages[0].disputed;
@@ -124,9 +139,11 @@ const struct verb query_verbs[QUERY_VERBS] = {
     {"begin_declaring", change_index, BEGINS},
     {"drop_index", change_index, DROPS},
     {"read_ms", slow_reads, 0},
+    {"damage_values", damage, 0},
     {"key", choose_key, 0},         /* for the writes that follow */
     {"open", write_document, OPEN}, /* the number is the rank */
     {"close", write_document, 0},
+    {"open_briefly", write_document, OPEN | BRIEFLY},
     {"open_beside", write_document, OPEN | BESIDE},
     {"close_beside", write_document, BESIDE},
     {"discard", write_document, DELETES},
@@ -142,6 +159,7 @@ const struct verb query_verbs[QUERY_VERBS] = {
     {"begin_query", query, UNAWAITED},
     {"end_query", end_query, 0},
     {"found", has_found, 0},       /* so many entries, in the last query */
+    {"unfinished", has_failed, 0}, /* the last query has not reached its end */
     {"disputed", was_disputed, 0}, /* owners have disagreed about its first page */
 };
 
@@ -152,6 +170,9 @@ const struct verb query_verbs[QUERY_VERBS] = {
 #define C_ENDS          "C let_go A B; end_query; disputed;"
 /* C has missed that the keys 1 and 2 were closed. So a page of two entries needs a second round. */
 #define TWO_STALE       "key 1; A open 1; key 2; A open 2;" C_LAGS "A close; key 1; A close; key 0;"
+/* Key 0 moves from the last place to the first, while C settles the stale keys. */
+#define MOVES_FORWARD(limit)                                                                       \
+    DECLARED "A open 3; key 3; A open 0;" TWO_STALE C_BEGINS(limit) "A open 0;"
 #define OLD_TERM(query) DECLARED "A open;" C_LAGS "A close; C " query "; disputed; found 0; let_go;"
 #define ON_THREE(steps) .script = (steps), .nodes = 3, .loops = 1
 
@@ -182,6 +203,15 @@ const struct scenario scenarios_queries[] = {
                                    0) "A open 2;" C_ENDS "found 1; let_go;")},
     {"queries_key_changes_between_rounds",
      ON_THREE(DECLARED "A open 0;" TWO_STALE C_BEGINS(2) "A open 3;" C_ENDS "found 1; let_go;")},
+    {"queries_key_moves_into_earlier_round", ON_THREE(MOVES_FORWARD(2) C_ENDS "found 2; let_go;")},
+    {"queries_key_moves_before_the_cursor",
+     ON_THREE(MOVES_FORWARD(1) "C let_go A B; end_query; let_go;")},
+    {"queries_key_moves_beyond_the_round",
+     ON_THREE(DECLARED "key 1; A open 1; key 0; A open 0;" C_LAGS
+                       "A open 3; C query 1; disputed; found 2; let_go;")},
+    {"queries_match_expires",
+     ON_THREE(DECLARED "A open_briefly; A close_beside; A query; found 1; wait 300; A query;"
+                       "found 0;")},
     /* The value that stays must come in its place, although it has been shown as a sibling. */
     {"queries_sibling_leaves_between_rounds",
      ON_THREE(DECLARED "A open 0; A open_beside 3; key 3; A open 2;" TWO_STALE C_BEGINS(
@@ -195,6 +225,17 @@ const struct scenario scenarios_queries[] = {
     {"queries_wait_for_the_build",
      ON_THREE("A open 1; key 1; A open 0; key 2; A open 3; wait 300; A B C read_ms 100;"
               "begin_declaring; A query_until_answered; found 3;")},
+    /* Only A and B have the key, and A cannot tell its terms. */
+    {"queries_build_meets_damage",
+     ON_THREE(C_LAGS "A open; wait 300; A damage_values; B cut A C; declare_index; wait 500;"
+                     "A C try_query; unfinished; heal; let_go; wait 3000; C query_until_answered;"
+                     "found 1;")},
+    {"queries_all_owners_are_new",
+     ON_THREE(DECLARED "A open 1; key 1; A open 0; D E F start; wait 1000; A add D E F;"
+                       "members A B C D E F; D drain A B C; members D E F; D query; found 2;")},
+    {"queries_all_owners_are_refilled",
+     ON_THREE(DECLARED "A open 1; key 1; A open 0; wait 300; A wipe; wait 4000; B wipe; wait 4000;"
+                       "C wipe; wait 4000; A query; found 2;")},
     {"queries_index_is_declared_again",
      .script = DECLARED "A open 1; key 1; A open 0; D query; found 2; drop_index; A close;"
                         "key 2; A open 2; key 0; A open 3; declare_index; D query; found 2;"

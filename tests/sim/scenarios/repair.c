@@ -2,8 +2,6 @@
  *
  * Scenarios that neither hints nor reads can mend. When one ends, cluster_judge requires equal
  * copies on all owners before it reads anything. */
-#include "node/machine.h"
-#include "node/store/private.h"
 #include "tests/sim/scenarios/scenario.h"
 
 /* Writes each key through this node, in place of the last value. */
@@ -83,32 +81,12 @@ static bool damaged_store(struct sim_cluster *cluster)
     return true;
 }
 
-static void damage_values(struct driver_part *part)
-{
-    const uint8_t wrong[4] = {0};
-    struct index_cursor cursor = {0};
-
-    for (const struct entry *entry;
-         (entry = store_index_next(&part->node->replica.store->index, &cursor));) {
-        disk_write(&part->disk, entry->segment,
-                   entry->offset + entry_disk_size(entry) - LOG_ALIGN - sizeof(wrong),
-                   bytes_of(wrong, sizeof(wrong)));
-    }
-    disk_sync(&part->disk, disk_mark(&part->disk));
-}
-
 /* The values of one node are damaged, and the two others are wiped. */
 static bool last_copy(struct sim_cluster *cluster)
 {
-    struct machine *machine = &cluster->driver.machines[0];
-
     if (!write_all(cluster, 0, RPC_PUT))
         return false;
-    cluster->faults.enabled |= FAULT_DAMAGE;
-    for (unsigned loop = 0; loop < machine->loops; loop++)
-        damage_values(&machine->parts[MACHINE_LOOP + loop]);
-    machine->store_harmed = true;
-    checker_lost(&cluster->checker, 0, true, 1);
+    damage_values(cluster, 0);
     wipe(cluster, 1);
     wipe(cluster, 2);
     return true;

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/scenarios/scenario.h"
 
+#include "node/machine.h"
+#include "node/store/private.h"
+
 #include <fnmatch.h>
 #include <stdio.h>
 
@@ -104,6 +107,31 @@ void cut_off(struct sim_cluster *cluster, unsigned alone)
         network_block(&cluster->network, i, alone, i != alone);
         network_block(&cluster->network, alone, i, i != alone);
     }
+}
+
+static void damage_values_of_loop(struct driver_part *part)
+{
+    const uint8_t wrong[4] = {0};
+    struct index_cursor cursor = {0};
+
+    for (const struct entry *entry;
+         (entry = store_index_next(&part->node->replica.store->index, &cursor));) {
+        disk_write(&part->disk, entry->segment,
+                   entry->offset + entry_disk_size(entry) - LOG_ALIGN - sizeof(wrong),
+                   bytes_of(wrong, sizeof(wrong)));
+    }
+    disk_sync(&part->disk, disk_mark(&part->disk));
+}
+
+void damage_values(struct sim_cluster *cluster, unsigned node)
+{
+    struct machine *machine = &cluster->driver.machines[node];
+
+    cluster->faults.enabled |= FAULT_DAMAGE;
+    for (unsigned loop = 0; loop < machine->loops; loop++)
+        damage_values_of_loop(&machine->parts[MACHINE_LOOP + loop]);
+    machine->store_harmed = true;
+    checker_lost(&cluster->checker, node, true, 1);
 }
 
 static bool run(const struct scenario *scenario, struct cluster_options options)

@@ -44,7 +44,7 @@ struct verb {
 
 enum {
     FITNESS_VERBS = 13,
-    QUERY_VERBS = 23,
+    QUERY_VERBS = 26,
     REGISTER_VERBS = 8,
     REGISTER_FOLLOWER_VERBS = 6,
     SICKNESS_VERBS = 28
@@ -77,6 +77,7 @@ bool get(struct sim_cluster *cluster, unsigned node, unsigned value);
 bool rest(struct sim_cluster *cluster, uint64_t us);
 void cut_off(struct sim_cluster *cluster,
              unsigned alone); /* from the other nodes, not from clients */
+void damage_values(struct sim_cluster *cluster, unsigned node); /* of all its records */
 
 unsigned owner_at(const struct sim_cluster *cluster, unsigned nth); /* of KEY, by machine number */
 unsigned stranger(const struct sim_cluster *cluster); /* a node that does not own KEY */
