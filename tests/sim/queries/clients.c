@@ -190,7 +190,8 @@ static bool has_reason(const struct rpc_response *response, const char *wanted)
 static bool may_fail(const struct sim_cluster *cluster, const struct walk *walk,
                      const struct rpc_response *response)
 {
-    const struct op *page = &cluster->checker.ledger.ops[walk->pages[walk->page_count].op];
+    const struct checker *checker = &cluster->checker;
+    const struct op *page = &checker->ledger.ops[walk->pages[walk->page_count].op];
     const struct sim_index *index =
         &cluster->queries.indexes[walk->bucket * DOCUMENT_INDEXES + inquiry_index(&walk->inquiry)];
     const enum rpc_error error = rpc_error_of(response->code);
@@ -203,11 +204,15 @@ static bool may_fail(const struct sim_cluster *cluster, const struct walk *walk,
     /* A node that was restored or left behind may serve in an epoch without the declaration. */
     if (has_reason(response, "no_index"))
         return excused(EXCUSE_OLD_DATA, page->outsiders);
-    if (error == RPC_BAD_REQUEST) /* A region may have fewer copies than the query counts. */
-        return options.r > 1;
+    /* A cluster or a region may have fewer copies than the query counts. */
+    if (options.r > 1 && (checker->sites.count > 0 ||
+                          (unsigned)options.r > checker->n_max - checker->copies_lacking))
+        return true;
+    if (error == RPC_BAD_REQUEST)
+        return false;
     if (options.registers)
         options.r = RPC_QUORUM_GLOBAL;
-    return response->code.size == 0 || options.r > 1 ||
+    return response->code.size == 0 ||
            !workload_must_serve(&cluster->workload, &options, RPC_SCAN, error, page->begin_us);
 }
 

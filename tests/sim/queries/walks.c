@@ -119,7 +119,7 @@ static bool goes_on_matching(const struct ledger *ledger, const struct walk *wal
                              const struct op *put)
 {
     for (const struct op *op = put; op < ledger->ops + ledger->op_count; op++) {
-        if (op->key == put->key && op->kind != OP_GET &&
+        if (op->key == put->key && op->kind != OP_GET && op->state != OP_REFUSED &&
             (op->kind == OP_DELETE ||
              !inquiry_matches(&walk->inquiry, ledger->values[op->value].document)))
             return false;
@@ -170,8 +170,12 @@ static bool is_lasting_match(const struct history_op *op, const struct inquiry *
 /* Whether the write may have changed some owner's copy after `put` began. */
 static bool may_follow(const struct history_op *op, const struct history_op *put)
 {
-    return op != put && op->method != RPC_REGISTER_GET &&
-           (op->has_id ? op->applied_us : op->end_us) >= put->begin_us;
+    if (op == put || op->method == RPC_REGISTER_GET)
+        return false;
+    if (op->has_id)
+        return op->applied_us >= put->begin_us;
+    return (op->outcome == HISTORY_DONE || op->outcome == HISTORY_UNKNOWN) &&
+           op->end_us >= put->begin_us;
 }
 
 /* The last put that was acknowledged before this time, or NULL. */
@@ -192,18 +196,24 @@ static void check_register(struct sim_cluster *cluster, const struct walk *walk,
     const struct history *history = &held->history;
     const struct history_op *put =
         last_put(history, history->ops[walk->pages[0].history_op].begin_us);
-    bool is_busy = false;
+    bool is_busy = false, has_failed_write = false;
 
     if (!put || !is_lasting_match(put, &walk->inquiry) || !walk->complete || held->excused_us)
         return;
     for (const struct history_op *op = history->ops; op < history->ops + history->count; op++) {
-        if (may_follow(op, put) && !(is_one_round(walk) && is_lasting_match(op, &walk->inquiry)))
+        if (!may_follow(op, put))
+            continue;
+        if (is_one_round(walk) && is_lasting_match(op, &walk->inquiry))
+            is_busy = true;
+        else if (op->outcome == HISTORY_DONE)
             return;
-        is_busy |= may_follow(op, put);
+        else /* or it is still under way */
+            has_failed_write = true;
     }
-    cluster->queries.counts.stayed += !is_busy;
-    cluster->queries.counts.busy += is_busy;
-    if (walk->entry_count == 0 && !excused(EXCUSE_REGISTER_UNLISTED, walk->warned && walk->lost))
+    cluster->queries.counts.stayed += !has_failed_write && !is_busy;
+    cluster->queries.counts.busy += !has_failed_write && is_busy;
+    if (walk->entry_count == 0 && !excused(EXCUSE_FAILED_WRITE, has_failed_write) &&
+        !excused(EXCUSE_REGISTER_UNLISTED, walk->warned && walk->lost))
         walk_broken(cluster, walk, -1, "a register is missing that has matched since %.6f",
                     (double)put->begin_us / 1e6);
 }
