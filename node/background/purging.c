@@ -266,7 +266,7 @@ void purging_tick(struct background *background)
         return;
     if (!background->purge)
         start_purging(background);
-    store_limit_notices(background->replica->store, shared_part_of_loop(background->replica));
+    store_limit_notices(background->replica->store, secondary_memory_left(background->replica));
     store_expire(background->replica->store, background->env->wall_ms);
     kept_deletes_tick(background->replica, compact_steps_awaits_expiry(&background->compact_steps));
     /* The other owners that lead purges would still keep their tombstones. */

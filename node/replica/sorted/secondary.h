@@ -28,5 +28,8 @@ struct sorted_index *secondary_find(const struct replica *replica, struct sorted
 /* `declared` must be in the loop's epoch. */
 struct secondary_report secondary_report(const struct replica *replica,
                                          const struct declared_index *declared);
+/* The loop's part of the memory, without what its secondary indexes take and a margin for them.
+ * Notices of expiry must stay within it, or a follower could displace an index. */
+uint64_t secondary_memory_left(const struct replica *replica);
 /* Fills in the fields of `status` that concern secondary indexes. */
 void secondary_observe(const struct replica *replica, struct loop_status *status);

@@ -43,6 +43,20 @@ static int64_t room_bytes(const struct replica *replica)
     return limit_bytes(replica) - (int64_t)used;
 }
 
+uint64_t secondary_memory_left(const struct replica *replica)
+{
+    const uint64_t part = shared_part_of_loop(replica);
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < replica->sorted.sets.count; i++) {
+        const struct sorted_index *index = sorted_at(&replica->sorted, i);
+
+        if (sorted_is_secondary(index))
+            bytes += sorted_bytes(replica, index);
+    }
+    return part - MIN(part, bytes + bytes / MARGIN_PART);
+}
+
 uint64_t secondary_records(const struct replica *replica, const struct sorted_index *index)
 {
     assert(replica->open);

@@ -4,6 +4,7 @@
 #include "node/clients/tenants.h"
 #include "node/machine.h"
 #include "node/replica/private.h"
+#include "node/store/index/expiry_notices.h"
 #include "proto/msgpack/tree.h"
 #include "tests/unit/support/node_fixture.h"
 
@@ -532,6 +533,29 @@ static void test_neither_a_scan_nor_a_new_declaration_displaces_an_index(void **
     assert_int_equal(found(f, by_tag), DOCUMENTS);
 }
 
+static void test_a_followers_notices_of_expiry_displace_no_index(void **state)
+{
+    enum { EXPIRING = 8000 }; /* The first 4,096 notices are made in any case. */
+    struct fixture *f = indexed(state, 1, "tags[]");
+    struct store *store = replica_of(f, 0)->store;
+    struct rpc_options brief = {.set = RPC_OPTION_TTL_MS, .ttl_ms = 2000};
+    uint64_t before;
+
+    put_documents(f, DOCUMENTS, 400);
+    for (unsigned i = 0; i < EXPIRING; i++) {
+        char key[8];
+
+        (void)snprintf(key, sizeof(key), "e%u", i);
+        assert_string_equal(await(f, node_rig_put(&f->rig, 0, key, text("{}"), &brief)), "");
+        f->rig.answers[f->rig.requests--].count = 0; /* the rig has too few ids */
+    }
+    leave_spare(f, 450 * KIB);
+    before = store_key_memory(store);
+    store_follow_bucket(store, store_bucket_id(text("b"), false));
+    assert_int_equal(failures_in(f, index_at(f, 0, "tags[]"), 10), 0);
+    assert_true(store_key_memory(store) > before + 100 * KIB);
+}
+
 /* Makes an index of keys of about this size, which is in use. */
 static struct sorted_index *large_index_of_keys(struct fixture *f, const char *bucket,
                                                 uint64_t bytes)
@@ -784,6 +808,7 @@ int main(void)
         TEST(test_a_burst_of_writes_cannot_take_an_index_far_beyond_the_limit),
         TEST(test_a_build_books_the_time_for_its_terms),
         TEST(test_neither_a_scan_nor_a_new_declaration_displaces_an_index),
+        TEST(test_a_followers_notices_of_expiry_displace_no_index),
         TEST(test_a_build_displaces_an_index_of_keys_only_if_it_will_fit_then),
         TEST(test_builds_that_fail_become_rare),
         TEST(test_an_index_is_built_again_although_its_estimate_is_too_high),
