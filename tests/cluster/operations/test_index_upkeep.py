@@ -4,6 +4,7 @@ import json
 
 from harness.admin import give_admin_port, metrics, start_with_admin, wait_advice
 from harness.cluster import SLOW_S, Client, Cluster, Node, refused, shoal, wait_until, wait_voting
+from harness.compression import document, wait_compressed
 from harness.loops import add_with_loops
 from harness.tokens import needs, start_with_tokens
 
@@ -68,6 +69,19 @@ def test_a_new_member_takes_over_part_of_an_index_of_tags(cluster: Cluster) -> N
     wait_until('each entry is at one node', lambda: (entries(old) or 0) + (entries(new) or 0)
                == DOCUMENTS * TAGS and entries(new))
     assert old.call('indexes', 'b')['indexes'][0]['bytes'] < .8 * before
+
+
+def test_a_build_reads_compressed_records(cluster: Cluster) -> None:
+    count = 1500
+    node, = cluster.start('a', n_max=1, loops=1, segment_bytes='1 MiB', compression='true')
+    with node.connect() as client:
+        for at in range(0, count, 100):
+            client.pipeline([('put', 'b', str(i), document(i)) for i in range(at, at + 100)])
+    wait_compressed([node])
+    declare(node, 'b', 'number')
+    wait_until('the index is whole', lambda: entries(node) == count)
+    page = node.call('scan', 'b', {'query': '{"where": {"number": 7}}'})
+    assert [entry['key'] for entry in page['entries']] == [b'7']
 
 
 def test_an_index_that_outgrows_the_memory_refuses_no_write_and_comes_back(cluster: Cluster) -> None:
