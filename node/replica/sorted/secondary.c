@@ -23,13 +23,13 @@ void secondary_enter_epoch(struct replica *replica)
     struct sorted_indexes *sorted = &replica->sorted;
 
     for (unsigned i = 0; i < sorted->sets.count; i++)
-        sorted_at(sorted, i)->declared = false;
+        sorted_at(sorted, i)->declared = 0;
     for (unsigned i = 0; i < declared->count; i++) {
-        sorted_find_or_add(replica, name_of(&declared->at[i], false))->declared = true;
-        sorted_find_or_add(replica, name_of(&declared->at[i], true))->declared = true;
+        sorted_find_or_add(replica, name_of(&declared->at[i], false))->declared = i + 1;
+        sorted_find_or_add(replica, name_of(&declared->at[i], true))->declared = i + 1;
     }
     for (unsigned i = sorted->sets.count; i-- > 0;) {
-        if (sorted_is_secondary(sorted_at(sorted, i)) && !sorted_at(sorted, i)->declared)
+        if (sorted_is_secondary(sorted_at(sorted, i)) && sorted_at(sorted, i)->declared == 0)
             sorted_drop(replica, i);
     }
 }

@@ -124,6 +124,25 @@ static struct sorted_index *first_to_yield(const struct sorted_indexes *sorted)
     return first;
 }
 
+/* Every loop of every member decides alone, and queries need nearly all of them. Among indexes of
+ * similar size, chance decides which is the largest, so each loop would give up another one. This
+ * returns the one that was declared last, of those that are at least half as large as `first`. */
+static struct sorted_index *latest_of_similar(const struct sorted_indexes *sorted,
+                                              struct sorted_index *first)
+{
+    struct sorted_index *latest = first;
+
+    for (unsigned i = 0; i < sorted->sets.count; i++) {
+        struct sorted_index *index = sorted_at(sorted, i);
+
+        if (index->declared > latest->declared && index->state == first->state &&
+            index->tenant == first->tenant &&
+            2 * names_memory(&index->set.names) >= names_memory(&first->set.names))
+            latest = index;
+    }
+    return latest;
+}
+
 static void give_up(struct replica *replica, struct sorted_index *index)
 {
     struct secondary_shortage *shortage = &index->shortage;
@@ -149,7 +168,7 @@ void secondary_make_room(struct replica *replica)
     if ((int64_t)replica_key_memory(replica) <= limit_bytes(replica))
         return;
     while (room_bytes(replica) < 0 && (index = first_to_yield(&replica->sorted)) != NULL)
-        give_up(replica, index);
+        give_up(replica, latest_of_similar(&replica->sorted, index));
 }
 
 bool secondary_end_futile_build(struct replica *replica)

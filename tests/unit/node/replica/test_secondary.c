@@ -673,6 +673,27 @@ static void test_the_tenant_whose_indexes_take_the_most_loses_one(void **state)
     assert_int_equal(small->state, SORTED_READY);
 }
 
+/* The other loops may find either index a little larger, and must give up the same one. */
+static void test_of_two_similar_indexes_the_later_one_yields(void **state)
+{
+    struct fixture *f = indexed(state, 1, "tags[]");
+    const struct sorted_index *earlier = index_at(f, 0, "tags[]"), *later;
+
+    declare(f, "n");
+    later = index_at(f, 0, "n");
+    for (unsigned i = 0;
+         names_memory(&later->set.names) < names_memory(&earlier->set.names) * 3 / 4; i++) {
+        char key[64];
+
+        (void)snprintf(key, sizeof(key), "%060u", i);
+        put(f, key, text("{\"n\":1,\"tags\":[]}"));
+    }
+    assert_true(names_memory(&later->set.names) < names_memory(&earlier->set.names));
+    leave_spare(f, -KIB);
+    assert_int_equal(earlier->state, SORTED_READY);
+    assert_int_equal(later->state, SORTED_TOO_LARGE);
+}
+
 static uint64_t planned_memory(struct fixture *f)
 {
     struct node *node = f->rig.machines[0].node;
@@ -814,6 +835,7 @@ int main(void)
         TEST(test_an_index_is_built_again_although_its_estimate_is_too_high),
         TEST(test_an_index_is_built_again_when_its_bucket_has_shrunk),
         TEST(test_the_tenant_whose_indexes_take_the_most_loses_one),
+        TEST(test_of_two_similar_indexes_the_later_one_yields),
         TEST(test_plans_count_the_index),
         TEST(test_erasing_a_quarter_of_the_keys_frees_their_entries),
         TEST(test_expired_values_leave_the_index_without_a_query),
