@@ -457,7 +457,8 @@ static uint64_t booked_for_build(struct fixture *f, const char *field)
     assert_null(index_fields_add(&fields, text(field)));
     index =
         sorted_find_or_add(replica, (struct sorted_name){text("b"), false, buffer_bytes(&fields)});
-    while (index->state != SORTED_READY) {
+    for (unsigned ms = 0; index->state != SORTED_READY; ms++) {
+        assert_in_range(ms, 0, MINUTE_MS);
         budget->spent_us = 0;
         node_rig_run(&f->rig, 1);
         booked_us += budget->spent_us;
