@@ -38,16 +38,15 @@ static void assert_steps(const struct names *names, const bool *has, unsigned fr
     assert_false(names_step(names, &cursor, reverse, &key));
 }
 
-static void test_keys_stay_in_order_while_the_set_grows_and_shrinks(void **state)
+static void grow_and_shrink(bool dense)
 {
     static const uint32_t adds_per_million[] = {1000000, 800000, 500000, 50000, 0, 0, 700000};
     struct prng prng = {.state = 1};
-    struct names names = {0};
+    struct names names = {.dense = dense};
     bool has[KEYS] = {0};
     uint8_t room[KEY_SIZE_MAX];
     uint64_t bytes = 0;
 
-    (void)state;
     for (unsigned round = 0; round < ARRAY_SIZE(adds_per_million); round++) {
         for (unsigned i = 0; i < 2 * KEYS; i++) {
             const unsigned number = (unsigned)prng_below(&prng, KEYS);
@@ -68,6 +67,13 @@ static void test_keys_stay_in_order_while_the_set_grows_and_shrinks(void **state
         assert_in_range(names_memory(&names), bytes, 3 * bytes + 8192);
     }
     names_fini(&names);
+}
+
+static void test_keys_stay_in_order_while_the_set_grows_and_shrinks(void **state)
+{
+    (void)state;
+    grow_and_shrink(false);
+    grow_and_shrink(true);
 }
 
 static void test_keys_that_come_together_find_their_places(void **state)
