@@ -8,6 +8,7 @@
 #include "node/machine.h"
 #include "node/store/private.h"
 #include "proto/model/terms.h"
+#include "tests/sim/checkers/loaded_terms.h"
 #include "tests/sim/world/cluster.h"
 
 enum { COMPARE_US = 200000, COMPARE_WHILE_HEALING_US = 5000000 };
@@ -94,6 +95,13 @@ static void compare_key(struct sim_cluster *cluster, const struct driver_part *p
 
 void queries_compare_indexes(struct sim_cluster *cluster, const struct driver_part *part)
 {
+    unsigned compared = 0;
+    const char *fault = loaded_terms_check(part->node->replica.store, &part->disk, &compared);
+
+    if (fault) {
+        checker_broken(&cluster->checker, QUERIES_PROMISE, -1, "on node %u, %s",
+                       part->machine->index, fault);
+    }
     for (unsigned number = 0; number < LEDGER_KEYS + REGISTER_KEYS; number++)
         compare_key(cluster, part, number);
 }
