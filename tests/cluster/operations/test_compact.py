@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from harness.changes import command, newcomers
-from harness.cluster import shoal, wait_until, wait_whole
+from harness.cluster import shoal, wait_until, wait_voting, wait_whole
 from harness.compression import document, put_documents, ratio, wait_compressed
 from harness.purging import FAST, restart, wait_purged
 from harness.soak_faults import in_bursts
@@ -286,3 +286,42 @@ def test_status_shows_the_latest_run_of_the_given_nodes(cluster):
         assert 'on hold' in command(one, f'compact status --node {other.address}', code=2)
     second.kill()
     assert 'may have led' in command(first, f'compact status --node {second.address}', code=2)
+
+
+def test_no_file_keeps_the_terms_of_an_erased_value(cluster):
+    node, = nodes = cluster.start('a', segment_bytes='1 MiB', loops=2, **FAST)
+
+    def change(method, answer, field):
+        wait_until(f'{method} is done', lambda: node.call(method, 'b', [field])[answer])
+
+    def entries():
+        query = {'query': '{"order_by": "owner", "at_least": ""}'}
+        return [entry['key'] for entry in node.call('scan', 'b', query)['entries']]
+
+    def save_terms():
+        """A clean stop saves the indexes that were built since the last checkpoint."""
+        entries()
+        wait_until('no index is being built', lambda: all(
+            index['state'] == 'ready' for index in node.call('indexes', 'b')['indexes']))
+        node.stop()
+        wait_voting([node.start()])
+        assert any(path.suffix == '.index' for path in holders(nodes))
+
+    value = b'{"owner": "%s", "tags": ["%s"]}' % (SECRET, SECRET)
+    keys = [str(number) for number in range(40)]
+    send(node, [('put', 'b', key, value) for key in keys])
+    node.call('register_put', 'b', 'register', value)
+    change('declare_index', 'declared', 'owner')
+    change('declare_index', 'declared', 'tags[]')
+    save_terms()
+    change('drop_index', 'dropped', 'tags[]')
+    send(node, [('delete', 'b', key) for key in keys[1:]])
+    node.call('put', 'b', keys[0], b'{"owner": "public"}', {'overwrite': True})
+    node.call('register_delete', 'b', 'register')
+    # A purge removes this key without knowing its name, so only the sweep can find its terms.
+    node.call('put', 'b', 'brief', value, {'ttl_ms': 1})
+    command(node, 'compact --wait')
+    assert not holders(nodes)
+    node.kill()
+    wait_voting([node.start()])
+    assert entries() == [b'0']
