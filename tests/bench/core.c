@@ -3,11 +3,14 @@
  * What the core costs for one operation: three whole nodes in a node_rig, whose links, clients and
  * disks are memory; nothing is sealed. Prints microseconds of CPU for an operation, summed over
  * the nodes; the rig's own time is not counted. First every key is inserted, then put with the
- * context of its last put, then read from two copies and from one. At last, registers are written.
+ * context of its last put, then read from two copies and from one. Then registers are written.
+ * At last, JSON documents of 360 bytes are put: without an index, and then with an index of one
+ * field, whose term first stays and then changes.
  * deploy/build trains the optimiser with this program, and treats as rare what it leaves out.
  *
- *     bench_core [operations] [keys] [waiting] [value size] [put|get|get-one|register]
+ *     bench_core [operations] [keys] [waiting] [value size] [phase]
  *
+ * The phases are put, get, get-one, register, document, same-term and new-term.
  * `waiting` requests are under way at once. Instructions, of the nodes alone and of one phase:
  *
  *     valgrind --tool=callgrind --toggle-collect=counted_turn bench_core 20000 20000 48 100 put */
@@ -26,11 +29,14 @@ enum {
     NODES = 3,
     PARTITIONS = 1024,
     CONTEXT_SIZE_MAX = 255,
-    NAME_SIZE = 16,
+    NAME_SIZE = 24,
+    DOCUMENT_SIZE_MAX = 400,
+    CITIES = 400,
     CLIENTS = 16, /* of each node */
     TURN_US = 20,
     SYNC_TURNS = 64, /* between two syncs */
-    REST_MS = 900,   /* after the cluster has formed */
+    BUILD_WAITS_MAX = 100,
+    REST_MS = 900, /* after the cluster has formed */
 };
 
 struct key {
@@ -42,6 +48,8 @@ struct phase {
     const char *name; /* NULL: it only creates the keys, and is not counted */
     enum rpc_method method;
     bool reads_one; /* `r: 1` */
+    bool has_documents;
+    bool changes_term; /* each put gives its document another city */
 };
 
 struct options {
@@ -98,20 +106,37 @@ static unsigned node_for(const struct bench *bench, const struct rpc_request *re
     return node;
 }
 
+static struct bytes document_of(const struct bench *bench, unsigned slot, char *room)
+{
+    const unsigned number = key_of(bench, slot);
+    const unsigned round = bench->at[slot] / (bench->options.keys / bench->options.waiting);
+    const int size = snprintf(
+        room, DOCUMENT_SIZE_MAX,
+        "{\"id\": \"ord-%012u\", \"customer\": \"cus-%06u\", \"status\": \"open\", "
+        "\"created\": 1767225600123, \"city\": \"city%04u\", \"total\": 129.5, \"paid\": false, "
+        "\"tags\": [\"gift\", \"express\"], \"items\": [{\"sku\": \"sku-00000\", \"count\": 1, "
+        "\"price\": 19.9, \"title\": \"A fairly ordinary product name\"}, {\"sku\": \"sku-00001\", "
+        "\"count\": 2, \"price\": 20.9, \"title\": \"A fairly ordinary product name\"}]}",
+        number, number % 999, (number + (bench->phase.changes_term ? 1 + round * 37 : 0)) % CITIES);
+
+    return bytes_of(room, (size_t)size);
+}
+
 static void send_request(struct bench *bench, unsigned slot)
 {
     struct event event = {.kind = EVENT_CLIENT_BYTES, .from = 1 + slot / NODES % CLIENTS};
     struct rpc_request request = {.id = slot, .method = bench->phase.method};
-    char name[NAME_SIZE];
+    char name[NAME_SIZE], document[DOCUMENT_SIZE_MAX];
     const struct key *key;
 
     if (bench->begun == bench->limit)
         return;
     bench->begun++;
     key = &bench->keys[key_of(bench, slot)];
-    (void)snprintf(name, sizeof(name), "key-%08u", key_of(bench, slot));
+    (void)snprintf(name, sizeof(name), bench->phase.has_documents ? "ord-%012u" : "key-%08u",
+                   key_of(bench, slot));
     rpc_options_default(&request.options);
-    request.bucket = bytes_of_string("bench");
+    request.bucket = bytes_of_string(bench->phase.has_documents ? "orders" : "bench");
     request.key = bytes_of_string(name);
     if (bench->phase.reads_one) {
         request.options.r = 1;
@@ -122,7 +147,9 @@ static void send_request(struct bench *bench, unsigned slot)
         request.options.set = key->context_size ? RPC_OPTION_CONTEXT : 0;
     }
     if (bench->phase.method != RPC_GET) {
-        request.value = bytes_of(bench->value, bench->options.value_size);
+        request.value = bench->phase.has_documents
+                            ? document_of(bench, slot, document)
+                            : bytes_of(bench->value, bench->options.value_size);
         request.options.set |= RPC_OPTION_REQUEST_ID; /* as libshoal sends it */
         request_id_stamp(&request.options.request_id, node_rig_wall_ms(&bench->rig));
         bytes_store64(request.options.request_id.bytes + 8, bench->begun);
@@ -242,7 +269,7 @@ static void run_phase(struct bench *bench, struct phase phase)
     wall_ns = clock_ns(CLOCK_MONOTONIC) - wall_ns;
     share = (double)bench->core_ns / (double)wall_ns;
     if (bench->counting) {
-        printf("%-8s %6.2f us, beside %.2f us of the driver\n", name,
+        printf("%-9s %6.2f us, beside %.2f us of the driver\n", name,
                (double)cpu_ns * share / 1e3 / (double)count,
                (double)cpu_ns * (1 - share) / 1e3 / (double)count);
     }
@@ -275,6 +302,53 @@ static void form(struct bench *bench)
     }
     node_rig_run(&bench->rig, REST_MS);
     bench->now_us = bench->rig.now_ms * 1000;
+}
+
+/* Returns when all nodes have built the index. */
+static void declare_index(struct bench *bench)
+{
+    CLEANUP(buffer_fini) struct buffer fields = {0};
+    struct rpc_request request = {.method = RPC_DECLARE_INDEX, .bucket = bytes_of_string("orders")};
+    struct event event = {.kind = EVENT_CLIENT_BYTES, .from = NODE_RIG_CLIENT};
+
+    pack_array(&fields, 1);
+    pack_str(&fields, "city");
+    request.value = buffer_bytes(&fields);
+    rpc_options_default(&request.options);
+    buffer_clear(&bench->scratch);
+    rpc_request_encode(&request, &bench->scratch);
+    event.bytes = buffer_bytes(&bench->scratch);
+    bench->rig.answered = node_rig_take;
+    node_rig_feed(&bench->rig, 0, &event);
+    for (unsigned i = 0, waits = 0; i < NODES; waits++) {
+        const struct sorted_sets *sets = &bench->rig.machines[i].whole.node->replica.sorted.sets;
+
+        if (waits == BUILD_WAITS_MAX)
+            abort();
+        node_rig_run(&bench->rig, REST_MS);
+        i += sets->count == 2 && sets->at[0]->whole && sets->at[1]->whole;
+    }
+    bench->rig.answered = take_answer;
+    bench->now_us = bench->rig.now_ms * 1000;
+}
+
+static void run_documents(struct bench *bench)
+{
+    const char *only = bench->options.only;
+    struct phase phase = {.method = RPC_PUT, .has_documents = true};
+
+    if (only && strcmp(only, "document") != 0 && !strstr(only, "-term"))
+        return;
+    memset(bench->keys, 0, bench->options.keys * sizeof(struct key));
+    run_phase(bench, phase);
+    phase.name = "document";
+    run_phase(bench, phase);
+    declare_index(bench);
+    phase.name = "same-term";
+    run_phase(bench, phase);
+    phase.name = "new-term";
+    phase.changes_term = true;
+    run_phase(bench, phase);
 }
 
 static void stop(struct bench *bench)
@@ -315,6 +389,7 @@ int main(int argc, char **argv)
     if (!options.only || strcmp(options.only, "register") == 0)
         run_phase(bench, (struct phase){.method = RPC_REGISTER_PUT});
     run_phase(bench, (struct phase){.name = "register", .method = RPC_REGISTER_PUT});
+    run_documents(bench);
     stop(bench);
     return 0;
 }
