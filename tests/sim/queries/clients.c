@@ -132,10 +132,9 @@ static void begin_any_walk(struct sim_cluster *cluster, struct querier *querier)
         walk.node = querier->walk.node;
     else if (draw(cluster, 2) == 0) /* at a local level, a change of regions proves little */
         walk.node = (int)driver_pick(&cluster->queries.prng, cluster->workload.targets);
-    if (!walk.options.registers) {
-        walk.options.return_body = draw(cluster, 8) != 0;
+    walk.options.return_body = draw(cluster, 8) != 0;
+    if (!walk.options.registers)
         draw_quorum(cluster, &walk.options);
-    }
     querier->is_aimed = false;
     querier_begin(cluster, querier, &walk);
 }

@@ -76,7 +76,15 @@ static bool write_register(const struct step *step)
 
 /* --- queries --- */
 
-enum { REVERSED = 1, REGISTERS = 2, AT_QUORUM = 4, OF_TWO = 8, UNAWAITED = 16, MAY_FAIL = 32 };
+enum {
+    REVERSED = 1,
+    REGISTERS = 2,
+    AT_QUORUM = 4,
+    OF_TWO = 8,
+    UNAWAITED = 16,
+    MAY_FAIL = 32,
+    ONLY_KEYS = 64
+};
 
 static bool end_query(const struct step *step)
 {
@@ -95,6 +103,7 @@ static bool query(const struct step *step)
     walk.node = (int)step->node;
     walk.options.reverse = step->variant & REVERSED;
     walk.options.registers = step->variant & REGISTERS;
+    walk.options.return_body = !(step->variant & ONLY_KEYS);
     if (step->command.number > 0)
         walk.options.limit = step->command.number;
     if (step->variant & AT_QUORUM) {
@@ -152,6 +161,7 @@ const struct verb query_verbs[QUERY_VERBS] = {
     {"query", query, 0},
     {"query_reversed", query, REVERSED},
     {"query_registers", query, REGISTERS},
+    {"query_register_keys", query, REGISTERS | ONLY_KEYS},
     {"query_at_quorum", query, AT_QUORUM},
     {"query_two_owners", query, OF_TWO},
     {"try_query", query, MAY_FAIL},
@@ -199,6 +209,9 @@ const struct scenario scenarios_queries[] = {
     {"queries_owner_has_old_register",
      ON_THREE(DECLARED "A open_register; wait 30; C query_registers; found 1;" C_LAGS
                        "A close_register; C query_registers; disputed; found 0; let_go;")},
+    {"queries_owner_lacks_register",
+     ON_THREE(DECLARED C_LAGS
+              "A open_register; C query_register_keys; disputed; found 1; let_go;")},
     {"queries_busy_key_moves", ON_THREE(DECLARED "A open 0;" C_LAGS "A open 1;" C_BEGINS(
                                    0) "A open 2;" C_ENDS "found 1; let_go;")},
     {"queries_key_changes_between_rounds",
