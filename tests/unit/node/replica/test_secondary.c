@@ -307,6 +307,19 @@ static void test_an_index_of_an_empty_bucket_needs_no_build(void **state)
     assert_int_equal(sorted_find_or_add(replica_of(f, 0), name)->state, SORTED_READY);
 }
 
+static void test_an_index_without_entries_is_ready_after_a_restart(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    declare(f, "n");
+    for (unsigned i = 0; i < 3; i++) {
+        restart(f, i);
+        assert_int_equal(index_at(f, i, "n")->state, SORTED_READY);
+    }
+    assert_int_equal(found(f, by_n), 0);
+}
+
 static void test_a_peers_list_has_and_creates_no_secondary_index(void **state)
 {
     CLEANUP(buffer_fini) struct buffer list = {0};
@@ -819,6 +832,7 @@ int main(void)
         TEST(test_a_start_has_the_indexes_before_it_knows_the_epoch),
         TEST(test_a_wiped_node_fills_its_index),
         TEST(test_an_index_of_an_empty_bucket_needs_no_build),
+        TEST(test_an_index_without_entries_is_ready_after_a_restart),
         TEST(test_a_peers_list_has_and_creates_no_secondary_index),
         TEST(test_an_owner_that_lacks_the_declaration_makes_the_query_wait),
         TEST(test_a_drop_ends_a_build_and_the_query_that_waits_for_it),
