@@ -87,11 +87,11 @@ static int read_where(struct query_text *text, struct bytes json, struct rpc_ref
         tag = term_add_scalar(&text->values[text->equalities++], value);
         if (tag == TERM_MISSING || tag == TERM_OTHER) {
             return rpc_refuse(why, RPC_BAD_REQUEST,
-                              "in `where`, the field %s must equal a string, a number, true or "
-                              "false; %s",
+                              "in `where`, the field %s must equal a string in UTF-8, a finite "
+                              "number, true or false; %s",
                               rpc_quote(name).text,
                               tag == TERM_MISSING ? "ask for null with `missing`"
-                                                  : "an array matches by one of its elements");
+                                                  : "to search an array, give one of its elements");
         }
     }
     if (text->equalities == 0 || !json_walk_has_ended(&walk, '}'))
