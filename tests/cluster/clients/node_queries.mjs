@@ -31,7 +31,7 @@ async function checkQueries(scan, letter) {
   assert.equal((await all(scan({ ...OPEN, cursor: undefined }))).length, 3);
   assert((await all(scan())).every((entry) => !('cursor' in entry)));
   for (const [query, reason] of [[{ orderBy: 'tea' }, 'no_index'], [{ ...OPEN, cursor: 'ä' }, 'bad_cursor'],
-    [{ where: { status: 'done' }, cursor: first.cursor }, 'bad_cursor']]) {
+    [{ ...OPEN, cursor: 'q'.repeat(3000) }, 'bad_cursor'], [{ where: { status: 'done' }, cursor: first.cursor }, 'bad_cursor']]) {
     await assert.rejects(all(scan(query)), (error) => error instanceof BadRequest && error.details.reason === reason);
   }
   return first;

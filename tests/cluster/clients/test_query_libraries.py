@@ -74,6 +74,7 @@ async def check_queries(scan, letter):
     assert first == dataclasses.replace(first, cursor=None) and first.cursor not in repr(first)
     assert {entry.cursor for entry in await outcome(scan())} == {None}
     for query, reason in (({'order_by': 'tea'}, 'no_index'), ({**OPEN, 'cursor': 'ä'}, 'bad_cursor'),
+                          ({**OPEN, 'cursor': 'q' * 3000}, 'bad_cursor'),
                           ({'where': {'status': 'done'}, 'cursor': first.cursor}, 'bad_cursor')):
         with pytest.raises(shoal.BadRequest) as refusal:
             await outcome(scan(**query))

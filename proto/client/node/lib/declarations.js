@@ -11,6 +11,7 @@ import { protocolOptions, toBytes } from './options.js';
 
 const POLL_MS = 50;
 const TIMEOUT_MS = 60_000;
+const FIELDS_BYTES_MAX = 16384; // Nodes name their lower limit, but close the connection at a huge request.
 /** For each method: the field of its answer that tells its end, and what the members must confirm. */
 const GOALS = {
   group: ['grouped', 'the bucket is empty'],
@@ -21,8 +22,11 @@ const GOALS = {
 /** @param {unknown} fields @returns {string[]} */
 export function fieldList(fields) {
   const list = Array.isArray(fields) ? [...fields] : [fields];
-  if (list.every((field) => typeof field === 'string')) return list;
-  throw new TypeError('the fields of an index must be a string or an array of strings');
+  if (list.some((field) => typeof field !== 'string')) {
+    throw new TypeError('the fields of an index must be a string or an array of strings');
+  }
+  toBytes('the list of fields', list.join(''), 0, FIELDS_BYTES_MAX);
+  return list;
 }
 
 /**

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Makes the JSON text of a query from a scan's options. The nodes check its rules, so this module refuses only what
-// that text would lose.
+// that text would lose, and sizes at which a node would close the connection.
 import { isUint8Array } from 'node:util/types';
 import { hiddenNames } from './arguments.js';
 import { errorOf } from './errors.js';
@@ -12,6 +12,8 @@ import { OF_QUERY, protocolName, toBytes } from './options.js';
 /** It is registered, so that it also works if a program has loaded the package twice. */
 export const MISSING = Symbol.for('shoal.MISSING');
 
+const QUERY_BYTES_MAX = 16384;
+const CURSOR_BYTES_MAX = 2048;
 const SAMPLE = '{"field":"value"}';
 
 /** @param {unknown} value */
@@ -57,6 +59,13 @@ function whereMembers(where) {
   return [...equal.length > 0 ? [`"where":{${equal}}`] : [], ...missing.length > 0 ? [`"missing":${JSON.stringify(missing)}`] : []];
 }
 
+/** @param {any} cursor */
+function cursorBytes(cursor) {
+  const bytes = toBytes('cursor', cursor ?? '', 0, Infinity);
+  if (bytes.length <= CURSOR_BYTES_MAX) return bytes;
+  throw errorOf('bad_request', `cursor has ${bytes.length} bytes, which is more than any cursor`, { reason: 'bad_cursor' });
+}
+
 /** Replaces a query's options by those that the protocol wants. @param {Options} options @returns {Options} */
 export function withQuery(options) {
   const { cursor, ...rest } = options;
@@ -67,7 +76,7 @@ export function withQuery(options) {
     return `"${protocolName(name)}":${scalarText(`option '${name}'`, value, 'give a value, or leave the option out')}`;
   });
   if (members.length > 0) {
-    return { ...rest, query: Buffer.from(`{${members}}`), cursor: toBytes('cursor', cursor ?? '', 0, 4 << 20) };
+    return { ...rest, query: toBytes('the query as JSON', `{${members}}`, 1, QUERY_BYTES_MAX), cursor: cursorBytes(cursor) };
   }
   if (!('cursor' in options)) return rest;
   // Even undefined, because a loop over pages would get the first one for ever.

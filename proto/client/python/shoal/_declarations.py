@@ -14,6 +14,7 @@ from ._types import Answer, Data, Index
 
 _POLL_S = 0.05
 _TIMEOUT_MS = 60000
+_FIELDS_BYTES_MAX = 16384  # Nodes name their lower limit, but close the connection at a huge request.
 # For each method: the field of its answer that tells its end, and what the members must confirm.
 _GOALS = {'group': ('grouped', 'the bucket is empty'), 'declare_index': ('declared', 'they have the index'),
           'drop_index': ('dropped', 'the index is dropped')}
@@ -79,7 +80,8 @@ def _field_list(fields: tuple[str, ...]) -> list[str]:
         if not isinstance(field, str):
             raise TypeError(f'a field must be str, not {type(field).__name__}; give each field as an '
                             'argument of its own')
-    return [field.encode().decode() for field in fields]  # A lone surrogate must fail here, and not later.
+    to_bytes('the list of fields', ''.join(fields), 0, _FIELDS_BYTES_MAX)  # It also refuses a lone surrogate.
+    return [field.encode().decode() for field in fields]  # plain strings, in place of enums
 
 
 def declare_groups(client: BaseClient, bucket: Data, separator: Data, timeout_ms: int | None) -> Steps[bool]:

@@ -1,19 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Makes the JSON text of a query from a scan's options. The nodes check its rules, so this module refuses
-only what that text would lose."""
+only what that text would lose, and sizes at which a node would close the connection."""
 import json
 import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from ._errors import error_of
+from ._errors import ShoalError, error_of
 from ._options import Options, to_bytes
-from ._types import MISSING, QueryOptions
+from ._types import MISSING, Data, QueryOptions
 
 if TYPE_CHECKING:
     from ._bucket import Codec
 
 _MEMBERS = [name for name in QueryOptions.__annotations__ if name != 'cursor']
+_QUERY_BYTES_MAX, _CURSOR_BYTES_MAX = 16384, 2048
 _SAMPLE = '{"field": "value"}'
 
 
@@ -30,9 +31,17 @@ def take_query(options: Options) -> Options:
             query.update(_split_where(query.pop('where')))
         else:
             _check_scalar(f'option {name!r}', value, 'give a value, or leave the option out')
-    cursor = options.pop('cursor', None)
-    return {'query': json.dumps(query, ensure_ascii=False, separators=(',', ':')).encode(),
-            'cursor': to_bytes('cursor', b'' if cursor is None else cursor, 0, 4 << 20)}
+    text = json.dumps(query, ensure_ascii=False, separators=(',', ':'))
+    return {'query': to_bytes('the query as JSON', text, 1, _QUERY_BYTES_MAX),
+            'cursor': _to_cursor(options.pop('cursor', None))}
+
+
+def _to_cursor(cursor: Data | None) -> bytes:
+    try:
+        return to_bytes('cursor', b'' if cursor is None else cursor, 0, _CURSOR_BYTES_MAX)
+    except ShoalError as error:
+        error.details['reason'] = 'bad_cursor'
+        raise
 
 
 def _split_where(where: object) -> Options:
