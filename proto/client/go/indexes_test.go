@@ -5,6 +5,7 @@ package shoal
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -35,5 +36,15 @@ func TestAQueryThatHasWaitedForABuildIsNotRepeated(t *testing.T) {
 	it := c.Bucket("b").Scan(context.Background(), OrderBy("f"), Timeout(2*time.Second))
 	if it.Next() || it.Err() == nil || attempts.Load() != 1 {
 		t.Errorf("got the error %v after %d attempts", it.Err(), attempts.Load())
+	}
+}
+
+func TestAQueryNamesTheReleaseThatItNeeds(t *testing.T) {
+	c := startMock(t, nil, func(call heard) {
+		call.reply("\x93\xabbad_request\xb9option 'query' is unknown\x80\xc0")
+	})
+	it := c.Bucket("b").Scan(context.Background(), OrderBy("f"))
+	if it.Next() || it.Err() == nil || !strings.Contains(it.Err().Error(), "0.14") {
+		t.Errorf("got the error %v", it.Err())
 	}
 }

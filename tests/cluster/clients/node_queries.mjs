@@ -54,7 +54,8 @@ for (const encode of [String, (ticket) => ticket.toText(), (ticket) => `\uFEFF${
 assert.equal((await all(db.bucket('tickets').scan(OPEN))).length, 3);
 
 assert.deepEqual([await db.dropIndex('tickets', 'id'), await db.dropIndex('tickets', ['id'])], [true, false]);
-await assert.rejects(all(handle.scan({ where: { id: 0 } })), /declare_index\('tickets', 'id'/);
+await assert.rejects(all(handle.scan({ where: { id: 0 } })), /declareIndex\('tickets', \['id'\]\)/);
+await assert.rejects(all(db.scan("a', 'b", { where: { c: 0 }, orderBy: 'd' })), /declareIndex\('a\\', \\'b', \['c', 'd'\]\)/);
 for (const fields of [[], 'a..b', ['a', 'a']]) await assert.rejects(db.declareIndex('tickets', fields), BadRequest);
 for (const fields of [undefined, [['a']]]) await assert.rejects(db.declareIndex('tickets', fields), TypeError);
 await db.close();

@@ -50,6 +50,8 @@ export function errorOf(code, message, details) {
     message = 'the node is too old for queries: upgrade all nodes to Shoal 0.14 or later';
   } else if (code === 'bad_request' && message === "option 'registers' has no meaning for follow") {
     message = 'the node is too old to follow registers: upgrade all nodes to Shoal 0.14 or later';
+  } else if (details?.reason === 'no_index') { // The node writes the declaration as for Python.
+    message = message.replace(/declare_index\(('(?:\\.|[^'\\])*'), (.*')\)/, 'declareIndex($1, [$2])');
   }
   return new (CLASSES.get(code) ?? ShoalError)(code, message, details);
 }
