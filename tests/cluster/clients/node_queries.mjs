@@ -58,4 +58,5 @@ await assert.rejects(all(handle.scan({ where: { id: 0 } })), /declareIndex\('tic
 await assert.rejects(all(db.scan("a', 'b", { where: { c: 0 }, orderBy: 'd' })), /declareIndex\('a\\', \\'b', \['c', 'd'\]\)/);
 for (const fields of [[], 'a..b', ['a', 'a']]) await assert.rejects(db.declareIndex('tickets', fields), BadRequest);
 for (const fields of [undefined, [['a']]]) await assert.rejects(db.declareIndex('tickets', fields), TypeError);
+await assert.rejects(db.declareGroups('tickets', '/'), { code: 'refused', bucket: 'tickets', mayApply: false });
 await db.close();

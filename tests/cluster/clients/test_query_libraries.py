@@ -190,6 +190,16 @@ def test_a_query_goes_on_by_its_cursor_when_its_node_is_killed(cluster):
         wait_voting(nodes)
 
 
+class InTurn:
+    """The faults of a proxy. Each request with this method gets the next one."""
+
+    def __init__(self, method, *faults):
+        self.method, self.faults = method, iter(faults)
+
+    def get(self, method):
+        return next(self.faults) if method == self.method else None
+
+
 @pytest.mark.parametrize('kind', [shoal.Client, NodeClient])
 def test_a_query_outlasts_a_build_and_empty_pages_but_not_an_old_node(cluster, kind):
     def empty_first_page(result):
@@ -215,6 +225,10 @@ def test_a_query_outlasts_a_build_and_empty_pages_but_not_an_old_node(cluster, k
             db.drop_index('b', 'n')
         assert (undecided.value.may_apply, refusal.value.may_apply) == (True, False)
         assert len(proxy.heard('drop_index')) == 1
+        proxy.faults = InTurn('drop_index', WITHHOLD, proxy.faults['drop_index'])
+        with pytest.raises(Exception, match='a member is down') as after_lost_answer:
+            db.drop_index('b', 'n')
+        assert after_lost_answer.value.may_apply
         proxy.unknown = ['query']
         with pytest.raises(Exception, match='too old for queries'):
             list(db.scan('b', order_by='n'))

@@ -51,8 +51,9 @@ export async function declare(newRequest, method, bucket, subject, given) {
       const error = asShoalError(cause);
       if (error.code === 'overloaded' && now() < until) continue; // A node before 0.8 takes one declaration at a time.
       // A change of indexes that has begun may end later, such as when a member is back.
-      error.mayApply = method !== 'group' && (hasChanged || isTemporary(error));
-      throw error;
+      const lacksAnswer = Boolean(request.failedAt) || error.code === 'closed' || isTemporary(error);
+      error.mayApply = method !== 'group' && (hasChanged || lacksAnswer);
+      throw Object.assign(error, { bucket: String(name) });
     }
   }
 }

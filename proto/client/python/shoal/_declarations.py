@@ -69,7 +69,8 @@ def _repeat(client: BaseClient, method: str, bucket: Data, subject: object,
         except ShoalError as error:  # A node before 0.8 takes one declaration at a time.
             if error.code != 'overloaded' or now() >= until:
                 # A change of indexes that has begun may end later, such as when a member is back.
-                error.may_apply = method != 'group' and (has_changed or is_temporary(error))
+                lacks_answer = request.repeated > 0 or error.code == 'closed' or is_temporary(error)
+                error.may_apply = method != 'group' and (has_changed or lacks_answer)
                 raise
         yield _POLL_S
         request = _request(client, method, timeout_ms)
