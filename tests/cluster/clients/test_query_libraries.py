@@ -125,6 +125,15 @@ def test_each_form_of_scan_in_python(cluster):
     asyncio.run(main())
 
 
+@pytest.mark.parametrize('kind, count', [
+    (shoal.Entry, 5), (shoal.DecodedEntry, 5), (shoal.RegisterEntry, 6), (shoal.KeyChange, 12)])
+def test_an_entry_that_0_13_has_pickled_can_be_copied(kind, count):
+    """Such a pickle has only the first `count` fields."""
+    entry, loaded = kind(b'b', b'k', [b'v']), kind.__new__(kind)
+    loaded.__setstate__(entry.__getstate__()[:count])
+    assert dataclasses.asdict(pickle.loads(pickle.dumps(loaded))) == dataclasses.asdict(entry)
+
+
 def check_codecs(db):
     for codec in pickle, msgpack:
         with pytest.raises(TypeError, match='codec'):
