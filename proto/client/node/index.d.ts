@@ -58,7 +58,16 @@ export interface Entry<Value = Buffer> {
   cursor?: string;
 }
 
-/** As a value in a query's `where`, it finds the documents whose field is null, missing or an empty array. */
+/**
+ * As a value in a query's `where`, it finds the documents whose field is null, missing or an empty array.
+ * @example
+ * ```ts
+ * await db.declareIndex('chores', 'owner');
+ * await db.put('chores', 'dishes', '{"owner": null}', { consistency: 'quorum' });
+ * const unassigned = { where: { owner: MISSING } };
+ * for await (const { key } of db.scan('chores', unassigned)) console.log(String(key));  // dishes
+ * ```
+ */
 export const MISSING: unique symbol;
 
 /** A secondary index, as {@link Client.indexes} lists it. */

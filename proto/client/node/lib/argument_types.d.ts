@@ -210,9 +210,10 @@ export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
   limit?: number;
   /**
    * The value that each of these fields must have. Types never convert, so 3 is not '3'. An array matches by one of its
-   * elements. {@link MISSING} asks for a null or missing field. From 2^53 on, an integer must be a BigInt.
+   * elements. {@link MISSING} asks for a null or missing field, and other symbols are refused. From 2^53 on, an integer must
+   * be a BigInt.
    */
-  where?: Readonly<Record<string, string | number | bigint | boolean | typeof MISSING>>;
+  where?: Readonly<Record<string, string | number | bigint | boolean | symbol>>;
   /** Sort by this field, and then by key. */
   orderBy?: string;
   /** The lowest value of the field of `orderBy`. */
