@@ -271,8 +271,8 @@ static void remove_region(struct planner *planner, unsigned region)
         stays |= !row->member.removed && !row->goal.leaving;
         if (!row->member.removed && (command->lost || !plan_running(planner->input, id)))
             planner_remove(planner, row->member.name);
-        else if (command->force && changes_remove(planner->input->wanted, id))
-            planner_want(planner, (struct change){.kind = CHANGE_REMOVE, .id = id});
+        else
+            planner_repeat_removal(planner, id);
     }
     if (stays)
         want_copies(planner, command->region, 0);

@@ -24,6 +24,9 @@ __attribute__((format(printf, 2, 3))) void planner_refuse(struct planner *planne
 void planner_want(struct planner *planner, struct change change);
 void planner_add(struct planner *planner, const char *name);
 void planner_remove(struct planner *planner, const char *name);
+/* Repeating a pending removal changes nothing, unless it adds --force. Each further change would
+ * make the members begin their agreement again. */
+void planner_repeat_removal(struct planner *planner, uint64_t id);
 
 /* plan_loss.c */
 

@@ -486,6 +486,19 @@ static void test_giving_up_a_zone_needs_force_even_one_by_one(void **state)
     assert_accepted(ask(&f, PLAN_ADD, "g", 0));
 }
 
+static void test_a_removal_is_forced_only_once(void **state)
+{
+    FIXTURE(6);
+
+    (void)state;
+    f.dead = 1 << C;
+    assert_accepted(ask(&f, PLAN_REMOVE, "c", LOST));
+    assert_accepted(ask(&f, PLAN_REMOVE, "c", LOST | FORCE));
+    assert_int_equal(f.plan.changes.count, 1);
+    assert_accepted(ask(&f, PLAN_REMOVE, "c", LOST | FORCE));
+    assert_int_equal(f.plan.changes.count, 0);
+}
+
 static void test_only_a_receiver_that_compresses_needs_less_room(void **state)
 {
     FIXTURE(3);
@@ -653,6 +666,7 @@ int main(void)
         TEST(test_tombstones_need_only_the_spare_space),
         TEST(test_a_plan_counts_memory),
         TEST(test_giving_up_a_zone_needs_force_even_one_by_one),
+        TEST(test_a_removal_is_forced_only_once),
         TEST(test_only_a_receiver_that_compresses_needs_less_room),
         TEST(test_a_plan_counts_changes_that_wait_and_what_a_node_lacks),
         TEST(test_a_full_member_gets_no_partitions_until_the_change_is_complete),
