@@ -32,6 +32,7 @@ struct level_limits {
 
 /* How many of a region's `copies` the level counts. */
 unsigned levels_owners(enum consistency level, unsigned copies);
+bool levels_is_wide(enum consistency level); /* it asks other regions too */
 
 /* Gives some requests a level in place of their quorums. The values of `r`, `w`, `pr` and `pw` are
  * not sent then, but hold what the level must come to, for the checkers of the counts. */

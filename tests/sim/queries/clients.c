@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The clients that query. They draw from a random stream of their own. */
+#include "node/listing/gets.h"
 #include "node/listing/page.h"
 #include "tests/sim/world/cluster.h"
 
@@ -42,6 +43,24 @@ bool watched_settle_begin(struct listing *listing, struct page *page, struct byt
         }
     }
     return disputed;
+}
+
+/* Nor does it tell which gets the page has made. */
+struct call *real_gets_call(struct listing *listing, const struct rpc_request *get,
+                            unsigned partition, uint64_t deadline_ms,
+                            struct call_for call_for) __asm__("__real_gets_call");
+struct call *watched_gets_call(struct listing *listing, const struct rpc_request *get,
+                               unsigned partition, uint64_t deadline_ms,
+                               struct call_for call_for) __asm__("__wrap_gets_call");
+
+struct call *watched_gets_call(struct listing *listing, const struct rpc_request *get,
+                               unsigned partition, uint64_t deadline_ms, struct call_for call_for)
+{
+    const int key = ledger_key_find(get->bucket, get->key);
+
+    if (running && key >= 0 && get->method == RPC_GET && levels_is_wide(get->options.consistency))
+        running->wide_gets[key]++;
+    return real_gets_call(listing, get, partition, deadline_ms, call_for);
 }
 
 static uint64_t draw(struct sim_cluster *cluster, uint64_t limit)

@@ -99,7 +99,8 @@ struct queries {
     bool drawing;
     uint32_t serial;
     struct querier at[QUERIERS];
-    unsigned scripted_key; /* that a scenario writes */
+    unsigned scripted_key;           /* that a scenario writes */
+    unsigned wide_gets[LEDGER_KEYS]; /* that nodes have made for queries across regions */
 
     struct query_line operator_line;
     unsigned changing, tries; /* the index that the operator declares or drops, while it tries */

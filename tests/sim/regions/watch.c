@@ -94,7 +94,7 @@ static void check_crossings(struct sim_cluster *cluster, unsigned key, unsigned 
 {
     const struct ledger *ledger = &cluster->checker.ledger;
     const unsigned relayed = cluster->regions.relayed[key][site];
-    unsigned least = 0, most = 0, wide_gets = 0;
+    unsigned least = 0, most = 0, wide_gets = cluster->queries.wide_gets[key];
 
     for (const struct op *op = ledger->ops; op < ledger->ops + ledger->op_count; op++) {
         if (op->kind == OP_GET && op->level != CONSISTENCY_NONE &&
