@@ -134,6 +134,14 @@ static void draw_quorum(struct sim_cluster *cluster, struct rpc_options *options
     }
 }
 
+static bool has_registers(const struct sim_cluster *cluster, const struct walk *walk)
+{
+    for (unsigned number = 0; number < REGISTER_KEYS; number++)
+        if (walk_has_register(cluster, walk, number))
+            return true;
+    return false;
+}
+
 static void begin_any_walk(struct sim_cluster *cluster, struct querier *querier)
 {
     /* The first bucket has the most keys. */
@@ -142,7 +150,7 @@ static void begin_any_walk(struct sim_cluster *cluster, struct querier *querier)
                                inquiry_draw(&cluster->queries.prng));
 
     walk.options.registers = !querier->is_aimed && draw(cluster, 2) == 0;
-    walk.options.registers &= walk_register(cluster, &walk) >= 0;
+    walk.options.registers &= has_registers(cluster, &walk);
     walk.options.reverse = draw(cluster, 2) == 0;
     walk.breaks = draw(cluster, 3) == 0;
     if (draw(cluster, 2) == 0)

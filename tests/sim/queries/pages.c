@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Judges what the page of a query shows. Each page is a get in the ledger, so it has the excuses
- * that other reads have. A page of registers is also a get in the register's history. */
+ * that other reads have. A page of registers is also a get in the history of each. */
 #include "tests/sim/checkers/parts.h"
 #include "tests/sim/world/cluster.h"
 
@@ -33,7 +33,6 @@ void walk_broken(struct sim_cluster *cluster, const struct walk *walk, int key, 
 {
     const struct rpc_options *options = &walk->options;
     const struct bytes bucket = ledger_bucket(query_buckets[walk->bucket]);
-    const int number = walk_register(cluster, walk);
     CLEANUP(buffer_fini) struct buffer query = {0};
     char text[512];
     va_list arguments;
@@ -50,18 +49,17 @@ void walk_broken(struct sim_cluster *cluster, const struct walk *walk, int key, 
         (const char *)query.data, options->registers ? "registers" : "keys", (int)bucket.size,
         (const char *)bucket.data, options->reverse ? "reversed" : "forward", options->limit,
         options->r, options->consistency ? consistency_name(options->consistency) : "none", text);
-    if (number >= 0)
-        history_print(&cluster->register_checker.keys[number].history, cluster->heap.now_us);
+    for (unsigned number = 0; number < REGISTER_KEYS; number++)
+        if (walk_has_register(cluster, walk, number) && key == (int)register_names[number])
+            history_print(&cluster->register_checker.keys[number].history, cluster->heap.now_us);
     print_walk(&cluster->checker.ledger, walk);
 }
 
-int walk_register(const struct sim_cluster *cluster, const struct walk *walk)
+bool walk_has_register(const struct sim_cluster *cluster, const struct walk *walk, unsigned number)
 {
-    for (unsigned key = 0; walk->options.registers && key < cluster->registers.style.keys; key++)
-        if (bytes_equal(ledger_bucket(register_names[key]),
-                        ledger_bucket(query_buckets[walk->bucket])))
-            return (int)key;
-    return -1;
+    return walk->options.registers && number < cluster->registers.style.keys &&
+           bytes_equal(ledger_bucket(register_names[number]),
+                       ledger_bucket(query_buckets[walk->bucket]));
 }
 
 /* --- quorums --- */
@@ -81,7 +79,8 @@ void walk_page_begin(struct sim_cluster *cluster, struct walk *walk, unsigned no
 {
     struct checker *checker = &cluster->checker;
     struct walk_page *page = &walk->pages[walk->page_count];
-    const int number = walk_register(cluster, walk);
+    const struct history_op get = {
+        .caller = HISTORY_LISTER, .method = RPC_REGISTER_GET, .min = INT64_MIN, .max = INT64_MAX};
     struct op read = {.kind = OP_GET,
                       .client = WORKLOAD_CLIENTS,
                       .node = node,
@@ -93,14 +92,12 @@ void walk_page_begin(struct sim_cluster *cluster, struct walk *walk, unsigned no
 
     checker_sent(checker, &read, 1U << node);
     *page = (struct walk_page){.op = ledger_begin(&checker->ledger, &read, 0)};
-    if (number < 0)
-        return;
-    walk->lost |= cluster->register_checker.keys[number].losers != 0;
-    page->history_op = register_checker_begin(cluster, (unsigned)number,
-                                              &(struct history_op){.caller = HISTORY_LISTER,
-                                                                   .method = RPC_REGISTER_GET,
-                                                                   .min = INT64_MIN,
-                                                                   .max = INT64_MAX});
+    for (unsigned number = 0; number < REGISTER_KEYS; number++) {
+        if (!walk_has_register(cluster, walk, number))
+            continue;
+        walk->lost[number] |= cluster->register_checker.keys[number].losers != 0;
+        page->history_ops[number] = register_checker_begin(cluster, number, &get);
+    }
 }
 
 /* Gives the page the counts that its quorum stands for. */
@@ -237,32 +234,33 @@ static void take_values(struct sim_cluster *cluster, struct walk *walk, struct w
 static void take_state(struct sim_cluster *cluster, struct walk *walk, struct walk_entry *entry,
                        const msgpack_object *state)
 {
-    const int number = walk_register(cluster, walk);
     struct register_answer answer = {.outcome = HISTORY_DONE};
+    unsigned number = 0;
     struct bytes value;
 
-    if (number < 0 || entry->key != register_names[number] || unpack_find(state, "unsettled") ||
+    while (number < REGISTER_KEYS && register_names[number] != entry->key)
+        number++;
+    if (!walk_has_register(cluster, walk, number) || unpack_find(state, "unsettled") ||
         !unpack_bytes(unpack_find(state, "value"), &value) ||
         !unpack_uint(unpack_find(state, "version"), UINT64_MAX, &answer.version) ||
         !history_value_decode(value, &answer.value)) {
-        walk_broken(cluster, walk, -1, "it shows a guess, or a register that nobody wrote");
+        walk_broken(cluster, walk, (int)entry->key,
+                    "it shows a guess, or a register that nobody wrote");
         return;
     }
     if (history_value_matches(answer.value, &walk->inquiry))
         entry->places = UINT32_C(1) << document_place(history_document(answer.value));
-    register_checker_answered(cluster, (unsigned)number, walk->pages[entry->page].history_op,
+    register_checker_answered(cluster, number, walk->pages[entry->page].history_ops[number],
                               &answer);
 }
 
 /* Unless the page shows the register, its get tells nothing. walks.c judges the omission. */
-static void end_history_op(struct sim_cluster *cluster, struct walk *walk, unsigned history_op)
+static void end_history_op(struct sim_cluster *cluster, struct walk *walk, unsigned number,
+                           unsigned history_op)
 {
-    const int number = walk_register(cluster, walk);
-    struct register_key *held = &cluster->register_checker.keys[MAX(number, 0)];
+    struct register_key *held = &cluster->register_checker.keys[number];
 
-    if (number < 0)
-        return;
-    walk->lost |= held->losers != 0;
+    walk->lost[number] |= held->losers != 0;
     if (held->history.ops[history_op].outcome != HISTORY_UNKNOWN)
         return;
     held->history.ops[history_op].outcome = HISTORY_REFUSED;
@@ -318,5 +316,7 @@ void walk_page_end(struct sim_cluster *cluster, struct walk *walk, const msgpack
     }
     for (unsigned i = 0; entries && i < count && !cluster->checker.failed; i++)
         take_entry(cluster, walk, &entries[i]);
-    end_history_op(cluster, walk, page->history_op);
+    for (unsigned number = 0; number < REGISTER_KEYS; number++)
+        if (walk_has_register(cluster, walk, number))
+            end_history_op(cluster, walk, number, page->history_ops[number]);
 }

@@ -20,6 +20,7 @@
 #pragma once
 
 #include "proto/msgpack/tree.h"
+#include "tests/sim/checkers/register_checker.h"
 #include "tests/sim/checkers/scans.h"
 #include "tests/sim/following/followers.h"
 #include "tests/sim/queries/documents.h"
@@ -46,8 +47,8 @@ struct query_line {
 };
 
 struct walk_page {
-    unsigned op;         /* the get that stands for it in the ledger */
-    unsigned history_op; /* in a query of registers, the same in the register's history */
+    unsigned op;                         /* the get that stands for it in the ledger */
+    unsigned history_ops[REGISTER_KEYS]; /* the same in the history of each queried register */
     bool several_rounds, disputed;
 };
 
@@ -69,7 +70,8 @@ struct walk {
     struct walk_page pages[WALK_PAGES_MAX];
     struct walk_entry entries[WALK_ENTRIES_MAX];
     bool complete;
-    bool warned, lost; /* a page was `incomplete`; an owner of the register had lost data */
+    bool warned;              /* a page was `incomplete` */
+    bool lost[REGISTER_KEYS]; /* an owner of the register had lost data */
 };
 
 struct querier {
@@ -150,7 +152,7 @@ void queries_operator_answered(struct sim_cluster *cluster, const struct rpc_res
 /* pages.c judges what a page shows, and walks.c what a whole walk must show. */
 void walk_broken(struct sim_cluster *cluster, const struct walk *walk, int key, const char *format,
                  ...) __attribute__((format(printf, 4, 5)));
-int walk_register(const struct sim_cluster *cluster, const struct walk *walk); /* -1: none */
+bool walk_has_register(const struct sim_cluster *cluster, const struct walk *walk, unsigned number);
 void walk_page_begin(struct sim_cluster *cluster, struct walk *walk, unsigned node);
 /* Takes the first `count` of the entries, which is NULL if the page has failed. */
 void walk_page_end(struct sim_cluster *cluster, struct walk *walk, const msgpack_object *entries,

@@ -195,7 +195,7 @@ static void check_register(struct sim_cluster *cluster, const struct walk *walk,
     const struct register_key *held = &cluster->register_checker.keys[number];
     const struct history *history = &held->history;
     const struct history_op *put =
-        last_put(history, history->ops[walk->pages[0].history_op].begin_us);
+        last_put(history, history->ops[walk->pages[0].history_ops[number]].begin_us);
     bool is_busy = false, has_failed_write = false;
 
     if (!put || !is_lasting_match(put, &walk->inquiry) || !walk->complete || held->excused_us)
@@ -212,16 +212,17 @@ static void check_register(struct sim_cluster *cluster, const struct walk *walk,
     }
     cluster->queries.counts.stayed += !has_failed_write && !is_busy;
     cluster->queries.counts.busy += !has_failed_write && is_busy;
-    if (walk->entry_count == 0 && !excused(EXCUSE_FAILED_WRITE, has_failed_write) &&
-        !excused(EXCUSE_REGISTER_UNLISTED, walk->warned && walk->lost))
-        walk_broken(cluster, walk, -1, "a register is missing that has matched since %.6f",
+    if (!shows_key(walk, register_names[number]) &&
+        !excused(EXCUSE_FAILED_WRITE, has_failed_write) &&
+        !excused(EXCUSE_REGISTER_UNLISTED, walk->warned && walk->lost[number]))
+        walk_broken(cluster, walk, (int)register_names[number],
+                    "a register is missing that has matched since %.6f",
                     (double)put->begin_us / 1e6);
 }
 
 void walk_judge(struct sim_cluster *cluster, const struct walk *walk)
 {
     const struct bytes bucket = ledger_bucket(query_buckets[walk->bucket]);
-    const int number = walk_register(cluster, walk);
     bool due[POSITIONS] = {0};
 
     if (!is_in_order(walk, due))
@@ -233,6 +234,7 @@ void walk_judge(struct sim_cluster *cluster, const struct walk *walk)
         if (!walk->options.registers && bytes_equal(ledger_bucket(key), bucket))
             check_key(cluster, walk, key, due);
     }
-    if (number >= 0)
-        check_register(cluster, walk, (unsigned)number);
+    for (unsigned number = 0; number < REGISTER_KEYS; number++)
+        if (walk_has_register(cluster, walk, number))
+            check_register(cluster, walk, number);
 }

@@ -32,7 +32,7 @@ void registers_init(struct sim_cluster *cluster)
     struct driver_config *config = &cluster->driver.config;
     struct prng *prng = &registers->prng;
 
-    register_names_choose(cluster->options.register_followers);
+    register_names_choose(cluster->options.register_followers || cluster->options.queries);
     registers_watch_routing(NULL);
     register_listings_init(cluster);
     prng->state = ~cluster->options.seed;
