@@ -73,24 +73,29 @@ def start_cpu_s(node: Node, options: dict[str, Any], end: Callable[[], None]) ->
     return cpu_s([node.pid])
 
 
+def starts_cpu_s(node: Node, options: dict[str, Any], count: int) -> tuple[float, float]:
+    """A start after a clean stop, and one after a crash that follows new values for a quarter of the keys."""
+    clean = min(start_cpu_s(node, options, node.stop) for _ in range(3))
+    put_documents(node, range(0, count, 4))
+    return clean, min(start_cpu_s(node, options, node.kill) for _ in range(3))
+
+
 def measure_starts(count: int) -> None:
     with temporary_cluster() as cluster:
         node, = cluster.start('a', loops=1, segment_bytes=None, memory_max='2 GiB')
         put_documents(node, range(count))
         await_page(node, {'limit': 1})
-        with_keys = min(start_cpu_s(node, {'limit': 1}, node.stop) for _ in range(3))
+        with_keys = starts_cpu_s(node, {'limit': 1}, count)
         before = cpu_s_when_idle([node.pid])
         declare(node, 'orders', 'status', 'created')
         await_page(node, NEWEST)
         print(f'a build: {(cpu_s([node.pid]) - before) / count * 1e6:.1f} us of CPU time for each document, '
               f'and {entry_bytes(node):.0f} B for each entry', flush=True)
-        with_terms = min(start_cpu_s(node, NEWEST, node.stop) for _ in range(3))
-        print(f'a start with {count:,} documents: {with_keys:.2f} s of CPU time with an index of keys, and '
-              f'{with_terms:.2f} s with a secondary index too, which is {with_terms / with_keys:.1f} times '
-              f'as much; {entry_bytes(node):.0f} B for each entry', flush=True)
-        put_documents(node, range(0, count, 4))
-        print(f'after a quarter has got new terms: {entry_bytes(node):.0f} B for each entry; a start after '
-              f'a crash then takes {start_cpu_s(node, NEWEST, node.kill):.2f} s of CPU time', flush=True)
+        with_terms = starts_cpu_s(node, NEWEST, count)
+        for end, keys, terms in zip(['a clean stop', 'a crash'], with_keys, with_terms):
+            print(f'a start after {end}: {keys:.2f} s of CPU time with an index of keys, and {terms:.2f} s '
+                  f'with a secondary index too, which is {terms / keys:.1f} times as much', flush=True)
+        print(f'after a quarter has got new terms: {entry_bytes(node):.0f} B for each entry', flush=True)
 
 
 def spent_on(nodes: list[Node], work: Callable[[], object]) -> tuple[float, float, float]:
@@ -125,31 +130,31 @@ def measure_queries(count: int) -> None:
         assert len(page['entries']) == limit
 
     def find(number: int, limit: int) -> list[bytes]:
-        page = node.call('scan', 'by city', {**QUORUM, 'prefix': city_of(number) + '/', 'limit': limit})
+        page = node.call('scan', 'by-city', {**QUORUM, 'prefix': city_of(number) + '/', 'limit': limit})
         assert len(page['entries']) == limit
-        return [entry['values'][0] for entry in page['entries']]
+        return [entry['values'][0]['value'] for entry in page['entries']]
 
     def look_up(number: int, limit: int) -> None:
         send(node, (('register_get', 'users', key) for key in find(number, limit)))
 
     def move_by_hand(number: int) -> None:
         key = key_of(number)
-        node.call('put', 'by city', f'moved/{key}', key, {'consistency': 'quorum'})
+        node.call('put', 'by-city', f'moved/{key}', key, {'consistency': 'quorum'})
         version = node.call('register_get', 'users', key)['version']
         node.call('register_put', 'users', key, document(number, 'moved'), {'if_match': version})
-        node.call('delete', 'by city', f'{city_of(number)}/{key}', {'consistency': 'quorum'})
+        node.call('delete', 'by-city', f'{city_of(number)}/{key}', {'consistency': 'quorum'})
 
     with temporary_cluster() as cluster:
         nodes = start_with_admin(cluster, 'abcdefghijklmnop'[:count], loops=1, read_repair_chance='0 %',
                                  zones=[f'zone-{number % 3}' for number in range(count)])
         node = nodes[0]
         declare(node, 'indexed', 'city')
-        command(node, ['group', 'by city', '/'])
+        command(node, 'group by-city /')
         for number in range(USERS):
             key, city = key_of(number), city_of(number)
             send(node, [('register_put', 'indexed', key, document(number, city)),
                         ('register_put', 'users', key, document(number, city)),
-                        ('put', 'by city', f'{city}/{key}', key, {'w': 3})])
+                        ('put', 'by-city', f'{city}/{key}', key, {'w': 3})])
         for number in range(CITIES):  # This builds the sorted index, and settles the registers.
             look_up(number, 50)
             query(number, 50)
