@@ -293,6 +293,23 @@ static void test_a_followed_register_gets_one_notice_of_its_expiry(void **state)
     assert_int_equal(sequence_of_k(f), sequence);
 }
 
+/* No get of this follower removes the value, so it would read the record in every round. */
+static void test_an_expiry_outside_the_prefix_is_read_only_once(void **state)
+{
+    struct fixture *f = followed(state, true, purge_late);
+    uint64_t sequence;
+
+    follower.options.set |= RPC_OPTION_PREFIX;
+    follower.options.prefix = text("a");
+    follower.options.cursor = text("");
+    catch_up(f);
+    assert_int_equal(notices_after_an_expiry(f), 1);
+    sequence = sequence_of_k(f);
+    catch_up(f);
+    node_rig_run(&f->rig, 5000);
+    assert_int_equal(sequence_of_k(f), sequence);
+}
+
 static void test_a_follower_of_plain_keys_makes_registers_no_dearer(void **state)
 {
     assert_int_equal(notices_after_an_expiry(followed(state, false, purge_late)), 0);
@@ -312,6 +329,7 @@ int main(void)
         TEST(test_a_purged_delete_causes_a_reset),
         TEST(test_keep_deletes_keeps_the_deletes_of_registers),
         TEST(test_a_followed_register_gets_one_notice_of_its_expiry),
+        TEST(test_an_expiry_outside_the_prefix_is_read_only_once),
         TEST(test_a_follower_of_plain_keys_makes_registers_no_dearer),
     };
 
