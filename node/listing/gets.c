@@ -70,6 +70,13 @@ struct get_note *gets_note(struct listing *listing, uint64_t subject)
     return note;
 }
 
+const struct get_note *gets_find_note(const struct listing *listing, uint64_t subject)
+{
+    const struct get_note *note = &listing->notes[subject % GET_NOTES];
+
+    return note->subject == subject ? note : NULL;
+}
+
 /* If another get of the subject has succeeded meanwhile, the failure is not the subject's. And a
  * get that has timed out proves nothing for a page that has clearly more time. The pages of one
  * listing differ a little, because libraries send the time that is left. */

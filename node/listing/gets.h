@@ -26,6 +26,8 @@ bool gets_may_succeed_later(enum rpc_error error, bool had_time);
 uint64_t gets_owners_of(const struct layout *layout, unsigned partition);
 /* Returns the note on the subject. It replaces any other that has the same slot. */
 struct get_note *gets_note(struct listing *listing, uint64_t subject);
+/* Like gets_note, but replaces nothing. Returns NULL if there is no note on the subject. */
+const struct get_note *gets_find_note(const struct listing *listing, uint64_t subject);
 /* `time_ms` is the whole time of the page that has asked, here and in gets_are_hopeless. */
 void gets_note_failure(struct listing *listing, struct get_note *note, uint64_t asked_us,
                        enum rpc_error error, uint64_t time_ms);

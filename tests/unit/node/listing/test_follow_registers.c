@@ -160,6 +160,31 @@ static void test_a_stuck_register_delays_one_page_and_stops_no_other(void **stat
     assert_int_equal(follower.values['k'], 0);
 }
 
+static uint64_t slot_of_note(const char *key)
+{
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
+
+    return digest64(register_name(text("b"), text(key), room)) % GET_NOTES;
+}
+
+static void test_the_gets_of_other_registers_leave_the_note_on_a_stuck_one(void **state)
+{
+    struct fixture *f = followed(state, true, NULL);
+    char other[16] = "a";
+
+    for (unsigned i = 0; slot_of_note(other) != slot_of_note("k"); i++)
+        (void)snprintf(other, sizeof(other), "a%u", i);
+    put_doubtful(f, "k");
+    block(f, "k");
+    assert_true(fail_page(f, "the register k has changed") > QUICK_MS);
+    put_doubtful(f, other);
+    assert_false(take(f, ask(f)));
+    assert_int_equal(follower.values['a'], 0);
+    put_doubtful(f, other);
+    assert_false(take(f, ask(f)));
+    assert_int_equal(gets(f), 3);
+}
+
 static void test_owners_that_answer_no_get_delay_only_one_page(void **state)
 {
     struct fixture *f = followed(state, true, NULL);
@@ -322,6 +347,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_write_wakes_the_follower_and_needs_no_get),
         TEST(test_a_stuck_register_delays_one_page_and_stops_no_other),
+        TEST(test_the_gets_of_other_registers_leave_the_note_on_a_stuck_one),
         TEST(test_owners_that_answer_no_get_delay_only_one_page),
         TEST(test_a_patient_follower_does_not_stop_the_others_for_long),
         TEST(test_a_lease_does_not_end_because_its_page_is_slow),
