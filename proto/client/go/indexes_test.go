@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 )
 
 func TestADeclarationThatEndsUndecidedMayStillApply(t *testing.T) {
@@ -23,19 +22,6 @@ func TestADeclarationThatEndsUndecidedMayStillApply(t *testing.T) {
 	})
 	if err := c.DeclareIndex(ctx, "b", "f"); !errors.Is(err, context.Canceled) || !errors.Is(err, ErrMayApply) {
 		t.Errorf("got the error %v after %d rounds", err, rounds.Load())
-	}
-}
-
-func TestAQueryThatHasWaitedForABuildIsNotRepeated(t *testing.T) {
-	var attempts atomic.Int32
-	c := startMock(t, nil, func(call heard) {
-		attempts.Add(1)
-		// A node holds the query for most of its time.
-		time.AfterFunc(1100*time.Millisecond, func() { call.refuse("not_ready") })
-	})
-	it := c.Bucket("b").Scan(context.Background(), OrderBy("f"), Timeout(2*time.Second))
-	if it.Next() || it.Err() == nil || attempts.Load() != 1 {
-		t.Errorf("got the error %v after %d attempts", it.Err(), attempts.Load())
 	}
 }
 

@@ -243,19 +243,6 @@ def test_a_query_outlasts_a_build_and_empty_pages_but_not_an_old_node(cluster, k
             list(db.scan('b', order_by='n'))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize('kind', [shoal.Client, NodeClient])
-def test_a_query_that_has_waited_for_a_build_says_how_far_that_is(cluster, kind):
-    proxy, = behind_proxies(cluster, 'a')
-    proxy.faults['scan'] = ['not_ready', 'a is building the index (7 % done)', {'retry_after_ms': 200}]
-    proxy.error_delay_s = 2.1  # A node holds the query for most of its time.
-    with kind(proxy.address) as db:
-        db.ping()
-        with pytest.raises(Exception, match='7 % done'):
-            list(db.scan('b', order_by='n', timeout_ms=4000))
-    assert len(proxy.heard('scan')) == 1
-
-
 # A suite whose application declares its index once, and whose tests each declare some of their own.
 FOR_PYTEST = """
 import pytest

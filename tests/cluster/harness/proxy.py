@@ -63,7 +63,6 @@ class Proxy:
         self.splits = splits  # each key of a batch is heard, and gets its fault, as a single request
         self.requests = []  # (method, params)
         self.faults = {}  # by method: WITHHOLD, an error, a result (a dict), or bytes to send back
-        self.error_delay_s = 0  # how long it holds a request before it sends an error from `faults`
         self.unknown = ()  # options that are refused, as by an older node
         self.hidden = ()  # keys that are removed from results
         self.edit = None  # a function that may change each result
@@ -107,9 +106,6 @@ class Proxy:
                     client.sendall(fault)
                 elif isinstance(fault, dict):
                     client.sendall(msgpack.packb([1, msgid, None, fault]))
-                elif fault and self.error_delay_s:
-                    late = msgpack.packb([1, msgid, fault, None])
-                    threading.Timer(self.error_delay_s, client.sendall, [late]).start()
                 elif fault:
                     client.sendall(msgpack.packb([1, msgid, fault, None]))
                 else:
