@@ -492,6 +492,8 @@ static void test_a_build_books_the_time_for_its_terms(void **state)
         assert_in_range(booked_for_build(f, "tags[]"), counts[i] * TAGS, counts[i] * TAGS * 10);
         secondary_enter_epoch(replica_of(f, 0)); /* which does not declare it */
     }
+    /* So many terms keep the reads of the log short, because requests wait for each. */
+    assert_in_range(replica_of(f, 0)->sorted.read_size, 8 * KIB, 64 * KIB);
 }
 
 /* --- memory --- */
