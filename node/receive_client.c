@@ -107,6 +107,17 @@ static bool index_is_spreading(const struct node *node, const struct declared_in
     return is_changed && is_awaited && !node->cluster.all_announced;
 }
 
+/* A drop is not done while a declaration for its bucket waits, because that may bring the index. */
+static bool epoch_fulfils(const struct node *node, const struct rpc_request *request,
+                          const struct declared_index *index)
+{
+    const bool exists = indexes_have(&node->cluster.epoch->indexes, index);
+
+    if (request->method == RPC_DECLARE_INDEX)
+        return exists;
+    return !exists && !(node->cluster.declaring & progress_bucket_bit(request->bucket));
+}
+
 /* Clients repeat `declare_index` and `drop_index` until they are done, so a busy control only means
  * "not yet". A repeated declaration never reaches the control, because its token may be too weak to
  * declare the index again after a drop. */
@@ -120,8 +131,7 @@ static void set_index(struct node *node, struct client_call *call)
         rpc_error_encode(&call->answer, request->id, why.error, why.message, &RPC_NO_DETAILS);
     else if (node->cluster.is_out)
         answer_not_ready(call, node->cluster.forming);
-    else if (indexes_have(&node->cluster.epoch->indexes, &index) ==
-             (request->method == RPC_DECLARE_INDEX))
+    else if (epoch_fulfils(node, request, &index))
         rpc_index_answer(request, !index_is_spreading(node, &index), &call->answer);
     else if (node->asks_control)
         rpc_index_answer(request, false, &call->answer);

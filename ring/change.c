@@ -81,6 +81,13 @@ void changes_fini(struct changes *changes)
     *changes = (struct changes){0};
 }
 
+bool changes_have(const struct changes *changes, const struct change *change)
+{
+    unsigned index;
+
+    return find(changes, change, &index);
+}
+
 void changes_add(struct changes *changes, const struct change *change)
 {
     unsigned index;

@@ -52,6 +52,7 @@ struct changes {
 };
 
 void changes_fini(struct changes *changes);
+bool changes_have(const struct changes *changes, const struct change *change);
 void changes_add(struct changes *changes, const struct change *change);
 void changes_join(struct changes *changes, const struct changes *other);
 void changes_subtract(struct changes *changes, const struct changes *other);

@@ -16,7 +16,7 @@
 enum {
     /* For this long after a start, a member that gossip has not shown may well be running. */
     MEETING_MS = 5000,
-    NAMES_SIZE = 160, /* the part of a refusal that is left for names */
+    NAMES_SIZE = 144, /* the part of a refusal that is left for names */
 };
 
 /* Appends the index's fields, each escaped for the log or as it is, with commas between them. */
@@ -111,7 +111,8 @@ static const char *member_without_disk(const struct control *control)
     return NULL;
 }
 
-static int check_cluster(const struct control *control, struct rpc_refusal *ret_refusal)
+static int check_cluster(const struct control *control, const struct change *change,
+                         struct rpc_refusal *ret_refusal)
 {
     const char *too_old = control_member_without(control, FEATURE_INDEXES);
     const char *diskless = member_without_disk(control);
@@ -125,10 +126,14 @@ static int check_cluster(const struct control *control, struct rpc_refusal *ret_
         return RPC_E_REFUSED;
     }
     if (down > 0) {
+        /* A change that began before their failure was noticed cannot be taken back. */
+        const bool has_begun = changes_have(&control->agreement.wanted, change);
+
         return rpc_refuse(ret_refusal, RPC_REFUSED,
-                          "a change of indexes needs every member, but %s %s down; try again when "
-                          "%s back",
-                          names, down == 1 ? "is" : "are", down == 1 ? "it is" : "they are");
+                          "a change of indexes needs every member, but %s %s down; %s when %s back",
+                          names, down == 1 ? "is" : "are",
+                          has_begun ? "it has begun, and will apply" : "try again",
+                          down == 1 ? "that one is" : "they are");
     }
     if (diskless) {
         return rpc_refuse(ret_refusal, RPC_REFUSED,
@@ -157,10 +162,12 @@ int indexing_plan(const struct control *control, const struct rpc_request *reque
     const bool declares = request->method == RPC_DECLARE_INDEX;
     /* With a fixed `rev`, the same request at several members is one change. */
     struct change change = {.rev = 1, .kind = declares ? CHANGE_INDEX : CHANGE_DROP_INDEX};
+    bool exists;
 
     if (rpc_index_decode(request, &change.index, ret_refusal) != 0)
         return RPC_E_REFUSED;
-    if (indexes_have(indexes, &change.index) == declares) /* the loop is an epoch behind */
+    exists = indexes_have(indexes, &change.index);
+    if (declares && exists) /* the loop is an epoch behind */
         return 0;
     if (declares && check_room(indexes, &change.index, ret_refusal) != 0) {
         ret_refusal->reason = REASON_INDEX_CONFLICT;
@@ -168,9 +175,9 @@ int indexing_plan(const struct control *control, const struct rpc_request *reque
     }
     if (is_meeting_members(control))
         return 0;
-    if (check_cluster(control, ret_refusal) != 0)
+    if (check_cluster(control, &change, ret_refusal) != 0)
         return RPC_E_REFUSED;
-    if (!must_wait(control))
+    if (exists != declares && !must_wait(control))
         changes_add(changes, &change);
     return 0;
 }

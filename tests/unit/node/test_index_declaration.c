@@ -300,6 +300,27 @@ static void test_a_repetition_is_done_at_once_after_a_restart(void **state)
     assert_string_equal(code(f, ask(f, 0, RPC_DECLARE_INDEX, "new")), "refused");
 }
 
+static void test_a_declaration_that_waits_is_neither_called_off_nor_dropped(void **state)
+{
+    static const char begun[] = "it has begun, and will apply";
+    struct fixture *f = *state;
+    const struct buffer *answer;
+
+    form(f, 3, 3);
+    node_rig_run(&f->rig, 100);
+    node_rig_kill(&f->rig, 2);
+    assert_false(is_declared(f, 0, "a"));
+    node_rig_run(&f->rig, 20000);
+    answer = &f->rig.answers[ask(f, 1, RPC_DECLARE_INDEX, "a")].bytes;
+    assert_non_null(memmem(answer->data, answer->size, begun, strlen(begun)));
+    answer = &f->rig.answers[ask(f, 1, RPC_DECLARE_INDEX, "other")].bytes;
+    assert_non_null(memmem(answer->data, answer->size, "try again", strlen("try again")));
+    assert_string_equal(code(f, ask(f, 1, RPC_DROP_INDEX, "a")), "refused");
+    node_rig_start(&f->rig, 2);
+    node_rig_run(&f->rig, 10000);
+    assert_int_equal(epoch_at(f, 2)->indexes.count, 1);
+}
+
 static void give_up_soon(struct node_config *config)
 {
     config->give_up_after_ms = 5000;
@@ -339,6 +360,7 @@ int main(void)
         TEST(test_a_declaration_is_done_when_all_running_members_know_it),
         TEST(test_a_member_that_restarts_behind_does_not_deny_the_index),
         TEST(test_a_repetition_is_done_at_once_after_a_restart),
+        TEST(test_a_declaration_that_waits_is_neither_called_off_nor_dropped),
         TEST(test_a_waiting_index_does_not_keep_a_member_from_being_given_up),
     };
 
