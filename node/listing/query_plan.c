@@ -109,10 +109,12 @@ static void refuse_without_index(const struct indexes *indexes, struct bytes buc
         }
     }
     text_make_readable((char *)arguments.data, arguments.size);
-    (void)rpc_refuse(
-        why, RPC_BAD_REQUEST, "no index fits this query, which needs declare_index(%.*s)%s",
-        (int)arguments.size, (const char *)arguments.data,
-        arrays == 0 && text->equalities > 0 ? "; write [] behind a field that holds an array" : "");
+    (void)rpc_refuse(why, RPC_BAD_REQUEST,
+                     "no index fits this query, which needs declare_index(%.*s)%s",
+                     (int)arguments.size, (const char *)arguments.data,
+                     arrays == 0 && text->equalities > 0
+                         ? "; but write [] behind a field that holds an array, or it finds nothing"
+                         : "");
     text_make_readable(why->message, strlen(why->message)); /* a name may be cut off */
     why->reason = REASON_NO_INDEX;
 }

@@ -73,7 +73,8 @@ export function withQuery(options) {
     const value = rest[protocolName(name)];
     delete rest[protocolName(name)];
     if (name === 'where') return whereMembers(value);
-    return `"${protocolName(name)}":${scalarText(`option '${name}'`, value, 'give a value, or leave the option out')}`;
+    const advice = 'give a string or a number, or leave the option out';
+    return `"${protocolName(name)}":${scalarText(`option '${name}'`, value, advice)}`;
   });
   if (members.length > 0) {
     return { ...rest, query: toBytes('the query as JSON', `{${members}}`, 1, QUERY_BYTES_MAX), cursor: cursorBytes(cursor) };

@@ -30,7 +30,7 @@ def take_query(options: Options) -> Options:
         if name == 'where':
             query.update(_split_where(query.pop('where')))
         else:
-            _check_scalar(f'option {name!r}', value, 'give a value, or leave the option out')
+            _check_scalar(f'option {name!r}', value, 'give a str or a number, or leave the option out')
     text = json.dumps(query, ensure_ascii=False, separators=(',', ':'))
     return {'query': to_bytes('the query as JSON', text, 1, _QUERY_BYTES_MAX),
             'cursor': _to_cursor(options.pop('cursor', None))}

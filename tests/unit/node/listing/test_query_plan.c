@@ -85,7 +85,7 @@ static void test_the_smallest_and_then_the_oldest_index_that_fits_is_chosen(void
 static void test_a_refusal_gives_the_declaration(void **state)
 {
     (void)state;
-    assert_refused("{'where':{'x':'secret'}}", "declare_index('b', 'x'); write []");
+    assert_refused("{'where':{'x':'secret'}}", "declare_index('b', 'x'); but write []");
     assert_int_equal(refusal.reason, REASON_NO_INDEX);
     assert_refused("{'order_by':'x','where':{'t':1}}", "declare_index('b', 't[]', 'x')");
     assert_refused("{'where':{'n[]':1}}", "declare_index('b', 'n[]')");
