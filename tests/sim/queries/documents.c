@@ -284,10 +284,11 @@ static bool is_within(const struct scalar *rank, unsigned bound, const struct sc
 
 bool inquiry_matches(const struct inquiry *inquiry, unsigned document)
 {
-    for (unsigned bound = 0; bound < INQUIRY_BOUNDS; bound++)
+    for (unsigned bound = 0; bound < INQUIRY_BOUNDS; bound++) {
         if (inquiry->bounds[bound] &&
             !is_within(rank_of(document), bound, &ranks[inquiry->bounds[bound]]))
             return false;
+    }
     return (!inquiry->status || statuses[inquiry->status].place == status_of(document)->place) &&
            (!inquiry->rank || ranks[inquiry->rank].place == rank_of(document)->place) &&
            (!inquiry->tag || tag_lists[tag_list_of(document)].tags >> inquiry->tag & 1);

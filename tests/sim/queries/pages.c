@@ -154,10 +154,11 @@ static bool is_replaced_by(const struct checker *checker, unsigned number, const
     const struct value *value = &ledger->values[number];
     const uint64_t clocks_us = (uint64_t)(checker->time_ahead_ms - checker->time_behind_ms) * 1000;
 
-    if (ledger_class(write->key) == KEY_LWW)
+    if (ledger_class(write->key) == KEY_LWW) {
         return value->mint_count > 0 &&
                value->mints[value->mint_count - 1].at_us + clocks_us < write->begin_us &&
                !ledger_escapes_by_rescue(ledger, number, write);
+    }
     return write->has_context && value->mint_count == 1 &&
            ledger_dots_covered(ledger, &ledger->key[write->key].purged, number) == 0 &&
            ledger_dots_covered(ledger, &write->context.clock, number) > 0;
@@ -170,10 +171,11 @@ static bool had_expired(const struct checker *checker, unsigned number, const st
     const uint64_t earliest_ms =
         checker->epoch_ms + read->begin_us / 1000 + (uint64_t)checker->time_behind_ms;
 
-    for (unsigned i = 0; i < value->mint_count; i++)
+    for (unsigned i = 0; i < value->mint_count; i++) {
         if (value->mints[i].expires_ms == 0 ||
             value->mints[i].expires_ms + ROUNDING_MS > earliest_ms)
             return false;
+    }
     return value->mint_count > 0 && !checker->wrong_clocks;
 }
 

@@ -214,10 +214,11 @@ static void check_register(struct sim_cluster *cluster, const struct walk *walk,
     cluster->queries.counts.busy += !has_failed_write && is_busy;
     if (!shows_key(walk, register_names[number]) &&
         !excused(EXCUSE_FAILED_WRITE, has_failed_write) &&
-        !excused(EXCUSE_REGISTER_UNLISTED, walk->warned && walk->lost[number]))
+        !excused(EXCUSE_REGISTER_UNLISTED, walk->warned && walk->lost[number])) {
         walk_broken(cluster, walk, (int)register_names[number],
                     "a register is missing that has matched since %.6f",
                     (double)put->begin_us / 1e6);
+    }
 }
 
 void walk_judge(struct sim_cluster *cluster, const struct walk *walk)
