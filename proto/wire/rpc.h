@@ -122,6 +122,7 @@ enum rpc_error rpc_error_of(struct bytes text);
     X(BAD_CURSOR, "bad_cursor")                                                                    \
     X(ID_AHEAD, "id_ahead")                                                                        \
     X(NO_INDEX, "no_index")                                                                        \
+    X(BUILDING, "building")                                                                        \
     X(INDEX_CONFLICT, "index_conflict")                                                            \
     X(TLS, "tls")                                                                                  \
     X(CERTIFICATE, "certificate") /* only libshoal gives this and those below */                   \

@@ -34,3 +34,10 @@ func TestAQueryNamesTheReleaseThatItNeeds(t *testing.T) {
 		t.Errorf("got the error %v", it.Err())
 	}
 }
+
+func TestAWaitForABuildDoesNotNarrowTheWindow(t *testing.T) {
+	err := &Error{Code: "timeout", Details: map[string]any{"reason": "building"}}
+	if end, _ := endingOf(err); end != endAnswered {
+		t.Errorf("got the ending %v", end)
+	}
+}

@@ -92,7 +92,7 @@ func (r *request) leaveWindow(k *conn, p passage, answer reply) {
 // endingOf returns false for an error that says nothing about the node's load.
 func endingOf(err *Error) (ending, bool) {
 	switch {
-	case err == nil:
+	case err == nil || err.detail("reason") == "building":
 		return endAnswered, true
 	case err.Code == "overloaded" && err.detail("reason") != "rate_limit":
 		return endRefused, true

@@ -847,7 +847,7 @@ export class Client {
    * declare. With 'bad_cursor', the cursor is damaged or belongs to another query.
    * @throws {@link Full} if the nodes have no memory for the sorted index, which a bucket's first scan builds, or for the
    * secondary index.
-   * @throws {@link Timeout} if a secondary index is still being built. The message says how far that is.
+   * @throws {@link Timeout} with the reason 'building' if a secondary index is not built yet. The message says how far it is.
    * @throws {@link ShoalError} as for `get`, while you iterate.
    * @example
    * ```ts

@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import pickle
+import subprocess
 import sys
 import types
 
@@ -241,6 +242,41 @@ def test_a_query_outlasts_a_build_and_empty_pages_but_not_an_old_node(cluster, k
         proxy.unknown = ['query']
         with pytest.raises(Exception, match='too old for queries'):
             list(db.scan('b', order_by='n'))
+
+
+# Each program gets a key, queries, and gets five more keys, which a window of two would hold back.
+AFTER_A_BUILD = {'python': """
+import asyncio, shoal
+async def main():
+    db = shoal.AsyncClient('NODE', timeout_ms=60000)
+    await db.ping()
+    gets = [asyncio.create_task(db.get('b', 'first'))]
+    await db.ping()
+    try:
+        await anext(db.scan('b', order_by='n'))
+    except shoal.Timeout:
+        await asyncio.gather(*gets, *[db.get('b', key) for key in 'abcde'])
+asyncio.run(main())
+""", 'node_js': """
+const { Client } = await import('CLIENTS/node/lib/client.js');
+const db = new Client('NODE', { timeoutMs: 60000 });
+await db.ping();
+db.get('b', 'first');
+await db.scan('b', { orderBy: 'n' }).next().catch(() => [...'abcde'].map((key) => db.get('b', key)));
+"""}
+
+
+@pytest.mark.parametrize('language', AFTER_A_BUILD)
+def test_a_wait_for_a_build_does_not_narrow_the_window(cluster, language):
+    proxy, = behind_proxies(cluster, 'a')
+    proxy.faults = {'get': b'', 'scan': ['timeout', '7 % done', {'reason': 'building'}]}
+    program = AFTER_A_BUILD[language].replace('NODE', proxy.address).replace('CLIENTS', str(CLIENTS))
+    command = [sys.executable, '-Bc'] if language == 'python' else ['node', '--input-type=module', '-e']
+    with subprocess.Popen([*command, program], cwd=CLIENTS / 'python') as process:
+        try:
+            wait_until('all gets are sent', lambda: len(proxy.heard('get')) >= 6)
+        finally:
+            process.kill()
 
 
 # A suite whose application declares its index once, and whose tests each declare some of their own.

@@ -342,8 +342,9 @@ static void test_an_owner_that_lacks_the_declaration_makes_the_query_wait(void *
 
     while (behind->sorted.sets.count > 0)
         sorted_drop(behind, 0);
-    assert_fails(f, begin_query(f, by_n), "timeout",
-                 "beta is building the bucket's secondary index (0 % done)");
+    request = begin_query(f, by_n);
+    assert_fails(f, request, "timeout", "beta is building the bucket's secondary index (0 % done)");
+    assert_true(answer_has(f, request, "reason\250building"));
     assert_int_equal(behind->sorted.sets.count, 0);
     request = begin_query(f, by_n);
     secondary_enter_epoch(behind);

@@ -232,6 +232,21 @@ static void test_timeouts_narrow_the_window_until_the_link_has_been_idle(void **
     finish(&node.f);
 }
 
+static void test_a_wait_for_a_build_does_not_narrow_the_window(void **state)
+{
+    const struct rpc_details details = {.reason = REASON_BUILDING};
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct busy_node node;
+
+    (void)state;
+    start_busy(&node, 1);
+    assert_int_equal(offer(&node, 2), 2);
+    rpc_error_encode(&buffer, node.owed[node.answered++], RPC_TIMEOUT, "7 % done", &details);
+    answer_bytes(&node.f, node.link, &buffer);
+    assert_int_equal(offer(&node, 10), 11);
+    finish(&node.f);
+}
+
 /* An idle node needs `took_ms` for each of 200 requests a second, as with slow syncs or far peers.
  * From second 1 to 4 it finishes none. Returns how many requests fail from second 8 on. */
 static unsigned failures_after_a_stall(unsigned took_ms)
@@ -495,6 +510,7 @@ int main(void)
         cmocka_unit_test(test_goodput_holds_for_callers_that_leave_early),
         cmocka_unit_test(test_refusals_narrow_the_window_until_answers_are_quick),
         cmocka_unit_test(test_timeouts_narrow_the_window_until_the_link_has_been_idle),
+        cmocka_unit_test(test_a_wait_for_a_build_does_not_narrow_the_window),
         cmocka_unit_test(test_the_window_recovers_although_answers_are_slow),
         cmocka_unit_test(test_a_deep_pipeline_that_fits_its_timeout_loses_nothing),
         cmocka_unit_test(test_a_burst_that_fits_its_timeout_loses_nothing),
