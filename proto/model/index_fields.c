@@ -83,7 +83,7 @@ const char *index_fields_add(struct buffer *fields, struct bytes text)
     if (fault)
         return fault;
     if (count == INDEX_FIELDS_MAX)
-        return "it is the fourth, but an index or a query may have at most three fields";
+        return "an index or a query may have at most three fields, and this is the fourth";
     for (unsigned i = 0; i < count; i++) {
         if (bytes_equal(earlier[i].path, field.path))
             return "a field may be named only once";
