@@ -107,7 +107,17 @@ static bool index_is_spreading(const struct node *node, const struct declared_in
     return is_changed && is_awaited && !node->cluster.all_announced;
 }
 
-/* A drop is not done while a declaration for its bucket waits, because that may bring the index. */
+static bool may_be_coming(const struct coming_indexes *coming, const struct declared_index *index)
+{
+    if (coming->count > ARRAY_SIZE(coming->digests))
+        return true;
+    for (unsigned i = 0; i < coming->count; i++)
+        if (coming->digests[i] == progress_index_digest(index))
+            return true;
+    return false;
+}
+
+/* A drop is not done while a declaration of its index waits. */
 static bool epoch_fulfils(const struct node *node, const struct rpc_request *request,
                           const struct declared_index *index)
 {
@@ -115,7 +125,7 @@ static bool epoch_fulfils(const struct node *node, const struct rpc_request *req
 
     if (request->method == RPC_DECLARE_INDEX)
         return exists;
-    return !exists && !(node->cluster.declaring & progress_bucket_bit(request->bucket));
+    return !exists && !may_be_coming(&node->progress.coming, index);
 }
 
 /* Clients repeat `declare_index` and `drop_index` until they are done, so a busy control only means

@@ -101,6 +101,16 @@ static uint64_t declaring_buckets(const struct changes *wanted)
     return bits;
 }
 
+static struct coming_indexes list_coming(const struct changes *wanted)
+{
+    struct coming_indexes coming = {0};
+
+    for (unsigned i = 0; i < wanted->count; i++)
+        if (wanted->at[i].kind == CHANGE_INDEX && coming.count++ < ARRAY_SIZE(coming.digests))
+            coming.digests[coming.count - 1] = progress_index_digest(&wanted->at[i].index);
+    return coming;
+}
+
 static void describe_epoch(const struct control *control, struct epoch_progress *progress)
 {
     const struct epoch *epoch = control->epoch;
@@ -113,6 +123,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
     progress->entered_ms = control->epochs.entered_ms;
     progress->wanted = count_wanted(control);
     progress->declaring = declaring_buckets(&control->wanted);
+    progress->coming = list_coming(&control->wanted);
     progress->needs_force = control->agreement.needs_force;
     progress->may_keep = control_may_cancel_removal(control);
     progress->changing =
@@ -196,8 +207,9 @@ uint64_t progress_step(struct progress_report *state, const struct control *cont
                        const struct announcement *own)
 {
     struct epoch_progress *progress = &state->content;
+    const struct coming_indexes coming = list_coming(&control->wanted);
     bool news = progress->number != own->number || progress->wanted != count_wanted(control) ||
-                progress->declaring != declaring_buckets(&control->wanted) ||
+                memcmp(&progress->coming, &coming, sizeof(coming)) != 0 ||
                 progress->may_keep != control_may_cancel_removal(control) ||
                 control->give_up.outlook_is_news || control->rehearsal.is_news;
 

@@ -316,6 +316,8 @@ static void test_a_declaration_that_waits_is_neither_called_off_nor_dropped(void
     answer = &f->rig.answers[ask(f, 1, RPC_DECLARE_INDEX, "other")].bytes;
     assert_non_null(memmem(answer->data, answer->size, "try again", strlen("try again")));
     assert_string_equal(code(f, ask(f, 1, RPC_DROP_INDEX, "a")), "refused");
+    assert_int_equal(node_rig_number(&f->rig, ask(f, 1, RPC_DROP_INDEX, "other"), "dropped", NULL),
+                     1);
     node_rig_start(&f->rig, 2);
     node_rig_run(&f->rig, 10000);
     assert_int_equal(epoch_at(f, 2)->indexes.count, 1);
