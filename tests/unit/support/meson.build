@@ -17,9 +17,6 @@ node_rig_dep = declare_dependency(dependencies: node_dep,
     'node_rig.c', 'node_rig_client.c', 'node_rig_network.c', 'whole.c',
     link_with: sim_disk_lib, dependencies: node_dep, kwargs: rig))
 
-# Compares a store's secondary indexes with its records.
-loaded_terms_dep = declare_dependency(sources: '../../sim/checkers/loaded_terms.c')
-
 # The store over a simulated disk.
 store_rig_dep = declare_dependency(dependencies: store_dep,
   link_with: static_library('store_rig', 'store_rig.c',
