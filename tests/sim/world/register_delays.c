@@ -121,8 +121,10 @@ static unsigned kinds_of(struct bytes content)
                                                                            : HOLD_QUESTIONS;
     if (message.kind == MESSAGE_JOINED)
         return HOLD_REPLIES;
-    if (running->options.queries && (message.kind == MESSAGE_READ || message.kind == MESSAGE_APPLY))
-        return message.kind == MESSAGE_READ ? HOLD_READS : HOLD_APPLIES;
+    if (running->options.queries && message.kind == MESSAGE_READ)
+        return HOLD_READS;
+    if (running->options.queries && message.kind == MESSAGE_APPLY)
+        return HOLD_APPLIES;
     if (message.kind == MESSAGE_PURGE && message.payload.data[0] == PURGE_COMMIT)
         return HOLD_COMMITS;
     return message.kind == MESSAGE_EXCHANGED ? HOLD_REPAIR : 0;
