@@ -167,6 +167,7 @@ static void move_tail(struct buffer *buffer, size_t from, size_t to)
     if (from == to)
         return;
     buffer_append(&tail, buffer->data + from, buffer->size - from);
+    assert(tail.data);
     memmove(buffer->data + to + tail.size, buffer->data + to, from - to);
     memcpy(buffer->data + to, tail.data, tail.size);
 }

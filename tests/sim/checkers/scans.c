@@ -245,8 +245,9 @@ void checker_sorted_indexes(struct checker *checker, const struct node *node)
 {
     const struct sorted_indexes *sorted = &node->replica.sorted;
 
-    for (unsigned i = 0; i < sorted->sets.count && node->cluster.layout; i++)
+    for (unsigned i = 0; i < sorted->sets.count && node->cluster.layout; i++) {
         if (sorted_at(sorted, i)->state == SORTED_READY &&
             !sorted_is_secondary(sorted_at(sorted, i)))
             check_index(checker, node, sorted_at(sorted, i));
+    }
 }
