@@ -62,9 +62,21 @@ static void tell_epoch(struct control *control)
     control->epochs.told_all_announced = false;
 }
 
+static void tell_progress(struct control *control)
+{
+    const struct epoch_progress *progress = &control->progress.content;
+
+    control_tell_all(control, &(struct note){.kind = NOTE_PROGRESS},
+                     bytes_of(progress, offsetof(struct epoch_progress, waiting) +
+                                            progress->count * sizeof(progress->waiting[0])));
+}
+
 void control_tell_first_epoch(struct control *control)
 {
     control->epochs.first_epoch = control->epoch->number;
+    /* A loop that knew only the epoch would deny an index that the other members already have. */
+    if (progress_begin(&control->progress, control))
+        tell_progress(control);
     tell_ignored(control);
     tell_epoch(control);
 }
@@ -323,18 +335,14 @@ static void consider_giving_up(struct control *control)
         control->loops[i].threat_ms = 0; /* A forecast holds for one absence only. */
 }
 
-static void tell_progress(struct control *control, const struct announcement *own)
+static void step_progress(struct control *control, const struct announcement *own)
 {
-    const struct epoch_progress *progress = &control->progress.content;
-
     control_schedule_epochs(control, progress_step(&control->progress, control, own));
     if (!control->progress.is_news)
         return;
     control->progress.is_news = control->rehearsal.is_news = false;
     control->give_up.outlook_is_news = false;
-    control_tell_all(control, &(struct note){.kind = NOTE_PROGRESS},
-                     bytes_of(progress, offsetof(struct epoch_progress, waiting) +
-                                            progress->count * sizeof(progress->waiting[0])));
+    tell_progress(control);
 }
 
 void control_run_epochs(struct control *control)
@@ -372,5 +380,5 @@ void control_run_epochs(struct control *control)
     control_schedule_epochs(control,
                             announcements_flush(&control->announcements, &own, control->now_ms));
     if (own.number)
-        tell_progress(control, &own);
+        step_progress(control, &own);
 }

@@ -111,6 +111,12 @@ static struct coming_indexes list_coming(const struct changes *wanted)
     return coming;
 }
 
+static void describe_declarations(const struct control *control, struct epoch_progress *progress)
+{
+    progress->declaring = declaring_buckets(&control->wanted);
+    progress->coming = list_coming(&control->wanted);
+}
+
 static void describe_epoch(const struct control *control, struct epoch_progress *progress)
 {
     const struct epoch *epoch = control->epoch;
@@ -122,8 +128,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
     progress->held_until_ms = epoch->held_until_ms;
     progress->entered_ms = control->epochs.entered_ms;
     progress->wanted = count_wanted(control);
-    progress->declaring = declaring_buckets(&control->wanted);
-    progress->coming = list_coming(&control->wanted);
+    describe_declarations(control, progress);
     progress->needs_force = control->agreement.needs_force;
     progress->may_keep = control_may_cancel_removal(control);
     progress->changing =
@@ -201,6 +206,12 @@ static bool list_waiting(const struct control *control, const struct announcemen
         progress->waiting[progress->count++] = waiting;
     }
     return kept != count || kept != progress->count;
+}
+
+bool progress_begin(struct progress_report *state, const struct control *control)
+{
+    describe_declarations(control, &state->content);
+    return state->content.coming.count > 0;
 }
 
 uint64_t progress_step(struct progress_report *state, const struct control *control,

@@ -13,6 +13,9 @@ struct progress_report {
     uint64_t check_ms; /* the awaited members are not checked again before this time */
 };
 
+/* Fills in only the declarations of indexes that wait. A node knows those from its disk, long
+ * before its first step. Returns whether there are any. */
+bool progress_begin(struct progress_report *state, const struct control *control);
 /* Returns the time for the next step, or UINT64_MAX if the report is up to date. */
 uint64_t progress_step(struct progress_report *state, const struct control *control,
                        const struct announcement *own);

@@ -282,6 +282,20 @@ static void test_a_member_that_restarts_behind_does_not_deny_the_index(void **st
     assert_string_equal(query(f, 2), "not_ready");
 }
 
+static void test_a_starting_member_does_not_call_the_index_dropped(void **state)
+{
+    struct fixture *f = *state;
+
+    leave_one_behind(f);
+    node_rig_kill(&f->rig, 2);
+    node_rig_run(&f->rig, 6000);
+    assert_true(is_declared(f, 0, "a"));
+    node_rig_start(&f->rig, 2);
+    assert_int_not_equal(f->rig.machines[2].node->env.phase, NODE_SERVING);
+    assert_int_equal(epoch_at(f, 2)->indexes.count, 0);
+    assert_string_equal(code(f, ask(f, 2, RPC_DROP_INDEX, "a")), "not_ready");
+}
+
 static void test_a_repetition_is_done_at_once_after_a_restart(void **state)
 {
     struct fixture *f = *state;
@@ -361,6 +375,7 @@ int main(void)
         TEST(test_a_member_with_a_failed_disk_makes_no_client_wait),
         TEST(test_a_declaration_is_done_when_all_running_members_know_it),
         TEST(test_a_member_that_restarts_behind_does_not_deny_the_index),
+        TEST(test_a_starting_member_does_not_call_the_index_dropped),
         TEST(test_a_repetition_is_done_at_once_after_a_restart),
         TEST(test_a_declaration_that_waits_is_neither_called_off_nor_dropped),
         TEST(test_a_waiting_index_does_not_keep_a_member_from_being_given_up),
