@@ -137,6 +137,7 @@ def test_a_stale_owner_does_not_make_a_short_query_settle_its_backlog(cluster):
     c.start()
     wait_whole([a, b, c])
     wait_until('c knows that it is behind', lambda: metrics(c)['shoal_partitions_behind'] > 0)
+    wait_until('c could answer', lambda: c.call('indexes', 'b')['indexes'][0]['state'] == 'ready')
     for node in a, b, c:
         found, cost = oldest_with_cost(node)
         assert found == [b't%d' % i for i in range(1000, 1020)] and cost < 100000
