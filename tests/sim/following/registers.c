@@ -37,8 +37,13 @@ static bool is_within_reach(const struct sim_cluster *cluster, const struct sim_
                             unsigned key)
 {
     const struct sites *sites = &cluster->checker.sites;
+    const struct epoch *epoch = cluster->membership.epoch;
+    unsigned regions = 0;
 
-    return sites->count < 3 ||
+    for (unsigned site = 0; site < sites->count; site++)
+        regions += regions_copies(cluster, epoch->from, site) > 0 ||
+                   regions_copies(cluster, epoch->to, site) > 0;
+    return regions < 3 ||
            register_has_reached(cluster, key, sites->machines[sites_find(sites, follower->node)]);
 }
 
