@@ -187,7 +187,9 @@ static void choose_keys(struct sim_cluster *cluster, struct sim_follower *follow
 
 static unsigned draw_sample(struct sim_cluster *cluster, unsigned follower)
 {
-    return (unsigned)(follower == 0 && cluster->types_checker.enabled
+    const unsigned first_plain = cluster->options.register_followers ? REGISTER_FOLLOWERS : 0;
+
+    return (unsigned)(follower == first_plain && cluster->types_checker.enabled
                           ? FIRST_TYPED + draw(cluster, TYPES_KEYS)
                           : draw(cluster, LEDGER_KEYS));
 }
