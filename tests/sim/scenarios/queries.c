@@ -67,6 +67,7 @@ static bool write_register(const struct step *step)
     const struct history_op *op;
 
     order.node = step->node;
+    order.op.ttl_ms = step->variant & BRIEFLY ? BRIEF_MS : 0;
     order.op.value.is_text = true;
     order.op.value.number += document_of(step->variant & OPEN, step->command.number);
     registers_issue(step->cluster, &order);
@@ -157,9 +158,11 @@ const struct verb query_verbs[QUERY_VERBS] = {
     {"close_beside", write_document, BESIDE},
     {"discard", write_document, DELETES},
     {"open_register", write_register, OPEN},
+    {"open_register_briefly", write_register, OPEN | BRIEFLY},
     {"close_register", write_register, 0},
     {"query", query, 0},
     {"query_reversed", query, REVERSED},
+    {"query_keys", query, ONLY_KEYS},
     {"query_registers", query, REGISTERS},
     {"query_register_keys", query, REGISTERS | ONLY_KEYS},
     {"query_at_quorum", query, AT_QUORUM},
@@ -195,6 +198,10 @@ const struct scenario scenarios_queries[] = {
                          "A open 1; A open_beside 3; A close_beside 2; key 1; A close 0;"
                          "A open_beside 2; D query; found 3; B query_reversed 1; found 3;"},
     {"queries_owner_has_old_term", ON_THREE(OLD_TERM("query"))},
+    /* The checkers cannot tell whether an entry without values matches, so this counts them. */
+    {"queries_old_term_without_values",
+     ON_THREE(DECLARED "A open; key 1; A open;" C_LAGS
+                       "A close; C query_keys; disputed; found 1; let_go;")},
     {"queries_old_term_at_quorum", ON_THREE(OLD_TERM("query_at_quorum"))},
     {"queries_old_term_with_r", ON_THREE(OLD_TERM("query_two_owners"))},
     /* Two of five owners are no majority, but they overlap a write to four. */
@@ -225,6 +232,10 @@ const struct scenario scenarios_queries[] = {
     {"queries_match_expires",
      ON_THREE(DECLARED "A open_briefly; A close_beside; A query; found 1; wait 300; A query;"
                        "found 0;")},
+    /* The checkers let a query leave out a register that can expire, so this counts entries. */
+    {"queries_register_expires",
+     ON_THREE(DECLARED "A open_register_briefly; A query_registers; found 1; wait 300;"
+                       "A query_registers; found 0;")},
     /* The value that stays must come in its place, although it has been shown as a sibling. */
     {"queries_sibling_leaves_between_rounds",
      ON_THREE(DECLARED "A open 0; A open_beside 3; key 3; A open 2;" TWO_STALE C_BEGINS(

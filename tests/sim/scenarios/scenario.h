@@ -44,7 +44,7 @@ struct verb {
 
 enum {
     FITNESS_VERBS = 13,
-    QUERY_VERBS = 27,
+    QUERY_VERBS = 29,
     REGISTER_VERBS = 8,
     REGISTER_FOLLOWER_VERBS = 6,
     SICKNESS_VERBS = 28
