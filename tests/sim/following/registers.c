@@ -32,7 +32,7 @@ void register_follower_choose(struct sim_cluster *cluster, struct sim_follower *
 }
 
 /* With three or more regions, a state can be chosen without the follower's region. It is then due
- * only once a majority of the owners there has it. */
+ * only once a majority of the owners there has it, or at the quiet end of the run. */
 static bool is_within_reach(const struct sim_cluster *cluster, const struct sim_follower *follower,
                             unsigned key)
 {
@@ -43,7 +43,7 @@ static bool is_within_reach(const struct sim_cluster *cluster, const struct sim_
     for (unsigned site = 0; site < sites->count; site++)
         regions += regions_copies(cluster, epoch->from, site) > 0 ||
                    regions_copies(cluster, epoch->to, site) > 0;
-    return regions < 3 ||
+    return regions < 3 || cluster->followers.reported_ms != 0 ||
            register_has_reached(cluster, key, sites->machines[sites_find(sites, follower->node)]);
 }
 
