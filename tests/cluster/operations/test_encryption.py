@@ -72,7 +72,8 @@ class Load(threading.Thread):
                 got = client.call('get', BUCKET, key, {'r': 2})
                 # A forwarded put that loses its link may be stored twice, and then returns no context.
                 context = put['context'] or got['context']
-                if got['values'] != [value]:
+                # While links are replaced, a fallback may take the put, and then a get can miss it.
+                if got['values'] != [value] and not put['acks']['fallbacks']:
                     self.faults.append((key, value, got['values']))
             except (Refused, OSError) as error:
                 self.faults.append((key, value, repr(error)))
