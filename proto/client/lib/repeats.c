@@ -92,6 +92,7 @@ bool repeats_try_again(struct client_turn *turn, struct pending *pending, unsign
 {
     const bool soon = error_rules[error].repeat == ELSEWHERE && retry_will_help_soon(turn, pending);
 
+    pending->has_failed = true;
     if (pending_sends_write(pending))
         pending->maybe_applied |= error == RPC_UNKNOWN || pending->reply.may_apply == 1;
     if (error == RPC_NOT_READY &&
@@ -162,6 +163,8 @@ bool repeats_ask_fit_node(struct client_turn *turn, struct pending *pending)
                             method == RPC_SCAN || pending_reads_first(pending);
     const bool is_first = !pending->asked_again;
 
+    if (pending->has_failed && !is_first) /* else it could go back and forth until it fails */
+        return false;
     if (!repeatable || !turn->client->routing || pending->waits ||
         !repeats_allowed(turn, pending) ||
         turn->now_us >= (pending->submitted_us + pending->deadline_us) / 2)

@@ -16,8 +16,8 @@ METHODS = [*UPKEEP, 'get', 'put', 'change', 'scan', 'register_put', 'get_many', 
 UNFIT = {'unfit': 'disk_full', 'cut_off': 'cut_off', 'broken_link': 'broken_link', 'stranded': 'cut_off',
          'full': 'disk_full'}
 STATES = {'well', 'slow', 'stuttering', 'busy', 'far', 'sleepy', 'refusing', 'down', 'narrow', 'older',
-          'overloaded', 'silent', 'sluggish', *UNFIT}
-REFUSALS = {'refusing': 'unavailable', 'full': 'disk_full', 'overloaded': 'overloaded'}
+          'overloaded', 'silent', 'sluggish', 'starting', *UNFIT}
+REFUSALS = {'refusing': 'unavailable', 'full': 'disk_full', 'overloaded': 'overloaded', 'starting': 'not_ready'}
 STEP_S = 0.004
 NARROW_BYTES_PER_S = 500_000
 
