@@ -17,7 +17,8 @@ UNFIT = {'unfit': 'disk_full', 'cut_off': 'cut_off', 'broken_link': 'broken_link
          'full': 'disk_full'}
 STATES = {'well', 'slow', 'stuttering', 'busy', 'far', 'sleepy', 'refusing', 'down', 'narrow', 'older',
           'overloaded', 'silent', 'sluggish', 'starting', *UNFIT}
-REFUSALS = {'refusing': 'unavailable', 'full': 'disk_full', 'overloaded': 'overloaded', 'starting': 'not_ready'}
+REFUSALS = {'refusing': 'unavailable', 'full': 'disk_full', 'overloaded': 'overloaded',
+            'starting': 'not_ready'}
 STEP_S = 0.004
 NARROW_BYTES_PER_S = 500_000
 
