@@ -231,7 +231,7 @@ void query_take_entries(struct listing *listing, struct page *page, struct scan_
         scan_page_pass(page, part.last);
 }
 
-/* The get must hear as many owners as the query, whatever the bucket's settings say. */
+/* The get must hear as many owners as the query, even if the bucket's default is lower. */
 struct rpc_options query_get_options(const struct page *page)
 {
     const struct rpc_options *asked = &page->request.options;

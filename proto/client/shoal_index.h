@@ -63,7 +63,7 @@ enum {
  *
  * Danger: never paste a user's text into the query, because a quote in it could change the
  * conditions. Write a question mark in place of the string and its quotes, as in SQL, and put the
- * text into `strings`. The library makes one JSON string of it, whatever it contains. Numbers are
+ * text into `strings`. The library escapes it, so it always becomes one JSON string. Numbers are
  * safe to write with snprintf.
  *
  * An index fits if `where` and `missing` name its first fields, and `order_by` the next. Without
