@@ -209,7 +209,7 @@ static void explain_reset(const struct shoal_reply *reply)
 /* A follower with --from-now has not been told of the keys that exist, so it must look for them. */
 static void hint_if_only_registers(const struct tool *tool)
 {
-    if (!tool->arguments.from_now || hint_lacks_plain_keys(tool))
+    if (!tool->arguments.from_now || hint_sees_only_registers(tool, tool->arguments.prefix))
         hint_at_registers(tool, tool->arguments.prefix, "--registers follows them");
 }
 

@@ -49,8 +49,11 @@ void hint_at_plain_key(const struct tool *tool, struct shoal_bytes bucket, struc
         print_hint("plain key", key, remedy);
 }
 
+enum reach { FIRST_PAGE, ALL_PAGES };
+
 /* `kind` is SHOAL_OPTION_REGISTERS, or 0 for plain keys. */
-static enum keys_found find_keys(const struct tool *tool, const char *prefix, uint32_t kind)
+static enum keys_found find_keys(const struct tool *tool, const char *prefix, uint32_t kind,
+                                 enum reach reach)
 {
     const struct arguments *arguments = &tool->arguments;
     struct shoal_request list = {.method = SHOAL_LIST,
@@ -72,13 +75,15 @@ static enum keys_found find_keys(const struct tool *tool, const char *prefix, ui
             return KEYS_UNKNOWN;
         if (shoal_page_incomplete(&reply).size > 0)
             if_empty = KEYS_UNKNOWN;
-    } while (page.count == 0 && page.cursor_size > 0);
-    return page.count > 0 ? KEYS_SOME : if_empty;
+    } while (page.count == 0 && page.cursor_size > 0 && reach == ALL_PAGES);
+    if (page.count > 0)
+        return KEYS_SOME;
+    return page.cursor_size > 0 ? KEYS_UNKNOWN : if_empty;
 }
 
 enum keys_found find_registers(const struct tool *tool, const char *prefix)
 {
-    return find_keys(tool, prefix, SHOAL_OPTION_REGISTERS);
+    return find_keys(tool, prefix, SHOAL_OPTION_REGISTERS, ALL_PAGES);
 }
 
 static bool may_hint_at_registers(const struct tool *tool)
@@ -86,9 +91,11 @@ static bool may_hint_at_registers(const struct tool *tool)
     return !tool->arguments.json && !(tool->arguments.options.set & SHOAL_OPTION_REGISTERS);
 }
 
-bool hint_lacks_plain_keys(const struct tool *tool)
+bool hint_sees_only_registers(const struct tool *tool, const char *prefix)
 {
-    return may_hint_at_registers(tool) && find_keys(tool, NULL, 0) == KEYS_NONE;
+    return may_hint_at_registers(tool) &&
+           find_keys(tool, prefix, SHOAL_OPTION_REGISTERS, FIRST_PAGE) == KEYS_SOME &&
+           find_keys(tool, NULL, 0, FIRST_PAGE) == KEYS_NONE;
 }
 
 void hint_at_registers(const struct tool *tool, const char *prefix, const char *remedy)

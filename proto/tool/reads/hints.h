@@ -14,9 +14,10 @@ void hint_at_plain_key(const struct tool *tool, struct shoal_bytes bucket, struc
 /* Prints a hint if the command's bucket has registers. Call it when a command has found no plain
  * keys. `prefix` may be NULL. */
 void hint_at_registers(const struct tool *tool, const char *prefix, const char *remedy);
-/* Whether the command's bucket has no plain keys at all. It is false if no hint would be printed.
- */
-bool hint_lacks_plain_keys(const struct tool *tool);
+/* Whether the command's bucket has registers with the prefix, and no plain keys at all. It reads
+ * only one page of each kind, because a listing may have to pass millions of tombstones. It is
+ * false if those pages leave a doubt, or if no hint would be printed. */
+bool hint_sees_only_registers(const struct tool *tool, const char *prefix);
 
 enum keys_found { KEYS_NONE, KEYS_SOME, KEYS_UNKNOWN };
 /* Finds out whether the command's bucket has registers. It prints nothing, and also works with

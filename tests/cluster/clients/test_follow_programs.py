@@ -12,6 +12,7 @@ import types
 
 import pytest
 
+from harness.admin import metrics, start_with_admin
 from harness.certificates import Authority
 from harness.changes import command
 from harness.client_rules import CLIENTS, execute
@@ -154,6 +155,26 @@ def test_the_tool_names_the_registers_that_it_does_not_follow(node):
     node.call('put', 'b', 'k', 'v')
     for words in commands:
         assert 'registers' not in command(node, words)
+
+
+def test_a_follower_from_now_does_not_list_a_whole_bucket_of_tombstones(cluster):
+    node, = start_with_admin(cluster, 'a', loops=1)
+    with node.connect() as client:
+        for first in range(0, 20000, 200):
+            keys = [str(number) for number in range(first, first + 200)]
+            client.pipeline([('put', 'jobs', key, '') for key in keys])
+    command(node, 'drop jobs')
+
+    def count_pages(words):
+        name = 'shoal_requests_total{method="list",code="ok"}'
+        before = metrics(node).get(name, 0)
+        assert 'registers' not in command(node, words)
+        return metrics(node).get(name, 0) - before
+
+    assert count_pages('list jobs') > 3
+    assert count_pages('follow jobs --from-now --wait-ms 0') == 1
+    node.call('register_put', 'jobs', 'lock', '')
+    assert count_pages('follow jobs --from-now --wait-ms 0') == 2
 
 
 def test_the_tool_follows_registers_with_their_versions(cluster, node):
