@@ -52,7 +52,7 @@ def test_it_installs_and_its_manual_runs_and_type_checks(cluster):
 
 
 TYPED = """
-import { Client, Conflict, type Read } from 'shoal-client';
+import { Client, Conflict, type FollowOptions, type Read, type ScanOptions } from 'shoal-client';
 import { throwaway } from 'shoal-client/testing';
 
 export const read: Promise<Read> = new Client().get('b', 'k');
@@ -60,6 +60,10 @@ export const same: Promise<Client> = throwaway().then(({ client }) => client);
 export const isConflict = (error: unknown) => error instanceof Conflict;
 // @ts-expect-error: the types are real, and not `any`
 new Client().get('b');
+
+// Programs for 0.13 may give the same options to a scan and to a follower.
+export const follow = (options: ScanOptions) => new Client().follow('b', options);
+export const scan = (options: FollowOptions) => new Client().scan('b', options);
 """
 
 

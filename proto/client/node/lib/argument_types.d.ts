@@ -226,8 +226,11 @@ export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
   below?: string | number | bigint;
   /** The field of `orderBy` must be a string with this beginning. */
   startsWith?: string;
-  /** Go on after the entry that had this cursor, in the same query. Undefined, null or '' gives the first page. */
-  cursor?: string | null | undefined;
+  /**
+   * Go on after the entry that had this cursor, in the same query. It is a string; undefined, null or '' gives the first
+   * page. Its type is `any` because a follower's cursor is bytes, and a program may give the same options to both calls.
+   */
+  cursor?: any;
 }
 
 /** Which keys a follower reports, where it begins, and when it ends. */
