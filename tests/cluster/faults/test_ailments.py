@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node that ails causes no more failed requests and no more stale reads than one that is killed. The row
 `killed` shows that a kill causes none, so the other rows may have none either. The few ailments that
-stay worse name the outcomes that they cause, in at most 1 % of the requests. Only heavy packet loss on three
-nodes has wider limits. Where several nodes ail, or the nodes differ, some trouble is unavoidable, so those
+stay worse name the outcomes that they cause, in at most 1 % of the requests. Heavy packet loss on three
+nodes has its own test. Where several nodes ail, or the nodes differ, some trouble is unavoidable, so those
 rows are compared with a kill and with 0.7."""
 import collections
+import statistics
 
 import pytest
 
 from harness.ailments import AILMENTS, COUNTED_S, WIDE_AILMENTS, WIDE_SIZE, compare, observe
+from harness.cluster import temporary_cluster
 from harness.mixed_load import CROWDS, RATE, WAYS
 
 # Two runs may differ by so much, as a share of the requests. A node that everybody waits for, or that gets
@@ -16,22 +18,38 @@ from harness.mixed_load import CROWDS, RATE, WAYS
 NOISE = 0.1
 
 
-@pytest.mark.ailments
-@pytest.mark.parametrize('name, size', [(name, size) for size in (3, 5) for name in AILMENTS])
-def test_an_ailing_node_is_no_worse_than_a_dead_one(cluster, name, size):
-    seen = observe(cluster, AILMENTS[name], size)
-    requests = seen.requests
-    counts = collections.Counter((request.way, request.crowd) for request in requests)
+def check_outcomes(seen, allowed):
+    """The load has reached all clients, and only the allowed kinds of trouble have happened."""
+    counts = collections.Counter((request.way, request.crowd) for request in seen.requests)
     assert len(counts) == len(WAYS) * len(CROWDS) and min(counts.values()) > RATE * COUNTED_S / 4, counts
     bad = collections.Counter((request.way, request.crowd, request.kind, request.outcome)
-                              for request in requests if request.outcome != 'ok')
-    allowed, bad_share, late_share = {*AILMENTS[name].worse.split()}, 0.01, 0
-    if (name, size) == ('heavy_loss', 3):
-        # Clients may return to a node that loses packets, as deploy/manual/operate/unfit-nodes.md says.
-        allowed, bad_share, late_share = allowed | {'overloaded'}, 0.03, 0.5
-    assert {outcome for *_, outcome in bad} <= allowed, bad
-    assert bad.total() <= bad_share * len(requests), bad
-    assert seen.troubled_share() <= late_share + NOISE
+                              for request in seen.requests if request.outcome != 'ok')
+    assert {outcome for *_, outcome in bad} <= {*allowed.split()}, bad
+
+
+@pytest.mark.ailments
+@pytest.mark.parametrize('name, size', [(name, size) for size in (3, 5) for name in AILMENTS
+                                        if (name, size) != ('heavy_loss', 3)])
+def test_an_ailing_node_is_no_worse_than_a_dead_one(cluster, name, size):
+    seen = observe(cluster, AILMENTS[name], size)
+    check_outcomes(seen, AILMENTS[name].worse)
+    assert seen.bad_share() <= 0.01
+    assert seen.troubled_share() <= NOISE
+
+
+@pytest.mark.ailments
+def test_heavy_loss_at_one_of_three_nodes_usually_does_no_harm():
+    """In some runs, clients return to the node that loses packets, and up to half of the requests are late,
+    as deploy/manual/operate/unfit-nodes.md says. So the median run is judged."""
+    ailment, runs = AILMENTS['heavy_loss'], []
+    for _ in range(9):
+        with temporary_cluster() as cluster:
+            runs.append(observe(cluster, ailment, 3))
+        check_outcomes(runs[-1], f'{ailment.worse} overloaded')
+    bad, troubled = [run.bad_share() for run in runs], [run.troubled_share() for run in runs]
+    # With 0.13, about one run in eight exceeds each limit, and so about one median in five hundred.
+    assert statistics.median(bad) <= 0.002, bad
+    assert statistics.median(troubled) <= 0.02, troubled
 
 
 @pytest.mark.ailments
