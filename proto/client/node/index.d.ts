@@ -3,9 +3,9 @@
 import type {
   AddOptions, BucketOptions, Callback, Change, ChangeOptions, ClientOptions, Codec, Data, DeleteOptions, Deletes,
   DropOptions, FollowOptions, GetManyOptions, GetOptions, ListOptions, LockOptions, MapChange, PutManyOptions,
-  PutOptions, Puts, RegisterAddOptions, RegisterDeleteManyOptions, RegisterDeletes, RegisterDropOptions,
+  PutOptions, Puts, QueryOptions, RegisterAddOptions, RegisterDeleteManyOptions, RegisterDeletes, RegisterDropOptions,
   RegisterListOptions, RegisterModifyOptions, RegisterPutManyOptions, RegisterPutOptions, RegisterPuts,
-  RegisterTouchOptions, RegisterWatchOptions, RegisterWriteOptions, ScanOptions, SessionStoreOptions, SetChange,
+  RegisterTouchOptions, RegisterWatchOptions, RegisterWriteOptions, SessionStoreOptions, SetChange,
   TimeoutOptions, TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions,
 } from './lib/argument_types.js';
 
@@ -359,7 +359,7 @@ export interface Registers {
    * the owners, unless this call names `consistency` or `r`. {@link Client.scan} shows pagination, and queries, which
    * work for registers too.
    */
-  scan(bucket: Data, options?: ScanOptions): AsyncGenerator<RegisterEntry, void>;
+  scan(bucket: Data, options?: QueryOptions): AsyncGenerator<RegisterEntry, void>;
   /**
    * Deletes the registers of a bucket, or those with a `prefix`. An empty prefix matches all of them.
    * @returns Their number, which is too low if a node failed meanwhile.
@@ -420,7 +420,7 @@ export interface BucketRegisters<Value = Buffer, Input = Value> {
    * Yields up to `limit` registers between `after` and `before`, in byte order, or those that match `where`. Their
    * `value` is missing unless you pass `values: true`. See {@link Registers.scan}.
    */
-  scan(options?: ScanOptions): AsyncGenerator<RegisterEntry<Value>, void>;
+  scan(options?: QueryOptions): AsyncGenerator<RegisterEntry<Value>, void>;
   /** Deletes the bucket's registers, and returns their number. See {@link Registers.drop}. */
   drop(options?: RegisterDropOptions): Promise<number>;
 }
@@ -550,7 +550,7 @@ export interface Bucket<Value = Buffer, Input = Value> {
    * Yields up to `limit` entries between `after` and `before`, in byte order, or those that match `where`. Their
    * `values` are empty unless you pass `values: true`. See {@link Client.scan}.
    */
-  scan(options?: ScanOptions): AsyncGenerator<Entry<Value>, void>;
+  scan(options?: QueryOptions): AsyncGenerator<Entry<Value>, void>;
 }
 
 /**
@@ -867,7 +867,7 @@ export class Client {
    * console.log(pages);  // [ [ 'a', 'b' ], [ 'c' ] ]
    * ```
    */
-  scan(bucket: Data, options?: ScanOptions): AsyncGenerator<Entry, void>;
+  scan(bucket: Data, options?: QueryOptions): AsyncGenerator<Entry, void>;
   /** The cluster's Unix time, by which values expire. Until a node has told it: this machine's. */
   unixMs(): number;
   /**

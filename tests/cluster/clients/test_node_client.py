@@ -64,6 +64,7 @@ new Client().get('b');
 // Programs for 0.13 may give the same options to a scan and to a follower.
 export const follow = (options: ScanOptions) => new Client().follow('b', options);
 export const scan = (options: FollowOptions) => new Client().scan('b', options);
+export interface Both extends ScanOptions, FollowOptions {}
 """
 
 

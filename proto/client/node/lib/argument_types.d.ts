@@ -194,11 +194,7 @@ export interface ListOptions {
   timeoutMs?: number;
 }
 
-/**
- * The range and direction of a scan. With `where` or `orderBy`, it is a query of a secondary index, and takes no `prefix`,
- * `after` or `before`. Apart from `cursor`, a query's options must not be undefined or null if they are there, so that a
- * missing variable cannot widen it.
- */
+/** The range and direction of a scan. */
 export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
   /** Only keys above this, also with `reverse`. It is a whole key, including the prefix. */
   after?: Data;
@@ -208,6 +204,13 @@ export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
   reverse?: boolean;
   /** The most keys to yield in all. Default: no limit. */
   limit?: number;
+}
+
+/**
+ * With `where` or `orderBy`, a scan is a query of a secondary index, and takes no `prefix`, `after` or `before`. Apart from
+ * `cursor`, a query's options must not be undefined or null if they are there, so that a missing variable cannot widen it.
+ */
+export interface QueryOptions extends ScanOptions {
   /**
    * The value that each of these fields must have. Types never convert, so 3 is not '3'. An array matches by one of its
    * elements. {@link MISSING} asks for a null or missing field, and other symbols are refused. From 2^53 on, an integer must
