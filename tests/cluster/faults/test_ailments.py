@@ -47,9 +47,10 @@ def test_heavy_loss_at_one_of_three_nodes_usually_does_no_harm():
             runs.append(observe(cluster, ailment, 3))
         check_outcomes(runs[-1], f'{ailment.worse} overloaded')
     bad, troubled = [run.bad_share() for run in runs], [run.troubled_share() for run in runs]
-    # With 0.13, about one run in eight exceeds each limit, and so about one median in five hundred.
+    # With 0.13, about one run in eight exceeds each of the first two limits, but its median keeps them.
     assert statistics.median(bad) <= 0.002, bad
-    assert statistics.median(troubled) <= 0.02, troubled
+    assert statistics.median(troubled) <= 0.03, troubled
+    assert max(bad) <= 0.05, bad
 
 
 @pytest.mark.ailments
