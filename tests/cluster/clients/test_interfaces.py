@@ -24,7 +24,7 @@ HELPERS = pathlib.Path(__file__).parent / 'interfaces'
 # parameter. Put a part of such a finding here, with the reason. Empty the list after a release.
 HARMLESS = [
     # In TypeScript, `scan` now takes QueryOptions, which only adds optional members to ScanOptions.
-    'options?: ScanOptions)', 'options?: QueryOptions)',
+    'options?: ScanOptions)', 'options?: QueryOptions): AsyncGenerator<',
 ]
 
 
