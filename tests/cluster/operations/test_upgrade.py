@@ -88,9 +88,9 @@ def wait_settled(nodes):
     wait_until('no region lags', lambda: not any(any(lag_ms(node).values()) for node in nodes), 60)
 
 
-def wait_features(nodes):
-    wait_until(f'all have {FEATURES}',
-               lambda: all(FEATURES <= set(node.call('hello')['features']) for node in nodes))
+def wait_features(nodes, features=FEATURES):
+    wait_until(f'all have {features}',
+               lambda: all(features <= set(node.call('hello')['features']) for node in nodes))
 
 
 class User:
@@ -440,7 +440,7 @@ def test_a_busy_register_works_beside_a_node_that_takes_no_deltas(cluster):
         return patiently(node.call, 'register_add', 'b', 'sold', 1, options, despite='unavailable')['value']
 
     nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'], old=V0_7)
-    wait_features(nodes)
+    wait_features(nodes, FEATURES - {'indexes'})
     ids = []
     for away, count in (None, 150), *((node, 10) for node in nodes):
         wait_voting(nodes)
@@ -720,7 +720,7 @@ def test_a_node_without_consistency_levels_never_serves_a_weaker_one(cluster):
         node.program = old_tree(V0_6) / 'build' / last_release.SHOALD
     for node in nodes:
         node.start()
-    wait_features(nodes)
+    wait_features(nodes, FEATURES - {'indexes'})
     wait_whole(nodes)
     keys = {any(owner['name'] == new.name for owner in new.call('locate', 'b', key)['owners']): key
             for key in map(str, range(200))}
