@@ -99,7 +99,9 @@ static bool seems_beyond_reach(const struct peers *peers, uint64_t id)
 {
     const struct peer *peer = peer_of(peers, id);
 
-    if (peer && peer->interactive.port_closed) /* It has crashed, and gossip will soon say so. */
+    if (!peer)
+        return true;
+    if (peer->interactive.port_closed) /* It has crashed, and gossip will soon say so. */
         return false;
     return is_beyond_reach(peers, id) ||
            (owes_for_ms(peers, peer) >= LATE_MS &&
