@@ -52,8 +52,8 @@ def test_no_client_takes_a_result_from_a_zone_that_is_cut_off(cluster, loops, ha
             wan.cut_between('a', 'b')
             wan.cut_between('a', 'c')
             keys = use_all(lambda: 'cut_off' in nodes[0].log())
-        answers = outside.call('get_many', 'new', keys, {'consistency': 'local_quorum'})['results']
-        assert [key for key, answer in zip(keys, answers) if not answer['values']] == []
+        level = {'consistency': 'local_quorum'}
+        assert [key for key in keys if not outside.call('get', 'new', key, level)['values']] == []
 
 
 @pytest.mark.parametrize('is_forwarded', [False, pytest.param(True, marks=pytest.mark.nightly)])
