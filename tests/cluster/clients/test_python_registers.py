@@ -479,14 +479,19 @@ def test_locks_stay_with_the_parent_and_keep_no_process_alive(cluster):
     for first in '', GEVENT:
         says(node, 'stored\n', """
             key = str(os.getpid())
+
+            def wait_for_renewal(version):
+                while db.registers.get('b', key).version == version:
+                    time.sleep(0.02)
+
             with db.lock('b', key, ttl_ms=3000) as lock:
                 child = os.fork()
                 for _ in range(30):
                     db.registers.add('sums', key)
-                while db.registers.get('b', key).version == lock.token:
-                    time.sleep(0.02)
+                wait_for_renewal(lock.token)
                 if child:
                     assert os.waitpid(child, 0)[1] == 0
+                    wait_for_renewal(db.registers.get('b', key).version)
             if not child:
                 os._exit(0)
             assert db.registers.get('sums', key).value == b'60'
