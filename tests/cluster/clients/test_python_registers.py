@@ -481,6 +481,7 @@ def test_locks_stay_with_the_parent_and_keep_no_process_alive(cluster):
             key = str(os.getpid())
 
             def wait_for_renewal(version):
+                assert version, 'the lock has expired'
                 while db.registers.get('b', key).version == version:
                     time.sleep(0.02)
 
