@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Shoal from source: the two programs, the libraries they need, and a shell and openssl for the script
-# that makes key, tokens and certificates. 15 MB, of which OpenSSL is half. It is linked
+# that makes key, tokens and certificates. 16 MB, of which OpenSSL is half. It is linked
 # dynamically, so that the programs share one copy. deploy/compose.yaml shows how it is run.
 # Its services need `sleep`, `nc` and `getent`, and `rm` is there to remove the files of a stopped node.
 #
