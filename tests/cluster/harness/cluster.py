@@ -119,8 +119,9 @@ def is_busy_or_starting(error):
 
 
 def count_repeat(error):
+    """A reload that follows another within 100 ms is refused even by an idle node, so it does not count."""
     if isinstance(error, Refused) and error.code == 'overloaded' and is_busy_or_starting(error):
-        hidden['overloaded'] += 1
+        hidden['overloaded'] += 'the files were read a moment ago' not in error.message
 
 
 @without_repeats()
