@@ -17,7 +17,8 @@ From 7520a05 on, there are also registers and data types, and node4 with the onl
 e7dbcc7 adds no format.
 4fc1306 adds the tags of buckets to the checkpoints.
 00e2aa6 adds a key whose version vector has marks of trimming.
-b14a0dd, a885da3 and d1f9b6f add no format."""
+b14a0dd, a885da3 and d1f9b6f add no format.
+a83c775 adds secondary indexes, the cursors of their queries, and the cursor of a follower of registers."""
 import base64
 import json
 import operator
@@ -27,7 +28,7 @@ import pytest
 
 from harness import python_client
 from harness.backups import Backups
-from harness.cluster import free_block, refused, shoal, shoald, wait_until, wait_voting, wait_whole
+from harness.cluster import free_block, patiently, refused, shoal, shoald, wait_until, wait_voting, wait_whole
 from harness.compression import put_documents, wait_compressed
 from harness.corpus import (FIRST_WITH_EXPORT, RELEASES, WITH_REGIONS, check_values, expected, start_unpacked,
                             unpacked)
@@ -69,6 +70,27 @@ def check_cursor(node, release):
             assert {each.key: each.values for batch in batches for each in batch.changes}[b'k0'] == [b'new']
 
 
+def check_queries(node, release):
+    """The indexes need no new declaration, and a query goes on from the release's cursor."""
+    def found(query, cursor):
+        page = patiently(node.call, 'scan', query['bucket'], {**query['options'], 'cursor': cursor},
+                         despite='unavailable')  # while the node builds an index that it has not saved
+        return [entry['key'].decode() for entry in page['entries']]
+
+    for query in expected(release).get('queries', []):
+        assert found(query, None) == query['keys']
+        assert found(query, query['cursor_after_five'].encode()) == query['keys'][5:]
+
+
+def check_follower_of_registers(node, release):
+    if cursor := expected(release).get('cursor_of_tickets_before_t00_was_deleted'):
+        with python_client.shoal.Client(node.address) as db:
+            batches = list(db.registers.follow('tickets', cursor=base64.b64decode(cursor), known=list,
+                                               wait_ms=0))
+        assert not any(batch.reset for batch in batches)
+        assert {each.key for batch in batches for each in batch.changes if each.deleted} == {b't00'}
+
+
 @pytest.mark.one_loop('a change of loops copies the store, so its checkpoint is not used')
 def test_clients_find_every_value_and_an_old_context_still_works(cluster):
     for release in RELEASES:
@@ -87,6 +109,9 @@ def test_clients_find_every_value_and_an_old_context_still_works(cluster):
         assert nodes[1].call('get', 'plain', 'k0', {'r': 'all'})['values'] == [b'new']
         check_groups(nodes[0], release)
         check_cursor(nodes[0], release)
+        for node in nodes:
+            check_queries(node, release)
+        check_follower_of_registers(nodes[0], release)
         for node in nodes:
             node.kill()
 
