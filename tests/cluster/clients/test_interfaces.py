@@ -22,10 +22,7 @@ pytestmark = pytest.mark.upgrade
 HELPERS = pathlib.Path(__file__).parent / 'interfaces'
 # Some changes are reported although they break no program, such as a raised limit or a wider type of a
 # parameter. Put a part of such a finding here, with the reason. Empty the list after a release.
-HARMLESS = [
-    # In TypeScript, `scan` now takes QueryOptions, which only adds optional members to ScanOptions.
-    'options?: ScanOptions)', 'options?: QueryOptions): AsyncGenerator<',
-]
+HARMLESS = []
 
 
 def code_of(headers):
