@@ -296,16 +296,10 @@ static bool check_next_word(enum command command, const struct flag *flag, const
     return true;
 }
 
-typedef __uint128_t flag_set; /* a bit for each row of help_flags */
-
-struct seen {
-    flag_set once, again;
-};
-
 /* Parses the flag at argv[*at] and its value. Afterwards `*at` is the index of the last word that
- * it has used. */
+ * it has used. `seen` counts how often each row of help_flags was given. */
 static bool parse_flag(struct arguments *arguments, int argc, char *const *argv, int *at,
-                       struct seen *seen)
+                       unsigned *seen)
 {
     const char *name = flag_name(argv[*at]);
     const size_t size = strcspn(name, "=");
@@ -327,8 +321,7 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
     }
     if (!takes_value(flag) && value)
         return complain("--%s takes no value", flag->name);
-    seen->again |= seen->once & (flag_set)1 << (flag - help_flags);
-    seen->once |= (flag_set)1 << (flag - help_flags);
+    seen[flag - help_flags]++;
     return set_value(arguments, flag, value);
 }
 
@@ -420,20 +413,20 @@ static bool check_repeated(enum command command, const struct flag *flag)
 }
 
 /* Makes the checks that need the whole command line. */
-static bool check(struct arguments *arguments, struct seen seen)
+static bool check(struct arguments *arguments, const unsigned *seen)
 {
     const struct command_text *command = &help_commands[arguments->command];
 
     for (unsigned i = 0; i < help_flag_count; i++) {
         const struct flag *flag = &help_flags[i];
 
-        if ((seen.once & (flag_set)1 << i) && !help_takes(arguments->command, flag)) {
+        if (seen[i] > 0 && !help_takes(arguments->command, flag)) {
             return complain("--%s has no meaning for %s%s", flag->name, command->name,
                             is_only_for_registers(flag)
                                 ? "; only registers have it: see shoal help register"
                                 : "");
         }
-        if ((seen.again & (flag_set)1 << i) && !check_repeated(arguments->command, flag))
+        if (seen[i] > 1 && !check_repeated(arguments->command, flag))
             return false;
     }
     if (arguments->positional_count == 0 &&
@@ -605,7 +598,7 @@ static uint64_t default_retry_seconds(const struct arguments *arguments)
 
 bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, const char *nodes)
 {
-    struct seen seen = {0};
+    CLEANUP(mem_freep) unsigned *seen = mem_alloc(help_flag_count * sizeof(*seen));
 
     set_defaults(arguments);
     complaints_about = COMMAND_NONE;
@@ -624,7 +617,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
             arguments->has_dashes = true;
             continue;
         }
-        if (flag ? !parse_flag(arguments, argc, argv, &i, &seen) : !parse_word(arguments, argv[i]))
+        if (flag ? !parse_flag(arguments, argc, argv, &i, seen) : !parse_word(arguments, argv[i]))
             return false;
     }
     if (arguments->help || arguments->version)

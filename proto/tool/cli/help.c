@@ -267,8 +267,6 @@ const struct flag help_flags[] = {
 };
 const unsigned help_flag_count = ARRAY_SIZE(help_flags);
 
-static_assert(ARRAY_SIZE(help_flags) <= 128, "flags that were seen are bits of one number");
-
 /* What a flag means for some commands, if that differs from its text above. */
 static const struct {
     const char *flag, *commands, *help;
