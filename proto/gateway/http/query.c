@@ -69,6 +69,9 @@ static const struct parameter {
 };
 enum { COMMON_PARAMETERS = 2 };
 
+/* The row of an unknown name is the one after the last, so that needs a bit too. */
+static_assert(ARRAY_SIZE(parameters) < 64, "`given` of struct http_options has a bit for each row");
+
 static unsigned find_parameter(struct bytes name)
 {
     unsigned row = 0;
