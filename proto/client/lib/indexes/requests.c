@@ -101,40 +101,36 @@ static int check_query(const struct shoal_query_request *request)
     return request->limit > RPC_PAGE_KEYS_MAX ? SHOAL_E_OPTIONS : 0;
 }
 
-/* A query is checked and copied as a listing, whose cursor holds the query and its cursor. */
 int indexes_add_query(struct pending_table *table, const struct shoal_query_request *given,
                       uint64_t now_us, struct pending **ret_pending)
 {
-    CLEANUP(buffer_fini) struct buffer joined = {0};
+    CLEANUP(buffer_fini) struct buffer json = {0};
     struct shoal_query_request request;
     struct shoal_request plain;
     struct rpc_options *options;
-    struct reader copy;
+    struct bytes query;
     int r = indexes_copy_sized(given, &request, sizeof(request));
 
     if (r == 0)
         r = check_query(&request);
     if (r)
         return r;
-    if (!fill_in_strings(&request, &joined))
+    if (!fill_in_strings(&request, &json))
         return SHOAL_E_QUERY;
-    buffer_append(&joined, request.cursor.data, request.cursor.size);
-    plain = (struct shoal_request){.method = SHOAL_LIST,
+    query = buffer_bytes(&json);
+    plain = (struct shoal_request){.method = SHOAL_SCAN,
                                    .bucket = request.bucket,
-                                   .value = shoal_view(joined.data, joined.size),
+                                   .value = request.cursor,
                                    .options = request.options,
                                    .tag = request.tag,
                                    .once = request.once};
-    r = pending_check(&plain);
-    plain.method = SHOAL_SCAN;
+    r = pending_check_contents(&plain);
     if (r == 0)
-        r = pending_add(table, &plain, now_us, ret_pending);
+        r = pending_add_further(table, &plain, &query, 1, now_us, ret_pending);
     if (r)
         return r;
     options = &(*ret_pending)->request.options;
-    copy = (struct reader){.rest = options->cursor};
-    options->query = reader_bytes(&copy, joined.size - request.cursor.size);
-    options->cursor = copy.rest;
+    options->query = query;
     options->reverse = request.reverse;
     options->limit = request.limit ? request.limit : RPC_PAGE_KEYS_MAX;
     options->set |= RPC_OPTION_QUERY | RPC_OPTION_REVERSE | RPC_OPTION_LIMIT;
@@ -178,14 +174,13 @@ int indexes_add_change(struct pending_table *table, const struct shoal_index_req
     if (r)
         return r;
     plain =
-        (struct shoal_request){.method = SHOAL_LIST,
+        (struct shoal_request){.method = request.method,
                                .bucket = request.bucket,
                                .value = shoal_view(fields.data, fields.size),
                                .options = {.set = request.timeout_ms ? SHOAL_OPTION_TIMEOUT_MS : 0,
                                            .timeout_ms = request.timeout_ms},
                                .tag = request.tag};
-    r = pending_check(&plain);
-    plain.method = request.method;
+    r = pending_check_contents(&plain);
     return r ? r : pending_add(table, &plain, now_us, ret_pending);
 }
 

@@ -33,23 +33,21 @@ static void let_wait(struct pending *pending, uint32_t wait_ms)
     pending->deadline_us += (uint64_t)wait_ms * 1000;
 }
 
-/* A follow request is checked and copied as a listing. */
 int waits_add_follow(struct pending_table *table, const struct shoal_follow_request *request,
                      uint64_t now_us, struct pending **ret_pending)
 {
-    struct shoal_request plain = {.method = SHOAL_LIST,
-                                  .bucket = request->bucket,
-                                  .key = request->prefix,
-                                  .value = request->cursor,
-                                  .options = request->options,
-                                  .tag = request->tag};
-    int r = pending_check(&plain);
+    const struct shoal_request plain = {.method = SHOAL_FOLLOW,
+                                        .bucket = request->bucket,
+                                        .key = request->prefix,
+                                        .value = request->cursor,
+                                        .options = request->options,
+                                        .tag = request->tag};
+    int r = pending_check_contents(&plain);
 
     if (request->bucket.size == 0 || request->cursor.size > SHOAL_FOLLOW_CURSOR_SIZE_MAX)
         return SHOAL_E_SIZE;
     if (request->limit > RPC_PAGE_KEYS_MAX || request->wait_ms > SHOAL_WAIT_MS_MAX)
         return SHOAL_E_OPTIONS;
-    plain.method = SHOAL_FOLLOW;
     if (r == 0)
         r = pending_add(table, &plain, now_us, ret_pending);
     if (r)
