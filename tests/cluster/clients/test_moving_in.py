@@ -76,8 +76,8 @@ class Project:
         lines = ''.join(json.dumps({'Item': each}) + '\n' for each in items)
         (self.directory / 'part.json.gz').write_bytes(gzip.compress(lines.encode()))
 
-    def backfill(self, name='part.json.gz'):
-        converted = self.attempt('convert.py', name)
+    def backfill(self, name='part.json.gz', *flags):
+        converted = self.attempt('convert.py', *flags, name)
         assert converted.returncode == 0, converted
         (self.directory / 'orders.jsonl').write_text(converted.stdout)
         done = shoal('import', self.directory / 'orders.jsonl', '--node', self.node.address)
@@ -219,6 +219,47 @@ def test_a_row_without_a_key_stops_the_conversion(cluster):
         done = project.attempt('convert.py', 'orders.json')
         assert done.returncode == 1 and done.stderr.startswith('orders.json, row 2: '), done
         assert cause in done.stderr and '"end"' not in done.stdout, done
+
+
+def test_rows_as_plain_json_are_found_by_queries_and_agree_with_read_old(cluster):
+    def found(field, value):
+        assert shoal('index', 'orders', field, '--node', project.node.address).returncode == 0
+        return shoal('scan', 'orders', '--where', json.dumps({field: value}),
+                     '--node', project.node.address).stdout.split()
+
+    project = Project(cluster, cluster.start('a', partitions=16))
+    order = item('ann', 7, 'Zoë', total={'N': '19.9'}, tags={'SS': ['b', 'a']}, sizes={'NS': ['10', '9']},
+                 more={'M': {'N': {'L': [{'NULL': True}, {'BOOL': False}, {'B': 'AP8='}, {'N': '1' * 38}]}}})
+    row = '{"number": 8, "customer": "bob", "total": 19.90, "zip": "0150", "tags": ["a"], "expires": null}'
+    project.export([order])
+    (cluster.directory / 'orders.json').write_text(row)
+    for name in 'part.json.gz', 'orders.json':
+        project.backfill(name, '--as-json')
+    assert {key: value.decode() for key, ((value, _),) in project.contents().items()} == {
+        b'ann/7': '{"customer":"ann","more":{"N":[null,false,"AP8=",%s]},"note":"Zoë","number":7,'
+                  '"sizes":[9,10],"tags":["a","b"],"total":19.9}' % ('1' * 38),
+        b'bob/8': '{"customer":"bob","expires":null,"number":8,"tags":["a"],"total":19.90,"zip":"0150"}'}
+    assert found('total', 19.9) == found('tags[]', 'a') == ['ann/7', 'bob/8']
+
+    item_call, row_call = re.findall(r'`(\w+_row\(.*as_json=True\))`', read(PAGE))
+    reordered = dict(reversed(order.items())) | {'tags': {'SS': ['a', 'b']}}
+    (cluster.directory / 'old_store.py').write_text(
+        f'from convert import *\nitem, text = {reordered!r}, {row!r}\n'
+        f'table = {{row[0]: row[1:] for row in ({item_call}, {row_call})}}\n'
+        'read_old, old_keys = table.get, table.keys\n')
+    assert project.python('mirror.py').startswith('0 keys to copy, 0 to delete, 0 failed')
+
+
+def test_a_row_whose_types_are_unknown_is_not_stored_as_plain_json(cluster):
+    project = Project(cluster, [cluster.add('a')])
+    for name, text, cause in [
+            ('a.csv', 'customer,number,data,expires\nann,1,0x01,\n', 'export with SELECT JSON'),
+            ('a.json', json.dumps({'Item': item('ann', 1, total={'N': '1,5'})}), 'is no number'),
+            ('a.json', json.dumps({'Item': item('ann', 1, total={'N': 'NaN'})}), 'is no number'),
+            ('a.json', json.dumps({'Item': item('ann', 1, total=5)}), 'has no type')]:
+        (cluster.directory / name).write_text(text)
+        done = project.attempt('convert.py', name, '--as-json')
+        assert done.returncode == 1 and cause in done.stderr and '"end"' not in done.stdout, done
 
 
 def test_a_row_that_expires_beyond_the_limit_is_mirrored_without_an_expiry(cluster):
