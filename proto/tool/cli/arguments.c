@@ -207,6 +207,9 @@ static bool set_value(struct arguments *arguments, const struct flag *flag, cons
         return parse_query_part(flag, text, field);
     case FLAG_MISSING:
         return add_missing(arguments, flag, text);
+    case FLAG_NUMBER_COLUMN:
+        arguments->numbers[arguments->number_count++] = text;
+        return true;
     case FLAG_NODE:
         return add_node(arguments, text);
     case FLAG_ACCEPT:
@@ -236,13 +239,16 @@ static const struct flag *find_flag(const char *name, size_t size)
     return NULL;
 }
 
-/* Suggests a flag of the command that begins like the unknown one, as --ttl-ms for --ttl. */
+/* Suggests a flag of the command that begins like the unknown one, as --ttl-ms for --ttl, or
+ * that is its singular, as --number for --numbers. */
 static bool complain_of_flag(enum command command, const char *word, const char *name, size_t size)
 {
     for (unsigned i = 0; size >= 3 && i < help_flag_count; i++) {
         const struct flag *flag = &help_flags[i];
 
-        if (help_takes(command, flag) && strncmp(flag->name, name, size) == 0)
+        if (help_takes(command, flag) &&
+            (strncmp(flag->name, name, size) == 0 ||
+             (name[size - 1] == 's' && find_flag(name, size - 1) == flag)))
             return complain("there is no flag '%s', but there is --%s", word, flag->name);
     }
     return complain("there is no flag '%s'; put -- before arguments that begin with a dash", word);
@@ -603,6 +609,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
     set_defaults(arguments);
     complaints_about = COMMAND_NONE;
     arguments->positional = mem_alloc(((size_t)argc + OPTIONAL_MAX) * sizeof(const char *));
+    arguments->numbers = mem_alloc((size_t)argc * sizeof(const char *));
     for (int i = 1; i < argc; i++) {
         const bool flag = !arguments->has_dashes && looks_like_flag(arguments, argv[i]);
         const bool dashes = strcmp(argv[i], "--") == 0;
@@ -637,6 +644,7 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
 void arguments_fini(struct arguments *arguments)
 {
     mem_free(arguments->positional);
+    mem_free(arguments->numbers);
     for (unsigned i = 0; i < arguments->node_count; i++)
         mem_free((void *)arguments->nodes[i]);
     buffer_fini(&arguments->context);

@@ -75,7 +75,9 @@ struct arguments {
     char *const *program; /* For `lock`: the program to run and its arguments, ending with NULL. */
 
     const char *format, *delimiter, *key; /* for `load`; NULL if not given */
-    bool header;
+    bool header, as_json;
+    const char **numbers; /* the columns that --number names */
+    unsigned number_count;
 
     const char *prefix; /* for commands that work on a whole bucket */
     bool count, registers;

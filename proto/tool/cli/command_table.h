@@ -168,7 +168,7 @@ COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,
     "--json in `version`. One that expires comes as 'deleted'.\n")
 COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "consistency n r w pr pw dw no-sloppy lww overwrite sibling ttl-ms after-us delimiter format key header "
-    "retry-seconds connections depth", "stores each row of a file",
+    "as-json number retry-seconds connections depth", "stores each row of a file",
     "load people people.csv --key email",
     "The value is the whole row; the key is its first column, or --key. If rows have\n"
     "the same key, the last one wins. FILE is UTF-8 or UTF-16; '-' is standard input.\n"
@@ -178,8 +178,14 @@ COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "             key, id or _id, or else the first; --key user.id names a nested one\n"
     "  lines      any other file: fields end at ';', and quotes are text\n"
     "  keys       the whole line is the key\n"
+    "To query a table, store its rows as JSON objects with the names of its header:\n"
+    "  shoal load people people.csv --key email --as-json --number age\n"
+    "  shoal index people city age\n"
+    "  shoal scan people --where '{\"city\": \"Oslo\"}' --order-by age --at-least 18\n"
+    "Cells are then strings, except in the columns that --number names. An empty cell\n"
+    "is null. With --as-json, a file of unknown format is read as csv.\n"
     "Empty rows are ignored. 'stored' counts each key once. Exit code 2: rows failed,\n"
-    "were skipped for want of a usable key, or the file was not read to its end.\n")
+    "were skipped as faulty, or the file was not read to its end.\n")
 COMMAND(DROP, tool_drop, ROUTES, "drop", "BUCKET", 1, 1, "consistency r w pw dw prefix registers retry-seconds",
     "deletes all keys of a bucket",
     "drop fruit --prefix test-",

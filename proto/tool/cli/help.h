@@ -45,6 +45,7 @@ enum flag_type {
     FLAG_INTEGER,  /* struct integer_flag; the value may be negative if the flag's `max` is 0 */
     FLAG_QUERY,    /* struct bytes; a part of a query, which may be neither empty nor repeated */
     FLAG_MISSING,
+    FLAG_NUMBER_COLUMN,
     FLAG_NODE,
     FLAG_ACCEPT,
     FLAG_CONTEXT,

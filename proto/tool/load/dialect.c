@@ -80,6 +80,23 @@ static const char *read_flags(const struct arguments *arguments, struct dialect 
                : "--key takes a column's name, or its number from 1";
 }
 
+/* Applies --as-json, and returns what is wrong with it, or NULL. The flag says that the file is a
+ * table with a header, so that its format need not be asked for. */
+static const char *read_json_flags(const struct arguments *arguments, struct dialect *dialect)
+{
+    if (dialect->format == FORMAT_JSONL)
+        return arguments->number_count ? "--number is for tables; JSON is stored as it is" : NULL;
+    if (!arguments->as_json)
+        return arguments->number_count ? "--number needs --as-json, or rows are stored as text"
+                                       : NULL;
+    if (dialect->format == FORMAT_KEYS)
+        return "--format keys has no columns for --as-json";
+    dialect->as_json = dialect->header = true;
+    if (dialect->assumed)
+        dialect->format = FORMAT_CSV;
+    return NULL;
+}
+
 static bool contains(struct bytes text, char character)
 {
     return memchr(text.data, character, text.size) != NULL;
@@ -392,6 +409,10 @@ static bool check_hidden_json(struct lines *lines, char *ret_error)
  * delimiter is not refused, but noted in `overlooked` for a warning. */
 static bool check_lines(struct lines *lines, struct dialect *dialect, char *ret_error)
 {
+    if (dialect->as_json && dialect->assumed) {
+        dialect->assumed = false;
+        return dialect->delimiter || check_hidden_json(lines, ret_error);
+    }
     if (dialect->format != FORMAT_LINES || dialect->delimiter ||
         delimiter_of_header(lines, dialect) == ';')
         return true;
@@ -429,6 +450,8 @@ bool dialect_choose(const struct arguments *arguments, struct lines *lines,
         !arguments->header && json_values_recognise(dialect_sample(lines)))
         dialect = (struct dialect){.format = FORMAT_JSONL};
     error = read_flags(arguments, &dialect);
+    if (!error)
+        error = read_json_flags(arguments, &dialect);
     if (!error && !arguments->format)
         error = check_text(dialect_sample(lines));
     if (error) {

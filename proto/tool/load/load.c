@@ -59,6 +59,7 @@ struct load {
     struct key_set keys;                        /* the keys that were stored */
     uint64_t stored, replaced, failed, skipped; /* Each row is counted in one of these. */
     struct warning repeated, uncertain, undivided, quoted, unreadable, totals, siblings;
+    struct warning short_rows;
     uint64_t failing_us; /* Since when all puts have failed, or 0 if the last one succeeded. */
     bool impatient;      /* a put was repeated in vain, so no more are repeated */
     bool repeats, stopped;
@@ -109,17 +110,19 @@ static void print_titles(const struct rows *rows)
 static struct entry *entry_new(struct load *load, const struct row *row)
 {
     const size_t value_at = row->key.size + 1; /* The key is followed by a NUL. */
-    struct entry *entry = mem_alloc(sizeof(*entry) + value_at + row->text.size);
+    struct entry *entry = mem_alloc(sizeof(*entry) + value_at + row->value.size);
 
     entry->key = bytes_of(memcpy(entry->data, row->key.data, row->key.size), row->key.size);
     entry->value =
-        bytes_of(memcpy(entry->data + value_at, row->text.data, row->text.size), row->text.size);
+        bytes_of(memcpy(entry->data + value_at, row->value.data, row->value.size), row->value.size);
     entry->line = row->line;
     entry->consumed = MIN(load->rows.lines.consumed, load->progress.total);
     entry->index = (unsigned)load->batch_count;
     entry->rows = 1;
     if (row->columns == 1 && load->rows.dialect.delimiter != '\n')
         warn(&load->undivided, row->line);
+    if (row->cells.count < load->rows.documents.named)
+        warn(&load->short_rows, row->line);
     if (row->columns > 1 && titles_is_total(entry->key))
         warn(&load->totals, row->line);
     if (!text_is_readable((const char *)entry->data))
@@ -155,7 +158,7 @@ static bool read_batch(struct load *load)
             print_key_source(&load->rows.dialect, row);
         load->batch[load->batch_count] = entry_new(load, row);
         load->batch_count++;
-        size += row->key.size + row->text.size;
+        size += row->key.size + row->value.size;
         if (!load->progress.total && shoal_now_us() > end_us)
             break;
     }
@@ -361,6 +364,22 @@ static void print_wrapped_rows(const struct rows *rows)
                   too_long ? ".ARRAY" : rows->inner_path);
 }
 
+/* Without this, the first sign that a table cannot be queried would be an empty result. */
+static void print_query_advice(const struct load *load)
+{
+    const struct dialect *dialect = &load->rows.dialect;
+    const bool is_table =
+        dialect->header || dialect->format == FORMAT_CSV || dialect->format == FORMAT_TSV;
+
+    if (load->stored == 0)
+        return;
+    if (dialect->as_json)
+        documents_print_advice(&load->rows.documents, dialect->column);
+    else if (is_table && dialect->delimiter != '\n')
+        tool_complain("the rows are stored as text, but indexes read only JSON objects; to query "
+                      "the columns, load the file with --as-json");
+}
+
 static void report_json(const struct load *load, double seconds, bool complete)
 {
     const struct dialect *dialect = &load->rows.dialect;
@@ -390,6 +409,8 @@ static void report(const struct load *load, bool complete)
     }
     print_warning(&load->repeated, "rows that replace an earlier row with the same key");
     print_warning(&load->undivided, "rows without the delimiter, each its own key");
+    print_warning(&load->short_rows,
+                  "warning: rows with fewer cells than the header, whose last columns are null");
     print_warning(&load->quoted,
                   "warning: without --format csv, quotes are text, so keys may be wrong; "
                   "rows with quoted fields");
@@ -401,6 +422,7 @@ static void report(const struct load *load, bool complete)
         (void)fprintf(stderr, "shoal: rows that repeat the header, left out: %" PRIu64 "\n",
                       load->rows.header_repeats);
     print_wrapped_rows(&load->rows);
+    print_query_advice(load);
     key_set_warn(&load->keys);
     if (load->tool->arguments.json) {
         report_json(load, seconds, complete);

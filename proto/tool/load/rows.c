@@ -6,11 +6,13 @@
 #include "proto/tool/backup/export/json_key.h"
 
 #include <csv.h>
+#include <ctype.h>
 #include <inttypes.h>
 
 static void fail(struct rows *rows, const char *why)
 {
-    (void)snprintf(rows->error, sizeof(rows->error), "line %" PRIu64 ": %s", rows->row.line, why);
+    (void)snprintf(rows->error, sizeof(rows->error), "line %" PRIu64 ": %.*s", rows->row.line,
+                   (int)sizeof(rows->documents.why), why);
 }
 
 static void set_problem(struct row *row, const char *problem)
@@ -46,13 +48,27 @@ static void take_field(struct rows *rows, struct bytes field)
         buffer_append(&row->key, field.data, field.size);
 }
 
+/* Drops the spaces around a cell, as the CSV parser does where there are no quotes. */
+static void take_plain_field(struct rows *rows, struct bytes field)
+{
+    take_field(rows, field);
+    if (!rows->dialect.as_json)
+        return;
+    while (field.size > 0 && isblank(field.data[field.size - 1]))
+        field.size--;
+    while (field.size > 0 && isblank(field.data[0]))
+        field = bytes_of(field.data + 1, field.size - 1);
+    cells_add(&rows->row.cells, field);
+    rows->row.opens_quote |= field.size > 0 && field.data[0] == '"';
+}
+
 static void split_plain(struct rows *rows, struct bytes line)
 {
     const uint8_t *at = line.data, *end = line.data + line.size, *found;
 
     for (; (found = memchr(at, rows->dialect.delimiter, (size_t)(end - at))); at = found + 1)
-        take_field(rows, bytes_of(at, (size_t)(found - at)));
-    take_field(rows, bytes_of(at, (size_t)(end - at)));
+        take_plain_field(rows, bytes_of(at, (size_t)(found - at)));
+    take_plain_field(rows, bytes_of(at, (size_t)(end - at)));
 }
 
 /* Whether a field that begins within the first `size` bytes is quoted as in CSV. Its closing quote
@@ -98,7 +114,11 @@ struct csv_row {
 
 static void on_field(void *data, size_t size, void *context)
 {
-    take_field(((struct csv_row *)context)->rows, bytes_of(data, size));
+    struct rows *rows = ((struct csv_row *)context)->rows;
+
+    take_field(rows, bytes_of(data, size));
+    if (rows->dialect.as_json)
+        cells_add(&rows->row.cells, bytes_of(data, size));
 }
 
 static void on_row_end(int character, void *context)
@@ -155,6 +175,21 @@ static void take_unquoted(struct rows *rows, struct bytes line)
         set_problem(row, explain_quote(&rows->dialect, "a misplaced quote hides the key").text);
 }
 
+/* The same for --as-json, which needs all cells. If one of them begins with a quote, the program
+ * does quote its fields, and the row has no clear meaning. */
+static void take_unquoted_cells(struct rows *rows, struct bytes line)
+{
+    struct row *row = &rows->row;
+
+    row->columns = 0;
+    row->shape = (struct row_shape){0};
+    buffer_clear(&row->key);
+    cells_clear(&row->cells);
+    split_plain(rows, line);
+    if (row->opens_quote)
+        set_problem(row, explain_quote(&rows->dialect, "a quote is misplaced").text);
+}
+
 static bool read_more_lines(struct csv_row *csv)
 {
     struct buffer *text = &csv->rows->row.text;
@@ -179,7 +214,7 @@ static void split_csv(struct rows *rows, struct bytes line)
     csv_set_delim(&csv.parser,
                   rows->dialect.delimiter == '\n' ? 0 : (uint8_t)rows->dialect.delimiter);
     if (!feed(&csv, line))
-        take_unquoted(rows, line);
+        (rows->dialect.as_json ? take_unquoted_cells : take_unquoted)(rows, line);
     else if (!read_more_lines(&csv))
         fail(rows, explain_quote(&rows->dialect, "a quoted field is not closed properly").text);
     csv_free(&csv.parser);
@@ -231,7 +266,8 @@ static void split_json(struct rows *rows, struct bytes text)
 
 static void clear_row(struct row *row)
 {
-    *row = (struct row){.text = row->text, .key = row->key, .empty = true};
+    *row = (struct row){.text = row->text, .key = row->key, .cells = row->cells, .empty = true};
+    cells_clear(&row->cells);
     buffer_clear(&row->text);
     buffer_clear(&row->key);
 }
@@ -276,20 +312,27 @@ static bool read_row(struct rows *rows)
     return !rows_error(rows);
 }
 
-/* Looks for titles in a copy of the first rows, so that those rows are not consumed. */
-static void find_titles(struct rows *rows)
+/* Returns a reader of a copy of the next rows, so that those rows are not consumed. */
+static struct rows look_ahead(struct rows *rows)
 {
     const struct bytes sample = dialect_sample(&rows->lines);
     struct rows ahead = {
         .lines = {.encoding = LINES_BYTES, .number = rows->lines.number, .ended = true},
         .dialect = rows->dialect,
-        .in_header = true};
+        .in_header = rows->in_header};
+
+    buffer_append(&ahead.lines.text, sample.data, sample.size);
+    return ahead;
+}
+
+static void find_titles(struct rows *rows)
+{
+    struct rows ahead = look_ahead(rows);
     struct row_shape shapes[TITLES_ROWS];
     uint64_t lines[TITLES_ROWS] = {0};
     unsigned count = 0;
 
-    buffer_append(&ahead.lines.text, sample.data, sample.size);
-    for (; sample.size > 0 && count < TITLES_ROWS && read_row(&ahead); count++) {
+    for (; ahead.lines.text.size > 0 && count < TITLES_ROWS && read_row(&ahead); count++) {
         shapes[count] = ahead.row.shape;
         shapes[count].has_key_name = ahead.dialect.key_name && ahead.dialect.column;
         lines[count] = ahead.row.line;
@@ -314,6 +357,59 @@ static bool read_header(struct rows *rows)
     return true;
 }
 
+/* --- rows as JSON objects --- */
+
+static void preview_numbers(struct rows *rows)
+{
+    struct rows ahead = look_ahead(rows);
+
+    /* The sample's last row may be cut short, and 1,234 would then look like 1,23. */
+    while (ahead.lines.text.size > 0 && read_row(&ahead) &&
+           (rows->lines.ended || lines_ready(&ahead.lines)))
+        documents_preview(&rows->documents, &ahead.row.cells, ahead.row.line);
+    rows_fini(&ahead);
+}
+
+/* Numbers can be names, such as years. So they count against a header only if nothing speaks for
+ * it. */
+static bool seems_data(const struct row *header, const struct arguments *arguments)
+{
+    return header->shape.numbers && !header->shape.has_usual_name && !arguments->header;
+}
+
+static void begin_documents(struct rows *rows, const struct arguments *arguments)
+{
+    const struct row *header = &rows->row;
+
+    rows->in_header = false;
+    if (header->problem[0]) {
+        fail(rows, header->problem);
+    } else if (seems_data(header, arguments) && !rows->dialect.key_name) {
+        fail(rows, "this row has numbers, so it looks like data, but --as-json needs a header with "
+                   "the names of the columns; add one, or give --header if this is it");
+    } else if (!documents_begin(&rows->documents, &header->cells, arguments)) {
+        fail(rows, rows->documents.why);
+    } else if (arguments->number_count > 0) {
+        preview_numbers(rows);
+    }
+}
+
+/* Returns false if the rest of the file cannot be read. */
+static bool make_document(struct rows *rows)
+{
+    struct row *row = &rows->row;
+    enum document_result result;
+
+    buffer_clear(&rows->document);
+    result = documents_convert(&rows->documents, &row->cells, row->line, &rows->document);
+    row->value = buffer_bytes(&rows->document);
+    if (result == DOCUMENT_FAULTY_ROW)
+        set_problem(row, rows->documents.why);
+    if (result == DOCUMENT_FAULTY_FILE)
+        fail(rows, rows->documents.why);
+    return result != DOCUMENT_FAULTY_FILE;
+}
+
 void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments)
 {
     const struct row *header = &rows->row;
@@ -323,8 +419,13 @@ void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments)
         return;
     if (rows->dialect.format != FORMAT_JSONL)
         find_titles(rows);
-    if (!rows->dialect.header || !read_header(rows) || rows->dialect.column)
+    if (!rows->dialect.header || !read_header(rows))
         return;
+    if (rows->dialect.column) {
+        if (rows->dialect.as_json)
+            begin_documents(rows, arguments);
+        return;
+    }
     (void)snprintf(rows->error, sizeof(rows->error),
                    "line %" PRIu64 ": the header has no column '%s': %.*s", header->line,
                    arguments->key, (int)header->text.size, (const char *)header->text.data);
@@ -341,6 +442,9 @@ const struct row *rows_next(struct rows *rows)
         if (!bytes_equal(buffer_bytes(&row->text), buffer_bytes(&rows->header)))
             break;
     }
+    row->value = buffer_bytes(&row->text);
+    if (rows->dialect.as_json && !row->problem[0] && !make_document(rows))
+        return NULL;
     row->quoted =
         rows->dialect.assumed && seems_quoted(buffer_bytes(&row->text), rows->dialect.delimiter);
     if (row->key.size == 0)
@@ -348,7 +452,7 @@ const struct row *rows_next(struct rows *rows)
                                                    : "its key is missing or empty");
     if (row->key.size > SHOAL_KEY_SIZE_MAX)
         set_problem(row, "its key is longer than 1024 bytes");
-    if (row->text.size > SHOAL_VALUE_SIZE_MAX)
+    if (row->value.size > SHOAL_VALUE_SIZE_MAX)
         set_problem(row, "it is too long: " VALUE_LIMIT_TEXT);
     return row;
 }
@@ -363,6 +467,9 @@ void rows_fini(struct rows *rows)
     lines_fini(&rows->lines);
     buffer_fini(&rows->row.text);
     buffer_fini(&rows->row.key);
+    buffer_fini(&rows->row.cells.encoded);
     buffer_fini(&rows->header);
+    buffer_fini(&rows->document);
+    documents_fini(&rows->documents);
     mem_free(rows->member);
 }

@@ -6,15 +6,19 @@
 
 #include "proto/tool/backup/export/json_values.h"
 #include "proto/tool/load/dialect.h"
+#include "proto/tool/load/documents.h"
 #include "proto/tool/load/titles.h"
 
 struct row {
     uint64_t line; /* the number of the line on which the row starts */
     struct buffer text, key;
+    struct bytes value; /* what is stored: `text`, or with --as-json the row's object */
+    struct cells cells; /* is filled only with --as-json */
     unsigned long columns;
     struct row_shape shape; /* is filled only for the rows at the top of the file */
     bool empty;
-    bool quoted; /* it seems to have a quoted field, which an assumed format reads as text */
+    bool opens_quote; /* a cell begins with a quote that was read as text */
+    bool quoted;      /* it seems to have a quoted field, which an assumed format reads as text */
     char problem[DIALECT_ERROR_SIZE]; /* why the row cannot be stored, or "" */
 };
 
@@ -23,6 +27,8 @@ struct rows {
     struct dialect dialect;
     struct row row;
     struct json_values values;
+    struct documents documents;
+    struct buffer document; /* the object of the current row */
     bool in_header;
     struct titles titles;
     uint64_t table_line;  /* The line number of the first row below the titles. */

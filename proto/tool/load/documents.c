@@ -1,0 +1,410 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/tool/load/documents.h"
+
+#include "proto/base/memory.h"
+#include "proto/base/shell_word.h"
+#include "proto/base/words.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdarg.h>
+
+#include <jansson.h>
+
+/* Each object repeats the names, so without a limit a small file could make huge values. */
+enum { HEADER_SIZE_MAX = 256 << 10 };
+enum { ADVISED_MAX = 8 };
+
+#define NOT_UNICODE                                                                                \
+    "the file is neither UTF-8 nor UTF-16, which --as-json needs; save it as UTF-8, or convert "   \
+    "it, as with iconv -f WINDOWS-1252 -t UTF-8"
+
+struct column {
+    char *name;     /* NULL if the header's cell is empty */
+    char *member;   /* the name as a JSON string */
+    bool is_number; /* --number names it */
+    /* What the cells of a column of strings have looked like so far. */
+    bool has_numbers, has_text;
+};
+
+void cells_add(struct cells *cells, struct bytes cell)
+{
+    buffer_append_u32(&cells->encoded, (uint32_t)cell.size);
+    buffer_append(&cells->encoded, cell.data, cell.size);
+    cells->count++;
+    cells->size += cell.size + 1;
+}
+
+void cells_clear(struct cells *cells)
+{
+    buffer_clear(&cells->encoded);
+    cells->count = cells->size = 0;
+}
+
+/* Beyond the last cell, it returns empty ones. */
+static struct bytes take_cell(struct reader *cells)
+{
+    return reader_bytes(cells, reader_u32(cells));
+}
+
+/* The beginning of a user's text, fit for a message. */
+struct excerpt {
+    char text[SHELL_WORD_SIZE_MAX + 1];
+};
+
+static struct excerpt excerpt_of(struct bytes text)
+{
+    struct excerpt excerpt = {0};
+    const size_t size = MIN(text.size, sizeof(excerpt.text) - 1);
+
+    if (size > 0)
+        memcpy(excerpt.text, text.data, size);
+    if (size < text.size)
+        memset(excerpt.text + size - 3, '.', 3);
+    text_make_readable(excerpt.text, size);
+    return excerpt;
+}
+
+static struct excerpt excerpt_of_name(const char *name)
+{
+    return excerpt_of(bytes_of_string(name));
+}
+
+/* Sets `why`, and returns false. */
+__attribute__((format(printf, 2, 3))) static bool refuse(struct documents *documents,
+                                                         const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(documents->why, sizeof(documents->why), format, arguments);
+    va_end(arguments);
+    return false;
+}
+
+static int append_dumped(const char *text, size_t size, void *json)
+{
+    buffer_append(json, text, size);
+    return 0;
+}
+
+/* Returns false if the text is not UTF-8. */
+static bool append_string(struct buffer *json, struct bytes text)
+{
+    json_auto_t *string = json_stringn((const char *)text.data, text.size);
+
+    return string && json_dump_callback(string, append_dumped, json, JSON_ENCODE_ANY) == 0;
+}
+
+/* --- the header --- */
+
+/* `seen` has the number of each earlier column under its name. */
+static bool name_column(struct documents *documents, size_t at, struct bytes name, json_t *seen)
+{
+    struct column *column = &documents->columns[at];
+    struct buffer member = {0};
+    const json_t *earlier;
+
+    if (memchr(name.data, '\0', name.size) || !append_string(&member, name))
+        return refuse(documents, NOT_UNICODE);
+    buffer_append_u8(&member, '\0');
+    column->member = mem_string((const char *)member.data);
+    buffer_fini(&member);
+    column->name = memcpy(mem_alloc(name.size + 1), name.data, name.size);
+    documents->named = at + 1;
+    earlier = json_object_get(seen, column->name);
+    if (earlier) {
+        return refuse(documents,
+                      "columns %lld and %zu are both named '%s'; --as-json needs a header with a "
+                      "different name for each column",
+                      json_integer_value(earlier), at + 1, excerpt_of(name).text);
+    }
+    (void)json_object_set_new(seen, column->name, json_integer((json_int_t)at + 1));
+    return true;
+}
+
+static bool refuse_unknown_column(struct documents *documents, const char *wanted)
+{
+    char names[sizeof(documents->why) / 2] = "";
+    const char *meant = NULL;
+    unsigned distance = UINT_MAX;
+
+    for (size_t i = 0; i < documents->named; i++) {
+        const char *name = documents->columns[i].name;
+        const size_t size = strlen(names);
+
+        if (!name)
+            continue;
+        if (word_is_closer(excerpt_of_name(wanted).text, name, &distance))
+            meant = name;
+        if (size + 1 < sizeof(names))
+            (void)snprintf(names + size, sizeof(names) - size, "%s'%s'", size ? ", " : "",
+                           excerpt_of_name(name).text);
+    }
+    if (meant && !strchr(wanted, ',')) {
+        return refuse(documents, "the header has no column '%s' for --number, but it has '%s'",
+                      excerpt_of_name(wanted).text, excerpt_of_name(meant).text);
+    }
+    return refuse(documents,
+                  "the header has no column '%s'; give --number once for each column of numbers, "
+                  "with one of the names %s%s",
+                  excerpt_of_name(wanted).text, names,
+                  strlen(names) + 1 == sizeof(names) ? "..." : "");
+}
+
+/* As for --key, case is ignored unless a column matches exactly. */
+static bool declare_number(struct documents *documents, const char *wanted)
+{
+    struct column *found = NULL;
+
+    for (size_t i = 0; i < documents->named; i++) {
+        const char *name = documents->columns[i].name;
+
+        if (name && (found ? strcmp(name, wanted) : strcasecmp(name, wanted)) == 0)
+            found = &documents->columns[i];
+    }
+    if (!found)
+        return refuse_unknown_column(documents, wanted);
+    found->is_number = true;
+    return true;
+}
+
+bool documents_begin(struct documents *documents, const struct cells *header,
+                     const struct arguments *arguments)
+{
+    struct reader cells = {.rest = buffer_bytes(&header->encoded)};
+    json_auto_t *seen = json_object();
+
+    if (header->size > HEADER_SIZE_MAX)
+        return refuse(documents, "the header is longer than 256 KiB, which --as-json allows");
+    documents->columns = mem_alloc(header->count * sizeof(struct column));
+    documents->count = header->count;
+    for (size_t i = 0; i < header->count; i++) {
+        const struct bytes name = line_trim(take_cell(&cells));
+
+        if (name.size > 0 && !name_column(documents, i, name, seen))
+            return false;
+    }
+    for (unsigned i = 0; i < arguments->number_count; i++) {
+        if (!declare_number(documents, arguments->numbers[i]))
+            return false;
+    }
+    return true;
+}
+
+void documents_fini(struct documents *documents)
+{
+    for (size_t i = 0; i < documents->count; i++) {
+        mem_free(documents->columns[i].name);
+        mem_free(documents->columns[i].member);
+    }
+    mem_free(documents->columns);
+}
+
+/* --- numbers --- */
+
+static void note_mark(struct documents *documents, const struct cell_number *number, uint64_t line)
+{
+    if (number->mark != MARK_NONE && !number->doubtful && !documents->sure_line[number->mark])
+        documents->sure_line[number->mark] = line;
+}
+
+static enum decimal_mark other_mark(enum decimal_mark mark)
+{
+    return mark == MARK_POINT ? MARK_COMMA : MARK_POINT;
+}
+
+/* Whether the mark in 1.234 or 1,234 is the decimal mark. The point is, unless the file has decimal
+ * commas. The comma is only if the file has decimal commas, and no decimal points. */
+static bool is_decimal_mark(const struct documents *documents, enum decimal_mark mark)
+{
+    return !documents->sure_line[other_mark(mark)] &&
+           (mark == MARK_POINT || documents->sure_line[MARK_COMMA]);
+}
+
+static void refuse_doubtful(struct documents *documents, const struct column *column,
+                            struct bytes cell, enum decimal_mark mark)
+{
+    char evidence[sizeof(", as line 18446744073709551615 suggests")] = "";
+
+    if (documents->sure_line[other_mark(mark)]) {
+        (void)snprintf(evidence, sizeof(evidence), ", as line %" PRIu64 " suggests",
+                       documents->sure_line[other_mark(mark)]);
+    }
+    (void)refuse(documents,
+                 "'%s' in the column '%s' has either a decimal %s, or a thousands separator%s; "
+                 "write all numbers with a decimal point, and without thousands separators",
+                 excerpt_of(cell).text, excerpt_of_name(column->name).text,
+                 mark == MARK_POINT ? "point" : "comma", evidence);
+}
+
+static enum document_result append_number(struct documents *documents, const struct column *column,
+                                          struct bytes cell, uint64_t line, struct buffer *json)
+{
+    const struct cell_number number = cell_number_read(cell);
+    const char *fault = number.grouped ? "has thousands separators; save the file without them"
+                                       : "is no plain number such as -1234.5; correct or empty it";
+
+    note_mark(documents, &number, line);
+    if (number.mark != MARK_NONE && !number.doubtful &&
+        documents->doubtful_line[other_mark(number.mark)]) {
+        (void)refuse(documents,
+                     "'%s' shows that the file mixes decimal commas and points, so numbers from "
+                     "line %" PRIu64 " on may be misread by a factor of 1000; write all with a "
+                     "decimal point and without thousands separators, and load the file again",
+                     excerpt_of(cell).text, documents->doubtful_line[other_mark(number.mark)]);
+        return DOCUMENT_FAULTY_FILE;
+    }
+    if (number.doubtful && !is_decimal_mark(documents, number.mark)) {
+        refuse_doubtful(documents, column, cell, number.mark);
+        return DOCUMENT_FAULTY_ROW;
+    }
+    if (number.doubtful && !documents->doubtful_line[number.mark])
+        documents->doubtful_line[number.mark] = line;
+    if (number.valid && cell_number_append(&number, json))
+        return DOCUMENT_MADE;
+    (void)refuse(documents, "'%s' in the column '%s' %s", excerpt_of(cell).text,
+                 excerpt_of_name(column->name).text,
+                 number.valid ? "is too large for a number" : fault);
+    return DOCUMENT_FAULTY_ROW;
+}
+
+/* --- rows --- */
+
+/* Some programs leave out the empty cells at the end of a row. But a single cell is more likely a
+ * note below the table, and with too many, nobody can tell which belongs to which column. */
+static bool fits_header(const struct documents *documents, const struct cells *cells)
+{
+    return cells->count >= MIN(documents->named, (size_t)2) && cells->count <= documents->count;
+}
+
+void documents_preview(struct documents *documents, const struct cells *cells, uint64_t line)
+{
+    struct reader reader = {.rest = buffer_bytes(&cells->encoded)};
+
+    for (size_t i = 0; fits_header(documents, cells) && i < cells->count; i++) {
+        const struct cell_number number = cell_number_read(line_trim(take_cell(&reader)));
+
+        if (documents->columns[i].is_number)
+            note_mark(documents, &number, line);
+    }
+}
+
+/* A leading zero, as in a postal code, is a sign that the digits are meant as text. */
+static void note_look(struct column *column, struct bytes cell)
+{
+    const struct cell_number number = cell_number_read(cell);
+
+    if ((number.valid || number.grouped) && !(number.whole.size > 1 && number.whole.data[0] == '0'))
+        column->has_numbers = true;
+    else
+        column->has_text = true;
+}
+
+static enum document_result append_value(struct documents *documents, struct column *column,
+                                         struct bytes cell, uint64_t line, struct buffer *json)
+{
+    if (column->is_number)
+        cell = line_trim(cell);
+    if (cell.size == 0) {
+        buffer_append(json, "null", strlen("null"));
+        return DOCUMENT_MADE;
+    }
+    if (column->is_number)
+        return append_number(documents, column, cell, line, json);
+    note_look(column, cell);
+    if (append_string(json, cell))
+        return DOCUMENT_MADE;
+    (void)refuse(documents, NOT_UNICODE);
+    return DOCUMENT_FAULTY_FILE;
+}
+
+enum document_result documents_convert(struct documents *documents, const struct cells *cells,
+                                       uint64_t line, struct buffer *json)
+{
+    struct reader reader = {.rest = buffer_bytes(&cells->encoded)};
+    enum document_result result = DOCUMENT_MADE;
+    uint8_t separator = '{';
+
+    if (!fits_header(documents, cells)) {
+        (void)refuse(documents, "the header has %zu columns, but this row has %zu; %s",
+                     documents->count, cells->count,
+                     cells->count < documents->named
+                         ? "remove it if it is a note, or check its delimiter"
+                         : "name each column, and quote cells that contain the delimiter");
+        return DOCUMENT_FAULTY_ROW;
+    }
+    for (size_t i = 0; result == DOCUMENT_MADE && i < documents->count; i++) {
+        struct column *column = &documents->columns[i];
+        const struct bytes cell = take_cell(&reader);
+
+        if (column->name) {
+            buffer_append_u8(json, separator);
+            buffer_append(json, column->member, strlen(column->member));
+            buffer_append_u8(json, ':');
+            separator = ',';
+            result = append_value(documents, column, cell, line, json);
+        } else if (line_trim(cell).size > 0) { /* Spreadsheets often save empty columns. */
+            (void)refuse(documents,
+                         "column %zu has '%s', but no name in the header; --as-json needs a name "
+                         "for each column",
+                         i + 1, excerpt_of(cell).text);
+            result = DOCUMENT_FAULTY_FILE;
+        }
+    }
+    buffer_append_u8(json, '}');
+    return result;
+}
+
+/* --- advice --- */
+
+/* Whether a command can show the whole name. */
+static bool is_printable(const char *name)
+{
+    return name && strlen(name) <= SHELL_WORD_SIZE_MAX && text_is_readable(name);
+}
+
+static void advise_numbers(const struct documents *documents, size_t key_column)
+{
+    unsigned count = 0;
+
+    for (size_t i = 0; i < documents->named; i++) {
+        const struct column *column = &documents->columns[i];
+
+        if (!column->has_numbers || column->has_text || i + 1 == key_column ||
+            !is_printable(column->name))
+            continue;
+        if (count++ == 0) {
+            (void)fputs("shoal: some columns of digits are stored as strings; to query them as "
+                        "numbers, load the file again with",
+                        stderr);
+        }
+        if (count <= ADVISED_MAX)
+            (void)fprintf(stderr, " --number%c%s", column->name[0] == '-' ? '=' : ' ',
+                          shell_word(column->name).text);
+    }
+    if (count > 0)
+        (void)fputs(count > ADVISED_MAX ? " and so on\n" : "\n", stderr);
+}
+
+/* An index on Sepal.Length would look for the member Length of an object Sepal. */
+static void advise_escapes(const struct documents *documents)
+{
+    for (size_t i = 0; i < documents->named; i++) {
+        const char *name = documents->columns[i].name;
+
+        if (name && strpbrk(name, ".[]\\")) {
+            (void)fprintf(stderr,
+                          "shoal: to index or query a column such as '%s', write a backslash "
+                          "before each . [ ] or \\ of its name, and two in the JSON of --where\n",
+                          excerpt_of_name(name).text);
+            return;
+        }
+    }
+}
+
+void documents_print_advice(const struct documents *documents, size_t key_column)
+{
+    advise_numbers(documents, key_column);
+    advise_escapes(documents);
+}

@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`shoal load --as-json`: the rows of a table as JSON objects, which queries find."""
+import csv
+import io
+import json
+import re
+import shlex
+
+import pytest
+
+from harness.cluster import shoal
+from harness.manual import read
+
+PEOPLE = 'email,city,zip,age\nann,Oslo,0150,31\nbob,Lima,15001,45\neva,Oslo,0151,\n'
+
+
+class Tables:
+    """Loads each file into a new bucket."""
+
+    def __init__(self, node):
+        self.node, self.bucket = node, 0
+
+    def run(self, *words):
+        return shoal(*words, '--node', self.node.address)
+
+    def load(self, content, flags, name='a.csv', code=0):
+        self.bucket += 1
+        path = self.node.directory / name
+        path.write_bytes(content.encode() if isinstance(content, str) else content)
+        done = self.run('load', self.bucket, path, *shlex.split(flags))
+        assert done.returncode == code, done
+        return done.stderr
+
+    def values(self):
+        page = self.node.call('list', str(self.bucket), {'return_body': True})
+        entries = page['entries']
+        while page['cursor']:
+            page = self.node.call('list', str(self.bucket), {'return_body': True, 'cursor': page['cursor']})
+            entries += page['entries']
+        return {entry['key'].decode(): entry['values'][0]['value'].decode() for entry in entries}
+
+    def numbers(self, cells, code=0):
+        """Returns the JSON of each cell, or None if its row is not stored, and the messages."""
+        rows = ''.join(f'{i};{cell}\n' for i, cell in enumerate(cells))
+        said, values = self.load(f'id;n\n{rows}', '--as-json --number n', code=code), self.values()
+        return [values.get(str(i), '').partition('"n":')[2][:-1] or None for i in range(len(cells))], said
+
+
+@pytest.fixture
+def tables(cluster):
+    return Tables(cluster.start('a', partitions=16)[0])
+
+
+def test_the_examples_of_the_help_and_the_manual_find_their_row(tables, monkeypatch):
+    page = read('deploy/manual/use/files.md').partition('### Tables that you can query')[2].split('###')[0]
+    (tables.node.directory / 'people.csv').write_text('\n'.join(re.findall(r'^    (\S+,\S*)$', page, re.M)))
+    monkeypatch.chdir(tables.node.directory)
+    for text in shoal('load', '--help').stdout.partition('To query')[2], page:
+        steps = [tables.run(*shlex.split(line)) for line in re.findall(r'^ +shoal (.*)', text, re.M)]
+        assert [step.returncode for step in steps] == [0, 0, 0], steps
+        assert steps[2].stdout == 'ann@example.org\n'
+    assert f"`{tables.run('get', 'people', 'ann@example.org').stdout.strip()}`" in page
+    assert tables.run('scan', 'people', '--where', '{"city": "Oslo"}', '--missing', 'age').stdout == \
+        'eva@example.org\n'
+
+
+def test_every_way_to_save_a_table_gives_the_same_objects(tables):
+    rows = [['id', 'größe "cm"', 'note', 'zip'], ['a', '1.50', 'x, y; z|\t"w"\n\n\\ \x01', '007'],
+            ['北', '', '', 'null'], ['c', '-3', '😀', '']]
+    wanted = {row[0]: dict(zip(rows[0], [row[0], number, row[2] or None, row[3] or None]))
+              for row, number in zip(rows[1:], [1.5, None, -3])}
+    forms = [(delimiter, quoting, 'utf-8', '\n', name) for delimiter in ',;\t|'
+             for quoting, name in [(csv.QUOTE_MINIMAL, 'a.csv'), (csv.QUOTE_ALL, 'a.txt')]]
+    forms += [('\t', csv.QUOTE_MINIMAL, encoding, '\r\n', 'a.tsv')
+              for encoding in ('utf-8-sig', 'utf-16', 'utf-16-le', 'utf-16-be')]
+    for delimiter, quoting, encoding, end, name in forms:
+        text = io.StringIO()
+        csv.writer(text, delimiter=delimiter, quoting=quoting, lineterminator='\n').writerows(rows)
+        tables.load(text.getvalue().replace('\n', end).encode(encoding),
+                    '--as-json --number \'größe "cm"\'', name)
+        assert {key: json.loads(value) for key, value in tables.values().items()} == wanted, text.getvalue()
+
+
+def test_typed_tables_give_the_objects_of_a_clean_one(tables):
+    for content, flags in [
+            ('id,size,n\na,"5"" long",1\n', ''), ('id,size,n\na,5" long,1\n', ''),
+            ('id , size, n\n\na, 5" long , 1\xa0\n,,\n', ''),
+            ('id,,size,n,,\na,,5" long,1,,\n', ''), ('id,size,n,\ra,5" long,1\r', ''),
+            ('Parts,,\n\nid,size,n\na,5" long,1\nid,size,n\n', ''), ('sep=:\nid:size:n\na:5" long:1', ''),
+            ('id; size; n\na; 5" long; 1\n', '--format lines')]:
+        tables.load(content, f'--as-json --number N {flags}')
+        assert tables.values() == {'a': r'{"id":"a","size":"5\" long","n":1}'}, content
+
+
+def test_numbers_keep_their_digits_and_nothing_else_counts_as_one(tables):
+    good = {'19.90': '19.90', '+5': '5', '-007': '-7', '0': '0', '.5': '0.5', '5.': '5', '1.234': '1.234',
+            '1.5E-3': '1.5E-3', '18446744073709551615': '18446744073709551615', '" 7 "': '7', '" "': 'null'}
+    assert tables.numbers(good)[0] == list(good.values())
+    bad = ['n/a', 'NaN', 'inf', '0x10', '5 kg', '$5', '5%', '-', '.', '1e', '--1', '1 000', '1.2.3', '1e999',
+           '1,234.5', '2026-01-02', '٣']
+    stored, said = tables.numbers([*bad, '1'], code=2)
+    assert stored == [None] * len(bad) + ['1']
+    assert "line 2 is skipped: 'n/a' in the column 'n' is no plain number" in said
+
+
+def test_a_decimal_comma_is_read_only_without_doubt(tables):
+    assert tables.numbers(['1,234', '1,5', '-0,125', '1234,567'])[0] == ['1.234', '1.5', '-0.125', '1234.567']
+    for cells, wanted, cause in [
+            (['1,234', '999'], [None, '999'], 'either a decimal comma, or a thousands separator'),
+            (['1,234', '1,5', '2.5'], [None, '1.5', '2.5'], 'as line 4 suggests'),
+            (['1.234', '1,5'], [None, '1.5'], 'either a decimal point, or a thousands separator, as line 3'),
+            (['1.234', '1.234.567'], [None, None], 'has thousands separators')]:
+        stored, said = tables.numbers(cells, code=2)
+        assert stored == wanted and cause in said, (cells, said)
+    far = 'id;n\na;1.234\n' + f'{"b" * 1000};1\n' * 200 + 'c;1,5\n'
+    assert re.search('line 203: .* mixes .* from line 2 on', tables.load(far, '--as-json --number n', code=2))
+    assert not tables.values()
+
+
+def test_a_row_whose_cells_are_unclear_is_skipped(tables):
+    for row, cause in [('b,1,5,', 'has 3 columns, but this row has 4'), ('(1 row)', 'but this row has 1'),
+                       (r'b,1,"say \"hi\""', 'a quote is misplaced'), ('b,5",",x"', 'a quote is misplaced')]:
+        said = tables.load(f'id,n,note\na,1,\n{row}\n', '--as-json', code=2)
+        assert 'line 3 is skipped' in said and cause in said and list(tables.values()) == ['a'], said
+
+
+def test_a_short_row_ends_in_nulls_with_a_warning(tables):
+    said = tables.load('id,note,n\na,x\n', '--as-json --number n')
+    assert 'fewer cells than the header' in said
+    assert tables.values() == {'a': '{"id":"a","note":"x","n":null}'}
+
+
+def test_a_table_that_cannot_give_the_right_objects_is_refused_with_the_cause(tables):
+    for content, flags, cause in [
+            ('id,city\na,Oslo\nb,Köln\n'.encode('cp1252'), '', 'line 3: the file is neither UTF-8 nor'),
+            ('id,größe\na,1\n'.encode('cp1252'), '', 'line 1: the file is neither UTF-8 nor'),
+            ('id,n\na,1\n'.encode('utf-32'), '', 'UTF-32'),
+            ('id,n, n\na,1,2\n', '', "columns 2 and 3 are both named 'n'"),
+            ('id,,n\na,,1\nb,x,2\n', '', "line 3: column 2 has 'x', but no name"),
+            (f'id,{"n" * 2 ** 18}\na,1\n', '', 'longer than 256 KiB'),
+            ('ann,Oslo,31\nbob,Lima,45\n', '', 'needs a header'),
+            (PEOPLE, '--number agee', "no column 'agee' for --number, but it has 'age'"),
+            (PEOPLE, '--number zip,age', "--number once for each column of numbers"),
+            (PEOPLE, '--numbers age', 'but there is --number;'),
+            (PEOPLE, '--key emial', "no column 'emial': email,city"), (PEOPLE, '--format keys', 'no columns'),
+            ('{"id": "a"}', '--format jsonl --number id', '--number is for tables')]:
+        assert cause in tables.load(content, f'--as-json {flags}', code=2), content
+        assert not tables.values()
+    assert '--number needs --as-json' in tables.load(PEOPLE, '--number age', code=2)
+    tables.load('land,2025\nPeru,1\n', '--as-json --header')
+    assert tables.values() == {'Peru': '{"land":"Peru","2025":"1"}'}
+
+
+def test_the_advice_after_a_load_leads_to_a_query_that_finds_the_rows(tables):
+    table = PEOPLE.replace('age', 'Age (y.)')
+    for flags in '', '--json':
+        assert tables.load(table, f'--key email {flags}').endswith('load the file with --as-json\n')
+    assert tables.values()['ann'] == 'ann,Oslo,0150,31'
+    advice = re.search('load the file again with (.*)', tables.load(table, '--as-json'))[1]
+    assert advice == "--number 'Age (y.)'"
+    said = tables.load(table, f'--as-json {advice}')
+    assert '--number' not in said and 'write a backslash before each .' in said
+    assert tables.run('index', tables.bucket, r'Age (y\.)').returncode == 0
+    assert tables.run('scan', tables.bucket, '--where', r'{"Age (y\\.)": 45}').stdout == 'bob\n'
