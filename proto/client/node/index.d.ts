@@ -93,7 +93,10 @@ export interface Item<Value = Buffer> {
   expiresMs?: number;
 }
 
-/** The latest state of a key. A register has its one value in `values`. */
+/**
+ * The latest state of a key. A register has its one value in `values`, and also in `value`. In TypeScript, use
+ * `values[0]`, because the type of `value` covers only counters, sets and maps.
+ */
 export interface KeyChange<Value = Buffer> extends Entry<Value> {
   /** The key is gone, so remove it from your copy. */
   deleted: boolean;

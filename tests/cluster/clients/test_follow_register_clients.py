@@ -177,11 +177,14 @@ const db = new Client(null, { timeoutMs: 30000, consistency: 'all' });
 const handle = db.bucket('b', { codec: JSON, consistency: 'all' });
 async function values(batches) {
   const found = [];
-  for await (const { changes } of batches) found.push(...changes.flatMap((change) => change.values));
-  return found;
+  for await (const { changes } of batches) found.push(...changes);
+  for (const change of found) assert.equal(change.value, change.values[0]);
+  return found.flatMap((change) => change.values);
 }
 assert.deepEqual(await values(handle.follow({ registers: true, waitMs: 0 })), [2n ** 60n + 1n]);
 assert.equal((await values(db.follow('b', { registers: true, waitMs: 0 }))).length, 1);
+assert.deepEqual(await values(db.follow('empty', { registers: true, waitMs: 0 })), [Buffer.alloc(0)]);
+assert.deepEqual(await values(db.follow('b', { registers: true, values: false, waitMs: 0 })), []);
 assert.deepEqual(await values(db.follow('b', { registers: true, fromNow: true, waitMs: 0 })), []);
 assert.deepEqual(await values(handle.follow({ registers: false, consistency: 'one', waitMs: 0 })), []);
 await assert.rejects(values(handle.follow({ registers: true, consistency: 'one' })), /consistency/);
@@ -207,11 +210,15 @@ def test_each_form_of_follow_leaves_out_the_level_for_plain_keys(cluster):
         for batches, value in zip(forms, 2 * [b'%d' % number, number], strict=True):
             change, = (change for batch in batches for change in batch.changes)
             assert (change.key, change.values, change.version) == (b'k', [value], version)
+            assert change.value == value
         assert dataclasses.astuple(change)[5] is change.deleted is False  # It has kept its place.
         for batches in (db.registers.follow('b', from_now=True, wait_ms=0),
                         db.registers.follow('b', prefix='x', wait_ms=0),
                         handle.follow(consistency='one', wait_ms=0)):
             assert not any(batch.changes for batch in batches)
+        db.registers.put('empty', 'k', '')
+        batches = db.registers.follow('empty', wait_ms=0)
+        assert [change.value for batch in batches for change in batch.changes] == [b'']
         with pytest.raises(TypeError, match='consistency'):
             db.registers.follow('b', consistency='one')
     execute(cluster.directory, 'node', '--input-type=module', '-e', IN_NODE_JS,

@@ -97,6 +97,7 @@ export function changeOf(entry, decode) {
     return undecoded(change, cause);
   }
   if (entry.items) change.value = valueOfItems(type, entry.items);
+  else if (version !== undefined && items.length > 0) change.value = items[0].value;
   for (const { kind, name, value } of type === 'map' ? items : []) { // A counter hides a field of the same name.
     if (kind === 'field' && Buffer.isBuffer(change.value.get(name))) change.value.set(name, value);
   }
