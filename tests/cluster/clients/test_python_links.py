@@ -9,7 +9,7 @@ from harness.python_client import shoal
 pytestmark = pytest.mark.quick
 
 A, B, C = ADDRESSES = [f'127.0.0.1:{port}' for port in (1, 2, 3)]
-PING_IDLE, CLOSE_DOUBTED, GIVE_UP = 3, 4, 6  # in ticks of silence
+PING_IDLE, CLOSE_DOUBTED, GIVE_UP = 2, 3, 6  # in ticks of silence
 
 
 class Thread:
@@ -57,7 +57,7 @@ def test_an_idle_link_is_not_used_until_it_has_answered_its_ping(cluster):
     thread = Thread(cluster)
     thread.send(A)
     thread.wait(PING_IDLE - 1)
-    assert thread.usable() == [B, C]
+    assert thread.usable() == ADDRESSES
     thread.router.news = False
     thread.wait(1, answering=[C])
     assert thread.router.news, 'waiting requests look again'
@@ -88,6 +88,18 @@ def test_no_thread_waits_again_when_all_links_were_dropped(cluster):
     thread.wait(CLOSE_DOUBTED)
     assert list(thread.links) == [A] and other.usable() == []
     assert not any(node.failures for node in cluster.nodes())
+
+
+def test_a_call_that_leaves_a_dropped_link_can_dial_at_once(cluster):
+    def left(_):
+        thread.pick(B)
+        dialling.extend(address for address, link in thread.links.items() if not link.verified)
+
+    thread, dialling = Thread(cluster), []
+    thread.links[A].mark_impatient()
+    thread.router.call(thread.links[A], 'register_get', (), left)
+    thread.wait(3)
+    assert dialling == [B]
 
 
 def test_a_rest_between_two_calls_does_not_void_the_answers_to_the_pings(cluster):
