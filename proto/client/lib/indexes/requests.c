@@ -186,6 +186,11 @@ int indexes_add_change(struct pending_table *table, const struct shoal_index_req
 
 void indexes_give_up(struct shoal_reply *reply, bool has_begun)
 {
+    /* A request that was sent, and that no node has refused, may have arrived. */
+    const bool lacks_answer = reply->attempts > 0 && (strcmp(reply->code, "timeout") == 0 ||
+                                                      strcmp(reply->code, "unreachable") == 0);
+    const bool may_apply = has_begun || !reply->failed || lacks_answer;
+
     if (!reply->failed) {
         struct shoal_reply failure;
 
@@ -198,7 +203,5 @@ void indexes_give_up(struct shoal_reply *reply, bool has_begun)
         shoal_reply_fini(reply);
         *reply = failure;
     }
-    /* A request that was sent, and that no node has refused, may have arrived. */
-    reply->may_apply = has_begun || strcmp(reply->code, "timeout") == 0 ||
-                       (reply->attempts > 0 && strcmp(reply->code, "unreachable") == 0);
+    reply->may_apply = may_apply;
 }

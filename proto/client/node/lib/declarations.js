@@ -38,7 +38,7 @@ export async function declare(newRequest, method, bucket, subject, given) {
   const [name, options, [end, goal]] = [toBytes('bucket', bucket, 1, 255), protocolOptions('ping', given), GOALS[method]];
   const timeoutMs = options.timeout_ms ?? TIMEOUT_MS;
   const until = now() + timeoutMs;
-  for (let hasChanged = false; ; await sleep(POLL_MS)) {
+  for (let hasChanged = false, lacksAnswer = false; ; await sleep(POLL_MS)) {
     const request = newRequest({ ...options });
     try {
       if (await request.declaration(method, name, [subject], (answer) => answer[end])) return hasChanged;
@@ -49,9 +49,10 @@ export async function declare(newRequest, method, bucket, subject, given) {
       }
     } catch (cause) {
       const error = asShoalError(cause);
+      lacksAnswer ||= request.wasSent && Boolean(request.failedAt);
       if (error.code === 'overloaded' && now() < until) continue; // A node before 0.8 takes one declaration at a time.
       // A change of indexes that has begun may end later, such as when a member is back.
-      const lacksAnswer = Boolean(request.failedAt) || error.code === 'closed' || isTemporary(error);
+      lacksAnswer ||= request.wasSent && (error.code === 'closed' || isTemporary(error));
       error.mayApply = method !== 'group' && (hasChanged || lacksAnswer);
       throw Object.assign(error, { bucket: String(name) });
     }

@@ -56,7 +56,7 @@ def _repeat(client: BaseClient, method: str, bucket: Data, subject: object,
     name, (end, goal) = to_bytes('bucket', bucket, 1, 255), _GOALS[method]
     request = _request(client, method, timeout_ms)
     limit_ms = timeout_ms or _TIMEOUT_MS
-    until, has_changed = now() + limit_ms / 1000, False
+    until, has_changed, lacks_answer = now() + limit_ms / 1000, False, False
     while True:
         request.plan = request.ask(name, (subject,), lambda answer: answer[end])
         try:
@@ -67,9 +67,10 @@ def _repeat(client: BaseClient, method: str, bucket: Data, subject: object,
                 raise error_of('timeout', f'the members have not confirmed within {limit_ms} ms that {goal}; '
                                           'look at `shoal status`, and then repeat this call')
         except ShoalError as error:  # A node before 0.8 takes one declaration at a time.
+            lacks_answer |= request.repeated > 0
             if error.code != 'overloaded' or now() >= until:
                 # A change of indexes that has begun may end later, such as when a member is back.
-                lacks_answer = request.repeated > 0 or error.code == 'closed' or is_temporary(error)
+                lacks_answer |= request.node is not None and (error.code == 'closed' or is_temporary(error))
                 error.may_apply = method != 'group' and (has_changed or lacks_answer)
                 raise
         yield _POLL_S

@@ -96,7 +96,6 @@ class ManyRegisters(RegisterRequest):
     def _write_all(self, writes: list[RegisterWrite], in_doubt: set[bytes]) -> Plan[list[Any]]:
         """A repeated key waits until its earlier write has ended, with all its attempts."""
         yield None  # until the layout and the cluster's time are known
-        self.may_apply = True
         keys = [write.key for write in writes]
         for turn in _turns(keys):
             for index in turn if in_doubt else ():
