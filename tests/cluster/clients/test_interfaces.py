@@ -164,7 +164,12 @@ PLANTED = [
                       ('python/shoal/_sync.py', r'-> list\[Read]', '-> Iterator[Read]', 'get_many returns'),
                       ('python/pyproject.toml', r'">=3\.\d+', '">=3.100', 'pyproject.toml asks for 3.100'),
                       ('python/shoal/__init__.py', r"'Lock', ", '', 'shoal.Lock exists')]),
+    (compare_python, [('python/shoal/_types.py', r'^class Entry:.*?^    cursor: .*?$',
+                       r'\g<0>\n    new: int = field(default=0, kw_only=True, repr=False, compare=False)',
+                       'shoal.Entry has only the fields')]),
     (compare_python, [('python/shoal/_types.py', r'^    overwrite: .*?$', r'\g<0>\n    new: int', None),
+                      ('python/shoal/_types.py', r'^    @property\s+def consistency',
+                       r'    @property\n    def new(self) -> int: ...\n\g<0>', None),
                       ('python/shoal/_sync.py', r'-> Read:', "-> 'Read':", None),
                       ('python/shoal/_errors.py', r'self\.code =', r'\g<0> self.new =', None)]),
 ]

@@ -4,6 +4,7 @@
 A compatible change only adds lines. griffe would be the usual tool, but Debian's skips names that a
 package imports from its private modules, which are all of ours."""
 import ast
+import dataclasses
 import functools
 import importlib
 import inspect
@@ -70,6 +71,8 @@ def of_class(name: str, kind: type) -> Iterator[str]:
                if is_public(key) and (not key.startswith('__') or inspect.isfunction(value))}
     if typing.Protocol in kind.__bases__:  # programs implement it, so it must not grow either
         yield f'{name} asks only for {sorted(members)}'
+    if dataclasses.is_dataclass(kind):  # programs unpack its `astuple` or `asdict`
+        yield f'{name} has only the fields {[each.name for each in dataclasses.fields(kind)]}'
     for key, value in members.items():
         function = getattr(value, '__func__', value)
         yield f'{name}.{key} is {"a method" if inspect.isfunction(function) else "an attribute"}'
