@@ -26,6 +26,11 @@
 // To find JSON values by their fields, declare an index with [Client.DeclareIndex], whose example shows
 // a query. Then give [Where] or [OrderBy] to [Bucket.Scan] or [Registers.Scan].
 //
+// # Changes
+//
+// [Bucket.Watch] waits for the changes of one key. [Bucket.Follow] and [Registers.Follow] return all keys
+// of a bucket or a prefix, and then their changes, so they can keep a copy, a cache or a registry current.
+//
 // # Levels and quorums
 //
 // Each call says how many replicas it waits for, with a [Level] or with quorums such as [W]. The
@@ -48,8 +53,8 @@
 //
 // # What is left out
 //
-// This package does not follow the changes of a whole bucket, and has none of the operators'
-// methods, except those for indexes. The tool shoal has both, and the HTTP gateway can follow.
+// This package has none of the operators' methods, except those that declare indexes and groups. The
+// tool shoal has them all.
 //
 // Package [shoal.invalid/shoal/shoaltest/v2] starts a cluster for your tests.
 package shoal

@@ -63,7 +63,7 @@ var classes = map[string]error{
 // another call.
 type Error struct {
 	// Code is one of the protocol's error codes, such as "unavailable", or one of the client's own:
-	// "unreachable", "canceled", "closed", "lock_lost", "merge_failed" and "malformed".
+	// "unreachable", "canceled", "closed", "lock_lost", "merge_failed", "known_failed" and "malformed".
 	Code string
 	// Message is for people, and its wording may change.
 	Message string
@@ -205,6 +205,8 @@ func parseError(v value) *Error {
 	e := &Error{Code: p.text(v.at(0)), Message: p.text(v.at(1)), Details: map[string]any{}}
 	if e.Message == "option 'registers' has no meaning for scan" {
 		e.Message = "the node is too old for scans of registers: upgrade all nodes to Shoal 0.10 or later"
+	} else if e.Message == "option 'registers' has no meaning for follow" {
+		e.Message = "the node is too old to follow registers: upgrade all nodes to Shoal 0.14 or later"
 	} else if e.Message == "option 'query' is unknown" {
 		e.Message = "the node is too old for queries: upgrade all nodes to Shoal 0.14 or later"
 	}

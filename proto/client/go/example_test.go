@@ -181,6 +181,52 @@ func ExampleBucket_Watch() {
 	// ["dark"]
 }
 
+// A program that saves its copy and its cursor together can go on after a restart.
+func ExampleBucket_Follow() {
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
+	defer db.Close()
+	prices := db.Bucket("prices", Overwrite())
+
+	saved, cursor := map[string][][]byte{}, []byte(nil)
+	known := func() (keys []string, _ error) {
+		for key := range saved {
+			keys = append(keys, key)
+		}
+		return keys, nil
+	}
+	catchUp := func() error {
+		batches := prices.Follow(ctx, Resume(cursor, known))
+		for batches.Next() {
+			batch := batches.Value()
+			for _, change := range batch.Changes {
+				if change.Deleted {
+					delete(saved, change.Key)
+				} else {
+					saved[change.Key] = change.Values
+				}
+			}
+			if cursor = batch.Cursor; batch.CaughtUp {
+				break // Without this, the loop would wait for further changes.
+			}
+		}
+		return batches.Err()
+	}
+
+	_, err = prices.PutMany(ctx, []Item{{Key: "tea", Value: []byte("3")}, {Key: "milk", Value: []byte("1")}})
+	check(err)
+	check(catchUp())
+	fmt.Printf("%s\n", saved)
+	_, err = prices.Delete(ctx, "milk")
+	check(err)
+	check(catchUp())
+	fmt.Printf("%s\n", saved)
+	// Output:
+	// map[milk:[1] tea:[3]]
+	// map[tea:[3]]
+}
+
 func ExampleRegisters_Put() {
 	ctx := context.Background()
 	db, err := Open("") // In your program, write shoal.Open, and so on.

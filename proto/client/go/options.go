@@ -22,7 +22,7 @@ type Option struct {
 	number    int64
 	text      string
 	bytes     []byte
-	report    func(error)
+	function  any    // of OnOutage or Resume
 	fault     string // why the value of a query's option is refused
 }
 
@@ -139,7 +139,7 @@ func Min(n int64) Option { return Option{id: optMin, number: n} }
 // Max lets [Registers.Add] succeed only if the sum is at most n.
 func Max(n int64) Option { return Option{id: optMax, number: n} }
 
-// Prefix limits a scan, a listing or a drop to the keys that begin with prefix.
+// Prefix limits a scan, a listing, a follower or a drop to the keys that begin with prefix.
 func Prefix(prefix string) Option { return Option{id: optPrefix, text: prefix} }
 
 // After limits a scan to the keys above key, whatever its direction.
@@ -154,9 +154,9 @@ func Reverse() Option { return flag(optReverse, true) }
 // Limit ends a scan or a listing after n keys. n must be at least 1.
 func Limit(n int) Option { return Option{id: optLimit, number: int64(n)} }
 
-// OnOutage gives a watch a function that gets the error with which an outage begins, and nil at its
-// end. It runs inside [Iterator.Next], which keeps trying in between.
-func OnOutage(report func(error)) Option { return Option{id: optOnOutage, report: report} }
+// OnOutage gives a watch or a follower a function that gets the error with which an outage begins, and
+// nil at its end. It runs inside [Iterator.Next], which keeps trying in between.
+func OnOutage(report func(error)) Option { return Option{id: optOnOutage, function: report} }
 
 func flag(id option, on bool) Option {
 	if on {
@@ -198,6 +198,8 @@ const (
 	optTyped
 	optClock
 	optRegions
+	optFromNow
+	optKeysOnly
 	optTimeout // Then come the numbers that cannot be negative.
 	optTTL
 	optKeyTTL
@@ -212,6 +214,7 @@ const (
 	optExpiredCalls
 	optMin
 	optMax
+	optPageSize
 	optConsistency
 	optContext // The rest has no number.
 	optRequestID
@@ -222,6 +225,7 @@ const (
 	optToken
 	optQuery
 	optOnOutage
+	optResume
 	optWhere // These become members of optQuery.
 	optOrderBy
 	optAtLeast
@@ -253,6 +257,8 @@ var optionNames = [optionCount]struct{ wire, function string }{
 	optQuery: {wire: "query"}, optWhere: {"where", "Where"}, optOrderBy: {"order_by", "OrderBy"},
 	optAtLeast: {"at_least", "AtLeast"}, optAbove: {"above", "Above"}, optAtMost: {"at_most", "AtMost"},
 	optBelow: {"below", "Below"}, optStartsWith: {"starts_with", "StartsWith"},
+	optResume: {"", "Resume"}, optFromNow: {"", "FromNow"}, optKeysOnly: {"", "KeysOnly"},
+	optPageSize: {"", "PageSize"},
 }
 
 // An optionSet has one bit for each option.
@@ -393,7 +399,7 @@ func (o *options) store(given *Option) (err *Error) {
 	case id == optBefore:
 		o.before = given.text
 	case id == optOnOutage:
-		o.onOutage = given.report
+		o.onOutage = given.function.(func(error))
 	}
 	return err
 }

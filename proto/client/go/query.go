@@ -110,9 +110,7 @@ func (r *request) putQuery(given []Option) *Error {
 			"of OrderBy with StartsWith, AtLeast, Above, AtMost or Below, and continue with Cursor")
 	}
 	if len(o.cursor) > queryCursorBytesMax {
-		err := badRequest("Cursor has %d bytes, which is more than any cursor", len(o.cursor))
-		err.Details = map[string]any{"reason": "bad_cursor"}
-		return err
+		return badCursor("Cursor has %d bytes, which is more than any cursor", len(o.cursor))
 	}
 	if o.query = queryText(given); len(o.query) > queryBytesMax {
 		return badRequest("the query has %d bytes as JSON; it may have %d", len(o.query), queryBytesMax)

@@ -5,7 +5,8 @@ package shoal
 import "time"
 
 // A Report describes a call that has ended, for [Config].OnRequest. An iterator reports each page that
-// it fetches, and a watch each state. The renewals of a lock are not reported.
+// it fetches, a watch each state, and a follower each batch. A follower's reads after a reset count as
+// calls of GetMany. The renewals of a lock are not reported.
 type Report struct {
 	// Call names the method, for example "Bucket.Get".
 	Call string

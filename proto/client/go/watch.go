@@ -4,6 +4,7 @@ package shoal
 
 import (
 	"context"
+	"fmt"
 	"time"
 )
 
@@ -51,7 +52,7 @@ func watch[T any](r *request, err *Error, m *method, read func(*parser, *request
 type watcher struct {
 	first  *request
 	method *method
-	cutOff bool
+	outage outage
 }
 
 // next returns the first answer whose version differs from the last one.
@@ -65,7 +66,7 @@ func (w *watcher) next() (*request, value, *Error) {
 		case err == nil && version.kind() != kindInt:
 			return r, nil, malformed()
 		case err == nil:
-			w.report(nil)
+			w.outage.report(w.first, w.name, nil)
 			if !w.method.register { // A later get must not go back behind this one.
 				last.putContext(append([]byte(nil), answer.get("context").bytes()...))
 			}
@@ -81,7 +82,7 @@ func (w *watcher) next() (*request, value, *Error) {
 		case !r.following || !err.temporary() || r.ctx.Err() != nil:
 			return r, nil, err
 		default:
-			w.report(err)
+			w.outage.report(w.first, w.name, err)
 			pause += err.RetryAfter()
 		}
 		if err := c.sleep(r.ctx, pause); err != nil {
@@ -94,21 +95,27 @@ func (w *watcher) request() *request {
 	r := w.first.anew()
 	r.following, r.waitUntil = r.options.has(optVersion), r.submitted
 	r.options.putDefault(optVersion, 0)
-	if r.following && !w.cutOff { // The timeout begins after the wait. The context ends both by itself.
+	if r.following && !w.outage.cutOff { // The timeout begins after the wait. The context ends both by itself.
 		r.waitUntil += waitMax
 		r.deadline, r.byContext = r.waitUntil+r.timeout(), false
 	}
 	return r
 }
 
+func (w *watcher) name() string {
+	return fmt.Sprintf("the watch of %q in %q", w.first.key, w.first.bucket)
+}
+
+// An outage says whether a watch or a follower is cut off.
+type outage struct{ cutOff bool }
+
 // report tells the program when an outage begins with err, and when it ends with nil.
-func (w *watcher) report(err *Error) {
-	if w.cutOff == (err != nil) {
+func (o *outage) report(r *request, name func() string, err *Error) {
+	if o.cutOff == (err != nil) {
 		return
 	}
-	r := w.first
-	if w.cutOff = err != nil; w.cutOff {
-		r.client.logf("the watch of %q in %q is cut off, and keeps trying: %s", r.key, r.bucket, err.Message)
+	if o.cutOff = err != nil; o.cutOff {
+		r.client.logf("%s is cut off, and keeps trying: %s", name(), err.Message)
 		err = err.applying(false)
 	}
 	if r.options.onOutage != nil {

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests both libraries and the tool against the cases of follow_cases.txt."""
+"""Tests the libraries and the tool against the cases of follow_cases.txt."""
 import base64
 import contextlib
 import json
@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from harness.cluster import SHOAL, environment, wait_until
-from harness.followers import InNodeJs, InPython, behind_one_proxy
+from harness.followers import InGo, InNodeJs, InPython, InTurns, behind_one_proxy
 from harness.proxy import WITHHOLD
 
 SHORT_RUN = ['ok', 'ok', 'ok', 'bad_request']
@@ -134,7 +134,8 @@ class Case:
                 self.run(filter(None, answers.split(',')), waits=name == 'wait')
 
 
-@pytest.mark.parametrize('kind', [InPython, InNodeJs, None], ids=['python', 'node_js', 'tool'])
+@pytest.mark.parametrize('kind', [InPython, InNodeJs, InGo, InTurns, None],
+                         ids=['python', 'node_js', 'go', 'in_turns', 'tool'])
 def test_each_case(cluster, kind):
     proxy = behind_one_proxy(cluster, partitions=16, loops=2, epoch_ms=100, purge_delay='200 ms',
                              **{'[bucket kept]\nkeep_deletes': '1 h'})

@@ -10,7 +10,7 @@ import time
 import pytest
 
 from harness.cluster import SLOW_S
-from harness.followers import InNodeJs, InPython, behind_one_proxy
+from harness.followers import InGo, InNodeJs, InPython, InTurns, behind_one_proxy
 
 SEEDS, STEPS = 18, 60
 PARTITIONS, KEYS = range(4), [f'k{number}' for number in range(24)]
@@ -104,7 +104,8 @@ class Program:
             return False
         for change in batch['changes'][:crashes_after]:
             if 'error' in change:
-                assert change['key'] in change['error'] and len(batch['changes']) == 1
+                assert change['key'] in change['error']
+                assert len(batch['changes']) == 1 or not self.library.has_codec
                 self.seen['bad values'] += 1
                 self.copy[change['key']] = BAD
             elif change['values'] is None:
@@ -158,7 +159,8 @@ def play(library, proxy, seed, seen):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize('kind', [InPython, InNodeJs], ids=['python', 'node_js'])
+@pytest.mark.parametrize('kind', [InPython, InNodeJs, InGo, InTurns],
+                         ids=['python', 'node_js', 'go', 'in_turns'])
 def test_the_copy_equals_the_model(cluster, kind):
     proxy, seen = behind_one_proxy(cluster), collections.Counter()
     with kind(proxy.address) as library:

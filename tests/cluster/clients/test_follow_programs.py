@@ -17,6 +17,7 @@ from harness.certificates import Authority
 from harness.changes import command
 from harness.client_rules import CLIENTS, execute
 from harness.cluster import SHOAL, SLOW_S, environment, free_port, not_installed, wait_until
+from harness.go_client import driver
 from harness.manual import snippet
 from harness.python_client import shoal
 
@@ -197,7 +198,7 @@ def simplest_followers(address):
     programs = ([sys.executable, '-c', 'import shoal; list(shoal.Client().follow("b"))'],
                 ['node', '--input-type=module', '-e',
                  f'import {{ Client }} from "{NODE_JS}"; for await (const _ of new Client().follow("b"));'],
-                [SHOAL, 'follow', 'b'])
+                [driver(), 'follow-simply'], [SHOAL, 'follow', 'b'])
     variables = {**environment(), 'SHOAL_NODES': address, 'PYTHONPATH': CLIENTS / 'python'}
     return [subprocess.Popen(words, env=variables, stderr=subprocess.PIPE, text=True) for words in programs]
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Following registers in the libraries for Python and Node.js."""
+"""Following registers in the libraries for Python, Node.js and Go."""
 import asyncio
 import dataclasses
 import json
@@ -8,7 +8,7 @@ import pytest
 
 from harness.client_rules import CLIENTS, execute
 from harness.cluster import wait_voting
-from harness.followers import InNodeJs, InPython, behind_one_proxy
+from harness.followers import InGo, InNodeJs, InPython, InTurns, behind_one_proxy
 from harness.python_client import shoal
 
 pytestmark = pytest.mark.quick
@@ -157,7 +157,9 @@ def check_a_crash(program):
     assert program.copy == program.stored
 
 
-@pytest.mark.parametrize('kind', [InPython, InNodeJs], ids=['python', 'node_js'])
+@pytest.mark.parametrize('kind', [
+    InPython, InNodeJs, pytest.param(InGo, marks=pytest.mark.slow),
+    pytest.param(InTurns, marks=pytest.mark.slow)], ids=['python', 'node_js', 'go', 'in_turns'])
 def test_the_copy_equals_the_registers(cluster, kind):
     proxy = behind_one_proxy(cluster, partitions=16)
     wait_voting([proxy.node])

@@ -49,11 +49,14 @@ def test_a_module_outside_the_checkout_follows_the_readme(cluster, old_name):
     go(module, 'mod', 'init', 'shop')
     for command in re.findall(r'^    ((?:mkdir|cp|go) .*)', readme, re.M):
         execute(module, 'sh', '-c', command.replace('CLONE', str(PACKAGE.parents[2])))
-    program, test = re.findall(r'```go\n(.*?)```', readme, re.S)
+    program, registry, test = re.findall(r'```go\n(.*?)```', readme, re.S)
     (module / 'main.go').write_text(program.replace('127.0.0.1:7401', node.address))
+    (module / 'registry').mkdir()
+    (module / 'registry/main.go').write_text(registry.replace('127.0.0.1:7401', node.address))
     (module / 'main_test.go').write_text(test)
     go(module, 'mod', 'tidy')
     assert go(module, 'run', '.') == re.search(r'// (\[.*\n)', program)[1]
+    assert go(module, 'run', './registry') == 'map[web/1:10.0.0.1:80]\nmap[]\n'
     go(module, 'test', '-vet=off', '.')
     if not old_name:
         go(module, 'mod', 'verify')

@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Followers in Python and in Node.js, with one interface. Their values are JSON, and their cursors hex.
+"""Followers in Python, Node.js and Go, with one interface. Their values are JSON, and their cursors hex.
 
 `next` takes the program's keys, or None to make `known` fail. It returns a batch, None at the end, or a
 dict with the code of an error as `failed`."""
+import contextlib
+import itertools
 import json
 import logging
 import pathlib
 import subprocess
 
 from harness.cluster import SLOW_S, wait_until, wait_whole
+from harness.go_client import driver
 from harness.loops import add_with_loops
 from harness.proxy import Proxy
 from harness.python_client import shoal
@@ -30,7 +33,7 @@ def behind_one_proxy(cluster, loops=1, **settings):
 
 
 class InPython(logging.Handler):
-    outlives_errors = True
+    outlives_errors = has_codec = True
 
     def __init__(self, address):
         super().__init__(logging.WARNING)
@@ -83,12 +86,14 @@ class InPython(logging.Handler):
 
 
 class InNodeJs:
-    outlives_errors = False
+    outlives_errors, has_codec = False, True
 
     def __init__(self, address):
-        script = pathlib.Path(__file__).parents[1] / 'clients/node_follow.mjs'
-        self.process = subprocess.Popen(['node', script, address], stdin=subprocess.PIPE,
+        self.process = subprocess.Popen([*self._program(), address], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, text=True)
+
+    def _program(self):
+        return 'node', pathlib.Path(__file__).parents[1] / 'clients/node_follow.mjs'
 
     def __enter__(self):
         return self
@@ -111,3 +116,27 @@ class InNodeJs:
 
     def log(self):
         return self._call('log')
+
+
+class InGo(InNodeJs):
+    """The library gives only bytes, so a value that is not JSON gets no batch of its own."""
+    has_codec = False
+
+    def _program(self):
+        return driver(), 'follow'
+
+
+class InTurns(contextlib.ExitStack):
+    """Each run is in the next library, which so goes on from the cursor of another."""
+
+    def __init__(self, address: str) -> None:
+        super().__init__()
+        python, node_js, go = (self.enter_context(kind(address)) for kind in (InPython, InNodeJs, InGo))
+        self.turns = itertools.cycle([go, python, node_js, go, node_js, python])  # each after each other one
+
+    def open(self, *arguments, **options) -> None:
+        self.current = next(self.turns)
+        self.current.open(*arguments, **options)
+
+    def __getattr__(self, name: str):
+        return getattr(self.current, name)

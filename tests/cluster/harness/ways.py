@@ -174,7 +174,7 @@ class NodeJs(Program):
 class Go(NodeJs):
     """Without a node, its first call must be `open`, with a URL in place of the bucket. The message of a
     success is the client's region."""
-    calls = Python.calls - {'follow'}
+    calls = Python.calls
 
     def __init__(self, node=None):
         self.COMMAND = driver(), 'calls'

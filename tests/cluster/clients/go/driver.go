@@ -5,6 +5,8 @@
 //
 //	driver choices                   ../test_client_choices.py and ../test_client_tables.py
 //	driver calls [NODE TIMEOUT_MS]   the class Go in harness/ways.py
+//	driver follow NODE               the class InGo in harness/followers.py
+//	driver follow-simply             ../test_follow_programs.py
 //	driver rows NODES                harness/rows.py
 //	driver soak URL                  ../test_go_client.py; see soak.go
 package main
@@ -59,6 +61,10 @@ func main() {
 		choices(lines)
 	case "calls":
 		calls(lines)
+	case "follow":
+		follow(lines)
+	case "follow-simply":
+		log.Fatal(take(must(shoal.Open("")).Bucket("b").Follow(ctx), 1))
 	case "rows":
 		rows(lines)
 	case "soak":
@@ -218,6 +224,7 @@ func perform(db *shoal.Client, call, bucket, key string, opts, defaults []shoal.
 		"put_many":       func() error { return failure(b.PutMany(ctx, items, append(opts, shoal.Overwrite())...)) },
 		"delete_many":    func() error { return failure(b.DeleteMany(ctx, items, opts...)) },
 		"watch":          func() error { return take(b.Watch(ctx, key, opts...), 1) },
+		"follow":         func() error { return firstBatch(b, opts) },
 		"list":           func() error { return take(b.List(ctx, prefixed...), 1000) },
 		"scan":           func() error { return take(b.Scan(ctx, opts...), 1000) },
 		"drop":           func() error { return failure(b.Drop(ctx, prefixed...)) },
