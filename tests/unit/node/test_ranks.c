@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Whom whole nodes call slow, and which owners they go around (node/peers/README.md). */
+#include "node/listing/private.h"
 #include "node/peers/rank.h"
 #include "tests/unit/node/machine_fixture.h"
 
@@ -199,6 +200,38 @@ static void test_at_most_half_of_the_members_are_avoided(void **state)
     assert_int_equal(avoided_with(f, (unsigned[]){0, FULL, FULL, 0, 0}), 0);
 }
 
+/* Returns the milliseconds that a scan at machine 0 takes. */
+static unsigned scan_ms(struct fixture *f)
+{
+    const uint32_t request = node_rig_ask(&f->rig, 0, RPC_SCAN, &f->options);
+    unsigned ms = 0;
+
+    for (; !node_rig_code(&f->rig, request); ms++)
+        node_rig_run(&f->rig, 1);
+    assert_string_equal(code(f, request), "");
+    return ms;
+}
+
+static void test_a_node_that_is_behind_scans_itself_before_a_late_owner(void **state)
+{
+    struct fixture *f = *state;
+    const struct repair *repair;
+
+    form_zones(f, 3, 3, 0);
+    (void)node_rig_put(&f->rig, 0, "k", text("v"), NULL);
+    node_rig_run(&f->rig, 1000);
+    node_rig_kill(&f->rig, 0);
+    f->rig.no_exchange = true;
+    node_rig_start(&f->rig, 0);
+    node_rig_run(&f->rig, 1000);
+    repair = node_of(f, 0)->replica.votes.repair;
+    f->rig.machines[2].frozen = true;
+    assert_in_range(scan_ms(f), HEDGE_MS, 3 * HEDGE_MS); /* It has preferred both other owners. */
+    for (unsigned i = 0; i < 5; i++)
+        assert_in_range(scan_ms(f), 0, HEDGE_MS / 2);
+    assert_true(repair_any_behind(repair));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -212,6 +245,7 @@ int main(void)
         TEST(test_an_overloaded_node_is_not_slow),
         TEST(test_a_node_is_alone_only_after_it_has_been_cut_off_for_a_while),
         TEST(test_at_most_half_of_the_members_are_avoided),
+        TEST(test_a_node_that_is_behind_scans_itself_before_a_late_owner),
     };
 
     if (hash_start() < 0)
