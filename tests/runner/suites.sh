@@ -233,7 +233,8 @@ suite_old_releases()
 # The tuned build, which packages and images have. The demo uses it once it exists.
 suite_release()
 {
-    quietly deploy/build && quietly suite_demo && BUILD=build/release pytest_marked memory
+    quietly deploy/build && quietly suite_demo && BUILD=build/release pytest_marked memory &&
+        BUILD=build/release counted pytest-3 --quiet -k stack tests/cluster/operations/test_system_limits.py
 }
 
 suite_bare()

@@ -3,6 +3,7 @@
  * The checks of a start, for --print-config and for a reload. */
 #include "node/io/net/net.h"
 #include "node/io/start/setup.h"
+#include "proto/base/memory.h"
 
 #include <arpa/inet.h>
 
@@ -37,20 +38,20 @@ static int check_data(struct setup *setup, char *ret_error)
 
 static int check_start(const struct config *config, enum setup_mode mode, char *ret_error)
 {
-    struct setup setup;
-    int r = setup_begin(&setup, config, mode, ret_error);
+    CLEANUP(mem_freep) struct setup *setup = mem_alloc(sizeof(*setup));
+    int r = setup_begin(setup, config, mode, ret_error);
 
     if (r == 0)
-        r = check_data(&setup, ret_error);
+        r = check_data(setup, ret_error);
     if (r == 0)
-        r = check_local("listen_node (UDP)", &setup.options.control.node_address, ret_error);
+        r = check_local("listen_node (UDP)", &setup->options.control.node_address, ret_error);
     if (r == 0)
-        r = check_local("listen_client", &setup.client_address, ret_error);
+        r = check_local("listen_client", &setup->client_address, ret_error);
     if (r == 0)
-        r = check_local("listen_internal", &setup.internal_address, ret_error);
+        r = check_local("listen_internal", &setup->internal_address, ret_error);
     if (r == 0)
-        r = check_local("listen_admin", &setup.admin_address, ret_error);
-    setup_fini(&setup);
+        r = check_local("listen_admin", &setup->admin_address, ret_error);
+    setup_fini(setup);
     return r;
 }
 

@@ -327,6 +327,7 @@ class Node:
     program = SHOALD
     token = None  # that connect() shows
     files_max = None  # descriptors that it may have
+    stack_max = None  # bytes of stack that each thread may have
     forbidden = None  # a system call
     group = None  # the directory of a control group to start in
     user = None  # the number of another user to run as
@@ -387,6 +388,8 @@ class Node:
             call_filter.forbid(self.forbidden)
         if self.files_max:
             resource.setrlimit(resource.RLIMIT_NOFILE, (self.files_max, self.files_max))
+        if self.stack_max:
+            resource.setrlimit(resource.RLIMIT_STACK, (self.stack_max, self.stack_max))
 
     @property
     def pid(self):

@@ -59,10 +59,21 @@ def test_a_refused_allocation_names_the_limit(cluster):
 
 def test_a_stack_that_is_too_small_or_too_large_is_named(cluster):
     node = cluster.add('a')
-    assert 'too small: raise its limit (ulimit -s' in failed_start(node, STACK=256 << 10, CORE=0)
+    assert 'too small: raise its limit (ulimit -s' in failed_start(node, STACK=64 << 10, CORE=0)
     enough = shoald('--config', node.write_config(), '--print-config', prepare=limited(STACK=508 << 10))
     assert enough.returncode == 0 and 'ulimit -s' in enough.stderr
     assert 'a stack of 1048576 KiB (ulimit -s' in failed_start(node, STACK=1024 * MIB, AS=1024 * MIB)
+
+
+def test_the_smallest_stack_without_a_warning_is_enough_for_a_reload(cluster):
+    """A changed setting that needs a restart makes the reload try the checks of a start."""
+    node = cluster.add('a', loops=1, partitions=16)
+    node.stack_max = 512 << 10
+    wait_until('it serves', node.start().serves)
+    node.settings['loops'] = 2
+    checked = shoald('--config', node.write_config(), '--print-config', prepare=limited(STACK=node.stack_max))
+    assert checked.returncode == 0 and 'ulimit -s' not in checked.stderr + node.log(), checked
+    assert node.call('reload')['needs_restart'] == ['loops']
 
 
 @pytest.mark.parametrize('loops', [1, 3])
