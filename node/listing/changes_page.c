@@ -221,7 +221,10 @@ static struct changes_record record_of(const struct env *env, const struct chang
         pack_entry_bin(packed, "bucket", copy->bucket);
         pack_entry_bin(packed, "key", copy->key);
         pack_entry_bool(packed, "damaged", true);
-    } else if (entry->shown_count > 0 || entry->is_register) {
+    } else if (entry->shown_count > 0 ||
+               (entry->is_register && (entry->state.version > 0 || copy->flags))) {
+        /* A register that was never written has no version, and is not saved. But if its owners
+         * differ, the tool needs its names to get it. */
         (void)entry_pack(entry, env, true, packed);
     }
     record.entry = buffer_bytes(packed);

@@ -133,6 +133,19 @@ static bool settle_register(struct run *run, const struct backup_entry *entry,
     return true;
 }
 
+/* A register that was never written has no version. Older readers take such an entry for damage. */
+static void drop_if_unwritten(struct changes_record *record)
+{
+    struct shoal_bytes rest = shoal_view(record->entry.data, record->entry.size);
+    struct backup_entry entry;
+
+    if (record->flags == CHANGES_UNSETTLED && backup_entry_next(&rest, &entry) &&
+        backup_entry_is_unwritten(&entry)) {
+        record->entry = bytes_of(NULL, 0);
+        record->hash = digest64(record->entry);
+    }
+}
+
 /* Handles the records that the node has flagged as damaged or unsettled. If there are any, it
  * writes all records into `settled`, and points `records` there. */
 static bool settle_records(struct run *run, struct bytes *records, struct buffer *settled)
@@ -157,6 +170,7 @@ static bool settle_records(struct run *run, struct bytes *records, struct buffer
         else if (record.flags & CHANGES_UNSETTLED &&
                  !settle_register(run, &entry, &record, &packed))
             return false;
+        drop_if_unwritten(&record);
         changes_record_append(settled, &record);
     }
     *records = buffer_bytes(settled);

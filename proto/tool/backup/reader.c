@@ -83,12 +83,23 @@ static bool next_position(struct backup_reader *reader)
     return true;
 }
 
+/* Returns whether an entry is left at this position. */
+static bool skip_unwritten(struct backup_reader *reader)
+{
+    struct backup_entry entry;
+
+    for (struct shoal_bytes rest = reader->rest;
+         rest.size > 0 && backup_entry_next(&rest, &entry) && backup_entry_is_unwritten(&entry);)
+        reader->rest = rest;
+    return reader->rest.size > 0;
+}
+
 bool backup_read(struct backup_reader *reader, struct backup_record *ret_record)
 {
     struct backup_entry entry = {0};
 
     dir_forget_error(reader->dir);
-    while (reader->rest.size == 0) {
+    while (!skip_unwritten(reader)) {
         if (!next_position(reader))
             return false;
         if (reader->fault == BACKUP_KEY_LOST)

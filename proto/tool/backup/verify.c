@@ -31,7 +31,11 @@ static bool is_well_formed(const struct check *check, const struct layer_item *i
         CLEANUP(mem_freep) struct export_key *key = NULL;
         struct backup_entry entry;
 
-        if (!backup_entry_next(&rest, &entry) || !(key = backup_entry_key(&entry)))
+        if (!backup_entry_next(&rest, &entry))
+            return false;
+        if (backup_entry_is_unwritten(&entry))
+            continue;
+        if (!(key = backup_entry_key(&entry)))
             return false;
         if (!entry.damaged && item->position != backup_position(&check->manifest.info, key->bucket,
                                                                 key->key, key->version > 0))

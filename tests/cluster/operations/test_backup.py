@@ -14,6 +14,7 @@ from harness.changes import repeating
 from harness.cluster import Refused, refused, shoal, wait_until, wait_voting, wait_whole
 from harness.damage import fill_for_damage, harm_value
 from harness.faults import Faults
+from harness.gateway import uuid7
 from harness.purging import FAST, wait_purged
 from harness.python_client import first_owner
 from harness.tokens import start_with_tokens
@@ -118,6 +119,46 @@ def test_registers_that_are_written_meanwhile_have_a_true_value(cluster):
         for key in keys:
             version, _, _, ((value, _, _),), _ = found[b'b', key, True]
             assert before[key] <= int(value) == sums.get((key, version), int(value)), (key, version, value)
+
+
+def refuse_retry(node, method, key, *value, **options):
+    """The register keeps a receipt of the refusal, even if it has never had a value."""
+    refused('conflict', '', node.call, method, 'b', key, *value,
+            {'request_id': bytes.fromhex(uuid7()), 'retry': True, **options})
+
+
+@pytest.mark.parametrize('owners_differ', [False, True])
+def test_registers_without_a_value_are_saved_only_if_they_were_written(cluster, owners_differ):
+    nodes = a, b, c = cluster.add_group('abc', partitions=16)
+    disk = Faults(c)
+    wait_voting([node.start() for node in nodes])
+    if owners_differ:  # The backup must then settle each register with a get.
+        disk.no_space = errno.ENOSPC
+        a.call('put', 'other', 'k', 'v')
+        wait_until('c notices', lambda: 'disk-space-low' in c.log())
+    a.call('register_put', 'b', 'empty', '')
+    a.call('register_put', 'b', 'expired', 'v', {'ttl_ms': 1})
+    for key in 'deleted', 'deleted and refused':
+        a.call('register_put', 'b', key, 'v')
+        a.call('register_delete', 'b', key)
+    refuse_retry(a, 'register_put', 'deleted and refused', 'v', if_exists=True)
+    a.call('register_get', 'b', 'only read')
+    a.call('register_delete', 'b', 'only deleted', {'request_id': bytes.fromhex(uuid7()), 'retry': True})
+    refuse_retry(a, 'register_touch', 'touched', if_match=7, ttl_ms=1000)
+    refuse_retry(a, 'register_add', 'out of bounds', 2, max=1)
+    for i in range(50):
+        refuse_retry(a, 'register_put', f'refused {i}', 'v', if_exists=True)
+
+    backups = Backups(cluster, b)
+    written = {b'empty', b'expired', b'deleted', b'deleted and refused', b'only deleted'}
+    assert backups.take('b', '--r', 'all')['keys'] == len(written)
+    assert {key for _, key, _ in backups.keys(1)} == written
+    assert backups.keys(1) == exported(b, 'b')
+    assert backups.numbers('--verify') == [1]
+    backups.json('restore', '--bucket', 'b', '--as', 'copy')
+    assert [entry['key'] for entry in a.call('scan', 'copy', {'registers': True})['entries']] == [b'empty']
+    a.call('register_put', 'b', 'refused 0', 'v')
+    assert (b'b', b'refused 0', True) in backups.keys(backups.take('b')['number'])
 
 
 def test_a_limited_token_learns_nothing_of_other_buckets(cluster):

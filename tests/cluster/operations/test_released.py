@@ -18,7 +18,9 @@ e7dbcc7 adds no format.
 4fc1306 adds the tags of buckets to the checkpoints.
 00e2aa6 adds a key whose version vector has marks of trimming.
 b14a0dd, a885da3 and d1f9b6f add no format.
-a83c775 adds secondary indexes, the cursors of their queries, and the cursor of a follower of registers."""
+a83c775 adds secondary indexes, the cursors of their queries, and the cursor of a follower of registers. Its
+unwritten-registers.tar.xz has two more backups. Between them, 100 of 400 keys were overwritten, and 50
+registers that did not exist refused a retried put."""
 import base64
 import json
 import operator
@@ -27,11 +29,11 @@ import tarfile
 import pytest
 
 from harness import python_client
-from harness.backups import Backups
+from harness.backups import Backups, exported
 from harness.cluster import free_block, patiently, refused, shoal, shoald, wait_until, wait_voting, wait_whole
 from harness.compression import put_documents, wait_compressed
-from harness.corpus import (FIRST_WITH_EXPORT, RELEASES, WITH_REGIONS, check_values, expected, start_unpacked,
-                            unpacked)
+from harness.corpus import (CORPUS, FIRST_WITH_EXPORT, RELEASES, WITH_REGIONS, check_values, expected,
+                            start_unpacked, unpacked)
 
 pytestmark = pytest.mark.quick
 
@@ -309,3 +311,23 @@ def test_backups_restore_and_their_directories_take_new_ones(cluster, release):
         backups.node = new
         assert backups.json('restore', '--exact')['backup'] == 3
         check_values(new, {}, release)
+
+
+def test_backups_with_registers_that_were_never_written_restore(cluster):
+    """Releases before 0.15 saved such a register with the version 0."""
+    def restored(bucket, code):
+        backups.json('restore', '--bucket', 'b', '--as', bucket, code=code)
+        return {key: [value for value, _, _ in values]
+                for (name, key, _), (_, _, _, values, _) in exported(node).items() if name == bucket.encode()}
+
+    with tarfile.open(CORPUS / 'a83c775/unwritten-registers.tar.xz') as archive:
+        archive.extractall(cluster.directory)
+    node, = cluster.start('a', partitions=16)
+    wait_voting([node])
+    backups = Backups(cluster, node)
+    saved = {b'written': [b'v'], **{b'k%d' % i: [b'new' if i < 100 else b'old'] for i in range(400)}}
+    assert backups.numbers('--verify') == [1, 2]
+    assert restored('whole', code=0) == saved
+    for index in backups.path.glob('data/*.index'):  # The restore must then place each entry by its names.
+        index.unlink()
+    assert restored('salvaged', code=2) == saved

@@ -22,6 +22,14 @@ bool backup_entry_next(struct shoal_bytes *rest, struct backup_entry *ret_entry)
            ret_entry->listed.key.size <= SHOAL_KEY_SIZE_MAX;
 }
 
+bool backup_entry_is_unwritten(const struct backup_entry *entry)
+{
+    struct wanted version = {.name = "version", .type = PACKED_UINT};
+    struct shoal_bytes values = entry->listed.rest;
+
+    return wanted_read(&values, &version, 1) && version.found && version.value.number == 0;
+}
+
 static struct shoal_bytes copy_to(uint8_t **at, struct shoal_bytes view)
 {
     return shoal_view(bytes_copy_to(at, bytes_of(view.data, view.size)).data, view.size);

@@ -19,6 +19,8 @@ struct backup_entry {
 /* Decodes the first entry of `rest`, and moves `rest` past it. Returns false if the entry is
  * malformed. */
 MUST_CHECK bool backup_entry_next(struct shoal_bytes *rest, struct backup_entry *ret_entry);
+/* Whether it is a register that was never written. Backups up to 0.14 may have such entries. */
+bool backup_entry_is_unwritten(const struct backup_entry *entry);
 /* Returns the entry as a key, which the caller frees with mem_free. Returns NULL if the entry would
  * not be valid in an export. */
 struct export_key *backup_entry_key(const struct backup_entry *entry);

@@ -56,9 +56,10 @@ static void advance_by_data(struct salvage *salvage, struct salvage_cursor *curs
         cursor->at = data->frames * STREAM_FRAME_SIZE;
     while (cursor->at == cursor->wanted && (size = peek_entry(data, &entry)) > 0) {
         const struct shoal_entry *listed = &entry.listed;
+        const bool is_register =
+            shoal_entry_version(listed) > 0 || backup_entry_is_unwritten(&entry);
 
-        cursor->position = backup_position(salvage->info, listed->bucket, listed->key,
-                                           shoal_entry_version(listed) > 0);
+        cursor->position = backup_position(salvage->info, listed->bucket, listed->key, is_register);
         cursor->unseen -=
             MIN(cursor->unseen, item_weight(&(struct layer_item){.size = (uint32_t)size}));
         cursor->lost = !read_entries(cursor, (uint32_t)size);
