@@ -4,7 +4,9 @@
  * that is longer than the pauses between the restarts, and longer than that of the rest. The absent
  * member must be given up within three times that setting, but not before it has passed once
  * (promise 23 of checkers/checker.h). */
+#include "node/machine.h"
 #include "tests/sim/absences/stages.h"
+#include "tests/sim/checkers/excuses.h"
 #include "tests/sim/world/cluster.h"
 
 #include <stdio.h>
@@ -25,6 +27,21 @@ static unsigned restart_next(struct driver *driver, unsigned last, unsigned vict
     return last;
 }
 
+/* Returns a bit for each machine of which a loop distrusts its store for this reason. */
+static unsigned distrusting(const struct driver *driver, enum distrust why)
+{
+    unsigned machines = 0;
+
+    for (unsigned i = 0; i < driver->nodes; i++) {
+        for (unsigned k = MACHINE_LOOP; k < DRIVER_PARTS_MAX; k++) {
+            const struct node *node = driver->machines[i].parts[k].node;
+
+            machines |= (unsigned)(node && node->replica.trust.distrust == why) << i;
+        }
+    }
+    return machines;
+}
+
 bool restarts_run(struct sim_cluster *cluster, unsigned victim)
 {
     struct driver *driver = &cluster->driver;
@@ -34,6 +51,7 @@ bool restarts_run(struct sim_cluster *cluster, unsigned victim)
     const uint32_t after_ms = pause_ms + (uint32_t)prng_below(prng, pause_ms);
     const uint64_t begun_us = cluster->heap.now_us;
     unsigned last = driver_pick(prng, driver->members), restarts = 0, away_ms = 0;
+    unsigned torn = 0; /* the members whose log a kill has torn */
 
     cluster->absences.threatens = false;
     driver->config.give_up_after_ms = after_ms;
@@ -46,9 +64,12 @@ bool restarts_run(struct sim_cluster *cluster, unsigned victim)
         away_ms += STEP_MS;
         if (!absences_step(cluster, begun_us + UINT64_C(1000) * away_ms))
             return false;
+        torn |= distrusting(driver, DISTRUST_CUT) & ~(1U << victim);
     }
     printf("  restarts: %u in %u ms, with a give_up_after of %u ms\n", restarts, away_ms, after_ms);
-    if (away_ms < after_ms || away_ms > 3 * after_ms) {
+    /* Only a distrust that still lasts is an excuse. A further restart has changed its reason. */
+    torn &= distrusting(driver, DISTRUST_CUT) | distrusting(driver, DISTRUST_EARLIER);
+    if (away_ms < after_ms || (away_ms > 3 * after_ms && !excused(EXCUSE_TORN_LOG, torn != 0))) {
         checker_broken(&cluster->checker, 23, -1, "node %u is %s", victim,
                        away_ms < after_ms ? "given up too soon" : "not given up");
     }
