@@ -11,7 +11,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { PROCESSOR_S_MAX = 60, MEMORY_MIB_MAX = 2048 };
+/* The simulated disks lie in memory, with a further copy of each write until it is synced. Six
+ * nodes that get large values at ten times the speed of their disks need about 4 GiB. */
+enum { PROCESSOR_S_MAX = 60, MEMORY_MIB_MAX = 6144 };
 
 struct result {
     struct plan plan;
