@@ -209,6 +209,32 @@ static void test_the_longest_fits_a_gossip_record(void **state)
     assert_true(buffer.size <= GOSSIP_PAYLOAD_SIZE_MAX);
 }
 
+/* Nodes before 0.15 skip the same eight bytes, and refuse a longer record. */
+static void test_later_features_take_reserved_bytes_and_count_only_if_known(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer expected = {0};
+    CLEANUP(buffer_fini) struct buffer buffer = {0};
+    struct member_meta meta = known, decoded;
+
+    (void)state;
+    member_meta_encode(&meta, &expected);
+    meta.later_features = ~(uint32_t)FEATURES_IN_FLAGS;
+    meta.later_cluster_features = UINT32_C(1) << 30;
+    bytes_store64(expected.data + expected.size - TAIL_SIZE - 8,
+                  (uint64_t)meta.later_cluster_features << 32 | meta.later_features);
+    member_meta_encode(&meta, &buffer);
+    assert_true(bytes_equal(buffer_bytes(&buffer), buffer_bytes(&expected)));
+    assert_true(member_meta_decode(buffer_bytes(&buffer), &decoded));
+    assert_memory_equal(&decoded, &meta, sizeof(meta));
+    assert_int_equal(member_features(&decoded), FEATURES_KNOWN & ~FEATURES_IN_FLAGS);
+    assert_int_equal(member_cluster_features(&decoded), 0);
+
+    /* The cluster's first features must not pass for later ones of the node. */
+    meta = (struct member_meta){.flags = UINT32_MAX};
+    assert_int_equal(member_features(&meta), FEATURES_IN_FLAGS);
+    assert_int_equal(member_cluster_features(&meta), FEATURES_IN_FLAGS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -222,6 +248,7 @@ int main(void)
         cmocka_unit_test(test_a_node_before_0_8_is_unfit_by_its_disk),
         cmocka_unit_test(test_more_keys_than_there_can_be_are_refused),
         cmocka_unit_test(test_the_longest_fits_a_gossip_record),
+        cmocka_unit_test(test_later_features_take_reserved_bytes_and_count_only_if_known),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -559,6 +559,20 @@ static void test_distance_counts_letters_that_differ(void **state)
     assert_int_equal(word_distance("kitten", "sitting"), 3);
 }
 
+static void test_a_set_tells_all_settings_and_the_buckets_apart(void **state)
+{
+    setting_set set = (setting_set)1 << SETTINGS_BUCKETS;
+    unsigned count = 0;
+
+    (void)state;
+    for (; setting_at(count); count++)
+        set |= setting_bit(setting_at(count)->key);
+    assert_int_equal(settings_count(set), count + 1);
+    for (unsigned i = 0; i < count; i++, set &= set - 1)
+        assert_string_equal(settings_first_name(set), setting_at(i)->key);
+    assert_string_equal(settings_first_name(set), "bucket");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -587,6 +601,7 @@ int main(void)
         TEST(test_actions_are_told_from_settings),
         TEST(test_values_have_one_reading),
         TEST(test_distance_counts_letters_that_differ),
+        TEST(test_a_set_tells_all_settings_and_the_buckets_apart),
 #undef TEST
     };
 
