@@ -29,7 +29,8 @@ async function attempt(call) {
     if (result?.[Symbol.asyncIterator]) for await (const each of result) assert(each);
     return ['ok', ''];
   } catch (error) {
-    return [error instanceof TypeError ? 'refused' : error.code ?? error.name, error.message];
+    const code = error instanceof TypeError ? 'refused' : error.code ?? error.name;
+    return [error.mayApply ? `${code}?` : code, error.message];
   }
 }
 

@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the lines of clients/client_mistakes.txt. Go and C get a program that is made of their lines.
+"""Runs the lines of clients/client_mistakes.txt and client_methods.txt. Go and C get a program that is made
+of their lines.
 
 Each function run_* takes cases, which are dicts with a line's `code` and the values of its names. For each it
-returns 'ok' or the error's code, the error's message, and the warnings. A library's call that warns is made
-twice, to show that it warns only once."""
+returns 'ok' or the error's code, the error's message, and the warnings. A ? follows the code if the call may
+apply. A library's call that warns is made twice, to show that it warns only once."""
 import asyncio
 import contextlib
 import functools
 import inspect
 import json
+import re
 import shlex
 import string
 import struct
@@ -22,7 +24,7 @@ from harness import go_client
 from harness.c_programs import CC, FLAGS, run_program
 from harness.client_rules import CLIENTS
 from harness.client_tables import HERE
-from harness.cluster import REQUEST_TIMEOUT_MS, shoal as tool
+from harness.cluster import REQUEST_TIMEOUT_MS, shoal as tool, wait_until
 from harness.gateway import Gateway
 from harness.python_client import shoal
 
@@ -53,7 +55,7 @@ async def _attempt(code, names):
     except (TypeError, ValueError) as error:
         return 'refused', str(error)
     except shoal.ShoalError as error:
-        return error.code, error.message
+        return error.code + '?' * error.may_apply, error.message
     return 'ok', ''
 
 
@@ -144,7 +146,8 @@ func main() {
             call()
         }
         warnings := strings.Split(logged.String(), "\\n")
-        outcomes = append(outcomes, []any{failed.Code, failed.Message, warnings[:len(warnings)-1]})
+        code := failed.Code + map[bool]string{true: "?"}[failed.MayApply]
+        outcomes = append(outcomes, []any{code, failed.Message, warnings[:len(warnings)-1]})
         db.Close()
     }
     json.NewEncoder(os.Stdout).Encode(outcomes)
@@ -164,14 +167,26 @@ def run_go(cluster, node, cases):
 
 
 C = '''#include <shoal.h>
+#include <shoal_batch.h>
+#include <shoal_follow.h>
 #include <shoal_index.h>
 #include <shoal_register.h>
+#include <shoal_scan.h>
+#include <shoal_types.h>
 #include <stdio.h>
 
 static struct shoal *shoal;
 static struct shoal_bytes B, STALE;
 static uint64_t OLD, NOW;
-static struct shoal_reply reply;
+static struct shoal_reply reply, replies[2];
+
+#define K shoal_text("k")
+#define NIL shoal_text("\\xc0") /* in MessagePack */
+#define KEYS (struct shoal_keys){(struct shoal_bytes[]){K, shoal_text("l")}, 2}
+#define PAIRS (struct shoal_pairs){(struct shoal_pair[]){{K, K}, {shoal_text("l"), K}}, 2}
+#define OPTIONS (struct shoal_options){.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = $timeout_ms}
+#define REGISTER_OPTIONS (struct shoal_register_options){.timeout_ms = $timeout_ms}
+#define MODIFIER (struct shoal_modifier){.decide = store_k, .timeout_ms = $timeout_ms}
 
 /* A drop goes on to its last page. */
 static int call(struct shoal_request request)
@@ -220,9 +235,33 @@ static int query(const char *text, const char *string)
     return shoal_query_call(shoal, &request, &reply);
 }
 
+static enum shoal_change store_k(void *context, const struct shoal_register *old, struct shoal_bytes *value)
+{
+    (void)context, (void)old;
+    *value = K;
+    return SHOAL_CHANGE_PUT;
+}
+
+static int change_index(enum shoal_method method)
+{
+    const struct shoal_bytes field = shoal_text("f");
+    const struct shoal_index_request request = {sizeof(request), method, B, &field, 1, $timeout_ms};
+
+    return shoal_index_call(shoal, &request, NULL, &reply);
+}
+
+/* The outcome of a call for two keys is that of the first. */
+static int first_of(int outcome)
+{
+    reply = replies[0];
+    shoal_reply_fini(&replies[1]);
+    return outcome;
+}
+
 static void report(int outcome)
 {
-    puts(outcome > 0 ? "refused" : outcome < 0 ? "errno" : reply.failed ? reply.code : "ok");
+    printf("%s%s\\n", outcome > 0 ? "refused" : outcome < 0 ? "errno" : reply.failed ? reply.code : "ok",
+           outcome == 0 && reply.failed && reply.may_apply == 1 ? "?" : "");
     shoal_reply_fini(&reply);
 }
 
@@ -255,14 +294,19 @@ def run_c(cluster, node, cases):
 
 def run_http(cluster, node, cases):
     """A line has the method, the path below /v1/, and perhaps a JSON body or a header."""
-    http = Gateway(cluster, [node]).start().http()
+    gateway = Gateway(cluster, [node]).start(ready=not hasattr(node, 'is_silent'))
+    wait_until('the gateway listens', lambda: gateway.dial().close() is None)
+    http = gateway.http()
     for case in cases:
         method, target, rest = (string.Template(case['code']).substitute(case) + ' ').split(' ', 2)
         body = json.loads(rest) if rest.startswith('{') else None
-        headers = dict([rest.strip().split(':')]) if rest and not body else {}
+        headers = dict([rest.strip().split(':')]) if rest and body is None else {}
         answer = http(None, method, f'/v1/{target}', body, **headers)
         error = answer.json if answer.status >= 400 else {'code': 'ok', 'message': ''}
-        yield error['code'], error['message'], answer.headers.get_all('Warning', [])
+        if answer.status == 207:
+            error = next(each['error'] for each in answer.json['results'] if 'error' in each)
+        yield (error['code'] + '?' * error.get('may_apply', False), error['message'],
+               answer.headers.get_all('Warning', []))
 
 
 def run_tool(cluster, node, cases):
@@ -271,5 +315,6 @@ def run_tool(cluster, node, cases):
         words = shlex.split(string.Template(case['code']).substitute(case))
         variables = dict([words.pop(0).split('=')]) if '=' in words[0] else {}
         done = tool(*words, variables={'SHOAL_NODES': node.address, **variables})
-        yield ('refused' if done.returncode > 1 else done.returncode or 'ok', done.stderr,
+        doubt = '?' if re.search('may be stored|may still take effect', done.stderr) else ''
+        yield ('refused' + doubt if done.returncode > 1 else done.returncode or 'ok', done.stderr,
                [line for line in done.stderr.splitlines() if 'warning' in line])
