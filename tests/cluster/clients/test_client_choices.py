@@ -149,7 +149,7 @@ class Case:
     def rest(self):
         """Lets the connections become old and idle."""
         self.idle(1.1)
-        self.nodes.left = []
+        self.nodes.left = {}
 
     def check_closed(self, *words):
         self.repeat(self.is_quiet, 0.004)
@@ -158,7 +158,7 @@ class Case:
             assert set(left) == set(words[1:]), left
         else:
             *early, _, last = words
-            assert last in left and set(early) <= set(left[:left.index(last)]), left
+            assert {last, *early} <= set(left) and max(map(left.get, early)) + 0.3 < left[last], left
 
     def take(self, first, *words):
         if first in self.settings:

@@ -45,7 +45,7 @@ class MockNodes:
         self.greeted = set()
         self.requests = []  # the names of the nodes that got them, with ! for a retry
         self.unanswered = []  # the same for those that came to a silent node, or over a dropped connection
-        self.left = []  # the name of the node, for each connection that the client has closed
+        self.left = {}  # by the name of the node: when the client first closed a connection to it
         self._dropped = set()
         self.written = []  # the key and the first bytes of the value of each put
         self.hold_s = 0  # answers are held until no request has come for so long
@@ -126,7 +126,7 @@ class MockNodes:
             data = connection.recv(1 << 16)
         self._reads_at = time.monotonic() + len(data) / NARROW_BYTES_PER_S
         if not data:
-            self.left.append(name)
+            self.left.setdefault(name, time.monotonic())
         if not data or self.states[name] == 'down':
             self._hang_up(connection)
             return
