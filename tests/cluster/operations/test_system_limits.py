@@ -59,7 +59,7 @@ def test_a_refused_allocation_names_the_limit(cluster):
 
 def test_a_stack_that_is_too_small_or_too_large_is_named(cluster):
     node = cluster.add('a')
-    assert 'too small: raise its limit (ulimit -s' in failed_start(node, STACK=64 << 10, CORE=0)
+    assert 'too small: raise its limit (ulimit -s' in failed_start(node, STACK=112 << 10, CORE=0)
     enough = shoald('--config', node.write_config(), '--print-config', prepare=limited(STACK=508 << 10))
     assert enough.returncode == 0 and 'ulimit -s' in enough.stderr
     assert 'a stack of 1048576 KiB (ulimit -s' in failed_start(node, STACK=1024 * MIB, AS=1024 * MIB)
