@@ -308,19 +308,29 @@ void node_rig_run(struct node_rig *rig, uint64_t ms)
 
 /* --- life ------------------------------------------------------------------------------------ */
 
+static void init_machine(struct node_rig *rig, unsigned index)
+{
+    assert(index < NODE_RIG_NODES);
+    disk_init(&rig->machines[index].disk, index + 1);
+    TAILQ_INIT(&rig->machines[index].inbox);
+    TAILQ_INIT(&rig->machines[index].held);
+}
+
 void node_rig_init(struct node_rig *rig, unsigned count, unsigned n_max)
 {
-    assert(count <= NODE_RIG_NODES);
     memset(rig, 0, sizeof(*rig));
     rig->count = count;
     rig->n_max = n_max;
     rig->now_ms = 1000;
     rig->answered = node_rig_take;
-    for (unsigned i = 0; i < count; i++) {
-        disk_init(&rig->machines[i].disk, i + 1);
-        TAILQ_INIT(&rig->machines[i].inbox);
-        TAILQ_INIT(&rig->machines[i].held);
-    }
+    for (unsigned i = 0; i < count; i++)
+        init_machine(rig, i);
+}
+
+void node_rig_add(struct node_rig *rig)
+{
+    init_machine(rig, rig->count++);
+    node_rig_start(rig, rig->count - 1);
 }
 
 void node_rig_fini(struct node_rig *rig)

@@ -94,6 +94,7 @@ struct node_rig {
         uint64_t dial_ms;                 /* dialling since; 0: no more */
         struct node_rig_queue waiting[2]; /* towards ends[i] */
         uint64_t busy_until_ms[2];        /* with what was sent there before */
+        bool blocked[2];                  /* towards ends[i], by a frame that was too large */
     } links[NODE_RIG_LINKS];
     unsigned link_count;
     struct node_rig_answer answers[NODE_RIG_ANSWERS];
@@ -101,6 +102,8 @@ struct node_rig {
     unsigned frames[MESSAGE_KIND_END];     /* sent, by kind */
     struct message last[MESSAGE_KIND_END]; /* of each kind: numbers and flags, no bytes */
     unsigned gets_no_udp;                  /* machines, by bit: the datagrams to these are lost */
+    /* Machines, by bit: a frame of over 1,450 bytes to or from these blocks its link for good. */
+    unsigned small_mtu;
     bool no_exchange; /* questions about hash trees are lost: differences and lost votes stay */
     /* If set: false swallows the frame. */
     bool (*filter)(void *context, unsigned from, unsigned to, const struct message *message);
@@ -117,6 +120,7 @@ static inline uint64_t node_rig_id(unsigned machine)
     return 1000 + machine;
 }
 void node_rig_start(struct node_rig *rig, unsigned index); /* on what its disk holds */
+void node_rig_add(struct node_rig *rig); /* starts one more machine, with an empty disk */
 void node_rig_kill(struct node_rig *rig, unsigned index);
 /* Starts all and runs until all serve and all links are up. */
 void node_rig_form(struct node_rig *rig);

@@ -190,7 +190,10 @@ void rig_send_frame(struct node_rig *rig, unsigned machine, const struct effect 
     rig->last[message.kind] = message;
     if (rig->filter && !rig->filter(rig->filter_context, machine, link->ends[to], &message))
         return;
-    if (link->up[to] && !(rig->no_exchange && message.kind == MESSAGE_EXCHANGE))
+    link->blocked[to] |=
+        content.size > 1450 && rig->small_mtu & (1U << link->ends[0] | 1U << link->ends[1]);
+    if (link->up[to] && !link->blocked[to] &&
+        !(rig->no_exchange && message.kind == MESSAGE_EXCHANGE))
         deliver_on(rig, link, to, &event);
 }
 
