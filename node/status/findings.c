@@ -65,14 +65,18 @@ static void find_end_of_room(const struct node *node, const char *room, uint64_t
                              struct buffer *list)
 {
     const struct advice_topic topic = own(node, VERDICT_ALARM, "forecast");
+    const bool only_copies = node->progress.stage == EPOCH_COPYING && !forecast_misses_member(node);
 
     if (left_ms == 1) {
         advice_add(list, topic, "%s is full at %s, and purging waits", room, topic.name);
     } else if (left_ms > 0 && left_ms < ROOM_LEFT_MS) {
         advice_add(list, topic,
-                   "at this rate of new keys, %s lasts %s at %s while purging waits. Bring the "
-                   "missing members back, or give it more room",
-                   room, rough_time(left_ms).text, topic.name);
+                   "at this rate of new keys, %s lasts %s at %s while purging waits. %s, or give "
+                   "it more room",
+                   room, rough_time(left_ms).text, topic.name,
+                   only_copies
+                       ? "Speed up the copy (repair_bytes_per_second, `shoal repair --pace fast`)"
+                       : "Bring the missing members back");
     }
 }
 

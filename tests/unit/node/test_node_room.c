@@ -305,6 +305,86 @@ static void test_tombstones_threaten_only_a_disk_that_their_purge_would_save(voi
     assert_int_equal(threat_with(f, LIMIT / 2, TOTAL / 2), 0);
 }
 
+static void set_slow_copy(struct node_config *config)
+{
+    config->memory_max = 128 << 20;
+    config->repair_bytes_per_second = 16 << 10;
+}
+
+static void set_joining(struct node_config *config)
+{
+    set_slow_copy(config);
+    config->join = true;
+    config->expect.count = 0;
+}
+
+/* Adds keys of about 1 KiB, and deletes every tenth, so that a purge is due. */
+static void add_keys(struct fixture *f, unsigned first, unsigned count)
+{
+    for (unsigned i = first; i < first + count; i++) {
+        char key[NODE_RIG_KEY_SIZE];
+
+        (void)snprintf(key, sizeof(key), "%u", i);
+        assert_string_equal(code(f, node_rig_put(&f->rig, 0, key, bytes_of(f->big, 1000), NULL)),
+                            "");
+        if (i % 10 == 0)
+            assert_string_equal(code(f, node_rig_delete(&f->rig, 0, key, NULL)), "");
+    }
+}
+
+/* Adds a fourth node, and runs for 20 s of its copy. */
+static void begin_slow_copy(struct fixture *f)
+{
+    node_rig_init(&f->rig, 3, 3);
+    f->rig.configure = set_slow_copy;
+    node_rig_form(&f->rig);
+    add_keys(f, 0, 2000);
+    f->rig.configure = set_joining;
+    node_rig_add(&f->rig);
+    node_rig_run(&f->rig, 20000);
+    assert_int_equal(f->rig.machines[3].node->cluster.epoch->stage, EPOCH_COPYING);
+    assert_true(f->rig.machines[3].node->env.counters.repair_records > 100);
+    assert_true(f->rig.machines[3].node->env.purge_blocker != 0);
+}
+
+static bool forecasts_end(struct fixture *f, unsigned machine)
+{
+    const struct forecast forecast = forecast_of(f->rig.machines[machine].node);
+
+    return forecast.memory_ms > 0 || forecast.disk_ms > 0;
+}
+
+static bool advises(struct fixture *f, unsigned machine, const char *words)
+{
+    const struct buffer *answer = &f->rig.answers[node_rig_status(&f->rig, machine)].bytes;
+
+    return memmem(answer->data, answer->size, words, strlen(words)) != NULL;
+}
+
+static void test_during_a_copy_only_the_keys_of_clients_count_as_new(void **state)
+{
+    struct fixture *f = *state;
+
+    begin_slow_copy(f);
+    for (unsigned machine = 0; machine < 4; machine++)
+        assert_false(forecasts_end(f, machine));
+    add_keys(f, 2000, 500);
+    node_rig_run(&f->rig, 1000);
+    assert_true(advises(f, 0, "Speed up the copy") && !advises(f, 0, "missing members"));
+}
+
+static void test_a_copy_that_waits_for_an_absent_member_keeps_its_forecast(void **state)
+{
+    struct fixture *f = *state;
+
+    begin_slow_copy(f);
+    node_rig_kill(&f->rig, 2);
+    node_rig_run(&f->rig, 15000);
+    add_keys(f, 2000, 1000);
+    node_rig_run(&f->rig, 6000);
+    assert_true(forecasts_end(f, 3) && advises(f, 0, "Bring the missing members back"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -319,6 +399,8 @@ int main(void)
         TEST(test_own_keys_are_repaired_below_the_limit_for_puts_but_not_to_the_reserve),
         TEST(test_spare_hints_get_a_sixteenth_of_the_memory_and_repair_brings_the_rest),
         TEST(test_tombstones_threaten_only_a_disk_that_their_purge_would_save),
+        TEST(test_during_a_copy_only_the_keys_of_clients_count_as_new),
+        TEST(test_a_copy_that_waits_for_an_absent_member_keeps_its_forecast),
         TEST(test_past_memory_max_only_new_keys_are_refused),
         TEST(test_large_values_are_repaired_where_little_may_be_under_way),
     };
