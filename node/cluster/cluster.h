@@ -18,6 +18,7 @@ struct cluster_member {
     uint64_t incarnation;
     bool has_meta;
     struct member_meta meta;
+    uint64_t asked_to_join_ms; /* when it last began to ask for that; 0: never */
 };
 
 struct cluster {
@@ -162,6 +163,8 @@ bool cluster_listens_to(const struct cluster *cluster, uint64_t id);
 const struct cluster_member *cluster_find(const struct cluster *cluster, uint64_t id);
 /* Whether the node is missing from the layout. */
 bool cluster_is_stray(const struct cluster *cluster, uint64_t id);
+/* Whether the node has just asked to be added, so that the members may not have acted yet. */
+bool cluster_is_joining(const struct cluster *cluster, const struct cluster_member *member);
 
 void cluster_init(struct cluster *cluster, const struct env *env);
 const struct cluster_member *cluster_update(struct cluster *cluster, const struct note *note,

@@ -660,10 +660,10 @@ static void advise_on_newcomer(struct adviser *adviser, const struct cluster_mem
     if (!is_newcomer(adviser, node) || given_up_find_name(&epoch->given_up, name) ||
         adviser->node->progress.changing)
         return;
-    if (namesake < 0) {
+    if (namesake < 0 && !cluster_is_joining(&adviser->node->cluster, node)) {
         advise(adviser, subject, command_with("add", name, NULL, "--wait").words,
                "%s runs, but has not been added. Stop it, or run", name);
-    } else if (!adviser->doubts.silent[namesake]) {
+    } else if (namesake >= 0 && !adviser->doubts.silent[namesake]) {
         advise(adviser, subject, "", "a second node is called %s. Stop it, or give it another name",
                name);
     }

@@ -172,7 +172,7 @@ static void print_member_notes(const json_t *member)
     unsigned count = 0;
 
     if (json_get_bool(member, "stray"))
-        begin_note(&count, "stray");
+        begin_note(&count, json_get_bool(member, "joining") ? "joining" : "stray");
     else if (json_get_bool(member, "routed_around"))
         begin_note(&count, "routed around");
     if (json_get_number(member, "weight") != WEIGHT_DEFAULT) {
