@@ -63,8 +63,10 @@ static void check_silence(struct peers *peers, struct peer *peer)
         round_trip_unconfirmed(&peer->round_trip))
         (void)lane_ping(peers, &peer->interactive, 0);
     if (peer->interactive.down && peer->interactive.greeted &&
-        peer->interactive.heard_awake_ms + LINK_SILENCE_MS <= peers->awake_ms)
+        peer->interactive.heard_awake_ms + LINK_SILENCE_MS <= peers->awake_ms) {
+        stalls_note_timeout(peers, &peer->interactive);
         lane_close(peers, &peer->interactive);
+    }
 }
 
 /* Gives up very old calls, because a peer may have dropped some calls while it answers others. */
@@ -148,8 +150,12 @@ static bool bulk_may_stay(struct peers *peers, struct peer *peer)
     }
     if (!bulk->greeted)
         return true;
-    if (bulk->incarnation != peer->interactive.incarnation || bulk_is_stuck(peers, peer))
+    if (bulk->incarnation != peer->interactive.incarnation)
         return false;
+    if (bulk_is_stuck(peers, peer)) {
+        stalls_note_timeout(peers, bulk);
+        return false;
+    }
     if (bulk->down)
         (void)lane_ping(peers, bulk, 0);
     return !bulk->down || peers->awake_ms < peer->orphaned_awake_ms + silence_ms(peer);

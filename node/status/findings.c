@@ -312,6 +312,22 @@ static void find_wrong_addresses(const struct node *node, struct buffer *list)
     }
 }
 
+/* This only names a possible cause, so it changes no verdict. It is not named after a node, because
+ * all members may see the problem, and a status should show it once. */
+static void find_stalling_links(const struct node *node, const struct loop_status *sum,
+                                struct buffer *list)
+{
+    const struct cluster_member *member = cluster_find(&node->cluster, sum->stalling_peer);
+
+    if (member && member->state == GOSSIP_ALIVE) {
+        advice_add(list,
+                   (struct advice_topic){.level = VERDICT_HEALTHY, .about = "mtu", .name = ""},
+                   "links from %s to %s keep opening and then timing out. The network may drop "
+                   "large packets: check the MTU of both machines",
+                   node->env.config.name, member->meta.name);
+    }
+}
+
 static bool has_unseen_member(const struct cluster *cluster)
 {
     for (unsigned i = 0; cluster->layout && i < cluster->layout->member_count; i++) {
@@ -371,6 +387,7 @@ void findings_add(const struct node *node, const struct loop_status *sum, struct
     connections_advise(node, sum, list);
     find_unusable_addresses(node, list);
     find_wrong_addresses(node, list);
+    find_stalling_links(node, sum, list);
     find_bad_files(node, list);
     unapplied_advise(node, list);
     find_in_store(node, sum, list);
