@@ -300,6 +300,105 @@ static void test_the_dashboard_gets_the_figures_of_a_member_that_answers_late(vo
     assert_non_null(repair_status_figures(background, node_rig_id(C)));
 }
 
+static void let_the_fourth_join(struct node_config *config)
+{
+    config->join = true;
+    config->expect.count = 0;
+}
+
+static void let_the_fourth_join_an_unknown_region(struct node_config *config)
+{
+    let_the_fourth_join(config);
+    config->region[0] = 'x';
+}
+
+static void start_a_fourth(struct fixture *f, void (*configure)(struct node_config *config))
+{
+    form(f, 3, 3);
+    node_rig_run(&f->rig, 15000);
+    f->rig.configure = configure;
+    node_rig_add(&f->rig);
+}
+
+static void test_a_node_that_joins_by_itself_needs_no_attention(void **state)
+{
+    struct fixture *f = *state;
+    bool shown_as_joining = false;
+
+    start_a_fourth(f, let_the_fourth_join);
+    for (unsigned ms = 0; ms < 15000; ms += 100) {
+        node_rig_run(&f->rig, 100);
+        for (unsigned machine = A; machine <= C; machine++)
+            assert_false(status_has(f, machine, "has not been added"));
+        shown_as_joining |= status_has(f, A, "joining\xc3");
+    }
+    assert_true(shown_as_joining && !status_has(f, A, "joining\xc3"));
+    assert_int_equal(node_of(f, A)->cluster.layout->member_count, 4);
+}
+
+static void test_a_node_that_fails_to_join_is_a_stray(void **state)
+{
+    struct fixture *f = *state;
+
+    start_a_fourth(f, let_the_fourth_join_an_unknown_region);
+    node_rig_run(&f->rig, 15000);
+    assert_true(status_has(f, A, "delta runs, but has not been added"));
+    assert_false(status_has(f, A, "joining\xc3"));
+}
+
+static void lose_large_frames_of_c(struct fixture *f)
+{
+    f->rig.small_mtu = 1 << C;
+    for (unsigned i = 0; i < 10; i++) {
+        (void)node_rig_put(&f->rig, A, "k", bytes_of(f->big, BIG), NULL);
+        node_rig_run(&f->rig, 5000);
+    }
+}
+
+static void test_links_that_keep_stalling_suggest_a_wrong_mtu(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    lose_large_frames_of_c(f);
+    assert_true(status_has(f, A, "to gamma keep opening and then timing out"));
+    assert_true(status_has(f, B, "check the MTU"));
+    f->rig.small_mtu = 0;
+    node_rig_run(&f->rig, 100000);
+    for (unsigned machine = A; machine <= C; machine++)
+        assert_false(status_has(f, machine, "MTU"));
+}
+
+static void run_without_blaming_the_mtu(struct fixture *f, unsigned ms)
+{
+    for (unsigned passed = 0; passed < ms; passed += 1000) {
+        (void)node_rig_put(&f->rig, A, "k", text("v"), NULL);
+        node_rig_run(&f->rig, 1000);
+        assert_false(status_has(f, A, "MTU") || status_has(f, B, "MTU"));
+    }
+}
+
+static void test_crashes_pauses_and_partitions_suggest_no_wrong_mtu(void **state)
+{
+    struct fixture *f = *state;
+
+    form(f, 3, 3);
+    for (unsigned round = 0; round < 12; round++) {
+        if (round < 4)
+            node_rig_kill(&f->rig, C);
+        else if (round < 8)
+            f->rig.machines[C].frozen = true;
+        else
+            cut_c_off(f, true);
+        run_without_blaming_the_mtu(f, round < 4 ? 1000 : DEAD_MS);
+        if (round < 4)
+            node_rig_start(&f->rig, C);
+        f->rig.machines[C].frozen = false;
+        cut_c_off(f, false);
+        run_without_blaming_the_mtu(f, 5000);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -315,6 +414,10 @@ int main(void)
         TEST(test_no_replacement_is_offered_in_the_first_minutes_of_a_partition),
         TEST(test_the_alarm_of_a_node_that_is_cut_off_is_short),
         TEST(test_the_dashboard_gets_the_figures_of_a_member_that_answers_late),
+        TEST(test_a_node_that_joins_by_itself_needs_no_attention),
+        TEST(test_a_node_that_fails_to_join_is_a_stray),
+        TEST(test_links_that_keep_stalling_suggest_a_wrong_mtu),
+        TEST(test_crashes_pauses_and_partitions_suggest_no_wrong_mtu),
     };
 
     if (hash_start() < 0)
