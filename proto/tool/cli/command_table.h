@@ -271,6 +271,7 @@ COMMAND(STATUS, tool_status, VERBOSE, "status", "", 0, 0, "seconds wait watch",
     "  last checked   since then it has compared all its replicas with other owners\n"
     "  stray          the node runs, but is not a member\n"
     "--wait follows a change of members, and says whether it was completed or cancelled.\n"
+    "Before it ends, it asks the other members for a change, unless --no-route is given.\n"
     "Exit code 2: it was cancelled or overridden meanwhile, or not done in --seconds.\n")
 COMMAND(DOCTOR, tool_doctor, 0, "doctor", "", 0, 0, "accept",
     "checks the set-up of all members for dangers",

@@ -6,6 +6,7 @@
 #include "proto/tool/cli/progress.h"
 #include "proto/tool/cli/tool.h"
 #include "proto/tool/io/terminal.h"
+#include "proto/tool/members/change_elsewhere.h"
 #include "proto/tool/members/change_view.h"
 #include "proto/tool/members/erasure.h"
 
@@ -185,6 +186,20 @@ static json_t *ask_table(const struct wait *wait)
     return table;
 }
 
+/* `status --wait` may have reached a node that has not yet heard of the change. If another member
+ * knows of one, the wait goes on there. The other commands ask the node that took their change. */
+static bool moves_to_other_member(const struct wait *wait)
+{
+    const struct arguments *arguments = &wait->tool->arguments;
+    const char *address = arguments->command == COMMAND_STATUS && !arguments->no_route
+                              ? change_find_elsewhere(wait->tool, wait->status)
+                              : NULL;
+
+    if (address)
+        (void)tool_stay_with(wait->tool, address);
+    return address != NULL;
+}
+
 static void look(struct wait *wait)
 {
     json_auto_t *status = ask(wait, SHOAL_STATUS);
@@ -202,7 +217,7 @@ static void look(struct wait *wait)
         note_goals(wait, json_object_get(epoch, "goals"));
     if (wait->goal == CHANGE_COMPLETE)
         note_leavers(wait, json_object_get(epoch, "goals"));
-    if (is_done(wait, epoch)) {
+    if (is_done(wait, epoch) && !moves_to_other_member(wait)) {
         wait->table = ask_table(wait);
         wait->done = wait->table != NULL;
     }

@@ -10,6 +10,7 @@ from harness.changes import (LEAST_MEMORY, check_members, command, filled, grow_
                              newcomers, overfill, paste_advice, plain_load, wait_away)
 from harness.cluster import SLOW_S, TOOL, environment, free_port, refused, shoal, wait_until, wait_whole
 from harness.loops import add_with_loops
+from harness.proxy import Proxy
 from harness.terminal import on_terminal
 
 SMALL = {'partitions': 64}
@@ -157,6 +158,29 @@ def test_status_tells_a_cancelled_change_from_a_complete_one(cluster):
             away.start()
             said = wait.stdout.read()
         assert wait.returncode == code and words in said, (change, cancel, said)
+
+
+def test_status_waits_for_a_change_that_only_another_member_knows_of(cluster):
+    first, second, silent = cluster.start('abc', **SMALL)
+    wait_whole([first, second, silent])
+    wait_until('all have reported', lambda: first.epoch()['reported'])
+    unaware = Proxy(first)
+    unaware.faults['status'] = calm = first.status()
+    silent.pause()  # no change can end, and the tool must not wait for this member's answer
+    assert 'no change of members' in command(unaware, 'status --wait')
+    command(second, 'weight a=7')
+    # On a busy machine, the second member may need more than the second that it gets.
+    wait_until('the tool waits', lambda: 'not complete' in shoal(
+        'status', '--wait', '--seconds=1', '--node', unaware.address).stdout)
+    assert 'no change of members' in command(unaware, 'status --wait --no-route')
+    silent.resume()
+    command(second, 'status --wait')
+
+    behind = Proxy(second)  # it still finishes the epoch before
+    behind.faults['status'] = {**calm, 'node': 'b', 'epoch': {
+        **calm['epoch'], 'number': calm['epoch']['number'] - 1, 'changing': True}}
+    next(each for each in calm['members'] if each['name'] == 'b')['address'] = behind.address
+    assert 'no change of members' in command(unaware, 'status --wait')
 
 
 def test_a_command_that_waits_fails_if_its_change_is_cancelled(cluster):
