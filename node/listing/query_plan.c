@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Chooses the index that answers a query, and the range of its entries. */
+#include "node/listing/no_index.h"
 #include "node/listing/query.h"
 #include "node/listing/query_text.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_options.h"
+
+#include <stdio.h>
 
 struct field_list {
     unsigned count;
@@ -92,6 +95,7 @@ static void refuse_without_index(const struct indexes *indexes, struct bytes buc
 {
     const struct field_list asked = list_of(buffer_bytes(&text->fields));
     CLEANUP(buffer_fini) struct buffer arguments = {0};
+    char declaration[RPC_MESSAGE_SIZE_MAX];
     unsigned arrays = 0;
 
     append_literal(&arguments, bucket, "");
@@ -109,14 +113,12 @@ static void refuse_without_index(const struct indexes *indexes, struct bytes buc
         }
     }
     text_make_readable((char *)arguments.data, arguments.size);
-    (void)rpc_refuse(why, RPC_BAD_REQUEST,
-                     "no index fits this query, which needs declare_index(%.*s)%s",
-                     (int)arguments.size, (const char *)arguments.data,
-                     arrays == 0 && text->equalities > 0
-                         ? "; but write [] behind a field that holds an array, or it finds nothing"
-                         : "");
-    text_make_readable(why->message, strlen(why->message)); /* a name may be cut off */
-    why->reason = REASON_NO_INDEX;
+    (void)snprintf(declaration, sizeof(declaration), "it needs declare_index(%.*s)%s",
+                   (int)arguments.size, (const char *)arguments.data,
+                   arrays == 0 && text->equalities > 0
+                       ? "; but write [] behind a field that holds an array"
+                       : "");
+    no_index_refuse(indexes, bucket, text, declaration, why);
 }
 
 /* Of the indexes that fit, takes the one that the cursor belongs to. Without a cursor it takes the

@@ -74,6 +74,15 @@ static int check_exact(struct bytes json, struct rpc_refusal *why)
     return 0;
 }
 
+static const char *advice_on(enum term_tag tag, struct bytes value)
+{
+    if (tag == TERM_MISSING)
+        return "ask for null with `missing`";
+    if (json_view_is(value, '{'))
+        return "name a nested field as in address.city, and a range with `order_by` and `at_least`";
+    return "to search an array, give one of its elements";
+}
+
 static int read_where(struct query_text *text, struct bytes json, struct rpc_refusal *why)
 {
     struct json_walk walk = {.rest = json};
@@ -89,9 +98,7 @@ static int read_where(struct query_text *text, struct bytes json, struct rpc_ref
             return rpc_refuse(why, RPC_BAD_REQUEST,
                               "in `where`, the field %s must equal a string in UTF-8, a finite "
                               "number, true or false; %s",
-                              rpc_quote(name).text,
-                              tag == TERM_MISSING ? "ask for null with `missing`"
-                                                  : "to search an array, give one of its elements");
+                              rpc_quote(name).text, advice_on(tag, value));
         }
     }
     if (text->equalities == 0 || !json_walk_has_ended(&walk, '}'))

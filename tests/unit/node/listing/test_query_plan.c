@@ -95,6 +95,34 @@ static void test_a_refusal_gives_the_declaration(void **state)
     assert_refused("{'where':{'t':1,'u[]':2}}", "only one");
 }
 
+static void test_a_refusal_names_the_indexes_before_it_advises_one(void **state)
+{
+    (void)state;
+    assert_refused("{'where':{'x':1}}",
+                   "has (s, n, x), (s, n), (s, x), (t[], n), (n), (s, x, t[]); "
+                   "if no name is misspelt, it needs declare_index(");
+    assert_refused("{'order_by':'-n'}", "reverse");
+    assert_null(strstr(refusal.message, "declare_index"));
+    assert_refused("{'where':{'-n':1}}", "declare_index('b', '-n')");
+}
+
+/* Up to this length, the declaration and the advice on arrays fit into a message. */
+static void test_the_list_of_indexes_leaves_room_for_the_declaration(void **state)
+{
+    enum { NAME_MAX_SIZE = 55 };
+    char text[256], a[NAME_MAX_SIZE + 1] = {0}, b[NAME_MAX_SIZE + 1] = {0};
+
+    (void)state;
+    for (unsigned size = 0; size < NAME_MAX_SIZE; size++) {
+        a[size] = 'a';
+        b[size] = 'b';
+        (void)sprintf(text, "{'where':{'%s':1,'%s':2}}", a, b);
+        assert_refused(text, "b'); but write [] behind a field that holds an array");
+        if (!strstr(refusal.message, "(s, x, t[]);") && !strstr(refusal.message, " more;"))
+            assert_non_null(strstr(refusal.message, "the bucket has 6;"));
+    }
+}
+
 static void test_an_index_with_an_array_fits_only_if_where_names_that(void **state)
 {
     (void)state;
@@ -221,6 +249,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_smallest_and_then_the_oldest_index_that_fits_is_chosen),
         cmocka_unit_test(test_a_refusal_gives_the_declaration),
+        cmocka_unit_test(test_a_refusal_names_the_indexes_before_it_advises_one),
+        cmocka_unit_test(test_the_list_of_indexes_leaves_room_for_the_declaration),
         cmocka_unit_test(test_an_index_with_an_array_fits_only_if_where_names_that),
         cmocka_unit_test(test_no_value_widens_a_query),
         cmocka_unit_test(test_malformed_queries_are_refused),

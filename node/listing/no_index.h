@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Words the refusal of a query that no index fits. Declaring an index for a misspelt field would
+ * make the query succeed with wrong results, so the message names the bucket's indexes first. */
+#pragma once
+
+#include "node/listing/query_text.h"
+#include "proto/model/indexes.h"
+
+/* `declaration` says which index the query needs. It keeps its room in the message, and the list
+ * of indexes gets the rest. */
+void no_index_refuse(const struct indexes *indexes, struct bytes bucket,
+                     const struct query_text *text, const char *declaration,
+                     struct rpc_refusal *ret_refusal);
