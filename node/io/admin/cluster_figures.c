@@ -187,6 +187,8 @@ static void pack_member(const struct known_member *member, uint64_t now_ms, stru
     pack_entry_str(packed, "admin", member->head.admin);
     for (unsigned i = 0; i < GAUGE_LINKS; i++)
         pack_entry_uint(packed, names[i], member->head.gauges[i]);
+    pack_entry_uint(packed, "indexes_building", member->head.gauges[GAUGE_INDEXES_BUILDING]);
+    pack_entry_uint(packed, "indexes_memory_full", member->head.gauges[GAUGE_INDEXES_MEMORY_FULL]);
     pack_links(&member->head.gauges[GAUGE_LINKS], packed);
     pack_map_end(packed, map);
 }

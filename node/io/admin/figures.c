@@ -105,6 +105,8 @@ void figures_add(struct figures *figures, const struct metrics *metrics,
         [GAUGE_REGISTERS_STOPPED] = load->copies.registers_stopped,
         [GAUGE_MEMORY_LEFT_MS] = load->memory_left_ms,
         [GAUGE_DISK_LEFT_MS] = load->disk_left_ms,
+        [GAUGE_INDEXES_BUILDING] = load->secondary_building,
+        [GAUGE_INDEXES_MEMORY_FULL] = load->secondary_dropped,
         [GAUGE_TLS_DAYS_LEFT] = metrics->tls.days_left};
 
     memcpy(figures->gauges, gauges, sizeof(gauges));

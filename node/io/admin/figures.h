@@ -73,6 +73,9 @@ enum figures_gauge {
     GAUGE_MEMORY_LEFT_MS,
     GAUGE_TLS_DAYS_LEFT,
     GAUGE_DISK_LEFT_MS,
+    /* Secondary indexes, counted for each kind of key and loop. Nodes before 0.15 send neither. */
+    GAUGE_INDEXES_BUILDING,
+    GAUGE_INDEXES_MEMORY_FULL,
     FIGURES_GAUGES,
 };
 

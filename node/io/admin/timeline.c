@@ -11,12 +11,14 @@ static void add_method(const struct counters *counters, enum rpc_method method, 
     const bool is_batch = rpc_method_is(method, RPC_BATCH);
     const uint64_t *by_code = counters->requests[method];
     uint64_t *requests = &of[writes ? COUNT_WRITES : COUNT_GETS];
+    uint64_t *of_registers = &of[writes ? COUNT_REGISTER_WRITES : COUNT_REGISTER_GETS];
     uint64_t *buckets = &of[writes ? COUNT_WRITE_US : COUNT_GET_US];
 
     if (!metrics_is_data(method))
         requests = &of[COUNT_OTHERS];
     for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
         *requests += is_batch && code == RPC_OK ? 0 : by_code[code];
+        *of_registers += rpc_method_is(method, RPC_ON_REGISTER) ? by_code[code] : 0;
         of[COUNT_ERRORS] += rpc_is_failure(code) ? by_code[code] : 0;
     }
     of[COUNT_TIMEOUTS] += by_code[RPC_TIMEOUT];
@@ -115,6 +117,8 @@ void timeline_pack_interval(const struct timeline_interval *interval, uint64_t n
     pack_entry_uint(packed, "hints_delivered", of[COUNT_HINTS_DELIVERED]);
     pack_entry_uint(packed, "read_repairs", of[COUNT_READ_REPAIRS]);
     pack_entry_uint(packed, "records_fetched", of[COUNT_RECORDS_FETCHED]);
+    pack_entry_uint(packed, "register_gets", of[COUNT_REGISTER_GETS]);
+    pack_entry_uint(packed, "register_writes", of[COUNT_REGISTER_WRITES]);
     pack_entry_uint(packed, "get_p50_us", percentile(&of[COUNT_GET_US], 50));
     pack_entry_uint(packed, "get_p99_us", percentile(&of[COUNT_GET_US], 99));
     pack_entry_uint(packed, "write_p50_us", percentile(&of[COUNT_WRITE_US], 50));

@@ -29,6 +29,10 @@ enum timeline_count {
     COUNT_HINTS_DELIVERED, /* Nodes before 0.11 send neither this count nor the next two. */
     COUNT_READ_REPAIRS,
     COUNT_RECORDS_FETCHED,
+    /* The parts of COUNT_GETS and COUNT_WRITES that were for a register. Nodes before 0.15 send
+     * neither. */
+    COUNT_REGISTER_GETS,
+    COUNT_REGISTER_WRITES,
     TIMELINE_COUNTS,
 };
 

@@ -28,14 +28,15 @@ def use_the_keyboard(page):
 
 def check_changed_answers(page):
     """Member b sends no figures. Node a has hints, and refills at a known rate.
-    Member c counts no levels. There is a second region."""
+    Member c counts no levels. Two members have unready indexes. There is a second region."""
     page.execute_script('''window.realJson = Response.prototype.json;
         Response.prototype.json = async function () {
           const answer = await realJson.call(this);
           const { id } = answer.status.members.find(({ name }) => name === 'b');
           answer.cluster.figures = answer.cluster.figures.filter((figures) => figures.id !== id);
           const { id: older } = answer.status.members.find(({ name }) => name === 'c');
-          answer.cluster.figures.find((figures) => figures.id === older).counts_levels = false;
+          Object.assign(answer.cluster.figures.find((figures) => figures.id === older),
+            { counts_levels: false, indexes_memory_full: 1 });
           Object.assign(answer.cluster.levels.find(({ level }) => level === 'one'),
             { reads: 900000, sampled: 90000, stale_after_one: 3 });
           Object.assign(answer.status.repairs,
@@ -44,7 +45,7 @@ def check_changed_answers(page):
           Object.assign(answer.status.members.find(({ name }) => name === 'a').repair,
             { behind: 1, left_ms: 79000 });
           Object.assign(answer.cluster.figures.find((figures) => figures.id === answer.status.id),
-            { ms: 2000, moved_records: 60, moved_bytes: 4096 });
+            { ms: 2000, moved_records: 60, moved_bytes: 4096, indexes_building: 2 });
           Object.assign(answer.cluster.recent, { ms: 10010, gets: 0, writes: 0, others: 90, errors: 1 });
           answer.events = Array(20).fill(answer.events[0]);
           return answer;
@@ -56,6 +57,8 @@ def check_changed_answers(page):
     page.wait_for('#levels', '≤\xa00.003% (3 of 90,000)\tnone of 90,000')
     page.wait_for('#movement', '30 records/s · 2\xa0KiB/s · about 1\xa0min 19\xa0s left')
     page.wait_for('#movement', 'All owners answer')
+    page.wait_for('#movement', 'Secondary indexes are being built on a\n')
+    page.wait_for('#movement', 'Secondary indexes have no room on c\n')
     page.wait_for('#repairs', 'Hints waiting\n7\n')
     page.wait_for('#repairs-coverage', 'without b (older version)')
     page.wait_for('#regions', f'{MARKUP}\n80\xa0ms lag\nserving · 3 copies · 3 of 3 nodes up')
@@ -97,6 +100,8 @@ def test_the_page_follows_a_failure_and_the_recovery(cluster):
         assert sum(each['writes'] for each in json.loads(ask(first, '/dashboard.json')[1])['history']) == 1
         page.check('healthy')
         check_changed_answers(page)
+        for part, shown in ('#tiles', ' of them for registers'), ('#levels', '\nregisters\t'):
+            page.wait_for(part, shown, lambda: first.call('register_get', 'b', 'r'))
 
         dead.kill()
         page.wait_for('#verdict', 'c does not answer')

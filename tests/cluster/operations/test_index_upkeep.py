@@ -2,7 +2,7 @@
 """Real nodes keep their secondary indexes through restarts, changes of loops and changes of members."""
 import json
 
-from harness.admin import give_admin_port, metrics, start_with_admin, wait_advice
+from harness.admin import ask, give_admin_port, metrics, start_with_admin, wait_advice
 from harness.cluster import SLOW_S, Client, Cluster, Node, refused, shoal, wait_until, wait_voting
 from harness.compression import document, wait_compressed
 from harness.loops import add_with_loops
@@ -93,6 +93,9 @@ def test_an_index_that_outgrows_the_memory_refuses_no_write_and_comes_back(clust
     wait_advice(node, 'lacks the memory for a secondary index')
     refused('memory_full', 'no room in memory_max for a secondary index', node.call, *query)
     assert metrics(node)['shoal_secondary_indexes_memory_full'] == 1
+    wait_until('the dashboard has it', lambda: [
+        (each['indexes_building'], each['indexes_memory_full'])
+        for each in json.loads(ask(node, '/dashboard.json')[1])['cluster']['figures']] == [(0, 1)])
     wait_until('the need counts all keys',
                lambda: node.call('indexes', 'b')['indexes'][0]['bytes'] > 300 * 50_000)
     node.settings['memory_max'] = '200 MiB'

@@ -259,7 +259,8 @@ def test_monitoring_counts_registers_and_takes_no_conflict_for_a_failure(cluster
     shown = tool(node, 'top').stdout
     assert ' b k (register)\n' in shown and ' b k\n' in shown, shown
     wait_until('the dashboard has them', lambda: [
-        sum(each[name] for each in history()) for name in ('gets', 'writes')] == [2, 4])
+        sum(each[name] for each in history())
+        for name in ('gets', 'writes', 'register_gets', 'register_writes')] == [2, 4, 1, 4])
     assert not any(each['errors'] for each in history())
     assert node.status()['counters']['errors'] == 0 and 'request-refused' not in node.log()
     found = metrics(node)

@@ -22,9 +22,17 @@ function findings(count, total) {
   return count ? `${shareOf(count, total)} (${exact(count)} of ${exact(total)})` : `none of ${exact(total)}`;
 }
 
+/** Requests for registers have no level, so they get a row of their own. @param {Interval[]} history @returns {Level} */
+const registersRow = (history) => ({
+  level: 'registers',
+  reads: history.reduce((sum, each) => sum + each.register_gets, 0),
+  writes: history.reduce((sum, each) => sum + each.register_writes, 0),
+  fallback_writes: 0, sampled: 0, stale_after_one: 0, stale_after_quorum: 0,
+});
+
 /** @param {Answer} answer */
 function showLevels(answer) {
-  const { levels } = answer.cluster;
+  const levels = [...answer.cluster.levels, registersRow(answer.cluster.history)];
   const members = membersOf(answer.status).filter(({ stray }) => !stray);
   const missing = members.filter((member) => !figuresOf(answer, member)?.counts_levels)
     .map((member) => (figuresOf(answer, member) ? `${member.name} (older version)` : member.name));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Work in progress: member changes, recovery, hints and purging. And the sums of repairs, and recent events.
+// Work in progress: member changes, recovery, hints, indexes and purging. And the sums of repairs, and recent events.
 
 /** @param {string} title @param {string} detail @param {number} [done] a fraction */
 function task(title, detail, done) {
@@ -64,6 +64,19 @@ function hints(answer) {
     : 'All owners answer, so the nodes are passing these writes on.');
 }
 
+/** The figures name no bucket, so this names only the members. @param {Answer} answer */
+function indexes(answer) {
+  const [building, full] = /** @type {const} */ (['indexes_building', 'indexes_memory_full'])
+    .map((field) => shortened(membersOf(answer.status).filter((member) => figuresOf(answer, member)?.[field])
+      .map(({ name }) => name).join(', ')));
+  return [
+    building && task(`Secondary indexes are being built on ${building}`,
+      'Their queries may wait. shoal index shows the progress.'),
+    full && task(`Secondary indexes have no room on ${full}`,
+      'Their queries may fail. Raise memory_max there, or drop an index; shoal index names them.'),
+  ];
+}
+
 /** @param {Answer} answer */
 function showMovement(answer) {
   const { epoch, purge, node } = answer.status;
@@ -75,6 +88,7 @@ function showMovement(answer) {
       `for another ${elapsed(epoch.held_ms)}; shoal hold 0 ends that`),
     ...membersOf(answer.status).flatMap((member) => recovery(answer, member)),
     hints(answer),
+    ...indexes(answer),
     purge.waiting && task(`${node} has ${counted(purge.waiting, 'deleted or expired key')} to purge`,
       facts(`${exact(purge.purged)} purged since its start`, purge.waits_for && `waits for ${purge.waits_for}`,
         purge.memory_left_ms && `its memory lasts about ${elapsed(purge.memory_left_ms)}`,

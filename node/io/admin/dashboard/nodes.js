@@ -19,6 +19,9 @@ const shareOfCore = (value) => (value < 0.01 ? '<\u00a01%' : `${Math.round(100 *
 /** @param {Interval} interval */
 const requestsOf = ({ gets, writes }) => gets + writes; // without health checks, `status` and the like
 
+/** Nodes before 0.15 report none. @param {Interval} interval */
+const registerRate = (interval) => perSecond(interval, 'register_gets') + perSecond(interval, 'register_writes');
+
 /** @param {number} us 0 if there was no request */
 const timeOrDash = (us) => (us ? duration(us) : '–');
 
@@ -60,7 +63,8 @@ function showCluster(answer) {
   const [gets, writes] = [perSecond(recent, 'gets'), perSecond(recent, 'writes')];
   return show('tiles',
     tile('Requests per second', frequency(gets + writes),
-      facts(`${frequency(gets)} reads`, `${frequency(writes)} writes`)),
+      facts(`${frequency(gets)} reads`, `${frequency(writes)} writes`,
+        registerRate(recent) && `${frequency(registerRate(recent))} of them for registers`)),
     tile('Errors per second', frequency(perSecond(recent, 'errors')),
       `${percent(recent.errors / Math.max(requestsOf(recent), recent.errors, 1))} of requests`,
       toneOf(status, ['requests'])),

@@ -21,6 +21,7 @@ const charts = [
   new Chart('charts', 'Requests per second', frequency, [
     { name: 'reads', style: '', value: rate('gets') },
     { name: 'writes', style: 'second', value: rate('writes') },
+    { name: 'for registers', style: 'good dashed', value: registerRate },
   ]),
   new Chart('charts', 'Errors per second', frequency, [
     { name: 'all', style: 'bad', value: rate('errors') },

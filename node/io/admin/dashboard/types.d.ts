@@ -44,6 +44,7 @@ type Status = Texts<'node' | 'region' | 'cluster' | 'state' | 'version' | 'commi
   };
 
 type Interval = Numbers<'age_ms' | 'ms' | 'gets' | 'writes' | 'errors' | 'timeouts' | 'overloaded' | RepairCount
+  | 'register_gets' | 'register_writes'
   | 'unavailable' | 'cpu_us' | 'moved_bytes' | 'moved_records' | `${'get' | 'write'}_p${50 | 99}_us`>;
 
 /** What one node says of one region. */
@@ -53,7 +54,7 @@ type LinkReport = Numbers<'members_up' | 'round_trip_ms' | 'sent_bytes_per_s' | 
 /** One node's last 10 s (node/io/admin/figures.h). They are `present` if it answers, and they are not old. */
 type Figures = Interval & Texts<'admin'> & Flags<'present' | 'counts_levels'> & { id: unknown }
   & Numbers<'keys' | 'disk_bytes' | 'disk_free_bytes' | 'memory_bytes' | 'memory_max' | 'hints'>
-  & Numbers<'layout_version'>
+  & Numbers<'layout_version' | 'indexes_building' | 'indexes_memory_full'>
   & { links: LinkReport[] };
 
 /** The sum over all present members, for the last five minutes (node/metrics/levels.h). */
