@@ -17,11 +17,13 @@ struct query_parts {
     size_t missing_count;
 };
 
-/* The two texts form a sentence, such as "where" and "must be one JSON object". Neither quotes the
- * user's values. */
+/* The first two texts form a sentence, such as "where" and "must be one JSON object". Neither
+ * quotes the user's values. */
 struct query_fault {
     const char *part; /* the name of a member of struct query_parts */
     const char *problem;
+    struct bytes text; /* what the user has given for this part */
+    char syntax[224];  /* the JSON parser's message, which may quote `text`; empty if it has none */
 };
 
 bool query_parts_are_given(const struct query_parts *parts); /* whether at least one is */

@@ -135,6 +135,7 @@ COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
     "--where, --missing and --order-by find JSON values by their fields, in place of\n"
     "--prefix, --after and --before. Such a query needs an index; see shoal help index.\n"
     "  shoal scan tickets --where '{\"status\": \"open\"}' --order-by created --limit 20\n"
+    "If it finds nothing because of a likely mistake, standard error says which.\n"
     "Each result has a cursor, which --json or --print-cursor shows. For the next page,\n"
     "repeat the query, and give the cursor of the last line to --cursor.\n"
     "Exit code 3: registers may be missing, because too few owners vote.\n")
@@ -150,6 +151,7 @@ COMMAND(INDEX, tool_index, 0, "index", "[BUCKET [FIELD...]]", 0, MANY, "drop sec
     "of the node that you name. It counts the values that queries may miss: those\n"
     "without a term, which are no JSON object or have an object or an unmarked array in\n"
     "a field, and those with too many terms, whose array has more than 1,000 elements.\n"
+    "A sample of the values shows which types each field has, and how many lack it.\n"
     "The state is ready, building or memory_full, or unknown if a member is silent.\n"
     "Exit code 0: done; 1: --drop has found no such index; 2: error.\n")
 COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,

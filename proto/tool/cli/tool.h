@@ -122,6 +122,10 @@ void tool_print_settings(const char *before, const json_t *names, const char *af
 /* Prints an advised command, with the flags by which it reaches the same cluster as this one did.
  */
 void tool_print_command(const struct arguments *arguments, const char *command);
+/* The same, for a command that ends with names of the user's, such as a bucket and its fields. */
+void tool_write_command(FILE *file, const struct arguments *arguments, const char *command,
+                        const char *const *names, unsigned count);
+void tool_write_word(FILE *file, const char *word); /* quoted for a shell, if it needs that */
 /* Prints a line of the status, without its newline. On a terminal, the text is wrapped between
  * words. Scripts get it in one line. */
 void tool_print_labelled(const char *label, const char *text);

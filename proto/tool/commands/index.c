@@ -21,6 +21,44 @@ static void print_outcome(const struct arguments *arguments, bool changed)
     }
 }
 
+/* Other commands have verbs, as in `shoal region add`, so people guess them here too. */
+static bool is_verb(const char *word)
+{
+    static const char *const verbs[] = {"add",  "create", "declare", "del", "delete", "drop",
+                                        "list", "ls",     "remove",  "rm",  "show"};
+
+    for (unsigned i = 0; i < ARRAY_SIZE(verbs); i++)
+        if (strcmp(word, verbs[i]) == 0)
+            return true;
+    return false;
+}
+
+/* A field may really have such a name, and scripts may declare it, so this is no refusal. */
+static void warn_of_odd_fields(const struct arguments *arguments)
+{
+    bool has_comma = false;
+
+    if (arguments->drop || arguments->has_dashes)
+        return;
+    for (unsigned i = 1; i < arguments->positional_count; i++)
+        has_comma |= strchr(arguments->positional[i], ',') != NULL;
+    if (is_verb(arguments->positional[1])) {
+        tool_complain("warning: '%s' was taken for the name of a field, because index takes no "
+                      "verb: `shoal index BUCKET` lists, `shoal index BUCKET FIELD...` declares, "
+                      "and with --drop it drops",
+                      arguments->positional[1]);
+    } else if (has_comma) {
+        tool_complain("warning: the comma was taken for a part of a field's name; separate "
+                      "fields with spaces");
+    } else {
+        return;
+    }
+    (void)fputs("shoal: to drop the index that this command has declared: ", stderr);
+    tool_write_command(stderr, arguments, "index --drop", arguments->positional,
+                       arguments->positional_count);
+    (void)fputc('\n', stderr);
+}
+
 static enum exit_code change_index(const struct tool *tool)
 {
     const struct arguments *arguments = &tool->arguments;
@@ -47,6 +85,7 @@ static enum exit_code change_index(const struct tool *tool)
         return tool_failed(tool, &reply);
     if (changed || !arguments->drop) {
         print_outcome(arguments, changed);
+        warn_of_odd_fields(arguments);
         return TOOL_OK;
     }
     if (arguments->json)
@@ -56,17 +95,12 @@ static enum exit_code change_index(const struct tool *tool)
     return TOOL_NOT_FOUND;
 }
 
-/* Other commands have verbs, as in `shoal region add`, so people guess them here too. Taken for the
- * bucket, the verb of `shoal index drop tickets status` would declare an index, and succeed. */
+/* Taken for the bucket, the verb of `shoal index drop tickets status` would declare an index, and
+ * succeed. */
 static bool begins_with_verb(const struct arguments *arguments)
 {
-    static const char *const verbs[] = {"add",  "create", "declare", "del", "delete", "drop",
-                                        "list", "ls",     "remove",  "rm",  "show"};
-
-    for (unsigned i = 0; arguments->positional_count > 0 && i < ARRAY_SIZE(verbs); i++)
-        if (strcmp(arguments->positional[0], verbs[i]) == 0)
-            return !arguments->has_dashes;
-    return false;
+    return arguments->positional_count > 0 && is_verb(arguments->positional[0]) &&
+           !arguments->has_dashes;
 }
 
 enum exit_code tool_index(struct tool *tool)

@@ -3,6 +3,7 @@
  * Lists the secondary indexes. Each event loop indexes its own copies, so the list adds up the
  * answers of all loops in the region. */
 #include "proto/tool/cli/tool.h"
+#include "proto/tool/commands/index_sample.h"
 
 static const char *const counts[] = {"entries", "without_term", "too_many_terms"};
 
@@ -137,7 +138,8 @@ static void print_advice(const json_t *row)
     if (json_get_number(row, "without_term") > 0) {
         begin_advice(row);
         puts(" has values without a term, which queries may miss.\nStore JSON objects whose fields "
-             "hold no objects, and declare an array with its mark, as in tags[].");
+             "hold no objects. If a field holds arrays,\ndrop its indexes, and declare them again "
+             "with its mark, as in tags[].");
     }
     if (json_get_number(row, "too_many_terms") > 0) {
         begin_advice(row);
@@ -189,6 +191,7 @@ enum exit_code tool_list_indexes(struct tool *tool)
 {
     json_auto_t *sums = ask_declarations(tool), *missing = json_object(), *rows = json_array();
     json_auto_t *layout = sums ? tool_ask(tool, SHOAL_LAYOUT) : NULL;
+    json_auto_t *samples = NULL;
     const char *region = json_get_string(layout, "region");
     struct survey survey = {.sums = sums,
                             .loops = count_loops(layout),
@@ -208,11 +211,13 @@ enum exit_code tool_list_indexes(struct tool *tool)
                       "ready, the bytes are too low, and the counts are estimates",
                       survey.answers, survey.loops);
     }
+    samples = index_samples_take(tool, rows);
     if (tool->arguments.json) {
-        json_print(json_pack("{sO ss sb sO}", "indexes", rows, "region", region, "complete",
-                             is_complete(&survey), "missing", missing));
+        json_print(json_pack("{sO ss sb sO sO}", "indexes", rows, "region", region, "complete",
+                             is_complete(&survey), "missing", missing, "samples", samples));
     } else if (json_array_size(rows) > 0) {
         print_table(rows, region);
+        index_samples_print(samples);
     } else {
         puts(tool->arguments.positional_count > 0 ? "the bucket has no secondary index"
                                                   : "no bucket has a secondary index");

@@ -72,36 +72,41 @@ static void print_conditions(const json_t *status)
     print_tls(json_object_get(status, "tls"));
 }
 
-/* Prints a flag and its value, which is quoted for a shell if necessary. */
-static void print_flag(const char *flag, const char *value)
+void tool_write_word(FILE *file, const char *word)
 {
     static const char plain[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:/=-";
 
-    if (!value || !*value)
-        return;
-    if (!value[strspn(value, plain)]) {
-        printf(" %s %s", flag, value);
+    if (!word[strspn(word, plain)]) {
+        (void)fputs(word, file);
         return;
     }
-    printf(" %s '", flag);
-    for (; *value; value++)
-        (void)(*value == '\'' ? fputs("'\\''", stdout) : putchar(*value));
-    (void)putchar('\'');
+    (void)fputc('\'', file);
+    for (; *word; word++)
+        (void)(*word == '\'' ? fputs("'\\''", file) : fputc(*word, file));
+    (void)fputc('\'', file);
 }
 
-static void print_connection_flags(const struct arguments *arguments)
+static void write_flag(FILE *file, const char *flag, const char *value)
+{
+    if (!value || !*value)
+        return;
+    (void)fprintf(file, " %s ", flag);
+    tool_write_word(file, value);
+}
+
+static void write_connection_flags(FILE *file, const struct arguments *arguments)
 {
     for (unsigned i = 0; !arguments->nodes_from_variable && i < arguments->node_count; i++)
-        print_flag("--node", arguments->nodes[i]);
-    print_flag("--token-file", arguments->token_file);
+        write_flag(file, "--node", arguments->nodes[i]);
+    write_flag(file, "--token-file", arguments->token_file);
     if (!arguments->tls)
         return;
-    printf(" --tls");
-    print_flag("--ca-file", arguments->tls_settings.ca_file);
-    print_flag("--certificate-file", arguments->tls_settings.certificate_file);
-    print_flag("--key-file", arguments->tls_settings.key_file);
-    print_flag("--server-name", arguments->tls_settings.server_name);
+    (void)fputs(" --tls", file);
+    write_flag(file, "--ca-file", arguments->tls_settings.ca_file);
+    write_flag(file, "--certificate-file", arguments->tls_settings.certificate_file);
+    write_flag(file, "--key-file", arguments->tls_settings.key_file);
+    write_flag(file, "--server-name", arguments->tls_settings.server_name);
 }
 
 void tool_print_command(const struct arguments *arguments, const char *command)
@@ -110,8 +115,24 @@ void tool_print_command(const struct arguments *arguments, const char *command)
     const size_t size = names ? (size_t)(names - command) : strlen(command);
 
     printf("shoal %.*s", (int)size, command);
-    print_connection_flags(arguments);
+    write_connection_flags(stdout, arguments);
     printf("%s", command + size);
+}
+
+void tool_write_command(FILE *file, const struct arguments *arguments, const char *command,
+                        const char *const *names, unsigned count)
+{
+    bool needs_dashes = arguments->has_dashes;
+
+    (void)fprintf(file, "shoal %s", command);
+    write_connection_flags(file, arguments);
+    for (unsigned i = 0; i < count; i++)
+        needs_dashes |= names[i][0] == '-';
+    (void)fputs(needs_dashes ? " --" : "", file);
+    for (unsigned i = 0; i < count; i++) {
+        (void)fputc(' ', file);
+        tool_write_word(file, names[i]);
+    }
 }
 
 void tool_print_labelled(const char *label, const char *text)

@@ -5,7 +5,7 @@
 
 enum { TIMEOUT_MS = 1000 };
 
-static uint32_t timeout_ms(const struct tool *tool)
+uint32_t hint_timeout_ms(const struct tool *tool)
 {
     return tool->arguments.options.timeout_ms ? tool->arguments.options.timeout_ms : TIMEOUT_MS;
 }
@@ -22,7 +22,7 @@ void hint_at_register(const struct tool *tool, struct shoal_bytes bucket, struct
     const struct shoal_register_request get = {.method = SHOAL_REGISTER_GET,
                                                .bucket = bucket,
                                                .key = key,
-                                               .options.timeout_ms = timeout_ms(tool),
+                                               .options.timeout_ms = hint_timeout_ms(tool),
                                                .once = true};
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 
@@ -40,7 +40,7 @@ void hint_at_plain_key(const struct tool *tool, struct shoal_bytes bucket, struc
         .key = key,
         .options = {.set = SHOAL_OPTION_HEAD | SHOAL_OPTION_TIMEOUT_MS,
                     .head = true,
-                    .timeout_ms = timeout_ms(tool)},
+                    .timeout_ms = hint_timeout_ms(tool)},
         .once = true};
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 

@@ -7,6 +7,8 @@
 
 #include "proto/tool/cli/tool.h"
 
+uint32_t hint_timeout_ms(const struct tool *tool); /* for a request that only serves a hint */
+
 void hint_at_register(const struct tool *tool, struct shoal_bytes bucket, struct shoal_bytes key,
                       const char *remedy);
 void hint_at_plain_key(const struct tool *tool, struct shoal_bytes bucket, struct shoal_bytes key,

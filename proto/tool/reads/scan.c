@@ -5,6 +5,7 @@
 #include "proto/tool/io/wait.h"
 #include "proto/tool/reads/entries.h"
 #include "proto/tool/reads/hints.h"
+#include "proto/tool/reads/query_hints.h"
 
 struct scan {
     const struct tool *tool;
@@ -88,8 +89,11 @@ static enum exit_code next_page(struct scan *scan)
             break;
         shoal_reply_fini(&reply);
     }
-    if (reply.failed)
-        return tool_failed(scan->tool, &reply);
+    if (reply.failed) {
+        (void)tool_failed(scan->tool, &reply);
+        hint_at_declaration(scan->tool, &reply);
+        return TOOL_ERROR;
+    }
     if (scan->query.size == 0 && shoal_scan_open(&reply, &keys))
         return take_page(scan, keys.keys, bytes_of(keys.cursor, keys.cursor_size));
     if (scan->query.size > 0 && shoal_query_open(&reply, &results))
@@ -97,17 +101,24 @@ static enum exit_code next_page(struct scan *scan)
     return tool_complain("%s sent a malformed page", reply.node);
 }
 
-static enum exit_code complain_of_part(struct query_fault fault)
+static const char *advice_on_json(const struct query_fault *fault)
+{
+    if (strstr(fault->syntax, "invalid escape"))
+        return "; inside JSON, write each backslash twice";
+    if (!strchr(fault->problem, '"') || memchr(fault->text.data, '"', fault->text.size))
+        return "";
+    return "; put single quotes around it, or the shell removes the double ones";
+}
+
+static enum exit_code complain_of_part(const struct query_fault *fault)
 {
     char flag[32];
 
-    (void)snprintf(flag, sizeof(flag), "%s", fault.part);
+    (void)snprintf(flag, sizeof(flag), "%s", fault->part);
     for (char *at; (at = strchr(flag, '_'));)
         *at = '-';
-    return tool_complain("--%s %s%s", flag, fault.problem,
-                         strchr(fault.problem, '"')
-                             ? "; put single quotes around it, or the shell removes the double ones"
-                             : "");
+    return tool_complain("--%s %s%s%s%s", flag, fault->problem, fault->syntax[0] ? "; " : "",
+                         fault->syntax, advice_on_json(fault));
 }
 
 /* Leaves the query empty if no flag asks for one. */
@@ -133,7 +144,16 @@ static enum exit_code prepare_query(struct scan *scan)
         return tool_complain("--cursor has %zu bytes, which is more than any cursor", cursor.size);
     buffer_append(&scan->cursor, cursor.data, cursor.size);
     return query_parts_join(&arguments->query, &scan->query, &fault) ? TOOL_OK
-                                                                     : complain_of_part(fault);
+                                                                     : complain_of_part(&fault);
+}
+
+static void explain_empty_result(const struct scan *scan)
+{
+    if (scan->query.size > 0 &&
+        hint_at_empty_result(scan->tool, shoal_view(scan->query.data, scan->query.size)))
+        return;
+    /* The prefix is left out, because with it the nodes might read all registers of the bucket. */
+    hint_at_registers(scan->tool, NULL, "--registers scans them");
 }
 
 static enum exit_code walk(struct scan *scan)
@@ -144,9 +164,8 @@ static enum exit_code walk(struct scan *scan)
         if (next_page(scan) != TOOL_OK)
             return TOOL_ERROR;
     } while (scan->cursor.size > 0 && scan->left > 0);
-    /* The prefix is left out, because with it the nodes might read all registers of the bucket. */
     if (scan->left == limit && !scan->tool->arguments.query_cursor.data)
-        hint_at_registers(scan->tool, NULL, "--registers scans them");
+        explain_empty_result(scan);
     return scan->patience.incomplete ? TOOL_INCOMPLETE : TOOL_OK;
 }
 

@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/tool/reads/query_hints.h"
+
+#include "proto/client/lib/reply.h"
+#include "proto/model/json_view.h"
+#include "proto/tool/reads/hints.h"
+#include "proto/tool/reads/sample.h"
+
+/* The values of the kind of key that the query has asked for. */
+struct evidence {
+    const struct tool *tool;
+    struct values values;
+    const char *noun;
+};
+
+/* A part of the query that only values of one type can meet. */
+struct condition {
+    enum { EQUALITY, BOUND, BEGINNING } kind;
+    struct bytes field; /* as the user has written it */
+    enum field_type type;
+};
+
+static enum field_type type_of_json(struct bytes json)
+{
+    struct term term = {0};
+
+    return field_type_of(term_add_scalar(&term, json_view_begin(json)));
+}
+
+/* All indexes of a bucket agree on a field's mark. Returns false if the node does not answer. */
+static bool is_indexed_without_mark(const struct tool *tool, struct bytes path)
+{
+    const struct shoal_request request = {
+        .method = SHOAL_INDEXES,
+        .bucket = shoal_text(tool->arguments.positional[0]),
+        .options = {.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = SAMPLE_MS},
+        .once = true};
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    struct shoal_indexes indexes;
+    struct shoal_index index;
+
+    if (shoal_call(tool->shoal, &request, &reply) != 0 || !shoal_indexes_open(&reply, &indexes))
+        return false;
+    while (shoal_indexes_next(&indexes, &index)) {
+        for (struct shoal_bytes field; shoal_index_next_field(&index, &field);)
+            if (bytes_equal(bytes_of(field.data, field.size), path))
+                return true;
+    }
+    return false;
+}
+
+static void begin_hint(const struct evidence *evidence)
+{
+    (void)fprintf(stderr, "shoal: found nothing; in a sample of %zu %s%s, ", evidence->values.count,
+                  evidence->noun, evidence->values.count == 1 ? "" : "s");
+}
+
+/* Writes a field as the user must type it: in the JSON of --where, or as a word for the shell. */
+static void write_field(const struct condition *condition, const char *field)
+{
+    json_auto_t *string = json_string(field);
+
+    if (condition->kind == EQUALITY)
+        (void)json_dumpf(string, stderr, JSON_ENCODE_ANY);
+    else
+        tool_write_word(stderr, field);
+}
+
+static void explain_absence(const struct evidence *evidence, const struct condition *condition,
+                            const char *path)
+{
+    char similar[INDEX_FIELD_SIZE_MAX + 1];
+    const enum field_search search =
+        sample_search_field(evidence->values, bytes_of_string(path), similar);
+
+    if (search == FIELD_FOUND)
+        return; /* It is spelt right, and only null so far. */
+    begin_hint(evidence);
+    (void)fputs("none has the field ", stderr);
+    write_field(condition, path);
+    if (search == FIELD_FOUND_SIMILAR) {
+        (void)fputs("; did you mean ", stderr);
+        write_field(condition, similar);
+        (void)fputc('?', stderr);
+    }
+    (void)fputc('\n', stderr);
+}
+
+static const char *remedy_for(const struct condition *condition, enum field_type stored)
+{
+    if (stored == FIELD_ARRAY)
+        return "drop each index that has this field, and declare it again with [] behind the field";
+    if (stored == FIELD_OTHER)
+        return "nothing equals an object, so name a field inside it, as in address.city";
+    if (stored == FIELD_STRING && condition->kind == EQUALITY)
+        return "types never convert, so put double quotes around the query's value";
+    if (stored == FIELD_STRING) {
+        return "to compare numbers, store them as numbers (shoal load has --number); to compare "
+               "text, write the bound as in '\"2026\"'";
+    }
+    if (stored == FIELD_BOOLEAN)
+        return "ask for true or false with --where, without quotes";
+    if (condition->kind == BEGINNING)
+        return "limit a number with --at-least and --below";
+    return "types never convert, so give a number, without quotes";
+}
+
+static void explain_type(const struct evidence *evidence, const struct condition *condition,
+                         const char *path, const struct field_types *types)
+{
+    static const char *const plurals[] = {[FIELD_STRING] = "strings",
+                                          [FIELD_NUMBER] = "numbers",
+                                          [FIELD_BOOLEAN] = "booleans",
+                                          [FIELD_ARRAY] = "arrays",
+                                          [FIELD_OTHER] = "objects"};
+    enum field_type commonest = 0;
+
+    for (enum field_type type = 0; type < FIELD_MISSING; type++)
+        commonest = types->of[type] > types->of[commonest] ? type : commonest;
+    begin_hint(evidence);
+    (void)fputs("the field ", stderr);
+    write_field(condition, path);
+    (void)fprintf(stderr, " holds %s, but the query asks for a %s; %s\n", plurals[commonest],
+                  field_type_name(condition->type), remedy_for(condition, commonest));
+}
+
+static void check_condition(const struct evidence *evidence, struct condition condition)
+{
+    uint8_t room[INDEX_FIELD_SIZE_MAX];
+    char path[INDEX_PATH_SIZE_MAX + 1] = {0};
+    struct index_field field;
+    struct field_types types;
+
+    if (index_field_parse(condition.field, room, &field))
+        return;
+    memcpy(path, field.path.data, field.path.size);
+    types = sample_count_types(evidence->values, field.path, false);
+    if (types.of[FIELD_ARRAY] > 0 && !is_indexed_without_mark(evidence->tool, field.path))
+        types = sample_count_types(evidence->values, field.path, true);
+    if (types.is_never_set)
+        explain_absence(evidence, &condition, path);
+    else if (types.of[condition.type] == 0)
+        explain_type(evidence, &condition, path, &types);
+}
+
+/* --missing, and --order-by without a bound, also find the objects that lack their field. */
+static void check_conditions(const struct evidence *evidence)
+{
+    const struct query_parts *query = &evidence->tool->arguments.query;
+    const struct bytes bounds[] = {query->at_least, query->above, query->at_most, query->below};
+    CLEANUP(buffer_fini) struct buffer room = {0};
+    struct json_walk walk = {.rest = json_view_begin(query->where)};
+    struct bytes name, json;
+
+    while (json_walk_member(&walk, &name, &json) && json_view_string(name, &room, &name))
+        check_condition(evidence, (struct condition){EQUALITY, name, type_of_json(json)});
+    if (query->starts_with.data) {
+        check_condition(evidence, (struct condition){BEGINNING, query->order_by, FIELD_STRING});
+        return;
+    }
+    for (unsigned i = 0; i < ARRAY_SIZE(bounds); i++) {
+        if (bounds[i].data) { /* All bounds have the same type. */
+            check_condition(evidence,
+                            (struct condition){BOUND, query->order_by, type_of_json(bounds[i])});
+            return;
+        }
+    }
+}
+
+/* Only the query itself can tell this for a bucket whose plain keys and registers look alike. */
+static bool matches_other_kind(const struct tool *tool, struct shoal_bytes query)
+{
+    struct shoal_query_request request = {.size = sizeof(request),
+                                          .bucket = shoal_text(tool->arguments.positional[0]),
+                                          .query = query,
+                                          .limit = 1,
+                                          .once = true,
+                                          .options = tool->arguments.options};
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    struct shoal_query_page page;
+
+    request.options.set ^= SHOAL_OPTION_REGISTERS;
+    request.options.set |= SHOAL_OPTION_TIMEOUT_MS;
+    request.options.timeout_ms = hint_timeout_ms(tool);
+    return shoal_query_call(tool->shoal, &request, &reply) == 0 &&
+           shoal_query_open(&reply, &page) && page.keys.count > 0;
+}
+
+bool hint_at_empty_result(const struct tool *tool, struct shoal_bytes query)
+{
+    const bool of_registers = tool->arguments.options.set & SHOAL_OPTION_REGISTERS;
+    CLEANUP(sample_fini) struct sample sample = {0};
+    struct evidence evidence = {.tool = tool, .noun = of_registers ? "register" : "value"};
+
+    if (!sample_take(tool, shoal_text(tool->arguments.positional[0]), &sample))
+        return false;
+    if (sample.all.count == 0)
+        return sample.is_whole;
+    evidence.values = of_registers ? sample.registers : sample.plain;
+    if (evidence.values.count == 0 ||
+        (evidence.values.count < sample.all.count && matches_other_kind(tool, query))) {
+        tool_complain(of_registers ? "found no registers, but there are plain keys; leave out "
+                                     "--registers to scan them"
+                                   : "found no plain keys, but there are registers; --registers "
+                                     "scans them");
+    } else if (sample_count_objects(evidence.values) == 0) {
+        begin_hint(&evidence);
+        (void)fputs(
+            "none is a JSON object, and a query finds nothing else; load a table with --as-json\n",
+            stderr);
+    } else {
+        check_conditions(&evidence);
+    }
+    return true;
+}
+
+/* Reads the literal that `*text` begins with, and the comma behind it. */
+static bool take_literal(const char **text, char *ret_name)
+{
+    const char *at = *text;
+
+    if (*at++ != '\'')
+        return false;
+    for (; *at && *at != '\''; at++) {
+        at += at[0] == '\\' && at[1];
+        *ret_name++ = *at;
+    }
+    *ret_name = '\0';
+    if (!*at++)
+        return false;
+    *text = at + strspn(at, ", ");
+    return true;
+}
+
+void hint_at_declaration(const struct tool *tool, const struct shoal_reply *refusal)
+{
+    static const char call[] = "needs declare_index(";
+    const char *text = strstr(refusal->message, call);
+    char names[1 + INDEX_FIELDS_MAX][sizeof(refusal->message)];
+    const char *words[ARRAY_SIZE(names)];
+    unsigned count = 0;
+
+    if (!text || !reply_has_reason(refusal, REASON_NO_INDEX) || tool->arguments.json)
+        return;
+    for (text += strlen(call); count < ARRAY_SIZE(names) && take_literal(&text, names[count]);
+         count++)
+        words[count] = names[count];
+    if (*text != ')') /* The message was cut off. */
+        return;
+    words[0] = tool->arguments.positional[0]; /* The node replaces bytes that are not text. */
+    (void)fputs("shoal: for this query, that is: ", stderr);
+    tool_write_command(stderr, &tool->arguments, "index", words, count);
+    (void)fputc('\n', stderr);
+}

@@ -1,0 +1,249 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A mistaken query is explained, and following the explanation leads to the right documents."""
+import json
+import re
+import shlex
+import subprocess
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+import pytest
+
+from harness.admin import ROOT
+from harness.cluster import Cluster, Node, shoal, wait_until
+from harness.proxy import Proxy
+from harness.python_client import shoal as library
+
+pytestmark = pytest.mark.quick
+
+DOCUMENTS = {
+    'peru': {'region': 'Americas', 'name.common': 'Peru', 'area': 1285216, 'code': '604', 'coast': True,
+             'capital': {'city': 'Lima'}, 'tags': ['andes', 'desert'], 'lakes': [{'id': 1}], 'king': None},
+    'fiji': {'region': 'Oceania', 'name.common': 'Fiji', 'area': 18272, 'code': '242', 'coast': True,
+             'capital': {'city': 'Suva'}, 'tags': ['island'], 'lakes': [], 'king': None, 'isles': 332},
+}
+
+
+def run(node: Node | Proxy, line: str) -> subprocess.CompletedProcess[str]:
+    return shoal(*shlex.split(line), variables={'SHOAL_NODES': node.address})
+
+
+def start(cluster: Cluster, *indexes: str) -> Any:
+    node, = cluster.start('a', n_max=1, partitions=16)
+    for key, document in DOCUMENTS.items():
+        node.call('put', 'b', key, json.dumps(document))
+    for fields in indexes:
+        assert run(node, f'index b {fields}').returncode == 0
+    return node
+
+
+def paste(node: Node, said: str) -> None:
+    """Runs the command with which the message ends."""
+    assert run(node, said.rpartition(': shoal ')[2]).returncode == 0, said
+
+
+def found(node: Node, query: str, bucket: str = 'b') -> list[str]:
+    """Runs a query, and first the declaration that its refusal advises."""
+    done = run(node, f'scan {bucket} {query}')
+    if 'for this query' in done.stderr:
+        paste(node, done.stderr)
+        done = run(node, f'scan {bucket} {query}')
+    assert done.returncode == 0, done
+    return done.stdout.split()
+
+
+def expect_hint(node: Node, query: str, words: str, bucket: str = 'b') -> None:
+    """A busy machine may miss the sample's deadline, so this repeats the query."""
+    assert found(node, query, bucket) == []
+    wait_until(f'{query} gives: {words}', lambda: words in run(node, f'scan {bucket} {query}').stderr)
+
+
+def where(**fields: object) -> str:
+    return f'--where {shlex.quote(json.dumps(fields))}'
+
+
+@pytest.mark.parametrize('mistakes', [
+    [(where(Region='Oceania'), 'none has the field "Region"; did you mean "region"?',
+      where(region='Oceania')),
+     ('''--where '{"name.common": "Fiji"}' ''', r'did you mean "name\\.common"?',
+      r'''--where '{"name\\.common": "Fiji"}' '''),
+     (where(city='Suva'), 'did you mean "capital.city"?', '''--where '{"capital.city": "Suva"}' '''),
+     (where(tag='island'), 'did you mean "tags[]"?', '''--where '{"tags[]": "island"}' ''')],
+    [('--order-by aera --below 20000', 'field aera; did you mean area?', '--order-by area --below 20000'),
+     (where(code=242), 'holds strings, but the query asks for a number; types never convert, so put double',
+      where(code='242')),
+     (where(area='18272'), 'give a number, without quotes', where(area=18272)),
+     ('''--order-by area --below '"20000"' ''', 'give a number', '--order-by area --below 20000'),
+     ('--order-by area --starts-with 18', '--at-least and --below',
+      '--order-by area --at-least 18000 --below 19000'),
+     ('--order-by code --below 300', 'store them as numbers', '''--order-by code --below '"300"' '''),
+     (where(coast='true', isles=332), 'ask for true or false', where(coast=True, isles=332)),
+     (where(capital='Suva'), 'name a field inside it', '''--where '{"capital.city": "Suva"}' '''),
+     (where(area=18272) + ' --registers', 'leave out --registers', where(area=18272))]],
+    ids=['names', 'types'])
+def test_an_empty_result_names_its_cause(cluster: Cluster, mistakes: list[tuple[str, str, str]]) -> None:
+    node = start(cluster)
+    for mistake, words, corrected in mistakes:
+        expect_hint(node, mistake, words)
+        assert found(node, corrected) == ['fiji'], corrected
+
+
+def test_an_array_without_its_mark(cluster: Cluster) -> None:
+    node = start(cluster)
+    expect_hint(node, where(tags='island'), 'drop each index that has this field, and declare it again')
+    assert 'drop its indexes, and declare them again with its mark' in run(node, 'index b').stdout
+    assert 'first drop the index on (tags)' in run(node, "index b 'tags[]'").stderr
+    assert run(node, 'index b tags --drop').returncode == run(node, "index b 'tags[]'").returncode == 0
+    assert found(node, where(tags='island')) == ['fiji']
+    expect_hint(node, where(tags=1), 'holds strings')
+
+
+def test_values_that_are_no_objects_or_of_the_other_kind(cluster: Cluster) -> None:
+    node = start(cluster)
+    node.call('put', 'rows', 'fiji', 'Fiji,Oceania')
+    expect_hint(node, where(region='Oceania'), 'none is a JSON object', 'rows')
+    expect_hint(node, '--missing region --json', 'none is a JSON object', 'rows')
+    for bucket in 'only', 'b':
+        node.call('register_put', bucket, 'chad', '{"region": "Africa"}')
+        expect_hint(node, where(region='Africa'), '--registers scans them', bucket)
+        assert found(node, where(region='Africa') + ' --registers', bucket) == ['chad']
+
+
+def test_a_table_is_found_after_the_advised_flags_of_load(cluster: Cluster) -> None:
+    node, query = start(cluster), '--order-by area --at-least 20000'
+    table = cluster.directory / 'countries.csv'
+    table.write_text('name,area\nperu,1285216\nfiji,18272\n')
+    for flags, advice in ('--header', '--as-json'), ('--as-json', '--number'):
+        assert run(node, f'load rows {table} {flags}').returncode == 0
+        expect_hint(node, query, advice, 'rows')
+    assert run(node, f'load rows {table} --as-json --number area').returncode == 0
+    assert found(node, query, 'rows') == ['peru']
+
+
+def test_a_correct_query_without_matches_is_silent(cluster: Cluster) -> None:
+    node = start(cluster, 'region area', "'tags[]'", "'lakes[].id'", 'king', 'isles', 'coast')
+    node.call('put', 'b', 'text', 'no object')
+    node.call('register_put', 'b', 'chad', '{"region": "Africa"}')
+    for query in (where(region='Asia'), where(region='Oceania') + ' --order-by area --above 1e9',
+                  where(tags='arctic'), '''--where '{"lakes.id": 2}' ''', where(king='Tupou'), where(isles=1),
+                  where(coast=False), '--missing region', '--order-by region --starts-with X',
+                  where(region='Asia') + ' --registers'):
+        # Only with --json is the tool also silent if the sample comes too late.
+        done = run(node, f'scan b {query} --json')
+        assert (done.returncode, done.stdout, done.stderr) == (0, '', ''), query
+    assert found(node, where(n=1), 'empty') == [] and run(node, f'scan empty {where(n=1)}').stderr == ''
+
+
+def test_the_list_shows_what_a_sample_has_in_each_field(cluster: Cluster) -> None:
+    node = start(cluster, 'area isles', 'Region', 'name.common', 'nothing king', 'tags capital',
+                 "'lakes[].id'")
+    node.call('put', 'b', 'text', 'no object')
+    node.call('register_put', 'b', 'chad', '{"area": "large"}')
+    expected = '''
+A sample of the bucket b has 4 values, 1 of them in registers:
+  not JSON objects: 1
+  area: missing or null in 0, string in 1, number in 2
+  isles: missing or null in 2, number in 1
+  Region: no value has this field; did you mean region?
+  name.common: no value has this field; did you mean 'name\\.common'?
+  nothing: no value has this field
+  king: missing or null in 3
+  tags: missing or null in 1, array in 2
+  capital: missing or null in 1, other in 2
+  lakes.id[]: missing or null in 2, number in 1
+'''
+    wait_until('the sample is shown', lambda: expected in run(node, 'index').stdout)
+    sample, = wait_until('it is in the JSON',
+                         lambda: json.loads(run(node, 'index b --json').stdout)['samples'])
+    assert (sample['bucket'], sample['values'], sample['objects'], sample['whole']) == ('Yg==', 4, 3, True)
+    assert sample['fields']['Region'] == {'string': 0, 'number': 0, 'boolean': 0, 'array': 0, 'other': 0,
+                                          'missing': 3, 'found': False, 'similar': 'region'}
+
+
+@pytest.mark.parametrize('fault', [['unauthorized', 'no', {}], ['unavailable', 'no', {}], b'\x94'],
+                         ids=['forbidden', 'failing', 'unanswered'])
+def test_without_a_sample_the_commands_work_as_before(cluster: Cluster, fault: object) -> None:
+    proxy = Proxy(start(cluster, 'Region'))
+    proxy.faults = {'list': fault}
+    done = run(proxy, 'index b --no-route')
+    assert done.returncode == 0 and done.stdout.endswith(' b Region\n') and 'shoal: un' not in done.stderr
+    wait_until('the proxy has got both lists', lambda: len(proxy.heard('list')) >= 2)
+    assert [options['timeout_ms'] <= 200 for *_, options in proxy.heard('list')] == [True, True]
+    if isinstance(fault, list):
+        done = run(proxy, f'scan b {where(Region="Oceania")} --no-route')
+        assert (done.returncode, done.stdout, done.stderr) == (0, '', '')
+
+
+def test_the_advice_of_a_refusal_leads_to_the_documents(cluster: Cluster) -> None:
+    node = start(cluster, 'region', 'area')
+    for mistake, words, corrected, keys in [
+            (where(regoin='Oceania'), 'has (region), (area); did you mean region?',
+             where(region='Oceania'), 'fiji'),
+            ('--order-by=-area', 'add the option reverse\n', '--order-by area --reverse', 'peru fiji'),
+            ("--order-by 'area DESC'", 'add the option reverse\n', '--order-by area --reverse', 'peru fiji'),
+            (where(tags='andes'), 'write [] behind', '''--where '{"tags[]": "andes"}' ''', 'peru'),
+            (where(tags=['andes']), 'one of its elements', where(tags='andes'), 'peru'),
+            (where(tags='andes') + ' --order-by area', "b 'tags[]' area\n",
+             where(tags='andes') + ' --order-by area', 'peru'),
+            (where(isles=None), '`missing`', '--missing isles', 'peru'),
+            (where(capital={'city': 'Lima'}), 'as in address.city',
+             '''--where '{"capital.city": "Lima"}' ''', 'peru'),
+            (where(area={'$gt': 20000}), '`at_least`', '--order-by area --at-least 20000', 'peru'),
+            ('--at-least 20000', '`order_by`', '--order-by area --at-least 20000', 'peru'),
+            ('--order-by region --prefix O', '--starts-with', '--order-by region --starts-with O', 'fiji'),
+            ('--order-by region --above "B"', 'single quotes',
+             '''--order-by region --above '"B"' ''', 'fiji'),
+            ('--where {"area":18272}', 'single quotes', where(area=18272), 'fiji'),
+            ('''--where '{"coast": True}' ''', "column 14: invalid token near 'True'\n", where(coast=True),
+             'fiji peru'),
+            (r'''--where '{"name\.common": "Peru"}' ''', 'write each backslash twice',
+             r'''--where '{"name\\.common": "Peru"}' ''', 'peru')]:
+        done = run(node, f'scan b {mistake}')
+        assert done.returncode == 2 and words in done.stderr, done
+        assert found(node, corrected) == keys.split(), corrected
+
+
+def test_the_advised_call_works_in_python(cluster: Cluster) -> None:
+    def keys(**query: object) -> list[bytes]:
+        return [entry.key for entry in db.scan('b', **query)]
+
+    with library.Client(start(cluster, "'tags[]'").address, timeout_ms=30000) as db:
+        query: dict[str, Any]
+        for query in ({'where': {r'name\.common': 'Peru'}}, {'where': {'tags': 'andes'}, 'order_by': 'area'},
+                      {'where': {'isles': library.MISSING, 'coast': True}}):
+            with pytest.raises(library.BadRequest, match=r'the bucket has \(tags\[\]\)') as refusal:
+                keys(**query)
+            eval('db.' + re.findall(r'declare_index\(.*\)', refusal.value.message)[0], {'db': db})
+            assert keys(**query) == [b'peru']
+
+
+def test_a_query_needs_a_majority_of_every_partition(cluster: Cluster) -> None:
+    a, b, c = cluster.start('abc', partitions=16)
+    a.call('put', 'b', 'k', '{"n": 1}', {'consistency': 'all'})
+    assert found(a, where(n=1)) == ['k']
+    b.kill()
+    c.kill()
+    wait_until('it advises a lower level',
+               lambda: 'ask for less' in run(a, f'scan b {where(n=1)} --retry-seconds 0').stderr)
+    assert found(a, where(n=1) + ' --consistency one') == ['k']
+
+
+def test_an_odd_declaration_is_warned_of_and_can_be_undone(cluster: Cluster) -> None:
+    node = start(cluster, 'area')
+    for fields, words in [('list', 'no verb'), ('drop area', 'no verb'), ('a,b', 'spaces'),
+                          ("x 'a, b'", 'spaces')]:
+        done = run(node, f'index b {fields}')
+        assert done.returncode == 0 and words in done.stderr, done
+        paste(node, done.stderr)
+        assert [index['fields'] for index in node.call('indexes', 'b')['indexes']] == [['area']]
+    assert run(node, 'index -- b list').stderr == run(node, 'index b region area').stderr == ''
+
+
+def test_the_manuals_form_of_times_keeps_their_order(cluster: Cluster) -> None:
+    form, = re.findall(r'^\| Python \| `(.*)` \|$', (ROOT / 'deploy/manual/use/indexes.md').read_text(), re.M)
+    node, ten = start(cluster), datetime(2027, 1, 4, 11, tzinfo=timezone(timedelta(hours=1)))
+    offsets = ['-1', '0', '120', '123', '900', '1000', '1500']
+    for ms in offsets:
+        at = eval(form, {'t': ten + timedelta(milliseconds=int(ms)), 'timezone': timezone})
+        node.call('put', 'b', ms, json.dumps({'at': at}))
+    assert found(node, """--order-by at --at-least '"2027-01-04T10:00:00.000Z"' """) == offsets[1:]
