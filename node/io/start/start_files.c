@@ -91,15 +91,14 @@ static struct check_result check_paths(const struct config *config)
  * ignored in favour of tokens, and our Compose files always set it. */
 static struct check_result check_warnings(const struct config *config)
 {
-    static const char exempt[] = "client_open ";
     const struct config_list *accept = &config->node.accept;
     struct bytes rest = buffer_bytes(&config->warnings);
     char error[CONFIG_ERROR_SIZE];
 
-    while (rest.size > 0) {
+    for (size_t i = 0; i < config->warning_codes.size; i++) {
         const struct bytes line = config_next_warning(&rest);
 
-        if (line.size < strlen(exempt) || memcmp(line.data, exempt, strlen(exempt)) != 0)
+        if (config->warning_codes.data[i] != CONFIG_WARNING_CLIENT_OPEN)
             return check_result(CHECK_FAILED, "%.*s", (int)line.size, (const char *)line.data);
     }
     for (unsigned i = 0; i < accept->count; i++) {

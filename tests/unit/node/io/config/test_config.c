@@ -212,6 +212,21 @@ static void test_unknown_variables_warn_and_kubernetes_is_ignored(void **state)
         "SHOAL_NAMES has no effect: there is no such setting; the closest is name\n");
 }
 
+static void test_each_line_of_the_warnings_has_its_code(void **state)
+{
+    static const uint8_t codes[] = {CONFIG_WARNING_OTHER, CONFIG_WARNING_OTHER,
+                                    CONFIG_WARNING_CLIENT_OPEN, CONFIG_WARNING_OTHER};
+    struct fixture *fixture = *state;
+
+    assert_int_equal(read_variable(fixture, "SHOAL_TWO\nLINES=x"), 0);
+    assert_int_equal(read_text(fixture, "data_dir = x\ninsecure = true\nclient_open = true\n"
+                                        "client_auth_file = y\nloops = 1\nloop_port_step = 5\n"),
+                     0);
+    assert_int_equal(config_check(&fixture->config, fixture->error), 0);
+    assert_int_equal(fixture->config.warning_codes.size, sizeof(codes));
+    assert_memory_equal(fixture->config.warning_codes.data, codes, sizeof(codes));
+}
+
 static void test_errors_name_where_what_and_what_is_allowed(void **state)
 {
     static const struct {
@@ -584,6 +599,7 @@ int main(void)
         TEST(test_lists_take_one_line_a_value_and_are_replaced_whole),
         TEST(test_unknown_keys_and_flags_are_errors_with_a_suggestion),
         TEST(test_unknown_variables_warn_and_kubernetes_is_ignored),
+        TEST(test_each_line_of_the_warnings_has_its_code),
         TEST(test_errors_name_where_what_and_what_is_allowed),
         TEST(test_what_the_parser_would_misread_is_refused),
         TEST(test_all_lines_that_are_wrong_are_told_at_once),
