@@ -112,6 +112,12 @@ static struct check_result judge_lifetime(const struct mount *mount, struct moun
                             "%.250s lies in an emptyDir, so its data will be lost with the pod",
                             query.path);
     }
+    if (strstr(mount->root, "/systemd-private-")) { /* PrivateTmp, over /tmp and /var/tmp */
+        return check_result(CHECK_FAILED,
+                            "%.250s lies in systemd's private %.30s, so its data will be lost when "
+                            "the service stops or restarts",
+                            query.path, mount->point);
+    }
     if (on_ram_disk || list_has("tmpfs,ramfs,devtmpfs,rootfs", mount->type)) {
         return check_result(CHECK_FAILED,
                             "%.250s lies in memory (%.30s), so its data will be lost at a reboot",

@@ -26,6 +26,9 @@ static const char table[] =
     "31 30 8:4 / /covered rw - ext4 /dev/sdd rw,nobarrier\n"
     "32 21 0:35 / /volatile rw - overlay overlay rw,upperdir=/c,volatile\n"
     "33 21 0:36 / /named rw - zfs tank rw,x=volatile,nobarriers\n"
+    "34 21 8:1 /var/tmp/systemd-private-0f-shoald.service-Ab/tmp /var/tmp rw - ext4 /dev/sda1 rw\n"
+    "35 21 0:37 /systemd-private-0f-shoald.service-Cd/tmp /tmp rw - tmpfs tmpfs rw\n"
+    "36 34 8:5 / /var/tmp/disk rw - ext4 /dev/sde rw\n"
     "a line of another kind\n";
 
 static struct mount_results judge(const char *path, int64_t id, bool in_image)
@@ -54,6 +57,9 @@ static void test_a_mount_is_judged_alike_by_its_id_and_by_its_path(void **state)
         {"/covered/a", 31, NULL, "nobarrier"},
         {"/volatile/a", 32, "container", "with volatile"},
         {"/named/a", 33, NULL, NULL},
+        {"/var/tmp/a", 34, "private /var/tmp", NULL},
+        {"/tmp/a", 35, "when the service stops", NULL}, /* which is sooner than a reboot */
+        {"/var/tmp/disk/a", 36, NULL, NULL},
     };
 
     (void)state;
