@@ -18,6 +18,7 @@ struct check_result check_result(enum check_outcome outcome, const char *format,
 void check_result_join(struct check_result *worst, struct check_result other)
 {
     if (worst->outcome == CHECK_PASSED ||
-        (worst->outcome == CHECK_UNSEEN && other.outcome >= CHECK_FAILED))
+        (worst->outcome == CHECK_UNSEEN && other.outcome >= CHECK_FAILED) ||
+        (worst->outcome == CHECK_FAILED_QUIETLY && other.outcome == CHECK_FAILED))
         *worst = other;
 }

@@ -22,8 +22,9 @@ CHECK(machines, check_machines, CHECK_ADVICE | CHECK_OF_CLUSTER,
     "The copies of a key are on different machines",
     "Use at least three machines, and give the nodes of each the same zone with `shoal zone`")
 CHECK(zones, check_zones, CHECK_ADVICE | CHECK_OF_CLUSTER,
-    "All members of a region have a zone, or none has",
-    "Give each member its zone with `shoal zone NAME=ZONE`, and in its settings")
+    "The members of a region lie in several zones, or none has a zone",
+    "Spread the members over three zones. Give each its zone with `shoal zone NAME=ZONE`, and in "
+    "its settings. If you have only one zone, set accept = zones")
 CHECK(certificate, check_certificate, CHECK_ADVICE,
     "The certificate has the names that clients are sent to",
     "Add that name to the certificate's subjectAltName, or correct advertise_client or "

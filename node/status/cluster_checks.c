@@ -132,6 +132,26 @@ struct check_result check_machines(const struct check_view *view)
     return check_regions(view, check_machines_in);
 }
 
+/* The status is silent about this, because a single zone may be all that there is. */
+static struct check_result check_several_zones(const struct layout *layout, unsigned region)
+{
+    const bool is_named = layout->region_count > 1;
+    const char *zone = NULL;
+
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        if (!owns_in(&layout->members[i], region))
+            continue;
+        if (zone && strcmp(zone, layout->members[i].zone) != 0)
+            return CHECK_PASSES;
+        zone = layout->members[i].zone;
+    }
+    return check_result(CHECK_FAILED_QUIETLY,
+                        "all members%s%s lie in the zone %s, so its loss would take all their "
+                        "copies",
+                        is_named ? " of the region " : "",
+                        is_named ? layout->regions[region].name : "", zone);
+}
+
 static struct check_result check_zones_in(const struct cluster *cluster, unsigned region)
 {
     const struct layout_member *members[LAYOUT_MEMBERS_MAX];
@@ -150,6 +170,8 @@ static struct check_result check_zones_in(const struct cluster *cluster, unsigne
             (void)snprintf(names + size, sizeof(names) - size, "%s%s", without++ ? ", " : "",
                            members[i]->name);
     }
+    if (with > 1 && without == 0)
+        return check_several_zones(cluster->layout, region);
     if (with == 0 || without == 0)
         return CHECK_PASSES;
     return check_result(CHECK_FAILED,

@@ -169,6 +169,17 @@ def test_the_command_joins_the_members_results(cluster):
     assert not any(check['result'] == 'passed' for check in checks.values())
 
 
+def test_a_cluster_in_one_zone_fails_only_the_command(cluster):
+    a, *_ = nodes = start_all(cluster.add_group('abc', zones='xxx', **SMALL))
+    wait_until('it is healthy', lambda: a.status()['verdict']['title'] == 'Healthy')
+    check = doctor('--node', a.address)[1]['zones']
+    assert check['result'] == 'failed' and 'all members lie in the zone x' in check['text'], check
+    assert 'accept = zones' in check['remedy'] and not advice_on(a, 'zones')
+    for node in nodes:
+        reload(node, accept='zones')
+    assert doctor('--node', a.address)[1]['zones']['result'] == 'accepted'
+
+
 def test_a_restart_does_not_fail_the_check_of_backups(cluster):
     node, = start_all([cluster.add('a', **SMALL)])
     assert check_at(node, 'backup')['result'] == 'failed'

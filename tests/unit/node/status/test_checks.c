@@ -98,6 +98,42 @@ static void test_members_of_different_regions_may_share_a_machine(void **state)
     assert_non_null(strstr(check_copies(&view).text, "only 2 of three copies in the region a"));
 }
 
+/* Changes the zones in the first node's layout. Each member gets a letter, or '-' for no zone. */
+static struct check_result zones_with(struct fixture *f, const char *zones)
+{
+    const struct check_view view = view_of(f);
+    struct layout *layout = (struct layout *)view.node->cluster.layout;
+
+    for (unsigned i = 0; i < layout->member_count; i++) {
+        const char letter = zones[layout->members[i].id - node_rig_id(0)];
+
+        memset(layout->members[i].zone, 0, sizeof(layout->members[i].zone));
+        if (letter != '-')
+            layout->members[i].zone[0] = letter;
+    }
+    return check_zones(&view);
+}
+
+static void test_a_region_in_one_zone_fails_quietly(void **state)
+{
+    static const struct {
+        const char *zones;
+        enum check_outcome outcome;
+    } cases[] = {
+        {"xyxy", CHECK_PASSED},         {"----", CHECK_PASSED},
+        {"xxyz", CHECK_FAILED_QUIETLY}, {"--xx", CHECK_FAILED_QUIETLY},
+        {"xxy-", CHECK_FAILED}, /* A quiet failure does not hide advice about another region. */
+        {"y-xx", CHECK_FAILED},
+    };
+    struct fixture *f = form_regions(state, 2, 2, set_region);
+
+    for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
+        if (zones_with(f, cases[i].zones).outcome != cases[i].outcome)
+            fail_msg("zones %s", cases[i].zones);
+    }
+    assert_non_null(strstr(zones_with(f, "xyzz").text, "of the region b lie in the zone z"));
+}
+
 static void test_nothing_passes_that_the_driver_has_not_looked_at(void **state)
 {
     struct check_result (*const checks[])(const struct check_view *view) = {
@@ -136,6 +172,7 @@ int main(void)
         TEST(test_machines_are_told_apart_by_boot_id_and_by_address),
         TEST(test_gossip_carries_the_boot_id_and_each_member_advises),
         TEST(test_members_of_different_regions_may_share_a_machine),
+        TEST(test_a_region_in_one_zone_fails_quietly),
         TEST(test_nothing_passes_that_the_driver_has_not_looked_at),
         TEST(test_a_backup_counts_for_a_day),
     };
