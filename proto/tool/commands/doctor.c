@@ -72,12 +72,12 @@ static json_t *find_check(const json_t *checks, const char *name)
     return NULL;
 }
 
-/* `groups` is a map from a text to the array of the nodes to which it applies. */
-static void add_to_group(json_t *groups, const char *text, const json_t *node)
+/* `groups` is a map from a text to the names of the nodes, or checks, to which it applies. */
+static void add_to_group(json_t *groups, const char *text, const json_t *named)
 {
     if (!json_object_get(groups, text))
         (void)json_object_set_new(groups, text, json_array());
-    (void)json_array_append(json_object_get(groups, text), json_object_get(node, "name"));
+    (void)json_array_append(json_object_get(groups, text), json_object_get(named, "name"));
 }
 
 static void append_string(struct buffer *text, const char *string)
@@ -162,6 +162,7 @@ static json_t *join_check(const json_t *nodes, const json_t *first, bool accepte
     const char *name = json_get_string(first, "name");
     json_auto_t *groups = json_object(), *names = json_array();
     CLEANUP(buffer_fini) struct buffer text = {0};
+    const json_t *shown = first;
     enum result joined = PASSED;
     bool differs, some_pass = false;
 
@@ -182,12 +183,14 @@ static json_t *join_check(const json_t *nodes, const json_t *first, bool accepte
             continue;
         (void)json_array_append(names, json_object_get(node, "name"));
         add_to_group(groups, text_at(node, check), node);
+        if (check) /* A member of another release may have a remedy for other failures only. */
+            shown = check;
     }
     word_groups(groups, json_array_size(nodes), "; ", &text);
     return json_pack("{ss ss ss sO so ss sb}", "name", name, "title",
-                     json_get_string(first, "title"), "result", result_names[joined], "nodes",
+                     json_get_string(shown, "title"), "result", result_names[joined], "nodes",
                      names, "text", json_text(buffer_bytes(&text)), "remedy",
-                     json_get_string(first, "remedy"), "by_hand", json_get_bool(first, "by_hand"));
+                     json_get_string(shown, "remedy"), "by_hand", json_get_bool(first, "by_hand"));
 }
 
 static bool is_accepted(const struct arguments *arguments, const char *name)
@@ -230,17 +233,8 @@ static void print_field(const char *label, const char *text)
     (void)putchar('\n');
 }
 
-static void print_check(const json_t *check, enum result result)
+static void print_failure(const json_t *check)
 {
-    if (result != FAILED) {
-        const char *detail =
-            json_get_string(check, json_get_bool(check, "by_hand") ? "remedy" : "text");
-
-        printf("  %-16s %s\n", json_get_string(check, "name"), json_get_string(check, "title"));
-        if (detail[0])
-            printf("  %-16s (%s)\n", "", detail);
-        return;
-    }
     printf("\nFAILED %s", json_get_string(check, "name"));
     tool_print_settings(" at ", json_object_get(check, "nodes"), "");
     (void)putchar('\n');
@@ -248,23 +242,65 @@ static void print_check(const json_t *check, enum result result)
     print_field("remedy", json_get_string(check, "remedy"));
 }
 
-static void print_report(const json_t *checks, const unsigned counts[static RESULTS])
+/* Returns what the report says about a check that has not failed, besides its name. */
+static const char *note_on(const json_t *check)
 {
-    static const char *const headings[RESULTS] = {
-        [ACCEPTED] = "Failed, but accepted:",
-        [UNSEEN] = "Cannot be seen from here, so check these yourself:",
-        [PASSED] = "Passed:"};
+    if (json_get_bool(check, "by_hand"))
+        return "check these yourself, with manual/operate/checklist.md";
+    return json_has_string(check, "result", "unseen") ? json_get_string(check, "text") : "";
+}
 
+/* Prints the names of the checks with this result, in one field for each note. */
+static void print_names(const json_t *checks, enum result result, const char *label)
+{
+    json_auto_t *groups = json_object();
+    const char *note;
+    json_t *names;
+
+    JSON_EACH (check, checks) {
+        if (json_has_string(check, "result", result_names[result]))
+            add_to_group(groups, note_on(check), check);
+    }
+    json_object_foreach(groups, note, names)
+    {
+        CLEANUP(buffer_fini) struct buffer text = {0};
+
+        JSON_EACH (name, names) {
+            append_string(&text, name_at ? ", " : "");
+            append_string(&text, json_string_value(name));
+        }
+        append_string(&text, note[0] ? ": " : "");
+        append_string(&text, note);
+        buffer_append_u8(&text, 0);
+        print_field(label, (const char *)text.data);
+    }
+}
+
+/* A member without an answer makes nearly every check unseen. So the report names it once, and
+ * gives the results of the others. */
+static void print_report(const struct arguments *arguments, const json_t *nodes)
+{
+    json_auto_t *answered = json_array(), *missing = json_array(), *checks = NULL;
+    unsigned counts[RESULTS] = {0};
+
+    JSON_EACH (node, nodes) {
+        if (json_object_get(node, "status"))
+            (void)json_array_append(answered, node);
+        else
+            (void)json_array_append(missing, json_object_get(node, "name"));
+    }
+    checks = join_checks(arguments, answered, counts);
+    tool_print_settings("Nothing was checked at ", missing, ". At the other members: ");
     printf("%u failed, %u accepted, %u unseen, %u passed.\n", counts[FAILED], counts[ACCEPTED],
            counts[UNSEEN], counts[PASSED]);
-    for (unsigned result = 0; result < RESULTS; result++) {
-        if (headings[result] && counts[result] > 0)
-            printf("\n%s\n", headings[result]);
-        JSON_EACH (check, checks) {
-            if (json_has_string(check, "result", result_names[result]))
-                print_check(check, result);
-        }
+    JSON_EACH (check, checks) {
+        if (json_has_string(check, "result", result_names[FAILED]))
+            print_failure(check);
     }
+    (void)putchar('\n');
+    print_names(checks, ACCEPTED, "Accepted");
+    print_names(checks, UNSEEN, "Unseen");
+    print_names(checks, PASSED, "Passed");
 }
 
 enum exit_code tool_doctor(struct tool *tool)
@@ -286,7 +322,7 @@ enum exit_code tool_doctor(struct tool *tool)
     if (tool->arguments.json)
         json_print(json_pack("{sO}", "checks", checks));
     else
-        print_report(checks, counts);
+        print_report(&tool->arguments, nodes);
     if (is_incomplete)
         return TOOL_ERROR;
     return counts[FAILED] > 0 ? TOOL_INCOMPLETE : TOOL_OK;
