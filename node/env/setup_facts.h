@@ -35,10 +35,12 @@ struct setup_facts {
     /* The results of the checks of these names, which only the driver can make. */
     struct check_result store_in_place, lasting_store, barriers, restart, memory, settings, system;
     struct check_result absolute_paths, outside_tmp; /* the two parts of the check `data_dir` */
+    struct check_result seed_addresses;              /* a further part of the check `settings` */
     bool has_settings;                               /* the remaining fields are known */
     /* These two describe the settings as they were last read, and so the next start. */
     bool has_seeds, has_expect;
     bool authenticates;          /* clients must show a token or a certificate */
     bool advertises_loopback;    /* only clients on this machine can use its advertised address */
+    bool under_compose;          /* one of our Compose files has started the node */
     unsigned connections_wanted; /* connections_max, before the limit of open files lowered it */
 };

@@ -20,6 +20,20 @@ static const struct check {
 };
 static_assert(ARRAY_SIZE(table) <= 64, "a bit for each check");
 
+/* Under Compose, other services need these settings too, and all nodes share one machine. */
+static const struct {
+    const char *check, *remedy;
+} compose_remedies[] = {
+    {"machines", "For a trial, add machines to SHOAL_ACCEPT in .env. For production, see "
+                 "manual/operate/production.md"},
+    {"tokens", "With the larger Compose file, put SHOAL_CLIENT_AUTH_FILE=/etc/shoal/clients into "
+               ".env, as manual/operate/security.md says"},
+    {"tls", "With the larger Compose file, put SHOAL_TLS=required into .env. If you trust the "
+            "network, add tls to SHOAL_ACCEPT there"},
+    {"backup", "With the larger Compose file, add backup to COMPOSE_PROFILES in .env, and run "
+               "`docker compose up -d backup`"},
+};
+
 /* If members differ in one of these, a result depends on the node that is asked. The status itself
  * compares the defaults of requests, and the tokens. */
 static const char *const compared_settings[] = {
@@ -102,6 +116,15 @@ static void pack_values(const struct node_config *config, struct buffer *buffer)
     }
 }
 
+static const char *remedy_for(const struct check_view *view, const struct check *check)
+{
+    for (unsigned i = 0; view->facts->under_compose && i < ARRAY_SIZE(compose_remedies); i++) {
+        if (strcmp(compose_remedies[i].check, check->name) == 0)
+            return compose_remedies[i].remedy;
+    }
+    return check->remedy;
+}
+
 static void pack_check(const struct check_view *view, const struct check *check,
                        struct buffer *buffer)
 {
@@ -118,7 +141,7 @@ static void pack_check(const struct check_view *view, const struct check *check,
     pack_entry_str(buffer, "result", outcomes[result.outcome]);
     pack_str(buffer, "text");
     pack_text(buffer, has_not_looked ? "the node has not looked yet" : result.text);
-    pack_entry_str(buffer, "remedy", check->remedy);
+    pack_entry_str(buffer, "remedy", remedy_for(view, check));
     if (checks_accepts(view->node, check->name))
         pack_entry_bool(buffer, "accepted", true);
     if (check->run == check_by_hand)

@@ -36,9 +36,27 @@ struct check_result check_memory(const struct check_view *view)
     return view->facts->memory;
 }
 
+static bool misses_a_member(const struct cluster *cluster)
+{
+    for (unsigned i = 0; cluster->layout && i < cluster->layout->member_count; i++) {
+        const struct layout_member *member = &cluster->layout->members[i];
+        const struct cluster_member *gossiped = cluster_find(cluster, member->id);
+
+        if (!member->removed && (!gossiped || gossiped->state != GOSSIP_ALIVE))
+            return true;
+    }
+    return false;
+}
+
+/* A stopped container's name has no address, and the check `status` already fails for that node. */
 struct check_result check_settings(const struct check_view *view)
 {
-    return view->facts->settings;
+    struct check_result result = view->facts->settings, seeds = view->facts->seed_addresses;
+
+    if (seeds.outcome == CHECK_FAILED && misses_a_member(&view->node->cluster))
+        seeds = check_result(CHECK_UNSEEN, "a seed has no address, but may be the absent member");
+    check_result_join(&result, seeds);
+    return result;
 }
 
 struct check_result check_system(const struct check_view *view)
@@ -59,6 +77,8 @@ struct check_result check_certificate(const struct check_view *view)
 {
     const struct tls_report *tls = &view->node->env.tls;
 
+    if (view->node->env.config.tls == TLS_OFF)
+        return CHECK_PASSES;
     if (tls->expires_ms == 0)
         return check_result(CHECK_UNSEEN, "no certificate is in use");
     if (!tls->lacked_name[0])

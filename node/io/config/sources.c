@@ -173,14 +173,15 @@ int config_read_text(struct config *config, const char *path, const char *text,
 
 /* --- the environment --- */
 
-/* Whether the variable belongs to the tool, names the file, or is one that Kubernetes injects for a
- * service called shoal or shoal-something: SHOAL_SERVICE_HOST, SHOAL_PORT,
+/* Whether the variable belongs to the tool or to shoal-start-node, names the file, or is one that
+ * Kubernetes injects for a service called shoal or shoal-something: SHOAL_SERVICE_HOST, SHOAL_PORT,
  * SHOAL_PORT_7401_TCP_ADDR, SHOAL_CLIENT_SERVICE_PORT, ... */
 static bool is_foreign_variable(const char *key)
 {
     static const char *const names[] = {
-        "CONFIG",      "NODES",    "TOKEN_FILE",    "CA_FILE",     "CERTIFICATE_FILE",  "KEY_FILE",
-        "SERVER_NAME", "FAILOVER", "CLIENT_REGION", "CLIENT_ZONE", "CLIENT_CONSISTENCY"};
+        "CONFIG",           "NODES",       "TOKEN_FILE",         "CA_FILE",
+        "CERTIFICATE_FILE", "KEY_FILE",    "SERVER_NAME",        "FAILOVER",
+        "CLIENT_REGION",    "CLIENT_ZONE", "CLIENT_CONSISTENCY", "UNDER_COMPOSE"};
     const char *port = strstr(key, "_PORT");
 
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {

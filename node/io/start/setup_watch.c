@@ -134,7 +134,6 @@ static struct check_result judge_memory(const struct setup *setup, uint64_t allo
 static struct check_result judge_settings(const struct setup_watch *watch)
 {
     const struct setup *setup = watch->setup;
-    const char *seed = resolver_unknown_seed(&watch->threads->control_loop.resolver);
 
     if (setup->settings->start_files.in_effect.outcome != CHECK_PASSED)
         return setup->settings->start_files.in_effect;
@@ -142,6 +141,13 @@ static struct check_result judge_settings(const struct setup_watch *watch)
         return check_result(CHECK_FAILED, "listen_admin has no effect: its default port was taken, "
                                           "so the node has no admin port. Set another, or `off`");
     }
+    return CHECK_PASSES;
+}
+
+static struct check_result judge_seeds(const struct threads *threads)
+{
+    const char *seed = resolver_unknown_seed(&threads->control_loop.resolver);
+
     if (seed)
         return check_result(CHECK_FAILED, "seed = %.250s has no effect: it has no address", seed);
     return CHECK_PASSES;
@@ -183,6 +189,7 @@ static void take_look(struct errand *errand)
     facts->outside_tmp = watch->outside_tmp;
     facts->memory = judge_memory(watch->setup, watch->memory_allowed);
     facts->settings = judge_settings(watch);
+    facts->seed_addresses = judge_seeds(watch->threads);
     facts->system = judge_system(watch->threads);
     if (!watch->outdated)
         facts->restart = watch->restart;
@@ -263,8 +270,13 @@ static void take_settings(struct setup_watch *watch)
     const struct node_config *given = &setup->config->node;
     struct setup_facts *facts = &watch->facts;
 
-    facts->accepted = accepted_checks(&given->accept);
+    facts->under_compose = getenv("SHOAL_UNDER_COMPOSE") != NULL; /* from shoal-start-node */
+    /* The Compose files need `expect` for every first start. They cannot accept `seeds` with
+     * SHOAL_ACCEPT, because that would override the names in the user's file. */
+    facts->accepted =
+        accepted_checks(&given->accept) | (facts->under_compose ? checks_bit("seeds") : 0);
     facts->settings = judge_settings(watch);
+    facts->seed_addresses = judge_seeds(watch->threads);
     facts->absolute_paths = setup->settings->start_files.absolute;
     facts->memory = judge_memory(setup, memory_limit_read(1));
     facts->has_settings = true;

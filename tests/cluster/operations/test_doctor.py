@@ -151,7 +151,7 @@ def test_the_command_joins_the_members_results(cluster):
     assert results == sorted(results, key=order.index)
     text = shoal('doctor', '--node', c.address).stdout
     assert text.index('FAILED zones at a, b') < text.index(checks['zones']['remedy']) < text.index('Passed')
-    assert checks['ntp']['result'] == 'unseen' and checks['ntp']['remedy'] in text
+    assert checks['ntp']['result'] == 'unseen' and re.search(r'ntp, .*checklist\.md', text)
     assert 'checks' not in shoal('status', '--json', '--node', c.address).stdout
     assert [each['alarm'] for each in advice_on(a, 'zones')] == [False] and not advice_on(a, 'machines')
 
@@ -167,6 +167,42 @@ def test_the_command_joins_the_members_results(cluster):
     code, checks = doctor('--node', c.address, *accepted)
     assert code == 2 and (checks['memory']['result'], checks['memory']['nodes']) == ('unseen', ['b'])
     assert not any(check['result'] == 'passed' for check in checks.values())
+
+
+def test_the_report_is_short_and_names_an_absent_member_once(cluster):
+    nodes = cluster.add_group('abcdef', zones='xyzxyz', **SMALL)
+    for node in nodes:
+        node.accepted += ',data_dir,seeds'
+    a, *_, away = start_all(nodes)
+    for node in nodes:
+        wait_check(node, 'restart', 'passed')
+    check_short_report(shoal('doctor', '--node', a.address), doctor('--node', a.address)[1])
+    away.stop()
+    done = shoal('doctor', '--node', a.address)
+    said = check_short_report(done, doctor('--node', a.address)[1])
+    assert done.returncode == 2 and said.count('could not be asked') == 1, said
+    assert done.stdout.startswith('Nothing was checked at f. At the other members: ')
+
+
+def check_short_report(done, checks):
+    said = done.stdout + done.stderr
+    assert len(said.splitlines()) <= 35, said
+    assert [name for name in checks if not re.search(rf'\b{name}\b', said)] == []
+    return said
+
+
+def test_under_compose_seeds_is_accepted_and_the_remedies_name_its_variables(cluster):
+    nodes = cluster.add_group('ab', accept='tls', **SMALL)
+    for node in nodes:
+        node.accepted, node.variables = '', {'SHOAL_UNDER_COMPOSE': '1'}
+    wait_whole(start_all(nodes))
+    checks = doctor('--node', nodes[0].address)[1]
+    results = [checks[name]['result'] for name in ('seeds', 'tls', 'settings', 'certificate')]
+    assert results == ['accepted', 'accepted', 'passed', 'passed']
+    files = read('deploy/compose-small.yaml') + read('deploy/manual/operate/compose-cluster.md')
+    for name in 'machines', 'tokens', 'tls', 'backup':
+        variables = re.findall(r'\b[A-Z]+_[A-Z_]+(?:=[\w/]+)?', checks[name]['remedy'])
+        assert variables and all(variable in files for variable in variables), checks[name]
 
 
 def test_a_cluster_in_one_zone_fails_only_the_command(cluster):

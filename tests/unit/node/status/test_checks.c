@@ -120,9 +120,9 @@ static void test_a_region_in_one_zone_fails_quietly(void **state)
         const char *zones;
         enum check_outcome outcome;
     } cases[] = {
-        {"xyxy", CHECK_PASSED},         {"----", CHECK_PASSED},
-        {"xxyz", CHECK_FAILED_QUIETLY}, {"--xx", CHECK_FAILED_QUIETLY},
-        {"xxy-", CHECK_FAILED}, /* A quiet failure does not hide advice about another region. */
+        {"xyxy", CHECK_PASSED},         {"----", CHECK_PASSED}, {"xxyz", CHECK_FAILED_QUIETLY},
+        {"--xx", CHECK_FAILED_QUIETLY}, {"xxy-", CHECK_FAILED}, /* A quiet failure does not hide
+                                                                   advice about another region. */
         {"y-xx", CHECK_FAILED},
     };
     struct fixture *f = form_regions(state, 2, 2, set_region);
@@ -139,10 +139,29 @@ static void test_nothing_passes_that_the_driver_has_not_looked_at(void **state)
     struct check_result (*const checks[])(const struct check_view *view) = {
         check_store_in_place, check_lasting_store, check_barriers,   check_restart,
         check_memory,         check_data_dir,      check_certificate};
-    const struct check_view view = view_of(form_regions(state, 1, 3, NULL));
+    struct fixture *f = form_regions(state, 1, 3, NULL);
+    const struct check_view view = view_of(f);
 
+    f->rig.machines[0].node->env.config.tls = TLS_REQUIRED;
     for (unsigned i = 0; i < ARRAY_SIZE(checks); i++)
         assert_int_equal(checks[i](&view).outcome, CHECK_UNSEEN);
+    f->rig.machines[0].node->env.config.tls = TLS_OFF;
+    assert_int_equal(check_certificate(&view).outcome, CHECK_PASSED);
+}
+
+static void test_a_seed_without_an_address_is_unseen_while_a_member_is_away(void **state)
+{
+    struct setup_facts facts = {.settings = CHECK_PASSES,
+                                .seed_addresses = check_result(CHECK_FAILED, "no address")};
+    struct check_view view = view_of(form_regions(state, 1, 3, NULL));
+
+    view.facts = &facts;
+    assert_int_equal(check_settings(&view).outcome, CHECK_FAILED);
+    ((struct cluster_member *)cluster_find(&view.node->cluster, node_rig_id(1)))->state =
+        GOSSIP_DEAD;
+    assert_int_equal(check_settings(&view).outcome, CHECK_UNSEEN);
+    facts.settings = check_result(CHECK_FAILED, "another mistake");
+    assert_string_equal(check_settings(&view).text, "another mistake");
 }
 
 static void test_a_backup_counts_for_a_day(void **state)
@@ -174,6 +193,7 @@ int main(void)
         TEST(test_members_of_different_regions_may_share_a_machine),
         TEST(test_a_region_in_one_zone_fails_quietly),
         TEST(test_nothing_passes_that_the_driver_has_not_looked_at),
+        TEST(test_a_seed_without_an_address_is_unseen_while_a_member_is_away),
         TEST(test_a_backup_counts_for_a_day),
     };
 
