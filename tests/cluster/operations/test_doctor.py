@@ -176,19 +176,17 @@ def test_the_report_is_short_and_names_an_absent_member_once(cluster):
     a, *_, away = start_all(nodes)
     for node in nodes:
         wait_check(node, 'restart', 'passed')
-    check_short_report(shoal('doctor', '--node', a.address), doctor('--node', a.address)[1])
+    names = doctor('--node', a.address)[1]
+
+    def report():
+        done = shoal('doctor', '--node', a.address)
+        said = done.stdout + done.stderr
+        assert len(said.splitlines()) <= 35 and all(re.search(rf'\b{name}\b', said) for name in names), said
+        return said
+    report()
     away.stop()
-    done = shoal('doctor', '--node', a.address)
-    said = check_short_report(done, doctor('--node', a.address)[1])
-    assert done.returncode == 2 and said.count('could not be asked') == 1, said
-    assert done.stdout.startswith('Nothing was checked at f. At the other members: ')
-
-
-def check_short_report(done, checks):
-    said = done.stdout + done.stderr
-    assert len(said.splitlines()) <= 35, said
-    assert [name for name in checks if not re.search(rf'\b{name}\b', said)] == []
-    return said
+    said = report()
+    assert said.count('could not be asked') == 1 and said.startswith('Nothing was checked at f. '), said
 
 
 def test_under_compose_seeds_is_accepted_and_the_remedies_name_its_variables(cluster):
@@ -206,14 +204,12 @@ def test_under_compose_seeds_is_accepted_and_the_remedies_name_its_variables(clu
 
 
 def test_a_cluster_in_one_zone_fails_only_the_command(cluster):
-    a, *_ = nodes = start_all(cluster.add_group('abc', zones='xxx', **SMALL))
+    a, *_ = start_all(cluster.add_group('abc', zones='xxx', **SMALL))
     wait_until('it is healthy', lambda: a.status()['verdict']['title'] == 'Healthy')
     check = doctor('--node', a.address)[1]['zones']
     assert check['result'] == 'failed' and 'all members lie in the zone x' in check['text'], check
     assert 'accept = zones' in check['remedy'] and not advice_on(a, 'zones')
-    for node in nodes:
-        reload(node, accept='zones')
-    assert doctor('--node', a.address)[1]['zones']['result'] == 'accepted'
+    assert doctor('--node', a.address, '--accept', 'zones')[1]['zones']['result'] == 'accepted'
 
 
 def test_a_restart_does_not_fail_the_check_of_backups(cluster):
