@@ -86,7 +86,7 @@ services:
     ports: ["127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_6:-7406}:7406"]
     volumes: ["data6:/var/lib/shoal", *settings]
 
-  # To grow a running cluster, put COMPOSE_PROFILES=grow into .env, so that `up` and `stop` include this
+  # To grow a running cluster, add grow to COMPOSE_PROFILES in .env, so that `up` and `stop` include this
   # spare node. Then run `docker compose up -d node7`, and it takes over its share of the data.
   # For an eighth node, copy this one. Replace every node7, data7, SHOAL_PORT_7 and 7407, choose zone b,
   # and add data8 to `volumes` below. Before you delete a node, run `shoal remove node7 --wait`.
@@ -116,8 +116,8 @@ services:
     extends: {file: compose/tool.yaml, service: cluster}
     depends_on: {shoal-ready: {condition: service_completed_successfully}}
 
-  # A service with `profiles` starts only if you enable that profile, or name it: docker compose up -d gateway
-  # These are HTTP and Redis access, backups, an example application, and a second region.
+  # To run one of these, and keep it up to date, add its profile to .env: COMPOSE_PROFILES=backup,gateway
+  # They are HTTP and Redis access, backups, an example application, and a second region.
   gateway: {profiles: [gateway], extends: {file: compose/gateway.yaml, service: gateway}, depends_on: *setup}
   backup: {profiles: [backup], extends: {file: compose/backup.yaml, service: backup}}
   cart: {profiles: [cart], extends: {file: compose/cart.yaml, service: cart}, depends_on: [cluster]}

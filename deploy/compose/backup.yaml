@@ -2,7 +2,7 @@
 #
 # Backups in the volume `backups`. ../manual/operate/backup.md explains the variables.
 services:
-  # Takes a backup every ten minutes: docker compose up -d backup
+  # Takes a backup every ten minutes. To run it, add backup to COMPOSE_PROFILES in .env.
   backup:
     extends: {file: container.yaml, service: tool}
     restart: unless-stopped
@@ -20,6 +20,8 @@ services:
       - sh
       - -c
       - |
+        # `up` starts this service together with the nodes. If they stay away, the backup says why.
+        shoal-wait-ready 2>/dev/null
         while :; do
           shoal backup "$$BACKUP_DIR" $$BACKUP_BUCKETS --repeat-seconds=600 $$BACKUP_FLAGS \
             --keep="$$BACKUP_KEEP" --copy="$$BACKUP_COPY" --verify-every="$$BACKUP_VERIFY_EVERY"

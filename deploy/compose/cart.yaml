@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# An example application, at http://127.0.0.1:7470/carts/ann: docker compose up -d --wait cart
+# An example application, at http://127.0.0.1:7470/carts/ann. To run it, add cart to COMPOSE_PROFILES in .env.
 services:
   cart:
     extends: {file: container.yaml, service: container}

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The gateway for HTTP and Redis clients, at gateway:7480 and gateway:7479 for containers.
-# For a service of yours to depend on it, put COMPOSE_PROFILES=gateway in .env.
+# To run it, add gateway to COMPOSE_PROFILES in .env.
 # With SHOAL_TLS=required it serves TLS too.
 services:
   gateway:

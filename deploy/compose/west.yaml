@@ -2,10 +2,10 @@
 #
 # Three nodes for a second region. Start them, and then add them to the cluster:
 #
-#   docker compose --profile regions up -d west1 west2 west3
+#   docker compose up -d west1 west2 west3
 #   shoal region add west --copies 3 west1 west2 west3 --wait
 #
-# While they are members, keep COMPOSE_PROFILES=regions in .env.
+# First add regions to COMPOSE_PROFILES in .env, and keep it there while they are members.
 x-west: &west {SHOAL_REGION: west, SHOAL_EXPECT: "", SHOAL_JOIN: "false"}
 
 services:

@@ -82,6 +82,16 @@ def test_the_gateway_of_the_small_file_is_recreated_with_every_setting_of_the_no
     assert set() < variables(model['x-settings']) <= variables(model['services']['gateway'])
 
 
+def test_the_manual_keeps_the_profile_of_each_lasting_service_in_env():
+    """`up` skips a running service whose profile is not enabled, and --profile replaces those of .env."""
+    for name, service in yaml.safe_load(FILE.read_text())['services'].items():
+        if 'profiles' in service and f'run --rm {name}' not in read(SECOND_PAGE):
+            row = rf'^\| [^|]*`{name}`[^|]* \| `{service["profiles"][0]}` \|'
+            assert name in ('tls', 'tokens') or re.search(row, read(SECOND_PAGE), re.M), name
+    for page in (ROOT / 'deploy/manual').rglob('*.md'):
+        assert not re.search(r'compose --profile \S+ up\b', page.read_text()), page
+
+
 def test_the_page_lists_the_names_that_a_project_must_avoid():
     model = yaml.safe_load(FILE.read_text())
     assert [name for name in [*model['services'], *model['volumes']]
@@ -513,11 +523,11 @@ def check_gateway(composed, authority):
 
 
 @pytest.mark.nightly
-def test_the_profile_tls_makes_certificates_that_clients_verify(composed, tmp_path):
+def test_switching_tls_on_makes_certificates_that_clients_verify(composed, tmp_path):
     """The commands are those of deploy/manual/operate/tls.md."""
     os.environ.update(SHOAL_TLS='required', SHOAL_CLIENT_AUTH_FILE='', SHOAL_PORT_1='7401')
     composed.compose('run', '-T', '--rm', 'shoal-check')  # makes the data volumes before the nodes do
-    composed.compose('--profile', 'tls', 'up', '-d')
+    composed.compose('up', '-d')
     ids = composed.ids_of(NAMES)
     wait_until('all are healthy', lambda: run(
         'docker', 'inspect', '--format', '{{.State.Health.Status}}', *ids).stdout.split() == ['healthy'] * 6)

@@ -230,6 +230,63 @@ def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_
         assert status == 7 and 'nails' in said, said
 
 
+def start_own_cluster(reader, file, *lines):
+    """Starts one of Shoal's files in the reader's project, with these lines in its `.env`."""
+    run('docker', 'tag', IMAGE, f'{IMAGE}-shop')
+    (reader.cwd / '.env').write_text('\n'.join(['SHOAL_PORT_PREFIX=1', *lines, '']))
+    reader.environment['COMPOSE_FILE'] = str(ROOT / 'deploy' / file)
+    reader.must('docker() { [ "$1" != compose ] || { shift; set -- compose --env-file .env "$@"; }; '
+                'command docker "$@"; }')
+    reader.must('docker compose up -d')
+
+
+def test_backups_and_the_gateway_follow_a_change_of_env_and_of_the_image(composed, tmp_path):
+    def wait_working():
+        for service in 'backup', 'gateway':
+            reader.must(f'docker compose exec -T {service} shoal health --seconds 60')
+        wait_until("the container's first backup succeeds",  # The second would come in ten minutes.
+                   lambda: re.search(r'backup \d+:', reader.must('docker compose logs backup')), 120)
+
+    with own_project(tmp_path, 'shop') as reader:
+        reader.interactive = False
+        profiles = re.search(r'^ +(COMPOSE_PROFILES=backup.*)', read(SECOND_PAGE), re.M)[1]
+        start_own_cluster(reader, 'compose.yaml', profiles)
+        wait_working()
+        section = read('deploy/manual/operate/tls.md').split('\n## Compose')[1]
+        for line in re.findall(r'^    (.*)', section, re.M)[:2]:
+            reader.must(line.replace(' --build', ''))
+        wait_working()
+
+        (tmp_path / 'Dockerfile').write_text(f'FROM {IMAGE}\nLABEL release=next\n')
+        run('docker', 'build', '--quiet', '--tag', f'{IMAGE}-shop', tmp_path)
+        reader.must(re.search(r'At the end, `(.*?)`', read(SECOND_PAGE))[1])
+        releases = run('docker', 'ps', '--filter', f'{LABEL}-shop', '--format', '{{.Label "release"}}.')
+        assert releases.stdout.split() == ['next.'] * 9
+        wait_working()
+
+
+@pytest.mark.parametrize('file', ['compose-small.yaml', 'compose.yaml'])
+def test_doctor_is_brief_and_its_remedy_for_a_trial_works(composed, tmp_path, file):
+    def report(failed):
+        def has_them():
+            said = reader.type('docker compose exec -T cluster shoal doctor')[1]
+            return set(re.findall(r'^FAILED (\w+)', said, re.M)) == failed and said
+        said = wait_until(f'only {failed} fail', has_them, 120)
+        assert len(said.splitlines()) <= 35, said
+        return said
+
+    with own_project(tmp_path, 'shop') as reader:
+        reader.interactive = False
+        start_own_cluster(reader, file, 'SHOAL_ACCEPT=barriers')  # The tests' own engine ignores syncs.
+        failed = {'machines', 'tokens', 'tls', 'backup'}
+        assert 'add machines to SHOAL_ACCEPT in .env' in report(failed)
+        reader.must('docker compose stop node2')
+        assert report(failed | {'status'}).count('could not be asked') == 1
+        reader.must(f'echo SHOAL_ACCEPT=barriers,{",".join(failed)} >>.env && docker compose up -d')
+        report(set())
+        reader.must('docker compose exec -T cluster shoal doctor')
+
+
 def test_only_a_change_of_the_source_reaches_the_compiler(composed, tmp_path):
     """Docker compiles again if any file differs that the stage `source` keeps."""
     def commit_and_list(*names):
