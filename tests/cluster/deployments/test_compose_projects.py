@@ -7,6 +7,7 @@ The tests need what those of test_compose.py need, and take the same ports. Some
 none depends on another."""
 import os
 import re
+import shutil
 import subprocess
 import sys
 
@@ -231,12 +232,11 @@ def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_
 
 
 def start_own_cluster(reader, file, *lines):
-    """Starts one of Shoal's files in the reader's project, with these lines in its `.env`."""
+    """Starts a copy of one of Shoal's files in the reader's project, with these lines in its `.env`."""
     run('docker', 'tag', IMAGE, f'{IMAGE}-shop')
     (reader.cwd / '.env').write_text('\n'.join(['SHOAL_PORT_PREFIX=1', *lines, '']))
-    reader.environment['COMPOSE_FILE'] = str(ROOT / 'deploy' / file)
-    reader.must('docker() { [ "$1" != compose ] || { shift; set -- compose --env-file .env "$@"; }; '
-                'command docker "$@"; }')
+    shutil.copy(ROOT / 'deploy' / file, reader.cwd / 'docker-compose.yaml')
+    shutil.copytree(ROOT / 'deploy/compose', reader.cwd / 'compose')
     reader.must('docker compose up -d')
 
 
