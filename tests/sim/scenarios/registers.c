@@ -149,6 +149,15 @@ const struct verb register_verbs[REGISTER_VERBS] = {
 
 #define LIST_AND_SCAN(who) who " list_registers;" who " scan_registers;"
 
+/* C keeps an old value, which A and B have deleted or replaced. */
+#define C_MISSES(verb)                                                                             \
+    "A write; wait 30; A scan_registers 3; A hold_joins C; A B hold_repair C; A " verb ";"
+/* B and C can list, but no get succeeds. So the pages can only guess, and must say so. */
+#define LISTED_WHILE_A_CUT_HEALS                                                                   \
+    "A split B C D E; B hold_joins C; C hold_joins B; wait 2000; B C list_registers;"              \
+    "B C scan_registers; A heal B C D E; let_go; C B list_registers; C B scan_registers;"          \
+    "wait 3000; A list_registers;" ALL_READ
+
 const struct scenario scenarios_registers[] = {
     {"registers_outbid_proposer_reads", .script = A_IS_OUTBID "A read;" ALL_READ},
     {"registers_outbid_proposer_writes", .script = A_IS_OUTBID "A write;" ALL_READ},
@@ -267,6 +276,20 @@ const struct scenario scenarios_registers[] = {
      .script = "A write; A erase; wait 30; A scan_registers 3; A hold_joins B; A C hold_repair B; "
                "A write;"
                "A B C list_registers; A B C scan_registers; B scan_registers 3;" ALL_READ},
+    {"registers_listed_beside_missed_delete",
+     .script = C_MISSES("erase") "A kill; wait 2000; C list_registers; A start;" ALL_READ},
+    {"registers_scanned_beside_missed_delete",
+     .script = C_MISSES("erase") "A kill; wait 2000; C scan_registers; A start;" ALL_READ},
+    {"registers_listed_beside_missed_delete_in_a_cut",
+     .script = C_MISSES("erase") LISTED_WHILE_A_CUT_HEALS, .loops = 7},
+    {"registers_listed_beside_missed_put_in_a_cut",
+     .script = C_MISSES("write") LISTED_WHILE_A_CUT_HEALS, .loops = 7},
+    /* B has lost the delete, and can refill only from C, so these two must not form a majority. */
+    {"registers_listed_beside_wiped_owner",
+     .script =
+         C_MISSES("erase") "A hold_repair B C; B hold_repair A; B wipe; wait 3000;"
+                           "B C list_registers; B C scan_registers; let_go; wait 3000;" ALL_READ,
+     .loops = 7},
     /* A and C have the same copy, but only by anti-entropy, and B's proposal outranks it. */
     {"registers_listed_from_unsettled_copies",
      .script = "A write; A scan_registers 3; A hold_accepts B C; A hold_repair B C; A begin_write; "
