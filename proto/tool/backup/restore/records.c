@@ -70,7 +70,8 @@ void records_warn_if_incomplete(struct records *records)
 {
     records->may_lack_registers = backup_may_lack_registers(records->reader);
     if (records->may_lack_registers)
-        tool_complain("warning: this backup may lack registers; an earlier one may have them");
+        tool_complain("warning: this backup may lack registers, or have outdated or deleted ones; "
+                      "an earlier one may be complete");
 }
 
 bool records_next(struct records *records, struct backup_record *ret_record)
