@@ -21,6 +21,7 @@ enum inflight_part {
     INFLIGHT_READ_REPAIRS = 2, /* also the gets with which a node mends its damaged records */
     INFLIGHT_BATCH_KEYS = 2,   /* further keys of a batch that has some under way */
     INFLIGHT_OUTGROWN = 2,     /* writes of keys that are larger than their admission expected */
+    INFLIGHT_TRANSACTIONS = 2,
     INFLIGHT_READ_AHEAD = 4,
 
     /* Such questions of peers are answered only while all that peers ask holds no more. */

@@ -12,11 +12,19 @@ void request_advance(struct requests *requests, struct request *request, enum re
 void request_arm(struct requests *requests, struct request *request); /* sets its timer */
 /* Ends an answered request. It is freed as soon as no replica operation refers to it. */
 void request_release(struct requests *requests, struct request *request);
+/* Checks that the cluster's time is good enough for a request that stores a time, or whose result
+ * depends on an expiry. Unless it returns 0, `why` says why not. */
+MUST_CHECK int requests_check_time(const struct requests *requests, bool stores_time,
+                                   bool judges_expiry, struct rpc_refusal *why);
 
 /* admission.c: like requests_refuse, but also for a key of a batch. */
 void request_refuse_client(struct requests *requests, struct request_answer to,
                            const struct rpc_request *request, enum rpc_error error,
                            const char *why);
+/* Checks that this node takes new requests of clients. Unless it returns 0, `why` says why not. */
+MUST_CHECK int admission_check_serving(const struct requests *requests, struct rpc_refusal *why);
+/* How soon a client should try again after a refusal with this code, or RPC_UNSAID. */
+int64_t admission_retry_after_ms(enum rpc_error error);
 /* Checks the admission of a queued request again, since the cluster may have changed. Returns false
  * after answering with an error. */
 MUST_CHECK bool admission_renew(struct requests *requests, struct request *request);
@@ -70,6 +78,9 @@ struct peer *requests_member_peer(const struct requests *requests,
 bool request_target_down(const struct requests *requests, const struct request *request,
                          unsigned target);
 void request_draw_id(struct requests *requests, struct request *request);
+/* Turns `id` into the next id of its caller, with a time later than `after_ms`. If `id` is all
+ * zeroes, or the time has gone back, it begins a new caller. */
+void requests_draw_next_id(struct requests *requests, struct request_id *id, uint64_t after_ms);
 
 static inline struct peer *request_peer(const struct requests *requests,
                                         const struct request *request, unsigned target)

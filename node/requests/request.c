@@ -206,3 +206,15 @@ void request_draw_id(struct requests *requests, struct request *request)
     memcpy(request->options.request_id.bytes, drawn, sizeof(drawn));
     request_id_stamp(&request->options.request_id, requests->env->wall_ms);
 }
+
+void requests_draw_next_id(struct requests *requests, struct request_id *id, uint64_t after_ms)
+{
+    const uint64_t id_ms = MAX(requests->env->wall_ms, after_ms + 1);
+    uint64_t last = bytes_load_big64(id->bytes);
+
+    if (last == 0 || last >> 16 > id_ms) {
+        bytes_store64(id->bytes + 8, prng_next(&requests->env->prng));
+        last = 0;
+    }
+    bytes_store_big64(id->bytes, MAX(id_ms << 16, last + 1));
+}

@@ -39,6 +39,17 @@ static inline int request_id_compare(const struct request_id *a, const struct re
     return __builtin_bswap64(x) < __builtin_bswap64(y) ? -1 : 1;
 }
 
+/* Gives all zeroes if the reader fails. */
+static inline struct request_id request_id_read(struct reader *reader)
+{
+    const struct bytes bytes = reader_bytes(reader, REQUEST_ID_SIZE);
+    struct request_id id = {0};
+
+    if (bytes.size == REQUEST_ID_SIZE)
+        memcpy(id.bytes, bytes.data, REQUEST_ID_SIZE);
+    return id;
+}
+
 /* Puts the Unix time into the first 48 bits of an id of random bits, as in a UUIDv7: of two ids the
  * greater is the newer. */
 void request_id_stamp(struct request_id *id, uint64_t unix_ms);

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Passes the requests for a locked register to the region that has locked it. Each region has its
+ * own proposer, and a distant one would find the next transaction's intent in every turn. In the
+ * intent's region, a request goes before the next lock (node/TRANSACTIONS.md, "Regions").
+ *
+ * Any owner may propose, so this cannot harm safety. */
+#include "node/requests/registers/private.h"
+
+/* Returns the region in which requests queue for the record's intent, or -1. An overdue intent has
+ * none, because its region may be gone. */
+static int queue_region(const struct requests *requests, const struct proposer *proposer,
+                        const struct register_record *record, struct register_view *ret_view)
+{
+    const struct layout *layout;
+    struct intent intent;
+
+    if (!register_has_intent(record) || !register_view_of(record->state, ret_view) ||
+        !intent_decode(ret_view->intent, &intent) || intent.due_ms <= requests->env->wall_ms)
+        return -1;
+    layout = epoch_read_layout(proposer->preflist.epoch);
+    if (intent.region >= layout->region_count || layout->regions[intent.region].owner_count == 0)
+        return -1;
+    return (int)intent.region;
+}
+
+bool passing_leads_here(const struct requests *requests, const struct proposer *proposer,
+                        const struct register_record *record)
+{
+    struct register_view view;
+
+    return queue_region(requests, proposer, record, &view) == (int)proposer->preflist.region;
+}
+
+/* A request that was passed here goes back, so that it does not wander from region to region. */
+static enum request_next pass_on(struct requests *requests, struct request *request,
+                                 unsigned region)
+{
+    struct request_forwarding *forwarding = &request->forwarding;
+
+    if (request->passed_here && !request->in_doubt)
+        return request_refuse(requests, request, MESSAGE_STALE);
+    requests->env->counters.transaction_passed++;
+    forwarding->away = true;
+    forwarding->own_region = (uint8_t)request->preflist.region;
+    forwarding->own_tried = forwarding->tried;
+    forwarding->tried = 0;
+    forwarding->refusal = MESSAGE_DONE;
+    cluster_preflist_in(requests->cluster, &request->preflist, region);
+    return REQUEST_FORWARDS;
+}
+
+/* A write gets its id here, so that it can be repeated if the link to that region fails. */
+bool passing_takes_cohort(struct requests *requests, struct proposer *proposer,
+                          const struct register_record *record)
+{
+    struct request *next = TAILQ_FIRST(&proposer->cohort), *request;
+    struct register_view view;
+    const int region = queue_region(requests, proposer, record, &view);
+
+    if (region < 0 || region == (int)proposer->preflist.region)
+        return false;
+    while ((request = next)) {
+        next = TAILQ_NEXT(request, proposing.in_queue);
+        if (request->forwarding.shunned >> region & 1 ||
+            request->preflist.epoch->changed != proposer->preflist.epoch->changed)
+            continue;
+        cohort_remove(proposer, request);
+        if (request->writes && !(request->options.set & RPC_OPTION_REQUEST_ID)) {
+            cohort_draw_id(requests, request, view.forgotten_ms);
+            request->options.set |= RPC_OPTION_REQUEST_ID;
+        }
+        request_advance(requests, request, pass_on(requests, request, (unsigned)region));
+    }
+    return TAILQ_EMPTY(&proposer->cohort);
+}
+
+/* MESSAGE_STALE only says that the intent there is of another region by now. */
+enum request_next passing_come_back(struct requests *requests, struct request *request)
+{
+    struct request_forwarding *forwarding = &request->forwarding;
+
+    forwarding->away = false;
+    if (forwarding->refusal != MESSAGE_STALE)
+        forwarding->shunned |= 1U << request->preflist.region;
+    forwarding->tried = forwarding->own_tried;
+    memset(forwarding->refusals, MESSAGE_DONE, sizeof(forwarding->refusals));
+    cluster_preflist_in(requests->cluster, &request->preflist, forwarding->own_region);
+    return REQUEST_PROPOSES;
+}
