@@ -25,6 +25,7 @@ fuzzers = {
   'seal': proto_dep,
   'terms': [terms_dep, dep_jansson],
   'token': proto_dep,
+  'transaction': proto_dep,
 }
 
 # `ninja fuzzers` builds them. Any build with clang can replay the corpus. To find new inputs, the

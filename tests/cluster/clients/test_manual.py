@@ -61,7 +61,7 @@ def test_the_protocol_pages_are_complete():
         return found
     client, node = map(read, REFERENCES)
     client += ''.join(read(path) for path in {path for path, _ in links(REFERENCES[0])} if path in pages())
-    methods = rows('rpc_methods.h', r'^ +X\(\w+, +"(\w+)"')
+    methods = rows('rpc_methods.h', r'^ +X\(\w+, +"(\w+)"(?!.*refuse_internal)')
     options = rows('rpc_option_table.h', r'^ +X\(\w+, (\w+),')
     kinds = rows('message.h', r'^ +\(\w+, (\d+),')
     messages = node.split('\n## Messages')[1].split('\n### ')[0]
