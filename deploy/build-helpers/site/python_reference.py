@@ -31,6 +31,7 @@ def pages() -> dict[str, str]:
     errors = [name for name in others if Exception in getattr(getattr(shoal, name), '__mro__', ())]
     groups |= {'Errors': errors, 'Types': [name for name in others if name not in errors]}
     texts = {title: ''.join(map(with_inherited, names)) for title, names in groups.items()}
+    texts['Ops'] = entry('shoal.op')
     texts['Testing'] = entry('shoal.testing') + entry('shoal.pytest_plugin')
     texts['Django'] = entry('shoal.django.cache') + entry('shoal.django.sessions')
     return {f'python/{title}.md': f'# {title} in Python\n{text}' for title, text in texts.items()}
