@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /// <reference types="node" />
 import type {
-  AddOptions, BucketOptions, Callback, Change, ChangeOptions, ClientOptions, Codec, Data, DeleteOptions, Deletes,
-  DropOptions, FollowOptions, GetManyOptions, GetOptions, ListOptions, LockOptions, MapChange, PutManyOptions,
-  PutOptions, Puts, QueryOptions, RegisterAddOptions, RegisterDeleteManyOptions, RegisterDeletes, RegisterDropOptions,
-  RegisterListOptions, RegisterModifyOptions, RegisterPutManyOptions, RegisterPutOptions, RegisterPuts,
-  RegisterTouchOptions, RegisterWatchOptions, RegisterWriteOptions, SessionStoreOptions, SetChange,
-  TimeoutOptions, TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions,
+  AddOptions, BucketOptions, Callback, Change, ChangeOptions, ClientOptions, Codec, CommitOptions, Data, DeleteOptions,
+  Deletes, DropOptions, FollowOptions, GetManyOptions, GetOptions, ListOptions, LockOptions, MapChange, OpAddOptions,
+  OpCheckOptions, OpDeleteOptions, OpPutOptions, PutManyOptions, PutOptions, Puts, QueryOptions, RegisterAddOptions,
+  RegisterBucket, RegisterDeleteManyOptions, RegisterDeletes, RegisterDropOptions, RegisterInput, RegisterListOptions,
+  RegisterModifyOptions, RegisterName, RegisterPutManyOptions, RegisterPutOptions, RegisterPuts, RegisterTouchOptions,
+  RegisterValue, RegisterWatchOptions, RegisterWriteOptions, SessionStoreOptions, SetChange, TimeoutOptions,
+  TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions,
 } from './lib/argument_types.js';
 
 export * from './lib/argument_types.js';
@@ -427,6 +428,46 @@ export interface BucketRegisters<Value = Buffer, Input = Value> {
   /** Deletes the bucket's registers, and returns their number. See {@link Registers.drop}. */
   drop(options?: RegisterDropOptions): Promise<number>;
 }
+
+/** One part of a commit, as the functions of {@link op} return it. You may use it in several commits. */
+declare class Op {
+  /** Only {@link op} makes one. */
+  private constructor();
+  /** Keeps other objects with a bucket and a key from passing as ops. */
+  private readonly item: unknown;
+  /** The bucket of its register. */
+  readonly bucket: Buffer;
+  /** The key of its register. */
+  readonly key: Buffer;
+}
+export type { Op };
+
+/**
+ * Makes the ops of {@link Client.commit} and {@link Client.transact}: `put`, `add`, `delete` and `check`. An op only
+ * describes a change or a condition, and does nothing until you commit it.
+ *
+ * An op takes at most one condition. A condition or bound that is undefined or null is a TypeError, because the op
+ * would otherwise go ahead without it.
+ */
+export const op: {
+  /**
+   * Replaces a register's value. The value is encoded now, so later changes of the object do not count. It expires only
+   * with `ttlMs`, `keepTtl` or the expiry of a handle.
+   */
+  put<In extends RegisterBucket>(bucket: In, key: Data, value: RegisterInput<In>, options?: OpPutOptions): Op;
+  /**
+   * Adds to a register that holds decimal digits, by default 1. A sum below `min` or above `max` is a {@link Conflict}.
+   * It needs no read, so on a busy register it succeeds where a put with `ifMatch` would have to try again.
+   */
+  add(bucket: RegisterBucket, key: Data, amount?: number | bigint, options?: OpAddOptions): Op;
+  /** Removes a register's value. Without a condition, it also succeeds if there is none. */
+  delete(bucket: RegisterBucket, key: Data, options?: OpDeleteOptions): Op;
+  /**
+   * Makes the commit depend on a register that it does not change. A lock's token does not suit `ifMatch`, because each
+   * renewal raises the version. {@link Client.transact} shows how to commit only while you hold a lock.
+   */
+  check(bucket: RegisterBucket, key: Data, options: OpCheckOptions): Op;
+};
 
 /** Renews itself until it is released or lost, or nothing refers to it or its signal. It does not keep the process alive. */
 export interface Lock {
@@ -891,6 +932,71 @@ export class Client {
   /** Returns a handle for one bucket, with default options. Without a `codec`, its values come back as Buffers. */
   bucket(name: Data, options?: BucketOptions): Bucket<Buffer, Data>;
   /**
+   * Changes several registers at one moment, or none of them. They may lie in any buckets. The client repeats a commit at
+   * another node if necessary, and it still counts once.
+   * @param ops - What the functions of {@link op} return, each for another register.
+   * @throws {@link Conflict} if a condition or bound does not hold. Nothing was changed. Its `op` is the first such op,
+   * and `index` is the place of that in your array. So if one op tells whether the work was done before, put it first.
+   * @throws {@link BadRequest} if a register is named twice, or an `add` finds no number.
+   * @throws {@link TooLarge} if the commit exceeds the nodes' limits, at present 100 ops and 4 MiB.
+   * @throws {@link ShoalError} as for {@link Registers.get}. With `mayApply`, all ops may have been applied.
+   * @example
+   * ```ts
+   * await db.registers.put('shelf', 'honey', '0');
+   * try {
+   *   await db.commit([op.put('sales', 'o1', 'honey', { ifAbsent: true }), op.add('shelf', 'honey', -1, { min: 0 })]);
+   * } catch (error) {
+   *   if (!(error instanceof Conflict)) throw error;
+   *   console.log(error.index === 0 ? 'ordered before' : 'sold out');  // sold out
+   * }
+   * ```
+   */
+  commit(ops: Iterable<Op>, options?: CommitOptions): Promise<void>;
+  /**
+   * Reads several registers at one moment, so it never shows half of a commit.
+   * @param names - Pairs `[bucket, key]`, each for another register. A bucket is a name, or the `registers` of a bucket
+   * handle, whose codec then decodes the value.
+   * @returns What {@link Registers.get} returns for each register, in the order of `names`.
+   * @throws {@link TooLarge} if the snapshot exceeds the nodes' limits, at present 100 registers and 16 MiB.
+   * @throws {@link ShoalError} as for {@link Registers.get}.
+   * @example
+   * ```ts
+   * await db.registers.put('rooms', '101', 'ann');
+   * const [taken, free] = await db.snapshot([['rooms', '101'], ['rooms', '102']]);
+   * console.log(String(taken.value), free.value);  // ann null
+   * ```
+   */
+  snapshot<List extends readonly RegisterName[]>(names: readonly [...List], options?: TimeoutOptions):
+    Promise<{ -readonly [At in keyof List]: Register<RegisterValue<List[At][0]>> }>;
+  /**
+   * Reads a snapshot, and commits the ops that `plan` makes of it. If one of these registers has changed meanwhile, it
+   * pauses briefly and begins again. The timeout covers all rounds.
+   *
+   * To commit only while you hold a lock, add its register to `names`, and let the plan compare `String(value)` with
+   * `lock.holder`.
+   * @param names - The registers to read, as for `snapshot`.
+   * @param plan - Gets one value for each name, which is null if that register is absent, and returns an array of ops. It
+   * may be async. **It may run several times,** and only its last result counts. To change nothing, return `[]` or throw.
+   * The ops may name further registers, and only those may have a condition.
+   * @throws {@link Conflict} if the snapshot was still current, but a condition or bound of your ops does not hold.
+   * @throws {@link Timeout} if the time is over, perhaps because other clients kept changing the registers.
+   * @throws {@link ShoalError} as for `commit`. With `mayApply`, the last ops may have been applied.
+   * @example
+   * ```ts
+   * const wallets = db.bucket('wallets', { codec: JSON }).registers;
+   * await wallets.put('ann', 100);
+   * await db.transact([[wallets, 'ann'], [wallets, 'bob']], (ann, bob) => {
+   *   if ((ann ?? 0) < 30) throw new Error('too little money');
+   *   return [op.put(wallets, 'ann', ann - 30), op.put(wallets, 'bob', (bob ?? 0) + 30)];
+   * });
+   * console.log((await wallets.get('bob')).value);  // 30
+   * ```
+   */
+  transact<List extends readonly RegisterName[]>(
+    names: readonly [...List],
+    plan: (...values: { [At in keyof List]: RegisterValue<List[At][0]> | null }) => Iterable<Op> | Promise<Iterable<Op>>,
+    options?: TimeoutOptions): Promise<void>;
+  /**
    * Waits until it holds the lock, which is the register with this name. **A lock can be lost while you hold it,** so
    * pass its `signal` to the work that it protects.
    * @returns The lock, which renews itself until you release it.
@@ -941,6 +1047,10 @@ export class BadRequest extends ShoalError {}
 export class Conflict extends ShoalError {
   /** The register's present version; 0 if it is absent. */
   readonly version: number;
+  /** After `commit` or `transact`, the place in your array of the first op that has failed. */
+  readonly index?: number;
+  /** That op. It is not enumerable, so that a logged error does not show its key. */
+  readonly op?: Op;
 }
 /** The context can no longer be used, for example because the cluster's key was replaced. Read the key again. */
 export class ContextExpired extends ShoalError {}

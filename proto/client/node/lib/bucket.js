@@ -56,7 +56,7 @@ async function decodedAll(call, decode) {
 }
 
 /** @implements {RegistersApi<any>} */
-class BucketRegisters {
+export class BucketRegisters {
   #registers;
   #name;
   #codec;
@@ -68,6 +68,15 @@ class BucketRegisters {
     this.#name = name;
     this.#codec = codec;
     this.#defaults = defaults;
+  }
+
+  /** What a transaction needs of a handle. Returns nothing for any other value. @param {unknown} handle */
+  static inside(handle) {
+    if (!(handle instanceof BucketRegisters)) return undefined;
+    return {
+      registers: handle.#registers, name: handle.#name, codec: handle.#codec,
+      options: handle.#options.bind(handle), decoded: handle.#decoded.bind(handle),
+    };
   }
 
   /** @type {RegistersApi<any>['get']} */

@@ -13,6 +13,7 @@ import { DECODE, Follower } from './following/follower.js';
 import { Lock, Locks } from './lock.js';
 import { many } from './batches/many.js';
 import { KNOWN, checkTimeout, exact, given, literal, protocolOptions, splitOptions, toBytes } from './options.js';
+import { Callers } from './register_write.js';
 import { Registers } from './registers.js';
 import { Request, readOf } from './request.js';
 import { scan } from './scan.js';
@@ -20,6 +21,7 @@ import {
   asksForTls, defaultLevel, defaultNodes, defaultToken, environmentNamesNodes, parseNodes, parseRegions, parseUrl, parseZone,
 } from './settings.js';
 import { Tls } from './tls.js';
+import { Transactions } from './transactions.js';
 import { FIRST_TURN_MS, Turn } from './turns.js';
 import { changes, waiting } from './watch.js';
 
@@ -27,6 +29,7 @@ export {
   BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout, TooLarge,
   TooManySiblings, Unauthorized, Unavailable, WrongType,
 } from './errors.js';
+export { op } from './ops.js';
 export { MISSING } from './query.js';
 export { sessionStore } from './session_store.js';
 
@@ -49,6 +52,7 @@ export class Client {
   #timeoutMs;
   #onRequest;
   #registers;
+  #transactions;
   /** @type {Lines} */
   #updates = new Map();
   #locks = new Locks();
@@ -80,8 +84,10 @@ export class Client {
     this.#cluster.level = checked.consistency ?? defaultLevel();
     this.#timeoutMs = checked.timeout_ms ?? 5000;
     this.#onRequest = checked.on_request;
+    const callers = new Callers();
     /** @type {Api['registers']} */
-    this.registers = this.#registers = new Registers((names, sent) => this.#request(names, sent), this.#timeoutMs);
+    this.registers = this.#registers = new Registers((names, sent) => this.#request(names, sent), callers, this.#timeoutMs);
+    this.#transactions = new Transactions(this.#registers, (sent) => this.#request(null, sent), callers, this.#timeoutMs);
     if (warning) this.#cluster.log('warn', warning);
   }
 
@@ -270,6 +276,21 @@ export class Client {
   /** @param {Data} name @param {Options} [options] @returns {import('../index.js').Bucket<any>} */
   bucket(name, options) {
     return new Bucket(this, name, options);
+  }
+
+  /** @type {Api['commit']} */
+  commit(ops, options) {
+    return this.#transactions.commit(ops, options);
+  }
+
+  /** @type {Api['snapshot']} */
+  snapshot(names, options) {
+    return /** @type {Promise<any>} */ (this.#transactions.snapshot(names, options));
+  }
+
+  /** @type {Api['transact']} */
+  transact(names, plan, options) {
+    return this.#transactions.transact(names, plan, options);
   }
 
   /** @type {Api['lock']} */

@@ -7,7 +7,7 @@ import { drop } from './drop.js';
 import { Conflict, Timeout, errorOf, incompleteWarner } from './errors.js';
 import { checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
 import { manyRegisters } from './batches/register_many.js';
-import { Callers, RegisterWrite } from './register_write.js';
+import { RegisterWrite } from './register_write.js';
 import { scan } from './scan.js';
 import { PAUSE_MS_MAX, backoffMs } from './schedule.js';
 import { FIRST_TURN_MS, Turn } from './turns.js';
@@ -16,6 +16,7 @@ import { Watch, changes } from './watch.js';
 /** @import { Data, Register, Registers as Api } from '../index.js' */
 /** @import { Answer } from './connection.js' */
 /** @import { KNOWN, Options } from './options.js' */
+/** @import { Callers } from './register_write.js' */
 /** @import { Request } from './request.js' */
 
 /** @param {Answer} answer */
@@ -24,7 +25,7 @@ function versionOf({ version }) {
 }
 
 /** @param {Answer} answer @returns {Register} */
-function registerOf(answer) {
+export function registerOf(answer) {
   const register = { value: answer.value ?? null, ...versionOf(answer) };
   return answer.expires_ms ? { ...register, expiresMs: Number(answer.expires_ms) } : register;
 }
@@ -35,12 +36,15 @@ function entryOf({ bucket, key, values }, withValue) {
   return { bucket, key, ...withValue && { value }, ...rest, ...values[0].unsettled && { unsettled: true } };
 }
 
-/** Settles like `result`, or fails at the deadline. @template T @param {T} result @param {number} deadline */
-async function inTime(result, deadline) {
+/**
+ * Settles like `result`, or fails at the deadline.
+ * @template T @param {T} result @param {number} deadline @param {string} source the function that has returned it
+ */
+export async function inTime(result, deadline, source) {
   if (!('then' in Object(result))) return result;
   let timer;
   const expiry = new Promise((_, reject) => {
-    timer = setTimeout(() => reject(errorOf('timeout', 'the function of modify did not return in time')),
+    timer = setTimeout(() => reject(errorOf('timeout', `${source} did not return in time`)),
       Math.max(deadline - now(), 0));
   });
   try {
@@ -54,12 +58,16 @@ async function inTime(result, deadline) {
 export class Registers {
   #request;
   #timeoutMs;
-  #callers = new Callers();
+  #callers;
   /** @type {import('./turns.js').Lines} */
   #contenders = new Map();
 
-  /** @param {(names: [Data, Data] | null, options: Options) => Request} request @param {number} timeoutMs */
-  constructor(request, timeoutMs) {
+  /**
+   * @param {(names: [Data, Data] | null, options: Options) => Request} request @param {Callers} callers
+   * @param {number} timeoutMs
+   */
+  constructor(request, callers, timeoutMs) {
+    this.#callers = callers;
     this.#request = request;
     this.#timeoutMs = timeoutMs;
   }
@@ -210,7 +218,7 @@ export class Registers {
   async #modifyOnce(names, change, ttlMs, deadline) {
     const left = () => ({ timeoutMs: Math.max(Math.floor(deadline - now()), 1) });
     const { value: old, version: ifMatch } = await this.get(...names, left());
-    const changed = await inTime(change(old), deadline);
+    const changed = await inTime(change(old), deadline, 'the function of modify');
     if (changed === undefined) throw new TypeError('the function of modify must return a value, or null to delete');
     if (changed === null && old === null) return { value: null, version: 0 };
     if (now() >= deadline) throw errorOf('timeout', 'modify had no time left to write');
