@@ -36,10 +36,10 @@ async function attempt(call) {
 
 const outcomes = [];
 for (const { code, B, STALE, FRESH, OLD, NOW } of JSON.parse(readFileSync(0))) {
-  const { Client } = freshPackage();
+  const { Client, op } = freshPackage();
   const db = new Client(NODE, { timeoutMs: Number(timeoutMs) });
   const names = {
-    assert, Client, NODE, db, B, OLD, NOW, STALE: Buffer.from(STALE), FRESH: Buffer.from(FRESH),
+    assert, Client, op, NODE, db, B, OLD, NOW, STALE: Buffer.from(STALE), FRESH: Buffer.from(FRESH),
     b: kind === 'handle' ? db.bucket(B) : withBucket(db, B),
   };
   const call = () => new Function(...Object.keys(names), `return ${code}`)(...Object.values(names));

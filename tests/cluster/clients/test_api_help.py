@@ -149,7 +149,7 @@ def typescript_examples(directory):
     text = re.sub(r'^ *\* ?', '', ''.join(path.read_text() for path in DECLARATIONS), flags=re.M)
     examples = re.findall(r'```ts\n(.*?)```', text, re.S)
     assert len(examples) == text.count('@example') > 0
-    program = "import { Client, Conflict, MISSING } from 'shoal-client';\nconst db = new Client();\n"
+    program = "import { Client, Conflict, MISSING, op } from 'shoal-client';\nconst db = new Client();\n"
     program += ''.join(f'{{\n{example}}}\n' for example in examples)
     return program.replace('new Client()', f'new Client(null, {{ timeoutMs: {REQUEST_TIMEOUT_MS} }})')
 

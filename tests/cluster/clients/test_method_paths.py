@@ -16,7 +16,8 @@ from harness.python_client import shoal
 
 pytestmark = pytest.mark.quick
 
-PARAMETERS = dict(re.findall(r'^ +X\(\w+, +"(\w+)", +\w+, +(\w+),',
+# Only nodes send the steps of a transaction.
+PARAMETERS = dict(re.findall(r'^ +X\(\w+, +"(\w+)", +\w+, +(\w+),(?! +RPC_STEP,)',
                              (CLIENTS / '../wire/rpc_methods.h').read_text(), re.M))
 WAYS = {'python': mistakes.run_python, 'node': mistakes.run_node_js, 'go': mistakes.run_go,
         'c': mistakes.run_c, 'http': mistakes.run_http, 'tool': mistakes.run_tool}
@@ -48,7 +49,9 @@ def test_each_method_has_a_line_for_each_way():
 @each_way
 def test_each_method_reaches_the_node(cluster, way):
     def arrived(method, bucket):
-        return any(PARAMETERS[method] in ('NOTHING', 'PACKED') or params[0] in (bucket, bucket.encode())
+        return any(PARAMETERS[method] in ('NOTHING', 'PACKED')
+                   or (params[0][0]['bucket'] if PARAMETERS[method] == 'ITEMS' else params[0])
+                   in (bucket, bucket.encode())
                    for params in proxy.heard(method))
 
     proxy, = behind_proxies(cluster, 'a')

@@ -61,7 +61,7 @@ async def _attempt(code, names):
 
 async def _python_case(case, names):
     names |= {**case, 'STALE': bytes(case['STALE']), 'FRESH': bytes(case['FRESH']), 'shoal': shoal,
-              'struct': struct, 'types': types, 'timedelta': timedelta, 'xmlrpc': xmlrpc,
+              'struct': struct, 'types': types, 'timedelta': timedelta, 'xmlrpc': xmlrpc, 'op': shoal.op,
               'Repr': types.SimpleNamespace(dumps=repr, loads=repr)}
     with warnings.catch_warnings(record=True) as warned:
         warnings.simplefilter('ignore')
