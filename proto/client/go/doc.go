@@ -21,6 +21,12 @@
 // A register has exactly one value, and can be written on a condition. Use it where two clients
 // must not both succeed, as for a unique name, a stock or a lock: see [Registers].
 //
+// # Transactions
+//
+// [Client.Commit] changes several registers together or not at all, and [Client.Snapshot] reads several at
+// one moment. [Client.Transact] is the loop that reads, decides and commits, as for a transfer between two
+// accounts. Plain keys, counters, sets and maps have no transactions.
+//
 // # Secondary indexes
 //
 // To find JSON values by their fields, declare an index with [Client.DeclareIndex], whose example shows

@@ -17,7 +17,7 @@ var (
 	// ErrClosed means that the client was closed.
 	ErrClosed = errors.New("shoal: client is closed")
 	// ErrConflict means that the condition of a register's write did not hold, or that somebody
-	// else has the lock. Nothing was changed.
+	// else has the lock. Nothing was changed. After a commit, [ConflictIndex] tells which op has failed.
 	ErrConflict = errors.New("shoal: conflict")
 	// ErrContextExpired means that a causal context is no longer valid. Get the key again.
 	ErrContextExpired = errors.New("shoal: causal context has expired")

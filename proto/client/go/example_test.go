@@ -6,6 +6,7 @@ package shoal
 // importing it by its name would break `go mod tidy` for programs that use the old name.
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -258,4 +259,79 @@ func ExampleRegisters_Lock() {
 	check(err)
 	fmt.Println(lock.Unlock(ctx))
 	// Output: <nil>
+}
+
+func ExampleClient_Commit() {
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
+	defer db.Close()
+	orders, stock := db.Registers("orders"), db.Registers("stock")
+	_, err = stock.Put(ctx, "jam", []byte("1"))
+	check(err)
+
+	for _, id := range []string{"o1", "o1", "o2"} {
+		// The order comes first, so that a repeated one is not told that the jam is sold out.
+		err := db.Commit(ctx, []Op{OpPut(orders, id, []byte("jam"), IfAbsent()), OpAdd(stock, "jam", -1, Min(0))})
+		switch ConflictIndex(err) {
+		case 0:
+			fmt.Println(id, "was ordered before")
+		case 1:
+			fmt.Println(id, "is too late: sold out")
+		default:
+			check(err)
+			fmt.Println(id, "is ordered")
+		}
+	}
+	// Output:
+	// o1 is ordered
+	// o1 was ordered before
+	// o2 is too late: sold out
+}
+
+func ExampleClient_Transact() {
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
+	defer db.Close()
+	seats := db.Registers("seats")
+	check(db.Commit(ctx, []Op{OpPut(seats, "1A", []byte("ann")), OpPut(seats, "9C", []byte("bob"))}))
+
+	both := []Name{seats.Named("1A"), seats.Named("9C")}
+	check(db.Transact(ctx, both, func(seen []Register) ([]Op, error) {
+		if seen[0].Version == 0 || seen[1].Version == 0 {
+			return nil, errors.New("only taken seats can be swapped")
+		}
+		return []Op{OpPut(seats, "1A", seen[1].Value), OpPut(seats, "9C", seen[0].Value)}, nil
+	}))
+
+	seen, err := db.Snapshot(ctx, both)
+	check(err)
+	fmt.Printf("%s %s\n", seen[0].Value, seen[1].Value)
+	// Output: bob ann
+}
+
+func ExampleLock_Holder() {
+	ctx := context.Background()
+	db, err := Open("") // In your program, write shoal.Open, and so on.
+	check(err)
+	defer db.Close()
+	jobs, results := db.Registers("jobs"), db.Registers("results")
+	lock, err := jobs.Lock(ctx, "audit", 10*time.Second)
+	check(err)
+
+	publish := func() error {
+		return db.Transact(ctx, []Name{jobs.Named("audit")}, func(seen []Register) ([]Op, error) {
+			if !bytes.Equal(seen[0].Value, lock.Holder()) {
+				return nil, ErrLockLost
+			}
+			return []Op{OpPut(results, "audit", []byte("passed"))}, nil
+		})
+	}
+	fmt.Println(publish())
+	check(lock.Unlock(ctx))
+	fmt.Println(publish())
+	// Output:
+	// <nil>
+	// shoal: lock is lost
 }

@@ -19,7 +19,7 @@ const (
 // program dies, the lock expires after its ttl.
 //
 // A lock can be lost, for example while the program is paused or cut off. So do the protected work
-// with [Lock.Context], and let other systems check [Lock.Token].
+// with [Lock.Context], and let other systems check [Lock.Token]. For writes of registers, see [Lock.Holder].
 type Lock struct {
 	registers *Registers
 	key       string
@@ -296,6 +296,13 @@ func (l *Lock) lose(reason string) {
 // Token returns the fencing token, which is higher for each new holder of the lock. A system that
 // refuses tokens below the highest that it has seen is safe from a holder that has lost the lock.
 func (l *Lock) Token() uint64 { return l.token }
+
+// Holder returns the value that the lock's register has for as long as this Lock holds it. No other Lock
+// has the same one.
+//
+// To write registers only while you hold the lock, also name the lock's register in [Client.Transact], and
+// let the plan compare its value with Holder. The commit then cannot succeed after the lock has been lost.
+func (l *Lock) Holder() []byte { return append([]byte(nil), l.holder...) }
 
 // Context returns a context that is canceled when the lock is lost or unlocked. Without a renewal,
 // that happens before the nodes let anybody else have the lock. After a loss, the context's cause

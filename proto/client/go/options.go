@@ -133,10 +133,10 @@ func IfExists() Option { return flag(optIfExists, true) }
 // absent register, so you can always pass the version of a get.
 func IfVersion(version uint64) Option { return Option{id: optIfMatch, number: int64(version)} }
 
-// Min lets [Registers.Add] succeed only if the sum is at least n.
+// Min lets [Registers.Add] or [OpAdd] succeed only if the sum is at least n.
 func Min(n int64) Option { return Option{id: optMin, number: n} }
 
-// Max lets [Registers.Add] succeed only if the sum is at most n.
+// Max lets [Registers.Add] or [OpAdd] succeed only if the sum is at most n.
 func Max(n int64) Option { return Option{id: optMax, number: n} }
 
 // Prefix limits a scan, a listing, a follower or a drop to the keys that begin with prefix.

@@ -22,6 +22,8 @@ const (
 // [IfAbsent]. It fails with [ErrConflict] if that does not hold. A write takes effect at most once,
 // however often the client repeats it. Every call takes [Timeout], and single writes take
 // [RequestID] and [Retry].
+//
+// To change several registers together, use [Client.Commit] or [Client.Transact].
 type Registers struct{ handle }
 
 // Registers returns the registers of a bucket. It makes no request. The options are the defaults
@@ -129,9 +131,7 @@ func (g *Registers) Modify(ctx context.Context, key string, change func(Register
 
 func (whole *request) modify(change func(Register) ([]byte, error)) (Register, error) {
 	c, ctx, key := whole.client, whole.ctx, whole.key
-	// No round begins in the last tenth of the time, because a put that times out leaves its outcome open.
-	span := whole.span()
-	lastRound := whole.deadline - span/10
+	span, lastRound := whole.span(), whole.lastRound()
 	turn := c.join(lineName{toModify, whole.bucket, key}, whole.term)
 	var err *Error
 	defer func() { turn.leave(err == nil) }()
@@ -170,10 +170,19 @@ func (whole *request) modify(change func(Register) ([]byte, error)) (Register, e
 		}
 		err = c.sleep(ctx, least(c.backoff(round), lastRound-now()))
 	}
+	return Register{}, whole.outcomeOfRounds(err)
+}
+
+// lastRound is the moment from which a call that reads and then writes begins no further round. It leaves
+// a tenth of the time, because a write that times out leaves its outcome open.
+func (whole *request) lastRound() moment { return whole.deadline - whole.span()/10 }
+
+// outcomeOfRounds returns the error of such a call if none of its rounds has written.
+func (whole *request) outcomeOfRounds(err *Error) *Error {
 	if err = whole.outcome(err); err.Code == "timeout" && whole.byContext && err.cause == nil {
 		err.cause = context.DeadlineExceeded
 	}
-	return Register{}, err
+	return err
 }
 
 // List returns the registers in no particular order. It is not linearizable. It takes [Prefix],

@@ -10,7 +10,7 @@ import "time"
 type Report struct {
 	// Call names the method, for example "Bucket.Get".
 	Call string
-	// Bucket is empty for [Client.Ping].
+	// Bucket is empty for [Client.Ping] and for transactions.
 	Bucket string
 	// Node is the address that was asked last, or empty if nothing was sent.
 	Node string

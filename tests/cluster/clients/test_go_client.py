@@ -2,6 +2,7 @@
 """The Go client: its own tests with the race detector, its README, and what needs a special cluster.
 The tables that all clients share have a test for Go in their own files."""
 import contextlib
+import functools
 import os
 import pathlib
 import random
@@ -13,7 +14,7 @@ import time
 import pytest
 
 from harness.certificates import Authority, replace, use_tls
-from harness.client_rules import LICENCE, execute
+from harness.client_rules import LICENCE, behind_proxies, execute
 from harness.cluster import SLOW_S, environment, wait_delivered, wait_whole
 from harness.go_client import PACKAGE, driver, go, run_own_tests
 from harness.tokens import start_with_tokens
@@ -49,13 +50,15 @@ def test_a_module_outside_the_checkout_follows_the_readme(cluster, old_name):
     go(module, 'mod', 'init', 'shop')
     for command in re.findall(r'^    ((?:mkdir|cp|go) .*)', readme, re.M):
         execute(module, 'sh', '-c', command.replace('CLONE', str(PACKAGE.parents[2])))
-    program, registry, test = re.findall(r'```go\n(.*?)```', readme, re.S)
+    program, shop, registry, test = re.findall(r'```go\n(.*?)```', readme, re.S)
     (module / 'main.go').write_text(program.replace('127.0.0.1:7401', node.address))
-    (module / 'registry').mkdir()
-    (module / 'registry/main.go').write_text(registry.replace('127.0.0.1:7401', node.address))
+    for name, text in ('shop', shop), ('registry', registry):
+        (module / name).mkdir()
+        (module / name / 'main.go').write_text(text.replace('127.0.0.1:7401', node.address))
     (module / 'main_test.go').write_text(test)
     go(module, 'mod', 'tidy')
     assert go(module, 'run', '.') == re.search(r'// (\[.*\n)', program)[1]
+    assert go(module, 'run', './shop') == '4 3\n'
     assert go(module, 'run', './registry') == 'map[web/1:10.0.0.1:80]\nmap[]\n'
     go(module, 'test', '-vet=off', '.')
     if not old_name:
@@ -110,6 +113,50 @@ def test_it_reads_the_pem_files_that_openssl_reads(cluster, monkeypatch):
         trusted.write_text(other + marked(*flags))
         with opened(f'shoals://localhost:{node.client_port}?timeout_ms=30000') as way:
             assert way('get', 'b', 'k', {}).code == code, flags
+
+
+def transferred(node):
+    """What the driver's transactions have added to b/k, and to b/a."""
+    return [int(node.call('register_get', 'b', key)['value'] or 0) for key in 'ka']
+
+
+@pytest.mark.parametrize('call, is_killed', [('commit', False), ('commit', True), ('transact', False)])
+def test_a_commit_whose_answer_is_lost_counts_once(cluster, call, is_killed):
+    def lose_first_answer(proxy, result):
+        if 'versions' in result and not losers:
+            losers.append(proxy)
+            if is_killed:
+                proxy.node.kill()
+            raise ConnectionResetError  # The proxy passes no further answer on this connection.
+
+    proxies, losers = behind_proxies(cluster), []
+    for proxy in proxies:
+        proxy.edit = functools.partial(lose_first_answer, proxy)
+    with opened(f'shoal://{",".join(proxy.address for proxy in proxies)}?timeout_ms=30000') as way:
+        assert way(call, 'b', 'k', {}).code == 'ok'
+    others = [proxy for proxy in proxies if proxy not in losers]
+    first = losers[0].heard('register_commit')[0][-1]
+    repeats = [options for proxy in others for _, options in proxy.heard('register_commit')]
+    assert repeats and all(each['retry'] and each['request_id'] == first['request_id'] for each in repeats)
+    assert transferred(others[0].node) == [1, -1]
+
+
+def test_transact_does_not_plan_again_after_a_commit_that_may_apply(cluster):
+    proxy, = behind_proxies(cluster, 'a')
+    proxy.faults['register_commit'] = ['timeout', 'too slow', {'may_apply': True}]
+    with opened(f'shoal://{proxy.address}?timeout_ms=30000') as way:
+        assert (way('transact', 'b', 'k', {}).code, way.may_apply) == ('timeout', True)
+    assert len(proxy.heard('register_snapshot')) == len(proxy.heard('register_commit')) == 1
+
+
+def test_a_transaction_goes_only_to_a_node_that_lists_its_method(cluster):
+    proxy, = behind_proxies(cluster, 'a')
+    proxy.unlisted = 'register_commit', 'register_snapshot'
+    with opened(f'shoal://{proxy.address}?timeout_ms=30000') as way:
+        for call in 'commit', 'snapshot', 'transact':
+            outcome = way(call, 'b', 'k', {})
+            assert (outcome.code, way.may_apply) == ('refused', False) and '0.15' in outcome.message
+    assert not any(map(proxy.heard, proxy.unlisted))
 
 
 def test_nothing_is_lost_or_counted_twice_while_nodes_fail(cluster):

@@ -33,7 +33,7 @@ from harness.regions import found, lag_ms
 from harness.reloading import differing, reload
 from harness.soak_absences import FAST, given_up, wait_given_up, wait_returned
 from harness.verdict import answer_of
-from harness.ways import ways_through
+from harness.ways import Go, ways_through
 
 pytestmark = pytest.mark.upgrade
 
@@ -624,6 +624,26 @@ def start_release_6(cluster, **settings):
         node.start()
     wait_voting(nodes)
     return nodes
+
+
+def test_go_refuses_transactions_until_the_last_node_of_0_14_is_upgraded(cluster):
+    """The buckets lead to either node. The old one would close the connection at a large commit, whose
+    outcome would then be open."""
+    nodes = new, old = cluster.add_group('ab', partitions=16, loops=1)
+    old.program = old_tree(last_release.V0_14) / 'build' / last_release.SHOALD
+    wait_voting([node.start() for node in nodes])
+    with contextlib.closing(Go(old)) as way:
+        messages = set()
+        for call, number in itertools.product(['commit', 'large_commit', 'snapshot', 'transact'], range(8)):
+            outcome = way(call, f'b{number}', 'k', {})
+            assert (outcome.code, way.may_apply) == ('refused', False), outcome
+            messages.add(outcome.message)
+        assert any(f'{old.address} is too old' in message for message in messages), messages
+        old.stop()
+        old.program = SHOALD
+        wait_voting([old.start(), new])
+        wait_features(nodes)
+        assert [way(call, 'b', 'k', {}).code for call in ('transact', 'large_commit')] == ['ok', 'ok']
 
 
 @pytest.mark.old_releases

@@ -201,6 +201,8 @@ func perform(db *shoal.Client, call, bucket, key string, opts, defaults []shoal.
 	changed := func(c shoal.Changed, err error) error { replies = c.Replies; return err }
 	items, prefixed := []shoal.Item{{Key: key, Value: value}}, append([]shoal.Option{shoal.Prefix(key)}, opts...)
 	add := func() error { _, _, err := g.Add(ctx, key, 1, opts...); return err }
+	pair := []shoal.Name{g.Named(key), g.Named("a")} // The transactions move 1 from the second to the first.
+	transfer := []shoal.Op{shoal.OpAdd(g, key, 1), shoal.OpAdd(g, "a", -1)}
 	err := map[string]func() error{
 		"get":       func() error { o, err := b.Get(ctx, key, opts...); replies = o.Replies; return err },
 		"read":      func() error { o, err := b.GetTyped(ctx, key, opts...); replies = o.Replies; return err },
@@ -235,6 +237,18 @@ func perform(db *shoal.Client, call, bucket, key string, opts, defaults []shoal.
 		"short_try_lock": func() error { return failure(g.TryLock(ctx, key, 100*time.Millisecond)) },
 		"register_add":   add,
 		"register":       add,
+		"commit":         func() error { return db.Commit(ctx, transfer, opts...) },
+		"snapshot":       func() error { return failure(db.Snapshot(ctx, pair, opts...)) },
+		"transact": func() error {
+			return db.Transact(ctx, pair, func([]shoal.Register) ([]shoal.Op, error) { return transfer, nil }, opts...)
+		},
+		"large_commit": func() error {
+			var puts []shoal.Op
+			for i := 0; i < 100; i++ {
+				puts = append(puts, shoal.OpPut(g, strconv.Itoa(i), make([]byte, 40000), shoal.IfAbsent()))
+			}
+			return db.Commit(ctx, puts, opts...)
+		},
 		"modify": func() error {
 			return failure(g.Modify(ctx, key, func(old shoal.Register) ([]byte, error) {
 				return []byte(strconv.FormatUint(old.Version%10, 10)), nil

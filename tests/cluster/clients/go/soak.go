@@ -46,7 +46,7 @@ func soak(lines *bufio.Scanner) {
 	db := must(shoal.Open(os.Args[2]))
 	defer db.Close()
 	b, g := db.Bucket("soak", shoal.Consistency(shoal.Quorum)), db.Registers("soak")
-	var tallies [5]tally
+	var tallies [7]tally
 	var serial, token, watched atomic.Int64
 	var stored sync.Map
 	work := [len(tallies)]func() error{
@@ -76,6 +76,10 @@ func soak(lines *bufio.Scanner) {
 			lock.Unlock(ctx)
 			return nil
 		},
+		func() error {
+			return db.Commit(ctx, []shoal.Op{shoal.OpAdd(g, "sent", 1), shoal.OpAdd(g, "received", 1)})
+		},
+		func() error { return db.Transact(ctx, []shoal.Name{g.Named("left"), g.Named("right")}, raisingBoth(g)) },
 	}
 	running, stop := context.WithCancel(ctx)
 	defer stop()
@@ -100,7 +104,7 @@ func soak(lines *bufio.Scanner) {
 	}()
 	for lines.Scan() && lines.Text() == "progress" {
 		for _, count := range []*atomic.Int64{&tallies[0].sure, &tallies[1].sure, &tallies[2].sure, &tallies[3].sure,
-			&tallies[4].sure, &watched} {
+			&tallies[4].sure, &tallies[5].sure, &tallies[6].sure, &watched} {
 			for goal := count.Load() + 3; count.Load() < goal; {
 				time.Sleep(10 * time.Millisecond)
 			}
@@ -115,11 +119,28 @@ func soak(lines *bufio.Scanner) {
 
 func number(digits []byte) int { return must(strconv.Atoi("0" + string(digits))) }
 
-func checkSoak(b *shoal.Bucket, g *shoal.Registers, tallies *[5]tally, stored *sync.Map) {
+// raisingBoth returns a plan that adds 1 to two registers, which must be equal in every snapshot.
+func raisingBoth(g *shoal.Registers) func([]shoal.Register) ([]shoal.Op, error) {
+	return func(seen []shoal.Register) ([]shoal.Op, error) {
+		if !bytes.Equal(seen[0].Value, seen[1].Value) {
+			log.Fatalf("a snapshot shows half of a transaction: %q and %q", seen[0].Value, seen[1].Value)
+		}
+		next := []byte(strconv.Itoa(number(seen[0].Value) + 1))
+		return []shoal.Op{shoal.OpPut(g, seen[0].Key, next), shoal.OpPut(g, seen[1].Key, next)}, nil
+	}
+}
+
+func checkSoak(b *shoal.Bucket, g *shoal.Registers, tallies *[7]tally, stored *sync.Map) {
 	all := shoal.Consistency(shoal.All)
 	tallies[0].check("the counter", int(must(b.GetTyped(ctx, "counter", all)).Count))
 	tallies[1].check("the sum", number(must(g.Get(ctx, "sum")).Value))
 	tallies[3].check("the marks", number(must(g.Get(ctx, "marks")).Value))
+	for _, key := range []string{"sent", "received"} {
+		tallies[5].check(key, number(must(g.Get(ctx, key)).Value))
+	}
+	for _, key := range []string{"left", "right"} {
+		tallies[6].check(key, number(must(g.Get(ctx, key)).Value))
+	}
 	var keys []string
 	stored.Range(func(key, _ any) bool { keys = append(keys, key.(string)); return true })
 	for i, object := range must(b.GetMany(ctx, keys, all)) {
