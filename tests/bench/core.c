@@ -3,14 +3,16 @@
  * What the core costs for one operation: three whole nodes in a node_rig, whose links, clients and
  * disks are memory; nothing is sealed. Prints microseconds of CPU for an operation, summed over
  * the nodes; the rig's own time is not counted. First every key is inserted, then put with the
- * context of its last put, then read from two copies and from one. Then registers are written.
+ * context of its last put, then read from two copies and from one. Then registers are written,
+ * read, and used in pairs by commits and snapshots.
  * At last, JSON documents of 360 bytes are put: without an index, and then with an index of one
  * field, whose term first stays and then changes.
  * deploy/build trains the optimiser with this program, and treats as rare what it leaves out.
  *
  *     bench_core [operations] [keys] [waiting] [value size] [phase]
  *
- * The phases are put, get, get-one, register, document, same-term and new-term.
+ * The phases are put, get, get-one, register, register-get, commit, snapshot, document, same-term
+ * and new-term.
  * `waiting` requests are under way at once. Instructions, of the nodes alone and of one phase:
  *
  *     valgrind --tool=callgrind --toggle-collect=counted_turn bench_core 20000 20000 48 100 put */
@@ -48,6 +50,7 @@ struct phase {
     const char *name; /* NULL: it only creates the keys, and is not counted */
     enum rpc_method method;
     bool reads_one; /* `r: 1` */
+    bool has_pairs; /* it is a transaction of two registers */
     bool has_documents;
     bool changes_term; /* each put gives its document another city */
 };
@@ -67,7 +70,7 @@ struct bench {
     unsigned *at;                /* by slot: how many of its keys it has gone through */
     struct key *keys;
     uint8_t *value;
-    struct buffer scratch;
+    struct buffer scratch, items;
     bool counting;
     uint64_t core_ns;
 };
@@ -90,17 +93,18 @@ static unsigned key_of(const struct bench *bench, unsigned slot)
     return slot * share + bench->at[slot] % share;
 }
 
-/* Clients send the writes of a register to its first owner. */
+/* Clients send the requests for a register to its first owner, and transactions to that of their
+ * last register. */
 static unsigned node_for(const struct bench *bench, const struct rpc_request *request)
 {
     const struct cluster *cluster = &bench->rig.machines[0].whole.node->cluster;
     struct key_preflist preflist;
     unsigned node = 0;
 
-    if (request->method != RPC_REGISTER_PUT)
+    if (request->method == RPC_GET || request->method == RPC_PUT)
         return request->id % NODES;
-    operation_of(request)->preflist(cluster, cluster->epoch, request->bucket, request->key,
-                                    &preflist);
+    operation_of(&(struct rpc_request){.method = RPC_REGISTER_GET})
+        ->preflist(cluster, cluster->epoch, request->bucket, request->key, &preflist);
     while (node_rig_id(node) != preflist_member(&preflist, 0)->id)
         node++;
     return node;
@@ -120,6 +124,28 @@ static struct bytes document_of(const struct bench *bench, unsigned slot, char *
         number, number % 999, (number + (bench->phase.changes_term ? 1 + round * 37 : 0)) % CITIES);
 
     return bytes_of(room, (size_t)size);
+}
+
+/* The items of a transaction: the request's register, and that of the same key in another bucket.
+ */
+static struct bytes pair_of(struct bench *bench, const struct rpc_request *request)
+{
+    const struct bytes buckets[] = {bytes_of_string("accounts"), request->bucket};
+    const bool writes = request->method == RPC_REGISTER_COMMIT;
+    struct buffer *items = &bench->items;
+
+    buffer_clear(items);
+    pack_array(items, ARRAY_SIZE(buckets));
+    for (size_t i = 0; i < ARRAY_SIZE(buckets); i++) {
+        struct map_writer item = pack_map_open(items);
+
+        pack_bin(pack_key(&item, "bucket"), buckets[i]);
+        pack_bin(pack_key(&item, "key"), request->key);
+        if (writes)
+            pack_bin(pack_key(&item, "put"), request->value);
+        pack_map_close(&item);
+    }
+    return buffer_bytes(items);
 }
 
 static void send_request(struct bench *bench, unsigned slot)
@@ -146,7 +172,7 @@ static void send_request(struct bench *bench, unsigned slot)
         request.options.context = bytes_of(key->context, key->context_size);
         request.options.set = key->context_size ? RPC_OPTION_CONTEXT : 0;
     }
-    if (bench->phase.method != RPC_GET) {
+    if (rpc_methods[request.method].role != AUTH_READ) {
         request.value = bench->phase.has_documents
                             ? document_of(bench, slot, document)
                             : bytes_of(bench->value, bench->options.value_size);
@@ -154,6 +180,8 @@ static void send_request(struct bench *bench, unsigned slot)
         request_id_stamp(&request.options.request_id, node_rig_wall_ms(&bench->rig));
         bytes_store64(request.options.request_id.bytes + 8, bench->begun);
     }
+    if (bench->phase.has_pairs)
+        request.value = pair_of(bench, &request);
     buffer_clear(&bench->scratch);
     rpc_request_encode(&request, &bench->scratch);
     event.bytes = buffer_bytes(&bench->scratch);
@@ -269,7 +297,7 @@ static void run_phase(struct bench *bench, struct phase phase)
     wall_ns = clock_ns(CLOCK_MONOTONIC) - wall_ns;
     share = (double)bench->core_ns / (double)wall_ns;
     if (bench->counting) {
-        printf("%-9s %6.2f us, beside %.2f us of the driver\n", name,
+        printf("%-12s %6.2f us, beside %.2f us of the driver\n", name,
                (double)cpu_ns * share / 1e3 / (double)count,
                (double)cpu_ns * (1 - share) / 1e3 / (double)count);
     }
@@ -332,6 +360,32 @@ static void declare_index(struct bench *bench)
     bench->now_us = bench->rig.now_ms * 1000;
 }
 
+static void run_registers(struct bench *bench)
+{
+    const char *only = bench->options.only;
+
+    if (only && strncmp(only, "register", strlen("register")) != 0)
+        return;
+    run_phase(bench, (struct phase){.method = RPC_REGISTER_PUT});
+    run_phase(bench, (struct phase){.name = "register", .method = RPC_REGISTER_PUT});
+    run_phase(bench, (struct phase){.name = "register-get", .method = RPC_REGISTER_GET});
+}
+
+static void run_transactions(struct bench *bench)
+{
+    const char *only = bench->options.only;
+    struct phase phase = {.method = RPC_REGISTER_COMMIT, .has_pairs = true};
+
+    if (only && strcmp(only, "commit") != 0 && strcmp(only, "snapshot") != 0)
+        return;
+    run_phase(bench, phase);
+    phase.name = "commit";
+    run_phase(bench, phase);
+    phase.name = "snapshot";
+    phase.method = RPC_REGISTER_SNAPSHOT;
+    run_phase(bench, phase);
+}
+
 static void run_documents(struct bench *bench)
 {
     const char *only = bench->options.only;
@@ -355,6 +409,7 @@ static void stop(struct bench *bench)
 {
     node_rig_fini(&bench->rig);
     buffer_fini(&bench->scratch);
+    buffer_fini(&bench->items);
     mem_free(bench->keys);
     mem_free(bench->at);
     mem_free(bench->value);
@@ -386,9 +441,8 @@ int main(int argc, char **argv)
     run_phase(bench, (struct phase){.name = "put", .method = RPC_PUT});
     run_phase(bench, (struct phase){.name = "get", .method = RPC_GET});
     run_phase(bench, (struct phase){.name = "get-one", .method = RPC_GET, .reads_one = true});
-    if (!options.only || strcmp(options.only, "register") == 0)
-        run_phase(bench, (struct phase){.method = RPC_REGISTER_PUT});
-    run_phase(bench, (struct phase){.name = "register", .method = RPC_REGISTER_PUT});
+    run_registers(bench);
+    run_transactions(bench);
     run_documents(bench);
     stop(bench);
     return 0;
