@@ -21,6 +21,10 @@ MUST_CHECK int requests_check_time(const struct requests *requests, bool stores_
 void request_refuse_client(struct requests *requests, struct request_answer to,
                            const struct rpc_request *request, enum rpc_error error,
                            const char *why);
+/* Refuses a transaction that has not begun, because of the item with this index. */
+void request_refuse_item(struct requests *requests, uint64_t client,
+                         const struct rpc_request *request, const struct rpc_refusal *why,
+                         unsigned index);
 /* Checks that this node takes new requests of clients. Unless it returns 0, `why` says why not. */
 MUST_CHECK int admission_check_serving(const struct requests *requests, struct rpc_refusal *why);
 /* How soon a client should try again after a refusal with this code, or RPC_UNSAID. */

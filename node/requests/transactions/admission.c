@@ -174,15 +174,17 @@ static int by_name(const void *first, const void *second)
     return order != 0 ? order : bytes_compare(a->key, b->key);
 }
 
-/* Decodes and sorts the items in `block`. Unless it returns 0, `why` says what is wrong. */
-static int take_items(const struct env *env, struct transaction *txn, struct rpc_refusal *why)
+/* Decodes and sorts the items in `block`. Unless it returns 0, `why` says what is wrong, and
+ * `ret_index` with which item. */
+static int take_items(const struct env *env, struct transaction *txn, struct rpc_refusal *why,
+                      unsigned *ret_index)
 {
     struct reader items = {.rest = buffer_bytes(&txn->block)};
 
     for (unsigned i = 0; i < txn->count; i++) {
         struct transaction_item *item = &txn->items[i];
 
-        item->index = i;
+        item->index = *ret_index = i;
         if (rpc_item_decode(&items, txn->request.method, i, &item->asked, why) != 0)
             return RPC_E_REFUSED;
         if (item->asked.write.value.size > env->config.value_bytes_max) {
@@ -194,8 +196,9 @@ static int take_items(const struct env *env, struct transaction *txn, struct rpc
     qsort(txn->items, txn->count, sizeof(*txn->items), by_name);
     for (const struct transaction_item *item = txn->items; item < home_of(txn); item++) {
         if (by_name(item, item + 1) == 0) {
+            *ret_index = MAX(item[0].index, item[1].index);
             return rpc_refuse(why, RPC_BAD_REQUEST, "items %u and %u name the same register",
-                              MIN(item[0].index, item[1].index), MAX(item[0].index, item[1].index));
+                              MIN(item[0].index, item[1].index), *ret_index);
         }
     }
     return 0;
@@ -251,6 +254,7 @@ void transactions_begin(struct requests *requests, struct client *client,
     struct reader items;
     const unsigned count = rpc_items_open(decoded->value, &items, &why);
     struct transaction *txn;
+    unsigned faulty = 0;
 
     if (count == 0 || check_memory(requests->env, items.rest.size, &why) != 0) {
         requests_refuse(requests, client->id, decoded, why.error, why.message);
@@ -261,8 +265,8 @@ void transactions_begin(struct requests *requests, struct client *client,
     txn->request.value = bytes_of(NULL, 0); /* it points into the client's message */
     txn->reads = rpc_methods[decoded->method].role == AUTH_READ;
     buffer_append(&txn->block, items.rest.data, items.rest.size);
-    if (take_items(requests->env, txn, &why) != 0) {
-        requests_refuse(requests, client->id, decoded, why.error, why.message);
+    if (take_items(requests->env, txn, &why, &faulty) != 0) {
+        request_refuse_item(requests, client->id, decoded, &why, faulty);
     } else if (token_allows(requests, client, txn)) {
         txn->client = client->id;
         txn->charged = txn->held;
