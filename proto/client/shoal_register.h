@@ -194,6 +194,10 @@ SHOAL_MUST_CHECK int shoal_lock_wait(struct shoal_lock *lock);
 enum shoal_lock_state shoal_lock_state(struct shoal_lock *lock);
 /* The fencing token: higher than that of every earlier holder. 0: the lock was never held. */
 uint64_t shoal_lock_token(const struct shoal_lock *lock);
+/* Returns the value that the lock's register has while this lock holds it: the holder's name and
+ * random characters. With it, a commit can depend on the lock (shoal_transaction.h). The view lives
+ * as long as the lock. */
+struct shoal_bytes shoal_lock_holder(const struct shoal_lock *lock);
 /* Returns the time, on the clock of shoal_now_us, at which the lock is lost unless it is renewed.
  * Returns 0 if the lock is not held. */
 uint64_t shoal_lock_until_us(const struct shoal_lock *lock);

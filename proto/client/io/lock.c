@@ -58,6 +58,11 @@ uint64_t shoal_lock_token(const struct shoal_lock *lock)
     return lock && lock->lease.granted ? lock->lease.token : 0;
 }
 
+struct shoal_bytes shoal_lock_holder(const struct shoal_lock *lock)
+{
+    return lock ? shoal_view(lock->value.data, lock->value.size) : shoal_view(NULL, 0);
+}
+
 uint64_t shoal_lock_until_us(const struct shoal_lock *lock)
 {
     return lock ? lease_until_us(&lock->lease) : 0;

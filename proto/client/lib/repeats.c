@@ -115,7 +115,12 @@ bool repeats_try_again(struct client_turn *turn, struct pending *pending, unsign
         repeats_queue(turn, pending, index, soon);
         return true;
     }
-    if (error_rules[error].repeat == FINAL || pending->refusal_count == PENDING_REFUSALS_MAX)
+    return error_rules[error].repeat != FINAL && repeats_try_elsewhere(turn, pending, index);
+}
+
+bool repeats_try_elsewhere(struct client_turn *turn, struct pending *pending, unsigned index)
+{
+    if (pending->refusal_count == PENDING_REFUSALS_MAX)
         return false;
     pending->refused_by[pending->refusal_count++] = (int)index;
     pending->refusal_final_us =

@@ -23,6 +23,10 @@ bool repeats_others_may_help(const struct pending *pending, enum rpc_error error
 bool repeats_try_again(struct client_turn *turn, struct pending *pending, unsigned index,
                        struct link *link, enum rpc_error error);
 
+/* Lets a request look for another node, while its reply holds the refusal of this one. Returns
+ * false if too many have refused it. */
+bool repeats_try_elsewhere(struct client_turn *turn, struct pending *pending, unsigned index);
+
 /* As repeats_try_again, with the errors that mean something else for a register. */
 bool repeats_try_register_again(struct client_turn *turn, struct pending *pending, unsigned index,
                                 struct link *link, enum rpc_error error, uint64_t after_ms);

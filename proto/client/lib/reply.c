@@ -5,6 +5,7 @@
 #include "proto/client/lib/answers/items.h"
 #include "proto/client/lib/callers.h"
 #include "proto/client/lib/wire/numbers.h"
+#include "proto/client/shoal_transaction.h"
 #include "proto/msgpack/tree.h"
 
 enum { MESSAGE_SIZE_MAX = 1024 }; /* longer messages of errors are cut */
@@ -375,7 +376,7 @@ static struct reply_notes notes_of(enum shoal_method method, const msgpack_objec
 static void fail_malformed(struct shoal_reply *reply, const char *node)
 {
     reply_fail(reply, "malformed", REASON_NONE, node, "the answer is not what the protocol says");
-    if (method_is(reply->method, RPC_WRITES_KEY))
+    if (wire_method_writes(method_to_wire(reply->method)))
         reply->may_apply = 1;
 }
 
@@ -407,6 +408,24 @@ void reply_check_typed(struct shoal_reply *reply, const char *node)
 {
     if (reply->failed || items_result_well_formed(bytes_of(reply->result.data, reply->result.size),
                                                   reply->method == SHOAL_CHANGE))
+        return;
+    shoal_reply_fini(reply);
+    fail_malformed(reply, node);
+}
+
+void reply_check_snapshot(struct shoal_reply *reply, uint64_t count, const char *node)
+{
+    struct shoal_snapshot snapshot = {0};
+    struct shoal_register found;
+    uint64_t got = 0;
+
+    if (reply->failed)
+        return;
+    if (shoal_snapshot_open(reply, &snapshot)) {
+        while (got < count && shoal_snapshot_next(&snapshot, &found))
+            got++;
+    }
+    if (got == count && snapshot.rest.size == 0)
         return;
     shoal_reply_fini(reply);
     fail_malformed(reply, node);

@@ -48,6 +48,9 @@ struct reply_notes reply_fill(struct shoal_reply *reply, const struct rpc_respon
  * the failure `malformed`. */
 void reply_check_typed(struct shoal_reply *reply, const char *node);
 
+/* The same for a snapshot, which must have exactly `count` registers. */
+void reply_check_snapshot(struct shoal_reply *reply, uint64_t count, const char *node);
+
 /* Fills in a failure that the client itself has found. */
 void reply_fail(struct shoal_reply *reply, const char *code, enum rpc_reason reason,
                 const char *node, const char *message);

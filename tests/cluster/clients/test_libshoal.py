@@ -121,7 +121,7 @@ def test_the_header_is_c99_and_cxx():
     source.write_text('#include <shoal.h>\n#include <shoal_register.h>\n#include <shoal_types.h>\n'
                       '#include <shoal_batch.h>\n'
                       '#include <shoal_scan.h>\n#include <shoal_follow.h>\n'
-                      '#include <shoal_watch.h>\n#include <shoal_index.h>\n'
+                      '#include <shoal_watch.h>\n#include <shoal_index.h>\n#include <shoal_transaction.h>\n'
                       'int main(void) { return shoal_version()[0] == 0 || shoal_text(0).size; }\n')
     installed().run(installed().compile(source, '-std=c99', *STRICT, '-Wstrict-prototypes'))
     cxx = shutil.which('clang++') or shutil.which('g++')
@@ -172,6 +172,13 @@ def test_indexes_are_queried_and_registers_followed(cluster):
     proxy.faults['declare_index'] = {'declared': False}
     installed().run(program, 'late', proxy.address)
     assert 1 <= len(proxy.heard('declare_index')) <= 4
+
+
+def test_transactions(cluster):
+    node = cluster.start('abc')[0]
+    program = installed().compile(HERE / 'libshoal_transactions.c', '-std=c99', *STRICT)
+    for part in 'shop', 'fence', 'sizes', 'limits', 'pipeline':
+        installed().run(program, part, node.address)
 
 
 def test_the_library_is_a_good_neighbour(cluster):

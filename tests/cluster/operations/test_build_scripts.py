@@ -35,7 +35,7 @@ def test_a_release_build_has_benchmarks_and_installs_only_the_product(cluster):
     installed = json.loads((build / 'meson-info/intro-installed.json').read_text()).values()
     assert {path.partition('.so')[0].removeprefix('/usr/local/') for path in installed} == {
         'bin/shoal', 'bin/shoald', 'include/shoal.h', 'include/shoal_batch.h',
-        'include/shoal_follow.h', 'include/shoal_index.h',
+        'include/shoal_follow.h', 'include/shoal_index.h', 'include/shoal_transaction.h',
         'include/shoal_register.h', 'include/shoal_scan.h', 'include/shoal_types.h', 'include/shoal_watch.h',
         'lib/libshoal', 'lib/libshoal.a', 'lib/pkgconfig/shoal.pc',
         'share/man/man1', 'share/man/man5', 'share/man/man8', 'share/bash-completion/completions'}, installed

@@ -2,27 +2,18 @@
 #include "proto/client/lib/indexes/requests.h"
 
 #include "proto/client/lib/reply.h"
+#include "proto/client/lib/sized.h"
 #include "proto/msgpack/write.h"
 
 static_assert((int)SHOAL_QUERY_SIZE_MAX == (int)RPC_QUERY_SIZE_MAX &&
                   (int)SHOAL_QUERY_CURSOR_SIZE_MAX == (int)RPC_QUERY_CURSOR_SIZE_MAX,
               "the limits are the protocol's");
 
-/* A size outside these limits was not set with sizeof. */
-enum { SIZED_MIN = 2 * sizeof(size_t), SIZED_MAX = 4096 };
-
 int indexes_copy_sized(const void *given, void *ret_own, size_t own_size)
 {
     const size_t size = given ? *(const size_t *)given : 0;
 
-    if (size < SIZED_MIN || size > SIZED_MAX)
-        return SHOAL_E_ARGUMENT;
-    for (size_t i = own_size; i < size; i++)
-        if (((const uint8_t *)given)[i] != 0)
-            return SHOAL_E_OPTIONS;
-    memset(ret_own, 0, own_size);
-    memcpy(ret_own, given, MIN(size, own_size));
-    return 0;
+    return sized_copy(given, size, 2 * sizeof(size_t), ret_own, own_size);
 }
 
 static bool views_are_valid(const struct shoal_bytes *views, size_t count)

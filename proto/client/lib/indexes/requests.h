@@ -21,7 +21,5 @@ MUST_CHECK int indexes_add_change(struct pending_table *table,
                                   const struct shoal_index_request *given, uint64_t now_us,
                                   struct pending **ret_pending);
 
-/* Copies a program's struct, whose first member is its size, into the library's struct of
- * `own_size` bytes. Members that the program lacks become zero. Returns SHOAL_E_ARGUMENT if the
- * size is not set, and SHOAL_E_OPTIONS if the program uses a member that the library lacks. */
+/* Works like sized_copy, for a struct whose first member is its size. */
 MUST_CHECK int indexes_copy_sized(const void *given, void *ret_own, size_t own_size);

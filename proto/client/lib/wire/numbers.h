@@ -28,6 +28,18 @@ static inline bool method_is(enum shoal_method method, unsigned traits)
     return rpc_method_is(method_to_wire(method), traits);
 }
 
+/* The library treats a transaction like a single request for a register, and a commit like a write
+ * of it. The nodes do not, so their table lacks these traits. */
+static inline bool wire_method_writes(enum rpc_method method)
+{
+    return rpc_method_is(method, RPC_WRITES_KEY) || method == RPC_REGISTER_COMMIT;
+}
+
+static inline bool wire_method_is_on_registers(enum rpc_method method)
+{
+    return rpc_method_is(method, RPC_ON_REGISTER) || rpc_is_transaction(method);
+}
+
 static_assert(SHOAL_CONSISTENCY_EACH_QUORUM - SHOAL_CONSISTENCY_ANY ==
                   CONSISTENCY_EACH_QUORUM - CONSISTENCY_ANY,
               "both enums list the same levels, in the same order");

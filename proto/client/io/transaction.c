@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The calls of shoal_transaction.h. */
+#include "proto/client/io/handle.h"
+
+int shoal_commit_submit(struct shoal *shoal, const struct shoal_commit_request *request,
+                        uint64_t *ret_id)
+{
+    uint64_t id = 0;
+    const int r =
+        shoal ? client_submit_commit(&shoal->client, request, shoal_now_us(), &shoal->effects, &id)
+              : SHOAL_E_ARGUMENT;
+
+    if (r == 0 && ret_id)
+        *ret_id = id;
+    return r;
+}
+
+int shoal_commit_call(struct shoal *shoal, const struct shoal_commit_request *request,
+                      struct shoal_reply *ret_reply)
+{
+    uint64_t id = 0;
+    const int r = ret_reply ? shoal_commit_submit(shoal, request, &id) : SHOAL_E_ARGUMENT;
+
+    return r ? r : handle_await(shoal, id, ret_reply);
+}
+
+int shoal_snapshot_submit(struct shoal *shoal, const struct shoal_snapshot_request *request,
+                          uint64_t *ret_id)
+{
+    uint64_t id = 0;
+    const int r = shoal ? client_submit_snapshot(&shoal->client, request, shoal_now_us(),
+                                                 &shoal->effects, &id)
+                        : SHOAL_E_ARGUMENT;
+
+    if (r == 0 && ret_id)
+        *ret_id = id;
+    return r;
+}
+
+int shoal_snapshot_call(struct shoal *shoal, const struct shoal_snapshot_request *request,
+                        struct shoal_reply *ret_reply)
+{
+    uint64_t id = 0;
+    const int r = ret_reply ? shoal_snapshot_submit(shoal, request, &id) : SHOAL_E_ARGUMENT;
+
+    return r ? r : handle_await(shoal, id, ret_reply);
+}
