@@ -8,7 +8,7 @@ gateway_sources += files('redis/script/api.c', 'redis/script/commands.c', 'redis
 
 gateway_sources += files('http/answer.c', 'http/batch.c', 'http/indexes.c', 'http/json.c', 'http/keys.c',
   'http/locks.c', 'http/pages.c', 'http/protocol.c', 'http/query.c', 'http/registers.c', 'http/repeats.c',
-  'http/request_memory.c', 'http/routes.c')
+  'http/request_memory.c', 'http/routes.c', 'http/items.c', 'http/transactions.c')
 
 # Debian 12 ships llhttp as C sources, in the package that provides llhttp-dev.
 dep_llhttp = dependency('libllhttp', version: '>=8.1', method: 'pkg-config', required: false)

@@ -417,6 +417,49 @@ paths:
         "207": {description: Some results have an `error`., headers: *countHeaders, content: *results}
         default: *failure
 
+  /v1/commit:
+    post:
+      operationId: commit
+      summary: Changes several registers of any buckets together, or not at all.
+      description: >-
+        It may have 100 items with 4 MiB in all, each for another register. Later releases may allow more. An
+        Idempotency-Key covers all items, in their order. A conflict has the `index` of the first item that fails,
+        and the `version` of its register.
+      parameters: [*base64, *timeout, *once]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [items]
+              additionalProperties: false
+              properties: {items: {type: array, items: {$ref: "#/components/schemas/Op"}}}
+      responses:
+        "204": {description: All changes are made.}
+        "409": {description: "A sum would pass `min` or `max`, so nothing was changed.", content: *error}
+        "412": {description: "A condition does not hold, so nothing was changed.", content: *error}
+        default: *failure
+
+  /v1/snapshot:
+    post:
+      operationId: snapshot
+      summary: Reads several registers of any buckets at one moment. It writes nothing.
+      description: It may name 100 different registers, whose values have 16 MiB in all. Later releases may allow more.
+      parameters: [*base64, *timeout]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [items]
+              additionalProperties: false
+              properties: {items: {type: array, items: {$ref: "#/components/schemas/RegisterName"}}}
+      responses:
+        "200": {description: "A result for each item. An absent register has the version 0, and no value.", content: *results}
+        default: *failure
+
   /healthz:
     get:
       operationId: health
@@ -617,6 +660,32 @@ components:
         value: *text
         context: {type: string}
         version: {type: integer, format: int64, description: The register must have it; 0 stands for absent.}
+    RegisterName:
+      type: object
+      required: [bucket, key]
+      additionalProperties: false
+      properties: {bucket: *text, key: *text}
+    Op:
+      description: >-
+        It has a change (`put`, `add` or `delete`), a condition (`if_match`, `if_absent` or `if_exists`), or one of
+        each. `if_match` takes a version, where 0 stands for absent. `min` and `max` go with `add`, `ttl_ms` with
+        `put` or `add`, and `keep_ttl` with `put`. No member may be null or false.
+      type: object
+      required: [bucket, key]
+      additionalProperties: false
+      properties:
+        bucket: *text
+        key: *text
+        put: *text
+        add: *amount
+        delete: &flag {type: boolean, enum: [true]}
+        if_match: *amount
+        if_absent: *flag
+        if_exists: *flag
+        min: *amount
+        max: *amount
+        ttl_ms: *amount
+        keep_ttl: *flag
     Results:
       type: object
       required: [results]
@@ -643,4 +712,5 @@ components:
         reason: {type: string}
         retry_after_ms: *time
         version: *time
+        index: {type: integer, description: "The item of a transaction that has caused the error, counting from 0."}
         idempotency_key: {type: string, description: Repeat the write with it.}

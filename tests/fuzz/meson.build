@@ -10,6 +10,7 @@ fuzzers = {
   'gateway_http': [gateway_dep, declare_dependency(link_args: '-Wl,--wrap=shoal_unix_ms')],
   'gossip': gossip_dep,
   'http': io_dep,
+  'items': gateway_dep,
   'message': proto_dep,
   'noise': proto_dep,
   'object': proto_dep,

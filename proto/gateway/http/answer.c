@@ -238,6 +238,8 @@ json_t *http_json_failure(const struct http_request *request, const struct shoal
         http_set_number(json, "retry_after_ms", (uint64_t)reply->retry_after_ms);
     if (strcmp(reply->code, "conflict") == 0)
         http_set_number(json, "version", shoal_register_of(reply).version);
+    if (shoal_failed_index(reply) >= 0)
+        http_set_number(json, "index", (uint64_t)shoal_failed_index(reply));
     if (may_apply && !for_key && !sodium_is_zero(reply->request_id, SHOAL_REQUEST_ID_SIZE)) {
         (void)sodium_bin2hex(id, sizeof(id), reply->request_id, SHOAL_REQUEST_ID_SIZE);
         json_object_set_new(json, "idempotency_key", json_string(id));

@@ -11,6 +11,7 @@
 #include "proto/client/shoal_register.h"
 #include "proto/client/shoal_types.h"
 #include "proto/gateway/gateway.h"
+#include "proto/gateway/http/items.h"
 #include "proto/model/index_fields.h"
 #include "proto/model/query_parts.h"
 
@@ -27,6 +28,7 @@
     "TOKEN, or as the password of Basic authentication"
 
 #define HTTP_MEMORY_IS_FULL "other large requests and answers fill the gateway's memory"
+#define HTTP_TTL_WARNING    "a ttl takes a duration, but this looks like a Unix time"
 
 /* The header Shoal-Context has this text if the real context would exceed a proxy's limit for
  * headers. If the header were left out, a client would send its next put without a context, and
@@ -108,6 +110,7 @@ struct http_request {
     bool removes; /* the request removes elements or fields of a set or map */
     struct http_lock *lock;
     struct http_batch *batch;
+    struct json_items items; /* of a transaction */
 
     size_t head_size;
     uint8_t head[]; /* the views above point into it */
@@ -166,11 +169,12 @@ MUST_CHECK bool http_reserve_body(struct http_request *request, size_t size);
 MUST_CHECK bool http_reserve_answer(struct http_request *request, size_t size);
 
 /* repeats.c. The nodes treat a write with a known request id as a repeat. So the id must depend not
- * only on the Idempotency-Key, but also on everything that determines what is written. These three
+ * only on the Idempotency-Key, but also on everything that determines what is written. These four
  * functions return a digest of those parts, which is called the mask. */
 uint64_t http_register_mask(const struct shoal_register_request *write);
 uint64_t http_plain_mask(const struct shoal_options *options);
 uint64_t http_change_mask(const struct shoal_change_request *change);
+uint64_t http_commit_mask(const struct shoal_commit_request *commit);
 /* XORs the mask into `id`. That turns an Idempotency-Key into the write's request id, or back. An
  * id of all zeroes stays unchanged. */
 void http_toggle_id(uint64_t mask, uint8_t id[static SHOAL_REQUEST_ID_SIZE]);
@@ -244,6 +248,7 @@ void http_set_number(json_t *object, const char *name, uint64_t number);
 /* Adds a key's count, elements or fields to `object`. `types` has the bit 1 << type for each type
  * to show. */
 void http_set_items(json_t *object, struct shoal_typed typed, unsigned types);
+json_t *http_json_register(const struct shoal_register *found);
 /* Returns the state of a key or register in a reply as a JSON object. */
 json_t *http_json_state(const struct shoal_reply *reply);
 
@@ -263,6 +268,8 @@ void http_register_get(struct http_request *request);
 void http_register_write(struct http_request *request);
 void http_lock(struct http_request *request);
 void http_batch(struct http_request *request);
+void http_commit(struct http_request *request);
+void http_snapshot(struct http_request *request);
 
 void http_batch_free(struct http_batch *batch);
 /* Handles a write without a context. A put becomes an overwrite, unless it has `lww` or sets

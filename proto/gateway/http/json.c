@@ -178,25 +178,28 @@ void http_set_items(json_t *object, struct shoal_typed typed, unsigned types)
         http_set_number(object, "expires_ms", typed.expires_ms);
 }
 
-static void set_register(json_t *object, const struct shoal_reply *reply)
+json_t *http_json_register(const struct shoal_register *found)
 {
-    const struct shoal_register found = shoal_register_of(reply);
+    json_t *object = json_object();
 
-    if (found.exists)
-        json_object_set_new(object, "value", http_json_bytes(found.value));
-    http_set_number(object, "version", found.version);
-    if (found.expires_ms)
-        http_set_number(object, "expires_ms", found.expires_ms);
+    if (found->exists)
+        json_object_set_new(object, "value", http_json_bytes(found->value));
+    http_set_number(object, "version", found->version);
+    if (found->expires_ms)
+        http_set_number(object, "expires_ms", found->expires_ms);
+    return object;
 }
 
 json_t *http_json_state(const struct shoal_reply *reply)
 {
-    json_t *object = json_object(), *values;
+    json_t *object, *values;
 
     if (reply->method >= SHOAL_REGISTER_GET && reply->method <= SHOAL_REGISTER_ADD) {
-        set_register(object, reply);
-        return object;
+        const struct shoal_register found = shoal_register_of(reply);
+
+        return http_json_register(&found);
     }
+    object = json_object();
     if (reply->method == SHOAL_GET || reply->value_count > 0) {
         json_object_set_new(object, "values", values = json_array());
         for (unsigned i = 0; i < reply->value_count; i++)

@@ -172,6 +172,7 @@ static void end(struct gateway_connection *connection)
     buffer_fini(&request->headers);
     http_free_json(request);
     http_batch_free(request->batch);
+    json_items_fini(&request->items);
     mem_free(request->lock);
     mem_free(request);
     connection->held = 0;

@@ -275,7 +275,7 @@ static void warn_of_mistakes(struct http_request *request)
     const uint64_t ttl_ms = MAX(options->plain.ttl_ms, options->key_ttl_ms);
 
     if (ttl_ms && ttl_looks_like_unix_time(ttl_ms, shoal_unix_ms(NULL)))
-        http_warn(request, "a ttl takes a duration, but this looks like a Unix time");
+        http_warn(request, HTTP_TTL_WARNING);
     /* In reverse, an empty bound asks for the first page. */
     if (options->before.data && options->before.size == 0 && !options->reverse)
         http_warn(request, "before is empty, so the scan goes on to the last key");

@@ -80,6 +80,28 @@ uint64_t http_change_mask(const struct shoal_change_request *change)
     return add_part(http_plain_mask(&change->options), 'x', change->has_expiry, change->expires_ms);
 }
 
+/* The order of the items counts, because a repeated conflict tells the index of the first one. */
+uint64_t http_commit_mask(const struct shoal_commit_request *commit)
+{
+    uint64_t mask = 0;
+
+    for (size_t i = 0; i < commit->op_count; i++) {
+        const struct shoal_op *op = &commit->ops[i];
+
+        mask = add_part(mask, 'o', true, op->action);
+        mask = add_part(mask, 'b', true, digest64(http_bytes(op->bucket)));
+        mask = add_part(mask, 'k', true, digest64(http_bytes(op->key)));
+        mask = add_part(mask, 'v', true, digest64(http_bytes(op->value)));
+        mask = add_part(mask, 'a', true, (uint64_t)op->amount);
+        mask = add_part(mask, 'c', op->condition != SHOAL_ALWAYS, op->condition);
+        mask = add_part(mask, 'n', op->version != 0, op->version);
+        mask = add_part(mask, 'l', op->ttl_ms != 0, op->ttl_ms);
+        mask = add_part(mask, '<', op->has_min, (uint64_t)op->min);
+        mask = add_part(mask, '>', op->has_max, (uint64_t)op->max);
+    }
+    return mask;
+}
+
 void http_toggle_id(uint64_t mask, uint8_t id[static SHOAL_REQUEST_ID_SIZE])
 {
     if (!sodium_is_zero(id, SHOAL_REQUEST_ID_SIZE))

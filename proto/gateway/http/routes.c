@@ -51,6 +51,8 @@ static const struct route {
      " consistency n r pr w pw dw sloppy lww notfound_ok overwrite ttl_ms registers "
      "Idempotency-Key ",
      0},
+    {"commit", HTTP_POST, http_commit, " Idempotency-Key ", 0},
+    {"snapshot", HTTP_POST, http_snapshot, " ", 0},
 };
 /* A body up to this size is received before the token is checked, because it has usually arrived
  * with its head anyway. */
@@ -239,8 +241,8 @@ static const struct route *find_route(struct http_request *request, struct bytes
     }
     if (allowed.size == 0) {
         http_refuse(request, 404, "unknown_path",
-                    "paths are /v1/keys|registers|counters|sets|maps|locks|wait/BUCKET/KEY and "
-                    "/v1/list|scan|follow|batch|indexes/BUCKET");
+                    "paths are /v1/keys|registers|counters|sets|maps|locks|wait/BUCKET/KEY, "
+                    "/v1/list|scan|follow|batch|indexes/BUCKET and /v1/commit|snapshot");
         return NULL;
     }
     http_header(request, "Allow", buffer_bytes(&allowed));
@@ -256,6 +258,11 @@ static bool read_names(struct http_request *request, const struct route *route, 
 {
     const bool has_key = !http_words_contain(without_key, bytes_of_string(route->collection));
 
+    if (route->handler == http_commit || route->handler == http_snapshot) {
+        return path.size == 0 ||
+               HTTP_BAD(request, "the path is /v1/%s; each item names its own bucket",
+                        route->collection);
+    }
     if (route->handler == http_index_list && !path.data)
         return true; /* It lists the indexes of all buckets. */
     if (!http_read_name(request, http_split(&path, '/'), &request->bucket) ||

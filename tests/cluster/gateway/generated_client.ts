@@ -48,6 +48,11 @@ const page = await done<api.Page>(api.scanKeys({ bucket: 'feed', limit: 2 }))
 same((await done<api.Page>(api.scanKeys({ bucket: 'feed', cursor: page.cursor }))).entries, [{ key: '3' }])
 same((await done<api.Page>(api.listKeys({ bucket: 'feed', prefix: '2' }))).entries, [{ key: '2' }])
 
+const jam = { bucket: 'stock', key: 'jam' }
+same((await api.commit({ body: { items: [{ ...jam, put: '1', if_absent: true }] } })).status, 204)
+same((await api.commit({ body: { items: [{ ...jam, add: -2, min: 0 }] } })).status, 409)
+same((await done<api.Results>(api.snapshot({ body: { items: [jam] } }))).results[0].value, '1')
+
 const index = { bucket: 'tickets', field: ['status', 'tags[]'] }
 same((await api.declareIndex(index)).status, 204)
 await done(api.batch({ bucket: 'tickets', body: { put: [{ key: 't', value: '{"status": "open"}' }] } }))

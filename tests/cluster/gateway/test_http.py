@@ -366,7 +366,7 @@ def test_the_file_names_exactly_the_parameters_that_are_accepted(cluster):
             if method in item:
                 accepted = answer.json['message'].partition('it takes')[2].split()
                 assert sorted(accepted) == sorted(each['name'] for each in item[method]['parameters'])
-    collections = re.findall(r'/v1/([a-z|]+)/', http(404, 'GET', '/').json['message'])
+    collections = re.findall(r'/v1/([a-z|]+)', http(404, 'GET', '/').json['message'])
     assert set('|'.join(collections).split('|')) == {
         path.split('/')[2] for path in specification()['paths'] if path.startswith('/v1')}
 
