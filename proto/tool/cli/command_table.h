@@ -102,6 +102,28 @@ COMMAND(REGISTER, tool_register, ROUTES | SIGNED | VERBOSE, "register",
     "A write takes at most one condition. For add, --ttl-ms counts only if it creates\n"
     "the register.\n"
     "Exit code 0: done; 1: not found (get); 2: error; 4: conflict, nothing was changed.\n")
+COMMAND(COMMIT, tool_commit, ROUTES | VERBOSE, "commit", "FILE", 1, 1, "",
+    "changes several registers together, or not at all",
+    "commit order.json",
+    "FILE has JSON in UTF-8 or UTF-16; '-' is standard input. For example:\n"
+    "  {\"items\": [{\"bucket\": \"orders\", \"key\": \"o1\", \"put\": \"jam\", \"if_absent\": true},\n"
+    "             {\"bucket\": \"stock\", \"key\": \"jam\", \"add\": -1, \"min\": 0}]}\n"
+    "Each item names another register, and has a change, a condition, or one of each:\n"
+    "  changes      put, with ttl_ms or keep_ttl; add, with min, max, ttl_ms; delete\n"
+    "  conditions   if_match with a version; if_absent; if_exists\n"
+    "delete, keep_ttl, if_absent and if_exists take only true. Bytes that are not UTF-8\n"
+    "are written as {\"base64\": \"...\"}. A conflict names the first item that fails,\n"
+    "counting from 0; with --json that is the error's index.\n"
+    "Exit code 0: done; 2: error; 4: conflict, nothing was changed.\n")
+COMMAND(SNAPSHOT, tool_snapshot, ROUTES | VERBOSE, "snapshot", "FILE", 1, 1, "",
+    "reads several registers at one moment",
+    "snapshot accounts.json",
+    "FILE has JSON in UTF-8 or UTF-16; '-' is standard input. For example:\n"
+    "  {\"items\": [{\"bucket\": \"bank\", \"key\": \"ann\"}, {\"bucket\": \"bank\", \"key\": \"bob\"}]}\n"
+    "Prints a line for each item, with tabs between bucket, key, version and value. An\n"
+    "absent register has the version 0, and no value. Control characters, backslashes\n"
+    "and invalid UTF-8 are printed as \\xNN.\n"
+    "Exit code 0: all were found; 1: one is absent; 2: error.\n")
 COMMAND(LOCK, tool_lock, ROUTES | VERBOSE, "lock", "BUCKET KEY -- COMMAND...", 2, 2, "ttl-ms wait-ms holder",
     "runs a command while it holds a lock",
     "lock jobs nightly -- ./report.sh",

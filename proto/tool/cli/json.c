@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/cli/json.h"
 
+#include "proto/client/shoal_transaction.h"
 #include "proto/tool/io/terminal.h"
 
 json_t *json_of_packed(struct shoal_bytes packed)
@@ -34,6 +35,8 @@ static json_t *json_of_error(const struct shoal_reply *reply)
     if (strcmp(reply->code, "conflict") == 0)
         (void)json_object_set_new(error, "version",
                                   json_integer((json_int_t)shoal_register_of(reply).version));
+    if (shoal_failed_index(reply) >= 0)
+        (void)json_object_set_new(error, "index", json_integer(shoal_failed_index(reply)));
     return error;
 }
 
