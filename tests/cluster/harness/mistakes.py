@@ -172,6 +172,7 @@ C = '''#include <shoal.h>
 #include <shoal_index.h>
 #include <shoal_register.h>
 #include <shoal_scan.h>
+#include <shoal_transaction.h>
 #include <shoal_types.h>
 #include <stdio.h>
 
@@ -181,12 +182,15 @@ static uint64_t OLD, NOW;
 static struct shoal_reply reply, replies[2];
 
 #define K shoal_text("k")
+#define A shoal_text("a/1")
 #define NIL shoal_text("\\xc0") /* in MessagePack */
 #define KEYS (struct shoal_keys){(struct shoal_bytes[]){K, shoal_text("l")}, 2}
 #define PAIRS (struct shoal_pairs){(struct shoal_pair[]){{K, K}, {shoal_text("l"), K}}, 2}
 #define OPTIONS (struct shoal_options){.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = $timeout_ms}
 #define REGISTER_OPTIONS (struct shoal_register_options){.timeout_ms = $timeout_ms}
 #define MODIFIER (struct shoal_modifier){.decide = store_k, .timeout_ms = $timeout_ms}
+#define OPS(...) (struct shoal_op[]){__VA_ARGS__}
+#define COMMIT(...) commit(OPS(__VA_ARGS__), sizeof(OPS(__VA_ARGS__)) / sizeof(struct shoal_op))
 
 /* A drop goes on to its last page. */
 static int call(struct shoal_request request)
@@ -250,6 +254,21 @@ static int change_index(enum shoal_method method)
     return shoal_index_call(shoal, &request, NULL, &reply);
 }
 
+static int commit(const struct shoal_op *ops, size_t count)
+{
+    const struct shoal_commit_request request = {sizeof(request), ops, count, sizeof(*ops), $timeout_ms};
+
+    return shoal_commit_call(shoal, &request, &reply);
+}
+
+static int snapshot(struct shoal_bytes first, struct shoal_bytes second)
+{
+    const struct shoal_name names[] = {{B, first}, {B, second}};
+    const struct shoal_snapshot_request request = {sizeof(request), names, 2, sizeof(*names), $timeout_ms};
+
+    return shoal_snapshot_call(shoal, &request, &reply);
+}
+
 /* The outcome of a call for two keys is that of the first. */
 static int first_of(int outcome)
 {
@@ -310,11 +329,12 @@ def run_http(cluster, node, cases):
 
 
 def run_tool(cluster, node, cases):
-    """A line may begin with a variable."""
+    """A line may begin with a variable, and end with <<< and its standard input."""
     for case in cases:
-        words = shlex.split(string.Template(case['code']).substitute(case))
+        command, _, stdin = string.Template(case['code']).substitute(case).partition('<<<')
+        words = shlex.split(command)
         variables = dict([words.pop(0).split('=')]) if '=' in words[0] else {}
-        done = tool(*words, variables={'SHOAL_NODES': node.address, **variables})
+        done = tool(*words, variables={'SHOAL_NODES': node.address, **variables}, stdin=stdin)
         doubt = '?' if re.search('may be stored|may still take effect', done.stderr) else ''
-        yield ('refused' + doubt if done.returncode > 1 else done.returncode or 'ok', done.stderr,
-               [line for line in done.stderr.splitlines() if 'warning' in line])
+        code = {0: 'ok', 1: 1, 4: 'conflict'}.get(done.returncode, 'refused' + doubt)
+        yield (code, done.stderr, [line for line in done.stderr.splitlines() if 'warning' in line])
